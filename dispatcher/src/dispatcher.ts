@@ -267,7 +267,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     const { cluster, transport } = this.options;
     if (cluster === undefined) return;
     const { core, registry, owners, authenticator, recorder, providers, providerSessions } = this;
-    const parts = { core, transport, registry, owners, authenticator, recorder, providerSessions };
+    const parts = { core, transport, registry, peers: this.peers, owners, authenticator, recorder, providerSessions };
     const homes = { homes: () => this.homes, homeOf: (code: number) => this.homeOf(code) };
     this.clustering = join({ ...parts, ...homes, providerMessages: providers }, this.admin, cluster);
     this.queueMessages.remote = this.clustering.queues;
@@ -331,6 +331,16 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     return this.started && !this.core.stopping;
   }
 
+  /** Whether the dispatcher is standalone, or is a cluster member that may own streams. */
+  get isMember(): boolean {
+    return this.clustering.isMember;
+  }
+
+  /** Whether another process has taken this node's name in the cluster. */
+  get isDisplaced(): boolean {
+    return this.clustering.isDisplaced;
+  }
+
   /** The transport's counters, by name. */
   get transportCounters(): object {
     return { ...this.options.transport.counters };
@@ -384,7 +394,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
         this.subscriptions.cancel(peer, peer.session, batch, at);
         return;
       case Type.OFFER:
-        this.offers.offer(peer, batch, at);
+        if (!this.clustering.turnsAway(peer)) this.offers.offer(peer, batch, at);
         return;
       case Type.WITHDRAW:
         this.offers.withdraw(peer, batch, at);
@@ -421,7 +431,8 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     }
     if (type === Type.PUBLISH) {
       // Ignore publishes during shutdown. The publisher resends them after reconnecting.
-      if (!this.core.stopping) this.queueMessages.publishes(peer, batch, start, end);
+      if (!this.core.stopping && !this.clustering.turnsAway(peer))
+        this.queueMessages.publishes(peer, batch, start, end);
       return;
     }
     if (this.clustering.data(peer, batch, start, end)) return;
@@ -437,6 +448,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     // Ignore requests during shutdown. The subscriber resubscribes after the BYE that follows.
     if (this.core.stopping) return;
     const code = readU32(batch, at + OFFSET.code);
+    if (code !== 0 && this.clustering.turnsAway(peer)) return;
     const refused = peer.countRequest();
     if (refused !== undefined) {
       const { message, retryable } = refused;

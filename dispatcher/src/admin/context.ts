@@ -25,6 +25,8 @@ export interface OperatedCluster {
 
 /** The dispatcher state and operations available to admin views and actions. */
 export interface AdminContext {
+  /** True while another process has this node's name in the cluster. */
+  readonly isDisplaced?: boolean;
   readonly core: Core;
   readonly authenticator: Authenticator;
   readonly registry: Registry;

@@ -76,6 +76,8 @@ export class Admin {
     if (action !== undefined) {
       return this.audited(caller, action, given, async () => {
         authorize(caller, action.right, dispatcher.tokens);
+        if (dispatcher.isDisplaced && action.right === 'queues')
+          throw new TrunklineError('SHUTTING_DOWN', 'another dispatcher has taken the name of this node');
         const actor = operatorOf(caller, action.right);
         if (action.ignoresFilter === true) checkUnfiltered(actor.role);
         const [fields, node] = [readInputs(action.inputs, given), this.nodeOf(given)];

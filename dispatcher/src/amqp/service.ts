@@ -9,6 +9,7 @@ import { dispatcherVersion } from '../version.js';
 import { Broker } from './broker/broker.js';
 import { DefinitionsImport } from './broker/definitions/import.js';
 import { BrokerOperator } from './broker/operator.js';
+import { AmqpError } from './codec/reply.js';
 import { AmqpListener } from './connection/listener.js';
 import { acceptTunnels } from './gateway.js';
 import { logIn } from './login.js';
@@ -30,6 +31,8 @@ export interface AmqpContext {
   readonly nodeServices: NodeServices | undefined;
   readonly tokens: readonly string[];
   readonly startedAt: number;
+  /** True while another process has this node's name in the cluster. */
+  readonly isDisplaced?: boolean;
   /**
    * Registers the AMQP broker with the dispatcher, so that admin views can inspect it and services can copy their
    * responses to its exchanges.
@@ -78,7 +81,12 @@ export class AmqpService {
       maxMessage: MAX_MESSAGE,
       principals: subject.authenticator.principals,
       audit: core.audit,
-      logIn: (login) => limitLogin(core.limits, login, () => logIn(subject.authenticator, login)),
+      logIn: async (login) => {
+        const user = await limitLogin(core.limits, login, () => logIn(subject.authenticator, login));
+        if (subject.isDisplaced)
+          throw new AmqpError('CONNECTION_FORCED', 'another dispatcher has taken this node name');
+        return user;
+      },
     });
     log.info({ amqp: listener.addresses }, 'AMQP port open');
     const management = new ManagementApi(broker, operator, subject);

@@ -25,6 +25,7 @@ export interface ClusterHost {
   readonly core: Core;
   readonly transport: Transport;
   readonly registry: Registry;
+  readonly peers: ReadonlyMap<number, Peer>;
   readonly owners: CodeOwners;
   readonly authenticator: Authenticator;
   readonly recorder: Recorder;
@@ -35,6 +36,8 @@ export interface ClusterHost {
   /** Returns the name of the other node that stores the queue, or undefined if the queue is local. */
   homeOf(code: number): string | undefined;
 }
+
+const DISPLACED = 'another dispatcher has taken the name of this node';
 
 /** Makes a dispatcher a member of a cluster. */
 export class ClusterNode implements Cluster {
@@ -51,12 +54,35 @@ export class ClusterNode implements Cluster {
     const { core, transport, registry, recorder } = host;
     this.listen = options.listen;
     this.credentials = new NodeCredentials(core.context.random);
-    this.router = new StreamRouter(host, options, this.credentials.token);
+    this.router = new StreamRouter(host, options, this.credentials.token, () => this.disconnectClients());
     const routeTo = (node: string) => this.router.routeTo(node);
     this.services = new NodeServices({ core, transport, self: options.node, routeTo }, host.homeOf);
     this.queues = this.services.queues;
     host.authenticator.extension = (token) => this.credentials.identify(token);
     recorder.remote = new RemoteRecorder(recorder, registry, this.services.calls, host.homes);
+  }
+
+  get isMember(): boolean {
+    const { state, mayOwn } = this.router.membership;
+    return state === 'member' && mayOwn;
+  }
+
+  get isDisplaced(): boolean {
+    return this.router.membership.displaced;
+  }
+
+  turnsAway({ session }: Peer): boolean {
+    if (!this.isDisplaced) return false;
+    session.close('SESSION_LOST', DISPLACED, true);
+    return true;
+  }
+
+  /** Ends all sessions and AMQP connections, so that no publish is confirmed by a store that the cluster does not use. */
+  private disconnectClients(): void {
+    const { peers, authenticator } = this.host;
+    for (const peer of [...peers.values()]) if (peer.login !== undefined) this.turnsAway(peer);
+    const others = authenticator.principals.values();
+    for (let next = others.next(); next.done !== true; next = others.next()) next.value.revoke(DISPLACED);
   }
 
   open(): void {

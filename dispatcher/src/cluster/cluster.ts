@@ -21,6 +21,10 @@ export interface Cluster {
   readonly queues: RemoteQueueRouter | undefined;
   /** Additional addresses that the dispatcher listens on for other nodes. */
   readonly listen: readonly string[];
+  /** Whether the dispatcher is a cluster member that may own streams and is not leaving. True when standalone. */
+  readonly isMember: boolean;
+  /** Whether another process has taken this node's name. A displaced node serves only the admin views. */
+  readonly isDisplaced: boolean;
 
   /** Joins the cluster. Called once the dispatcher is listening. */
   open(): void;
@@ -33,6 +37,8 @@ export interface Cluster {
   /** Announces a reloaded configuration. `before` is the previous assignment of queues to nodes. */
   reloaded(before: QueueHomes): void;
 
+  /** Closes the session if this node is displaced, so that the client fails over. Returns true if it did. */
+  turnsAway(peer: Peer): boolean;
   /** Returns the principal if the HELLO comes from another node, which bypasses client authentication. */
   authenticate(hello: payload.Hello): Principal | undefined;
   /** Returns the admission rules for the peer's subscriptions, or undefined if the rules for clients apply. */

@@ -45,8 +45,11 @@ export interface LeaseEvents {
    * this node's own writes.
    */
   onLease(node: string, revision: number, lease: Lease | undefined): void;
-  /** Called when all existing leases have been reported, at startup and again after `onReset`. */
-  onComplete(): void;
+  /**
+   * Called when all existing leases have been reported, at startup and again after `onReset`. `hasLostLeases` is true
+   * if the store is empty although other nodes are running.
+   */
+  onComplete(hasLostLeases?: boolean): void;
   /** Called when lease changes may have been missed. The store then reports all leases again. */
   onReset(): void;
   /** Called when the lease store becomes unreachable, so that leases cannot be renewed. */
@@ -70,6 +73,11 @@ export interface LeaseStore {
    * removal is reported through `onLease`.
    */
   remove(node: string, revision: number): Promise<void>;
+  /**
+   * Called when another process takes this node's name, and again when the name is free. A displaced process must not
+   * receive the messages that are addressed to the name.
+   */
+  setDisplaced(isDisplaced: boolean): void;
   close(): Promise<void>;
 }
 

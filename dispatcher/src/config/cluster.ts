@@ -92,11 +92,21 @@ function checkServers(document: JsonDocument, cluster: Dictionary): void {
     }
     const { username, password } = new URL(server);
     const shown = `${username}:${password}`;
+    if (!isPercentEncoded(shown)) document.report(at, 'write "%" as "%25" in the user, password or token');
     first ??= shown;
     if (shown !== first) document.report(at, 'all NATS addresses must have the same user, password or token');
     if (username !== '' && Object.hasOwn(cluster, 'credentialsFile')) {
       document.report(at, 'set credentials either in the address or in "credentialsFile", not in both');
     }
+  }
+}
+
+function isPercentEncoded(text: string): boolean {
+  try {
+    decodeURIComponent(text);
+    return true;
+  } catch {
+    return false;
   }
 }
 
@@ -149,6 +159,7 @@ export function buildCluster(input: ClusterInput | undefined, baseDirectory: str
     name,
     node,
     servers: nats,
+    ...(input.domain !== undefined && { domain: input.domain }),
     home: input.home,
     address,
     credentialsFile: path(credentialsFile),

@@ -49,6 +49,7 @@ export interface ClusterInput {
   node: string;
   nats: string[];
   address?: string;
+  domain?: string;
   credentialsFile?: string;
   tls?: { caFile?: string; certificateFile?: string; keyFile?: string };
   home?: string;

@@ -36,6 +36,8 @@ export interface HttpContext extends AdminContext {
    * Whether the dispatcher accepts sessions: the store is open, all listeners are bound and no shutdown has started.
    */
   readonly isReady: boolean;
+  /** False while a cluster node is joining, fenced or leaving. */
+  readonly isMember?: boolean;
 }
 
 type HttpHandler = (request: IncomingMessage, response: ServerResponse, url: URL) => Promise<void> | void;
@@ -109,7 +111,7 @@ export class HttpServer {
   }
 
   private get isReady(): boolean {
-    return this.subject.isReady && this.otherListenersOpen;
+    return this.subject.isReady && this.otherListenersOpen && this.subject.isDisplaced !== true;
   }
 
   /** Checks the Host and Origin headers, and records a refusal in the log and the audit log. */
@@ -227,7 +229,7 @@ export class HttpServer {
     // The liveness check always returns 200, because being able to respond shows that the event loop is running.
     '/healthz': (_: IncomingMessage, response: ServerResponse) => this.state(response, 200, 'ok'),
     '/readyz': (_: IncomingMessage, response: ServerResponse) => {
-      const { isReady } = this;
+      const isReady = this.isReady && this.subject.isMember !== false;
       this.state(response, isReady ? 200 : 503, isReady ? 'ready' : 'not ready');
     },
     '/metrics': (request: IncomingMessage, response: ServerResponse) => this.scrape(request, response, 'own'),

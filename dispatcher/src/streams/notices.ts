@@ -26,6 +26,8 @@ export class Notices implements TimerOwner {
   /** Number of streams in `waiting` that have waited for a full notice interval and are due to be checked. */
   private due = 0;
   private readonly timer = new Timer(this);
+  /** Returns the reason why this dispatcher cannot use any provider, if there is one. */
+  obstacle: () => string | undefined = () => undefined;
 
   constructor(private readonly core: Core) {}
 
@@ -38,7 +40,7 @@ export class Notices implements TimerOwner {
   /** Repeats the stream's last notice for a request that joined after the notice was sent. */
   join(stream: Stream, { peer }: StreamMember, request: number): void {
     if (stream.lastNotice === '' || !takesNotices(peer.session)) return;
-    send(peer.session, stream.code, stream.lastNotice, [request, request]);
+    send(peer.session, stream.code, stream.lastNotice, [request, request], this.obstacle());
   }
 
   onTimer(): void {
@@ -64,7 +66,7 @@ export class Notices implements TimerOwner {
       stream.lastNotice = missing;
       collect(stream, missing === 'NOT_PROVIDED' ? absent : silent);
     }
-    sendAll(absent, 'NOT_PROVIDED');
+    sendAll(absent, 'NOT_PROVIDED', this.obstacle());
     sendAll(silent, 'TIMEOUT');
   }
 
@@ -102,18 +104,19 @@ function collect(stream: Stream, sessions: Map<Session, WaitingRequests>): void 
   }
 }
 
-function sendAll(sessions: Map<Session, WaitingRequests>, reason: 'NOT_PROVIDED' | 'TIMEOUT'): void {
+function sendAll(sessions: Map<Session, WaitingRequests>, reason: 'NOT_PROVIDED' | 'TIMEOUT', cause?: string): void {
   for (const [session, codes] of sessions) {
     for (const [code, ranges] of codes) {
       for (let at = 0; at < ranges.length; at += MAX_NUMBERS) {
-        send(session, code, reason, ranges.slice(at, at + MAX_NUMBERS));
+        send(session, code, reason, ranges.slice(at, at + MAX_NUMBERS), cause);
       }
     }
   }
 }
 
-function send(session: Session, code: number, reason: ErrorCode, ranges: number[]): void {
-  const message =
+function send(session: Session, code: number, reason: ErrorCode, ranges: number[], cause: string | undefined): void {
+  const what =
     reason === 'NOT_PROVIDED' ? `no provider for service ${code}` : `the provider of service ${code} has not responded`;
+  const message = cause === undefined ? what : `${what}: ${cause}`;
   session.send({ type: Type.NOTICE, code }, payload.notice.encode({ ranges, code: reason, message }));
 }

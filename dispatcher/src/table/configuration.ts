@@ -62,6 +62,8 @@ export interface ClusterDefinition {
   readonly node: string;
   /** URLs of the NATS servers. */
   readonly servers: readonly string[];
+  /** The JetStream domain. */
+  readonly domain?: string | undefined;
   readonly credentialsFile: string | undefined;
   /** Paths of the PEM files for TLS connections to NATS. */
   readonly tls:

@@ -177,6 +177,8 @@ export class SimLeaseStore implements LeaseStore {
     });
   }
 
+  setDisplaced(): void {}
+
   async close(): Promise<void> {
     this.closed = true;
   }

@@ -39,6 +39,8 @@ export interface MembershipOptions {
    * the new owner.
    */
   readonly onReleased: () => void;
+  /** Called when another process has taken this node's name. */
+  readonly onDisplaced?: () => void;
 }
 
 /**
@@ -71,7 +73,12 @@ export class Membership implements LeaseEvents, TimerOwner {
   private complete = false;
   private connected = false;
   /** Whether another process holds a lease under this node's name. */
-  private displaced = false;
+  displaced = false;
+  private hasJoined = false;
+  /** The leases of the other nodes before the lease store was reloaded. */
+  private beforeReset: readonly Lease[] = [];
+  /** Time before which this node must not join, because nodes without a lease may still serve streams. */
+  private joinsAfter = Number.NEGATIVE_INFINITY;
   private wasFenced = false;
   /**
    * Version of the lease store at which this node announced that it is leaving. `leavesUntil` is the deadline for
@@ -187,7 +194,7 @@ export class Membership implements LeaseEvents, TimerOwner {
     this.nodes.set(node, revision, lease);
     if (lease !== undefined) this.term = Math.max(this.term, lease.term);
     const isOwn = node === this.options.cluster.node;
-    if (isOwn) this.own.received(revision, lease !== undefined);
+    if (isOwn) this.own.received(revision, lease);
     if (!this.complete) return;
     const { state } = this;
     this.history.learn(this.nodes.all());
@@ -230,11 +237,12 @@ export class Membership implements LeaseEvents, TimerOwner {
     if (lease !== undefined && lease.incarnation === this.own.incarnation) {
       if (this.state !== 'joining') return;
       this.move('member');
+      this.hasJoined = true;
       this.history.commit();
       this.own.joined();
       return;
     }
-    if (lease === undefined) this.displaced = false;
+    this.checkName(lease);
     if (this.state === 'leaving') this.finishLeaving();
     if (this.state !== 'member') return;
     const { log, cluster } = this.options;
@@ -243,14 +251,30 @@ export class Membership implements LeaseEvents, TimerOwner {
         { node: cluster.node },
         'evicted from the cluster: the other nodes gave this one up as dead, so it is rejoining',
       );
-    else {
-      this.displaced = true;
-      log.error(
-        { node: cluster.node },
-        'another dispatcher has the name of this node, which now owns no streams: use unique node names',
-      );
-    }
     this.rejoin();
+  }
+
+  /**
+   * Checks whether another process holds the lease with this node's name. Only a process that has just started may
+   * replace such a lease, so a process that returns from an outage never displaces its successor.
+   */
+  private checkName(lease: Lease | undefined): void {
+    const displaced = this.hasJoined && lease !== undefined && !this.own.isWrittenHere(lease);
+    if (displaced === this.displaced) return;
+    this.displaced = displaced;
+    const { log, cluster, onDisplaced } = this.options;
+    const { node, members } = cluster;
+    members.setDisplaced(displaced);
+    if (!displaced) {
+      log.info({ node }, 'the name of this node is free again: rejoining');
+      return;
+    }
+    log.error(
+      { node },
+      'another dispatcher has the name of this node, which now serves nothing: use unique node names',
+    );
+    this.own.end();
+    onDisplaced?.();
   }
 
   /**
@@ -266,14 +290,16 @@ export class Membership implements LeaseEvents, TimerOwner {
 
   private join(): void {
     if (!this.complete || !this.connected || this.pending || this.displaced) return;
-    if (this.own.incarnation !== '') return;
+    if (this.own.incarnation !== '' || this.now() < this.joinsAfter) return;
     const { random } = this.options.context;
     const isAlone = ![...this.nodes.others()].some(({ share }) => share > 0);
     this.own.begin(hexText(random.bytes(8)), isAlone);
   }
 
-  onComplete(): void {
+  onComplete(hasLostLeases = false): void {
     this.complete = true;
+    this.checkName(this.nodes.get(this.options.cluster.node)?.lease);
+    this.outwaitLostLeases(hasLostLeases);
     this.history.learn(this.nodes.all());
     this.nodes.restartTimeouts();
     this.term++;
@@ -281,10 +307,25 @@ export class Membership implements LeaseEvents, TimerOwner {
     this.ownersChanged();
   }
 
+  /**
+   * With `alone: "stop"`, postpones joining if leases have vanished from the store. Their holders may not have noticed
+   * yet, and serve their streams until the leases would have expired.
+   */
+  private outwaitLostLeases(hasLostLeases: boolean): void {
+    const { cluster, log } = this.options;
+    const lost = this.beforeReset.filter(({ node }) => this.nodes.get(node) === undefined);
+    this.beforeReset = [];
+    if (cluster.alone !== 'stop' || (lost.length === 0 && !hasLostLeases)) return;
+    const ms = Math.max(cluster.lease, ...lost.map(({ duration }) => duration));
+    this.joinsAfter = Math.max(this.joinsAfter, this.now() + ms);
+    log.warn({ node: cluster.node, ms }, 'leases have vanished from NATS: joining after they have expired');
+  }
+
   onReset(): void {
+    if (this.complete) this.beforeReset = [...this.nodes.others()];
     this.complete = false;
     this.nodes.clear();
-    this.own.received(0, false);
+    this.own.reset();
     // The lease store may have been recreated, in which case its version numbers restart at 1.
     this.revision = 0;
     this.acted = 0;

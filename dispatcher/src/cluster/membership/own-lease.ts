@@ -20,8 +20,14 @@ export class OwnLease {
   /** Random ID of the current membership. Empty if the node neither holds nor requests a lease. */
   incarnation = '';
   share = 0;
-  /** Latest version number of this node's lease in the lease store. */
+  /** Latest version number of the lease with this node's name in the lease store. */
   private revision = 0;
+  /** Whether this process wrote that version. */
+  private isOwn = false;
+  /** Incremented when the lease store is reloaded, which invalidates the result of a write in flight. */
+  private resets = 0;
+  /** The write in flight, or the last write. */
+  private lastWrite: Promise<void> = Promise.resolve();
   /** Version number of the latest write or removal of this lease that the lease store has reported. */
   private receivedRevision = 0;
   private writing = false;
@@ -67,17 +73,32 @@ export class OwnLease {
     this.write();
   }
 
-  /** Removes the lease, so that other nodes need not wait for it to expire. */
+  /** Removes the lease, so that other nodes need not wait for it to expire. Leaves a successor's lease alone. */
   async remove(): Promise<void> {
     const { members, node } = this.cluster;
     this.incarnation = '';
-    if (this.revision > 0) await members.remove(node, this.revision);
+    if (this.writing) await this.lastWrite;
+    if (this.revision > 0 && this.isOwn) await members.remove(node, this.revision);
   }
 
   /** Records that the lease was written or removed, by this node or by another node. */
-  received(revision: number, exists: boolean): void {
+  received(revision: number, lease: Lease | undefined): void {
     this.receivedRevision = revision;
-    this.revision = exists ? Math.max(this.revision, revision) : 0;
+    if (revision < this.revision) return;
+    this.revision = lease === undefined ? 0 : revision;
+    this.isOwn = lease !== undefined && this.isWrittenHere(lease);
+  }
+
+  /** Whether this process wrote the lease. Each process has its own key. */
+  isWrittenHere({ key }: Lease): boolean {
+    return key === this.describe().key;
+  }
+
+  /** Forgets the lease, because the lease store is being reloaded. */
+  reset(): void {
+    this.resets++;
+    this.revision = 0;
+    this.receivedRevision = 0;
   }
 
   /**
@@ -101,14 +122,14 @@ export class OwnLease {
       return;
     }
     const { node, lease: duration, addresses, members } = this.cluster;
-    const { incarnation, share } = this;
+    const { incarnation, share, resets } = this;
     const sentAt = this.now();
     this.writing = true;
     this.changed = false;
     this.nextWrite = sentAt + duration / RENEWALS;
     const lease = { node, incarnation, duration, share, addresses, ...this.describe(), ...this.progress() };
-    members.write(lease, this.revision).then(
-      (revision) => this.written(revision, sentAt, incarnation),
+    this.lastWrite = members.write(lease, this.revision).then(
+      (revision) => (resets === this.resets ? this.written(revision, sentAt, incarnation) : this.failed()),
       () => this.failed(),
     );
   }
@@ -117,7 +138,10 @@ export class OwnLease {
     this.writing = false;
     // Ignore the result of this write if the lease store has already reported a later change, such as the removal of
     // the lease.
-    if (revision > this.receivedRevision) this.revision = Math.max(this.revision, revision);
+    if (revision > this.receivedRevision) {
+      this.revision = Math.max(this.revision, revision);
+      this.isOwn = true;
+    }
     if (incarnation === this.incarnation) this.fence.renewed(sentAt);
     if (this.changed) this.write();
   }

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { ConnectionOptions, Msg, NatsConnection as NatsClient } from '@nats-io/transport-node';
+import type { JetStreamManager } from '@nats-io/jetstream';
+import type { ConnectionOptions, Msg, NatsConnection as NatsClient, Subscription } from '@nats-io/transport-node';
 import type { Log } from '@trunkline/proto';
 
 /** Server addresses and credentials for the NATS connection. */
@@ -9,6 +10,12 @@ export interface NatsOptions {
   readonly servers: readonly string[];
   readonly credentialsFile?: string | undefined;
   readonly tls?: NatsTls | undefined;
+  /** The JetStream domain, if JetStream runs behind a leaf node connection. */
+  readonly domain?: string | undefined;
+  /** Duration of the node's lease, in ms, from which the timeouts are derived. */
+  readonly lease?: number;
+  /** What the connection carries, such as `leases`. Shown in the log and in the server's list of connections. */
+  readonly purpose?: string;
 }
 
 /** Paths of the PEM files for a TLS connection to NATS. */
@@ -29,23 +36,34 @@ export interface NatsUser {
 
 /** Delay between connection attempts, in ms. */
 const RECONNECT_DELAY_MS = 250;
-/** Timeout for connecting to one NATS server, in ms. */
-const CONNECT_TIMEOUT_MS = 3000;
-/** Interval between pings to the NATS server, in ms. The client's default takes minutes to detect a dead server. */
-const PING_INTERVAL_MS = 2000;
-const MAX_PINGS = 2;
+const DEFAULT_LEASE_MS = 10_000;
+/** Timeout for connecting to one NATS server, as a fraction of the lease. A connection takes several round trips. */
+const CONNECT_TIMEOUT = 2 / 5;
+/**
+ * Interval between pings to the NATS server, as a fraction of the lease. The client's default takes minutes to detect a
+ * dead server.
+ */
+const PING_INTERVAL = 1 / 5;
+/** Number of ping intervals without an answer or any other data after which the server is considered dead. */
+const MAX_SILENT_PINGS = 2;
 
 /**
- * A node's connection to NATS, which fails over between servers and reconnects indefinitely. One wildcard subscription
- * receives all messages for the node. It is created before the connection is reported as up, so no reply is missed.
+ * A node's connection to NATS, which fails over between servers and reconnects indefinitely. Subscriptions are created
+ * before the connection is reported as up, so no reply is missed. All replies arrive below `trunkline.<cluster>.`, so
+ * that NATS permissions can hide them from other users of the account.
  */
 export class NatsConnection {
   /** The NATS client, or undefined while disconnected. */
   client: NatsClient | undefined = undefined;
   private current: NatsClient | undefined = undefined;
   private readonly users: NatsUser[] = [];
-  private readonly receivers = new Map<string, NatsReceiver>();
-  private readonly prefix: string;
+  /** Message handlers by subject. */
+  private readonly handlers = new Map<string, (message: Msg) => void>();
+  private subscriptions: Subscription[] = [];
+  private isMuted = false;
+  /** Number of bytes that had been received at the last ping. */
+  private bytesAtPing = 0;
+  private silentPings = 0;
   private readonly closing = new AbortController();
   private readonly run: Promise<void>;
   /** The last error logged, used to suppress repeats during an outage. */
@@ -57,7 +75,6 @@ export class NatsConnection {
     readonly node: string,
     private readonly log: Log,
   ) {
-    this.prefix = this.subjectOf(node, '');
     this.run = this.stayConnected();
   }
 
@@ -66,8 +83,61 @@ export class NatsConnection {
     return `trunkline.${this.cluster}.${node}.${rest}`;
   }
 
+  /** Duration of the node's lease, in ms. */
+  get lease(): number {
+    return this.options.lease ?? DEFAULT_LEASE_MS;
+  }
+
+  /** Receives one kind of the messages that are addressed to this node. */
   receive(kind: string, receiver: NatsReceiver): void {
-    this.receivers.set(kind, receiver);
+    const subject = this.subjectOf(this.node, kind);
+    const handler = (message: Msg) => receiver(message.subject.slice(subject.length + 1), message);
+    this.subscribe(subject, handler);
+    this.subscribe(`${subject}.>`, handler);
+  }
+
+  /** Subscribes to a subject for the lifetime of the connection. */
+  subscribe(subject: string, handler: (message: Msg) => void): void {
+    this.handlers.set(subject, handler);
+    this.listen(subject, handler);
+  }
+
+  /** Suspends or restores the subscriptions of `receive` and `subscribe`. JetStream requests continue to work. */
+  mute(isMuted: boolean): void {
+    if (isMuted === this.isMuted) return;
+    this.isMuted = isMuted;
+    for (const subscription of this.subscriptions) subscription.unsubscribe();
+    this.listenToAll();
+  }
+
+  private listenToAll(): void {
+    this.subscriptions = [];
+    for (const [subject, handler] of this.handlers) this.listen(subject, handler);
+  }
+
+  private listen(subject: string, handler: (message: Msg) => void): void {
+    if (this.isMuted || this.current?.isClosed() !== false) return;
+    const callback = (error: Error | null, message: Msg) => {
+      if (error === null) this.guard(() => handler(message));
+      else this.logError(error.message);
+    };
+    this.subscriptions.push(this.current.subscribe(subject, { callback }));
+  }
+
+  /** Returns the JetStream API in the configured domain. `timeout` applies to each request, in ms. */
+  async jetStream(client: NatsClient, timeout: number): Promise<JetStreamManager> {
+    const { jetstreamManager } = await import('@nats-io/jetstream');
+    const { domain } = this.options;
+    return jetstreamManager(client, { timeout, checkAPI: false, ...(domain !== undefined && { domain }) });
+  }
+
+  /**
+   * Returns the subject to publish to in order to write a key of a bucket. `$KV` subjects do not cross a leaf node
+   * connection, so a write to another domain goes through the API of that domain.
+   */
+  writeSubjectOf(keySubject: string): string {
+    const { domain } = this.options;
+    return domain === undefined ? keySubject : `$JS.${domain}.API.${keySubject}`;
   }
 
   addUser(user: NatsUser): void {
@@ -93,15 +163,27 @@ export class NatsConnection {
   }
 
   /** Reconnects to a different NATS server, if more than one server is known. */
-  changeServer(): void {
+  changeServer(reason: string): void {
     const { client } = this;
     if (client === undefined || Math.max(this.options.servers.length, client.info?.connect_urls?.length ?? 0) < 2)
       return;
-    this.log.warn(
-      { server: client.getServer() },
-      'the lease store is unavailable on this NATS server: trying another server',
-    );
+    this.log.warn({ server: client.getServer(), purpose: this.options.purpose }, `${reason}: trying another server`);
+    this.reconnect(client);
+  }
+
+  private reconnect(client: NatsClient): void {
     client.reconnect().catch((error: Error) => this.logError(error.message));
+  }
+
+  /**
+   * Reconnects if the server has been silent for several pings. Any data counts as a sign of life, because on a slow
+   * link the answer to a ping waits behind the data.
+   */
+  private pinged(client: NatsClient, unanswered: number): void {
+    const { inBytes } = client.stats();
+    this.silentPings = unanswered > 0 && inBytes === this.bytesAtPing ? this.silentPings + 1 : 0;
+    this.bytesAtPing = inBytes;
+    if (this.silentPings >= MAX_SILENT_PINGS) this.reconnect(client);
   }
 
   private async stayConnected(): Promise<void> {
@@ -125,17 +207,14 @@ export class NatsConnection {
     }
     this.current = client;
     const changes = client.status();
-    const callback = (error: Error | null, message: Msg) => {
-      if (error === null) this.received(message);
-      else this.logError(error.message);
-    };
-    client.subscribe(`${this.prefix}>`, { callback });
+    this.listenToAll();
     try {
       await client.flush();
       this.up(client);
       for await (const change of changes) {
         if (change.type === 'disconnect') this.down('connection lost');
         else if (change.type === 'reconnect') this.up(client);
+        else if (change.type === 'ping') this.pinged(client, change.pendingPings - 1);
         else if (change.type === 'error') this.logError(change.error.message);
       }
     } finally {
@@ -147,15 +226,17 @@ export class NatsConnection {
 
   private async clientOptions(): Promise<ConnectionOptions> {
     const { credsAuthenticator } = await import('@nats-io/transport-node');
-    const { servers, credentialsFile, tls } = this.options;
+    const { servers, credentialsFile, tls, purpose = '' } = this.options;
     const urls = servers.map(parseServerUrl);
     const { user, pass, token } = urls[0]!;
     return {
       servers: urls.map(({ server }) => server),
-      name: `trunkline ${this.cluster} ${this.node}`,
-      timeout: CONNECT_TIMEOUT_MS,
-      pingInterval: PING_INTERVAL_MS,
-      maxPingOut: MAX_PINGS,
+      name: `trunkline ${this.cluster} ${this.node} ${purpose}`.trimEnd(),
+      inboxPrefix: this.subjectOf(this.node, 'inbox'),
+      timeout: Math.ceil(this.lease * CONNECT_TIMEOUT),
+      pingInterval: Math.ceil(this.lease * PING_INTERVAL),
+      // `pinged` detects a dead server instead of the client.
+      maxPingOut: Number.MAX_SAFE_INTEGER,
       maxReconnectAttempts: -1,
       reconnectTimeWait: RECONNECT_DELAY_MS,
       ignoreAuthErrorAbort: true,
@@ -171,33 +252,22 @@ export class NatsConnection {
     if (this.client !== undefined) return;
     this.client = client;
     this.lastError = '';
-    this.log.info({ server: client.getServer() }, 'connected to NATS');
+    this.log.info({ server: client.getServer(), purpose: this.options.purpose }, 'connected to NATS');
     for (const user of this.users) this.guard(() => user.connected(client));
   }
 
   private down(reason: string): void {
     if (this.client === undefined) return;
     this.client = undefined;
-    if (!this.closing.signal.aborted) this.log.warn({ reason }, 'no connection to NATS');
+    if (!this.closing.signal.aborted) this.log.warn({ reason, purpose: this.options.purpose }, 'no connection to NATS');
     for (const user of this.users) this.guard(() => user.disconnected(reason));
   }
 
   private logError(trouble: string): void {
     if (trouble === this.lastError || this.closing.signal.aborted) return;
     this.lastError = trouble;
-    this.log.warn(
-      { servers: this.options.servers.map((server) => parseServerUrl(server).server), reason: trouble },
-      'NATS',
-    );
-  }
-
-  private received(message: Msg): void {
-    const { subject } = message;
-    const start = this.prefix.length;
-    const dot = subject.indexOf('.', start);
-    const kind = dot < 0 ? subject.slice(start) : subject.slice(start, dot);
-    const receiver = this.receivers.get(kind);
-    if (receiver !== undefined) this.guard(() => receiver(dot < 0 ? '' : subject.slice(dot + 1), message));
+    const { servers, purpose } = this.options;
+    this.log.warn({ servers: servers.map((server) => new URL(server).host), purpose, reason: trouble }, 'NATS');
   }
 
   /** Logs exceptions from `action`. The NATS client would close its connection if a callback threw. */

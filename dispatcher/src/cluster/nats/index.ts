@@ -4,6 +4,7 @@ import { dispatcherVersion } from '../../version.js';
 import type { ClusterOptions } from '../ports.js';
 import { NatsConnection } from './connection.js';
 import { NatsLeaseStore } from './lease-store.js';
+import { PartitionCheck } from './partition-check.js';
 import { NATS, NatsTransport } from './transport.js';
 
 /** The NATS-based lease store and transport that a dispatcher needs to join a cluster. */
@@ -11,7 +12,7 @@ export interface ClusterRuntime {
   readonly options: ClusterOptions;
   /** The dispatcher's transport, extended with `nats:` node addresses. */
   readonly transport: Transport;
-  /** Closes the NATS connection. Call after the dispatcher has stopped. */
+  /** Closes the NATS connections. Call after the dispatcher has stopped. */
   close(): Promise<void>;
 }
 
@@ -21,15 +22,19 @@ export interface ClusterRuntime {
  */
 export async function openCluster(definition: ClusterDefinition, others: Transport, log: Log): Promise<ClusterRuntime> {
   await loadClient();
-  const { name, node, servers, credentialsFile, tls, replicas, address, lease, grace, alone } = definition;
-  const connection = new NatsConnection({ servers, credentialsFile, tls }, name, node, log);
-  const nodes = new NatsTransport(connection, { log });
+  const { name, node, replicas, address, lease, grace, alone } = definition;
+  const connect = (purpose: string) => new NatsConnection({ ...definition, purpose }, name, node, log);
+  // Leases have a connection of their own, so that a renewal never waits behind responses.
+  const leases = connect('leases');
+  const data = connect('data');
+  const partitions = new PartitionCheck(leases, data);
+  const nodes = new NatsTransport(data, { log });
   const here = `${NATS}${node}`;
   return {
     options: {
       node,
       version: dispatcherVersion,
-      members: new NatsLeaseStore(connection, replicas, log),
+      members: new NatsLeaseStore(leases, replicas, log, (isDisplaced) => data.mute(isDisplaced)),
       listen: [here],
       addresses: address === undefined ? [here] : [address, here],
       lease,
@@ -39,7 +44,8 @@ export async function openCluster(definition: ClusterDefinition, others: Transpo
     transport: combineTransports(nodes, others),
     close: async () => {
       nodes.close();
-      await connection.close();
+      partitions.close();
+      await Promise.all([leases.close(), data.close()]);
     },
   };
 }

@@ -1,33 +1,29 @@
-import type { ConsumerConfig, JetStreamClient, JetStreamManager, StreamConfig, StreamInfo } from '@nats-io/jetstream';
+import type { ConsumerConfig, JetStreamClient, JetStreamManager } from '@nats-io/jetstream';
 import type { Msg, NatsConnection as NatsClient, Subscription } from '@nats-io/transport-node';
 import type { Log } from '@trunkline/proto';
 import { readLease, writeLease } from '../membership/lease-codec.js';
 import type { Lease, LeaseEvents, LeaseStore } from '../ports.js';
 import { BucketWatch, parseMetadata } from './bucket-watch.js';
 import type { NatsConnection } from './connection.js';
+import { LeaseBucket } from './lease-bucket.js';
+import { Presence } from './presence.js';
 
-/** Timeout for a write to the NATS key-value bucket that stores the leases, in ms. */
-const TIMEOUT = 1000;
-/** If a lease write does not show up in the NATS key-value watch within this time, the watch is restarted. In ms. */
-const ECHO = 1000;
+/**
+ * Timeout for a JetStream request, and for a write to show up in the watch, as a fraction of the lease. A renewal that
+ * times out can still be repeated before the node fences itself.
+ */
+const TIMEOUT = 1 / 3;
 /** Initial backoff before restarting a failed NATS key-value watch, in ms. */
 const INITIAL_BACKOFF_MS = 100;
-const MAX_BACKOFF_MS = 5000;
+/** Maximum backoff before restarting a failed watch, as a fraction of the lease. */
+const MAX_BACKOFF = 1 / 4;
 /**
- * Time for which operations on a NATS server must keep failing before this node tries another server, in ms. The value
- * is longer than a JetStream leader election.
+ * Minimum time for which operations on a NATS server must keep failing before this node tries another server, in ms.
+ * The value is longer than a JetStream leader election.
  */
 const SERVER_CUT_OFF = 10_000;
-/** Intervals between pings to other nodes, in ms. `PING_ABSENT` applies while any node is disconnected from NATS. */
-const PING = 250;
-const PING_ABSENT = 100;
 /** Inactivity timeout after which NATS deletes the JetStream consumer that watches the leases, in nanoseconds. */
 const CONSUMER_INACTIVITY_NS = 30_000_000_000;
-/**
- * Number of past values that the NATS key-value store keeps for each lease, so that a node can catch up after a short
- * outage. NATS allows at most 64.
- */
-const HISTORY = 64;
 const OPERATION = 'KV-Operation';
 const NOTHING = new Uint8Array(0);
 
@@ -46,41 +42,46 @@ export class NatsLeaseStore implements LeaseStore {
    * needs this number.
    */
   private readonly removals = new Map<string, number>();
-  private readonly nodes = new Set<string>();
-  private readonly absent = new Set<string>();
-  private readonly stream: string;
-  private readonly subjects: string;
+  private readonly bucket: LeaseBucket;
+  private readonly presence: Presence;
+  private readonly timeout: number;
+  /** Number of resets so far. The result of a write that began before a reset says nothing about the current bucket. */
+  private resets = 0;
+  /** Whether the bucket was found empty although other nodes are running. */
+  private hasLostLeases = false;
   /** Counter that identifies the current JetStream consumer. */
   private reader = 0;
   private subscription: Subscription | undefined = undefined;
   private backoff = INITIAL_BACKOFF_MS;
   private retryTimer: NodeJS.Timeout | undefined = undefined;
   private echoTimer: NodeJS.Timeout | undefined = undefined;
-  private pingTimer: NodeJS.Timeout | undefined = undefined;
   private closed = false;
   private lastError = '';
   /** Time since which every operation on the current NATS server has failed, in ms. */
   private failingSince: number | undefined = undefined;
   private readonly run = Math.floor(performance.timeOrigin + performance.now()).toString(36);
 
+  /** @param onDisplaced Called when another process takes this node's name, and again when the name is free. */
   constructor(
     private readonly connection: NatsConnection,
-    private readonly replicas: number,
+    replicas: number,
     private readonly log: Log,
+    private readonly onDisplaced: (isDisplaced: boolean) => void = () => {},
   ) {
-    const bucket = `trunkline_${connection.cluster}`;
-    this.stream = `KV_${bucket}`;
-    this.subjects = `$KV.${bucket}.`;
-    connection.receive('absent', (node) => {
-      this.absent.add(node);
-      if (this.nodes.has(node)) this.events?.onAbsent(node);
-    });
+    this.bucket = new LeaseBucket(connection.cluster, replicas, log);
+    this.presence = new Presence(connection, (node) => this.events?.onAbsent(node));
+    this.timeout = Math.ceil(connection.lease * TIMEOUT);
   }
 
   open(events: LeaseEvents): void {
     this.events = events;
     this.connection.addUser(this);
-    this.ping();
+    this.presence.start();
+  }
+
+  setDisplaced(isDisplaced: boolean): void {
+    this.connection.mute(isDisplaced);
+    this.onDisplaced(isDisplaced);
   }
 
   connected(client: NatsClient): void {
@@ -106,19 +107,30 @@ export class NatsLeaseStore implements LeaseStore {
     const { client, reader } = this;
     if (client === undefined || this.closed) return;
     try {
-      const { manager, last } = await this.openBucket(client);
+      const manager = await this.connection.jetStream(client, this.timeout);
+      const { state } = await this.bucket.open(manager);
+      const hasLostLeases = state.messages === 0 && (await this.presence.hasMembers(client, this.timeout));
       if (reader !== this.reader) return;
-      if (last < this.watch.revision) this.reset();
-      const subject = `_INBOX.${this.nameOf(reader)}`;
+      this.hasLostLeases ||= hasLostLeases;
+      this.manager = manager;
+      this.writer = manager.jetstream();
+      const { revision, complete } = this.watch;
+      // A load that was interrupted cannot be resumed, because it skips the entries that have been replaced.
+      if (revision > 0 && (!complete || revision > state.last_seq || revision < state.first_seq)) this.reset();
+      const subject = this.connection.subjectOf(this.connection.node, `leases.${this.nameOf(reader)}`);
       this.watch.begin(this.nameOf(reader));
       const callback = (error: Error | null, message: Msg) => {
         if (error === null) this.connection.guard(() => this.received(message));
       };
       this.subscription = client.subscribe(subject, { callback });
-      const { num_pending, delivered } = await manager.consumers.add(this.stream, await this.consumer(reader, subject));
+      const isResumed = this.watch.revision > 0;
+      const config = await this.consumer(reader, subject);
+      const { num_pending, delivered } = await manager.consumers.add(this.bucket.stream, config);
       if (reader !== this.reader) return;
       this.lastError = '';
-      if (num_pending + delivered.consumer_seq === 0) this.complete();
+      if (num_pending + delivered.consumer_seq > 0) return;
+      if (isResumed) this.reload('a lease has disappeared from the bucket');
+      else this.complete();
     } catch (error) {
       if (reader === this.reader) this.restartWatch((error as Error).message);
     }
@@ -134,12 +146,12 @@ export class NatsLeaseStore implements LeaseStore {
     const start =
       revision === 0
         ? { deliver_policy: DeliverPolicy.LastPerSubject }
-        : { deliver_policy: DeliverPolicy.StartSequence, opt_start_seq: revision + 1 };
+        : { deliver_policy: DeliverPolicy.StartSequence, opt_start_seq: revision };
     return {
       ...start,
       name: this.nameOf(reader),
       deliver_subject: subject,
-      filter_subject: `${this.subjects}>`,
+      filter_subject: `${this.bucket.subjects}>`,
       ack_policy: AckPolicy.None,
       inactive_threshold: CONSUMER_INACTIVITY_NS,
       mem_storage: true,
@@ -150,12 +162,20 @@ export class NatsLeaseStore implements LeaseStore {
   /** Restarts the NATS key-value watch with exponential backoff. */
   private restartWatch(reason: string): void {
     if (this.closed || this.retryTimer !== undefined) return;
-    if (reason !== this.lastError) this.log.warn({ bucket: this.stream, reason }, 'restarting the lease watch');
+    if (reason !== this.lastError) this.log.warn({ bucket: this.bucket.stream, reason }, 'restarting the lease watch');
     this.lastError = reason;
     this.retryTimer = setTimeout(() => void this.read(), this.backoff);
-    this.backoff = Math.min(MAX_BACKOFF_MS, this.backoff * 2);
+    this.backoff = Math.min(this.connection.lease * MAX_BACKOFF, this.backoff * 2);
     this.failingSince ??= performance.now();
-    if (performance.now() - this.failingSince >= SERVER_CUT_OFF) this.connection.changeServer();
+    if (performance.now() - this.failingSince >= Math.max(SERVER_CUT_OFF, this.connection.lease))
+      this.connection.changeServer('the lease store is unavailable on this NATS server');
+  }
+
+  /** Discards all known leases and loads them again. */
+  private reload(reason: string): void {
+    this.forgetReader();
+    this.reset();
+    this.restartWatch(reason);
   }
 
   private forgetReader(): void {
@@ -166,58 +186,10 @@ export class NatsLeaseStore implements LeaseStore {
       this.subscription = undefined;
       // Deletion is best effort: the server also removes an inactive consumer automatically.
       if (this.client !== undefined) {
-        this.manager?.consumers.delete(this.stream, this.nameOf(this.reader)).catch(() => {});
+        this.manager?.consumers.delete(this.bucket.stream, this.nameOf(this.reader)).catch(() => {});
       }
     }
     this.reader++;
-  }
-
-  /**
-   * Opens the NATS key-value bucket, creating it if necessary. Also returns the revision number of the bucket's latest
-   * change.
-   */
-  private async openBucket(client: NatsClient): Promise<{ manager: JetStreamManager; last: number }> {
-    const { jetstreamManager } = await import('@nats-io/jetstream');
-    const manager = await jetstreamManager(client, { timeout: TIMEOUT * 2, checkAPI: false });
-    const { config, state } = await this.findBucket(manager);
-    if (config.num_replicas < this.replicas) {
-      await manager.streams.update(this.stream, { num_replicas: this.replicas });
-      this.log.info(
-        { bucket: this.stream, replicas: this.replicas },
-        'increased the replica count of the lease bucket',
-      );
-    }
-    this.manager = manager;
-    this.writer = manager.jetstream();
-    return { manager, last: state.last_seq };
-  }
-
-  private async findBucket(manager: JetStreamManager): Promise<StreamInfo> {
-    const { JetStreamApiCodes, JetStreamApiError } = await import('@nats-io/jetstream');
-    try {
-      return await manager.streams.info(this.stream);
-    } catch (error) {
-      if (!(error instanceof JetStreamApiError) || error.code !== JetStreamApiCodes.StreamNotFound) throw error;
-      return manager.streams.add(await this.bucket());
-    }
-  }
-
-  private async bucket(): Promise<Partial<StreamConfig> & { name: string }> {
-    const { DiscardPolicy, RetentionPolicy, StorageType } = await import('@nats-io/jetstream');
-    return {
-      name: this.stream,
-      description: `Nodes of the Trunkline cluster ${this.connection.cluster}`,
-      subjects: [`${this.subjects}>`],
-      max_msgs_per_subject: HISTORY,
-      retention: RetentionPolicy.Limits,
-      discard: DiscardPolicy.New,
-      storage: StorageType.File,
-      num_replicas: this.replicas,
-      allow_rollup_hdrs: true,
-      deny_delete: true,
-      // Reads must be served by the stream leader, because a replica could be out of date.
-      allow_direct: false,
-    };
   }
 
   private received(message: Msg): void {
@@ -230,20 +202,18 @@ export class NatsLeaseStore implements LeaseStore {
       return;
     }
     if (step === 'restart') {
-      this.reset();
-      this.restartWatch('lease updates were missed');
+      this.reload('lease updates were missed');
       return;
     }
-    const node = message.subject.slice(this.subjects.length);
+    const node = message.subject.slice(this.bucket.subjects.length);
     const isRemoved = message.headers?.has(OPERATION) || message.headers?.has('Nats-Marker-Reason');
     const lease = isRemoved ? undefined : readLease(node, message.data);
     if (lease === undefined && !isRemoved)
       this.log.warn({ node, revision: metadata.revision }, 'ignoring an invalid lease');
     if (isRemoved) this.removals.set(node, metadata.revision);
     else this.removals.delete(node);
-    if (lease === undefined) this.nodes.delete(node);
-    else this.nodes.add(node);
-    this.absent.delete(node);
+    if (lease === undefined) this.presence.nodes.delete(node);
+    else this.presence.nodes.add(node);
     if (lease !== undefined || this.watch.complete) this.events?.onLease(node, metadata.revision, lease);
     if (metadata.pending === 0) this.complete();
   }
@@ -252,14 +222,18 @@ export class NatsLeaseStore implements LeaseStore {
     this.backoff = INITIAL_BACKOFF_MS;
     if (this.watch.complete) return;
     this.watch.complete = true;
-    this.events?.onComplete();
+    this.events?.onComplete(this.hasLostLeases && this.presence.nodes.size === 0);
+    this.hasLostLeases = false;
   }
 
   /** Discards all known leases, so that the next watch reloads every lease from NATS. */
   private reset(): void {
+    this.resets++;
+    clearTimeout(this.echoTimer);
+    this.echoTimer = undefined;
     this.watch.forget();
     this.removals.clear();
-    this.nodes.clear();
+    this.presence.nodes.clear();
     this.events?.onReset();
   }
 
@@ -274,26 +248,44 @@ export class NatsLeaseStore implements LeaseStore {
   }
 
   private async put(node: string, data: Uint8Array, previous: number, isRemoval: boolean): Promise<number> {
-    const { writer, client } = this;
-    if (writer === undefined || client === undefined) throw new Error('no connection to NATS');
+    const { writer, client, manager, resets } = this;
+    if (writer === undefined || client === undefined || manager === undefined) throw new Error('no connection to NATS');
     const lastSubjectSequence = previous === 0 ? (this.removals.get(node) ?? 0) : previous;
+    const known = this.watch.revision;
     const { headers } = await import('@nats-io/transport-node');
     const more = headers();
     if (isRemoval) more.set(OPERATION, 'DEL');
-    try {
-      const options = { expect: { lastSubjectSequence }, timeout: TIMEOUT, headers: more };
-      const { seq } = await writer.publish(`${this.subjects}${node}`, data, options);
-      this.failingSince = undefined;
-      this.expect(seq);
-      return seq;
-    } catch (error) {
-      const found = /wrong last sequence: (\d+)/.exec((error as Error).message);
-      // After a compare-and-set conflict, NATS reports the key's current revision. If that revision is newer than
-      // expected, wait for the watch to deliver it. If it is older, the bucket was recreated, so restart the watch.
-      if (found !== null && Number(found[1]) >= lastSubjectSequence) this.expect(Number(found[1]));
-      else if (this.client === client) this.restartWatch((error as Error).message);
+    const subject = this.connection.writeSubjectOf(this.bucket.subjects + node);
+    const options = { expect: { lastSubjectSequence }, timeout: this.timeout, headers: more };
+    const { seq } = await writer.publish(subject, data, options).catch((error: Error) => {
+      if (this.client === client && this.resets === resets) this.failed(error, node, lastSubjectSequence);
       throw error;
+    });
+    if (this.resets === resets && seq <= known) this.reload('the lease bucket has been restored to an earlier state');
+    if (this.resets !== resets) throw new Error('the lease bucket has been reloaded');
+    this.failingSince = undefined;
+    if (!isRemoval) this.presence.announce();
+    this.expect(seq);
+    void this.bucket.replicate(manager);
+    return seq;
+  }
+
+  /** Handles a failed write that expected the given revision of a node's key. */
+  private failed({ name, message }: Error, node: string, expected: number): void {
+    const conflict = /wrong last sequence(?:: (\d+))?/.exec(message);
+    if (conflict === null) {
+      // A single timeout does not indicate a broken watch, and restarting the watch over a slow link takes a long time.
+      if (name === 'TimeoutError' && this.failingSince === undefined) this.failingSince = performance.now();
+      else this.restartWatch(message);
+      return;
     }
+    // NATS reports the key's current revision, unless another write to the key is still being replicated.
+    if (conflict[1] === undefined) return;
+    const current = Number(conflict[1]);
+    if (current >= expected) this.expect(current);
+    // Delete markers may be discarded without notice, for example by `nats kv compact`.
+    else if (current === 0 && this.removals.get(node) === expected) this.removals.delete(node);
+    else this.reload('a lease has disappeared from the bucket');
   }
 
   /**
@@ -305,31 +297,13 @@ export class NatsLeaseStore implements LeaseStore {
     this.echoTimer = setTimeout(() => {
       this.echoTimer = undefined;
       if (this.client !== undefined && this.watch.revision < revision) this.restartWatch('the lease watch has stalled');
-    }, ECHO);
-  }
-
-  // ---- Presence ----
-
-  /** Pings the other nodes. NATS replies at once with "no responders" for a node that is disconnected. */
-  private ping(): void {
-    if (this.closed) return;
-    const { connection } = this;
-    const wasAbsent = this.absent.size > 0;
-    this.absent.clear();
-    for (const node of this.nodes) {
-      if (node === connection.node) continue;
-      connection.publish(
-        connection.subjectOf(node, 'ping'),
-        NOTHING,
-        connection.subjectOf(connection.node, `absent.${node}`),
-      );
-    }
-    this.pingTimer = setTimeout(() => this.ping(), wasAbsent ? PING_ABSENT : PING);
+    }, this.timeout);
   }
 
   async close(): Promise<void> {
     this.closed = true;
-    for (const timer of [this.retryTimer, this.echoTimer, this.pingTimer]) clearTimeout(timer);
+    clearTimeout(this.echoTimer);
+    this.presence.stop();
     this.forgetReader();
     await this.client?.flush().catch(() => {});
   }

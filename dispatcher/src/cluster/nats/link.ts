@@ -1,4 +1,4 @@
-import { joinBytes, type Link, type LinkEvents } from '@trunkline/proto';
+import { Fifo, joinBytes, type Link, type LinkEvents } from '@trunkline/proto';
 import type { NatsPort } from './transport.js';
 
 /** The part of `NatsTransport` that a link uses. */
@@ -11,6 +11,22 @@ export interface NatsLinkOwner {
 /** Initial backoff before an outgoing link retries an unreachable node, in ms. */
 const INITIAL_BACKOFF_MS = 100;
 const MAX_BACKOFF_MS = 2000;
+/**
+ * Maximum number of unacknowledged bytes of large batches. All links of a node share one NATS connection, so without a
+ * limit, one large batch on a slow network would delay the heartbeats of all other links.
+ */
+const WINDOW = 1024 * 1024;
+/** Size of the fragments of a large batch if the peer acknowledges them, in bytes. */
+const PACED_PART = 128 * 1024;
+/** Time without an acknowledgement after which a fragment counts as lost, in ms. */
+const STALL_MS = 10_000;
+const NOTHING = new Uint8Array(0);
+
+/** A NATS message that waits for room in the window. */
+interface Outgoing {
+  readonly subject: string;
+  readonly data: Uint8Array;
+}
 
 /** A link to another node over NATS. A lost message breaks the link, as it would break a socket. */
 export class NatsLink implements Link {
@@ -27,11 +43,20 @@ export class NatsLink implements Link {
   private retry: NodeJS.Timeout | undefined = undefined;
   private backoff = INITIAL_BACKOFF_MS;
   trouble = '';
-  /** Fragments received so far of a batch that exceeds the NATS payload limit. `partsOf` is the batch's number. */
+  /** Fragments received so far of a large batch. `partsOf` is the batch's number. */
   private parts: Uint8Array[] = [];
   private partsOf = 0;
   private lastPart = Number.NEGATIVE_INFINITY;
   private sentInParts = 0;
+  private readonly acknowledgements: string;
+  /** Whether the peer acknowledges fragments. It says so by acknowledging the first batch. Older nodes never do. */
+  private isPaced = false;
+  private hasArrived = false;
+  private readonly waiting = new Fifo<Outgoing>();
+  /** Number of bytes in `waiting`. */
+  unsent = 0;
+  private unacknowledged = 0;
+  private progressAt = 0;
 
   constructor(
     private readonly owner: NatsLinkOwner,
@@ -45,6 +70,7 @@ export class NatsLink implements Link {
     this.label = `nats:${peer}`;
     this.subject = port.subjectOf(peer, `link.${port.node}.${end}.${id}`);
     this.reply = port.subjectOf(port.node, `lost.${this.key}`);
+    this.acknowledgements = port.subjectOf(peer, `ack.${port.node}.${end}.${id}`);
     this.up = end === 'a';
   }
 
@@ -59,8 +85,40 @@ export class NatsLink implements Link {
   send(batch: Uint8Array): void {
     if (!this.up || this.closed) return;
     const { maxPayload } = this.owner.port;
-    if (batch.length <= maxPayload) this.publish(this.subject, batch);
-    else this.sendInParts(batch, maxPayload);
+    if (batch.length > (this.isPaced ? Math.min(maxPayload, WINDOW) : maxPayload))
+      this.sendInParts(batch, this.isPaced ? Math.min(maxPayload, PACED_PART) : maxPayload);
+    else if (this.waiting.size === 0) this.publish(this.subject, batch);
+    else this.enqueue(this.subject, batch);
+    if (this.waiting.size === 0) return;
+    this.sendWaiting();
+    if (this.waiting.size > 0 && performance.now() - this.progressAt > STALL_MS)
+      queueMicrotask(() => this.lost('a fragment was not acknowledged'));
+  }
+
+  private enqueue(subject: string, data: Uint8Array): void {
+    this.waiting.push({ subject, data });
+    this.unsent += data.length;
+  }
+
+  private sendWaiting(): void {
+    while (this.waiting.size > 0 && (!this.isPaced || this.unacknowledged < WINDOW)) {
+      const { subject, data } = this.waiting.shift()!;
+      this.unsent -= data.length;
+      if (subject !== this.subject) this.unacknowledged += data.length;
+      this.progressAt = performance.now();
+      this.publish(subject, data);
+    }
+  }
+
+  /** Handles the peer's acknowledgement of a fragment of the given size. */
+  acknowledged(bytes: number): void {
+    this.isPaced = true;
+    this.unacknowledged = Math.max(0, this.unacknowledged - bytes);
+    this.sendWaiting();
+  }
+
+  private acknowledge(bytes: number): void {
+    this.owner.port.publish(`${this.acknowledgements}.${bytes}`, NOTHING);
   }
 
   private sendInParts(batch: Uint8Array, size: number): void {
@@ -68,7 +126,7 @@ export class NatsLink implements Link {
     const count = Math.ceil(batch.length / size);
     for (let index = 0; index < count; index++) {
       const part = batch.subarray(index * size, (index + 1) * size);
-      this.publish(`${this.subject}.${number}.${index}.${count}`, part);
+      this.enqueue(`${this.subject}.${number}.${index}.${count}`, part);
     }
   }
 
@@ -81,6 +139,7 @@ export class NatsLink implements Link {
   /** Adds a fragment of a large batch. Returns the batch once it is complete. */
   joined(number: number, index: number, count: number, data: Uint8Array): Uint8Array | undefined {
     const { parts } = this;
+    this.acknowledge(data.length);
     if (index === 0) {
       parts.length = 0;
       this.partsOf = number;
@@ -103,6 +162,9 @@ export class NatsLink implements Link {
   /** Resets the reconnect backoff after a message from the peer. */
   arrived(): void {
     this.backoff = INITIAL_BACKOFF_MS;
+    if (this.hasArrived) return;
+    this.hasArrived = true;
+    this.acknowledge(0);
   }
 
   /** Takes the link down because a message could not be delivered. */
@@ -111,6 +173,10 @@ export class NatsLink implements Link {
     this.up = false;
     this.trouble = reason;
     this.parts = [];
+    this.waiting.take();
+    this.unsent = 0;
+    this.unacknowledged = 0;
+    this.hasArrived = false;
     if (this.end === 'a') {
       this.closed = true;
       this.owner.forget(this);
@@ -122,6 +188,8 @@ export class NatsLink implements Link {
   }
 
   close(): void {
+    this.isPaced = false;
+    this.sendWaiting();
     this.closed = true;
     clearTimeout(this.retry);
     this.owner.forget(this);

@@ -18,8 +18,8 @@ export interface NatsPort {
 
 /**
  * Transport between cluster nodes over NATS subjects of the form `…link.<from>.<end>.<id>`. The end is `d` for the
- * connecting side and `a` for the accepting side. Each batch is one NATS message, or several if it exceeds the payload
- * limit. A "no responders" reply breaks the link to a dead node immediately.
+ * connecting side and `a` for the accepting side. Each batch is one NATS message, or several if it is
+ * large. A "no responders" reply breaks the link to a dead node immediately.
  */
 export class NatsTransport implements Transport, NatsLinkOwner {
   private readonly links = new Map<string, NatsLink>();
@@ -40,6 +40,10 @@ export class NatsTransport implements Transport, NatsLinkOwner {
     this.step = new SocketStep(this, settings);
     port.receive('link', (rest, { data }) => this.received(rest, data));
     port.receive('lost', (key) => this.links.get(key)?.lost('no responders'));
+    port.receive('ack', (rest) => {
+      const dot = rest.lastIndexOf('.');
+      this.links.get(rest.slice(0, dot))?.acknowledged(Number(rest.slice(dot + 1)) || 0);
+    });
     port.addUser({
       connected: () => {
         for (const link of [...this.links.values()]) link.connected();

@@ -19,6 +19,9 @@ export interface NodeLinkContext {
   onUp(): void;
 }
 
+/** Number of ticks before a direct address that led to the wrong dispatcher is tried again. */
+const WRONG_ADDRESS_TICKS = 30;
+
 /** The connection to another node, which acts as the provider of the streams that it owns. */
 export class NodeLink {
   readonly provider: NodeProvider;
@@ -27,6 +30,8 @@ export class NodeLink {
   private connection: Connection;
   /** Test connection to the node's direct address, used while the link is routed through NATS. */
   private trial: Connection | undefined = undefined;
+  /** Remaining ticks during which the node's direct address is avoided. */
+  private avoidsFor = 0;
 
   constructor(
     readonly lease: Lease,
@@ -56,13 +61,13 @@ export class NodeLink {
   private connect(): Connection {
     const { lease, provider, relay, context, linking } = this;
     return linking.sessions.connect(provider, {
-      addresses: lease.addresses,
+      addresses: this.avoidsFor > 0 ? lease.addresses.slice(1) : lease.addresses,
       order: 'ways',
       token: () => lease.key,
       relay,
       seeks: 'node',
       context,
-      onUp: linking.onUp,
+      onUp: () => (this.isMisdirected(this.connection) ? this.tick() : linking.onUp()),
       onLost: () => relay.lost(),
     });
   }
@@ -73,8 +78,16 @@ export class NodeLink {
   tick(): void {
     const { lease, context, linking, route } = this;
     const [best = ''] = lease.addresses;
-    const isDetour = route !== undefined && route.address !== best;
-    if (this.connection.state === 'closed' || (isDetour && this.trial?.state === 'open')) {
+    const isWrong = this.isMisdirected(this.connection);
+    if (isWrong || (this.trial !== undefined && this.isMisdirected(this.trial))) {
+      linking.core.log.warn(
+        { node: lease.node, address: best },
+        "the node's address leads to another dispatcher: using NATS",
+      );
+      this.avoidsFor = WRONG_ADDRESS_TICKS;
+    } else if (this.avoidsFor > 0) this.avoidsFor--;
+    const isDetour = route !== undefined && route.address !== best && this.avoidsFor === 0;
+    if (isWrong || this.connection.state === 'closed' || (isDetour && this.trial?.state === 'open')) {
       this.close();
       this.connection = this.connect();
     } else if (isDetour) {
@@ -86,6 +99,13 @@ export class NodeLink {
         log: silentLog,
       });
     } else this.endTrial();
+  }
+
+  /** Whether the connection uses the node's direct address, and something other than the node has answered there. */
+  private isMisdirected({ address, closedBy, session, state }: Connection): boolean {
+    const { addresses } = this.lease;
+    if (addresses.length < 2 || address !== addresses[0]) return false;
+    return state === 'open' ? session?.peerFeatures.includes('node') === false : closedBy?.code === 'UNAUTHENTICATED';
   }
 
   private endTrial(): void {

@@ -51,6 +51,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     { core, registry, providerMessages, providerSessions }: ClusterHost,
     private readonly cluster: ClusterOptions,
     key: string,
+    onDisplaced: () => void,
   ) {
     this.core = core;
     this.registry = registry;
@@ -72,9 +73,14 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
       }),
       onOwners: (change) => this.ownersChanged(change),
       onReleased: () => this.released(),
+      onDisplaced,
     });
     this.history = new ClusterHistory(core, registry, this.membership);
     registry.placement = this;
+    registry.notices.obstacle = () =>
+      this.membership.state === 'joining'
+        ? 'this node has not joined its cluster; check its connection to NATS'
+        : undefined;
     registry.offers.onChange = () => context.flusher.add(this);
   }
 
@@ -233,13 +239,13 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
 
   /** Opens links to new nodes and closes the links to departed nodes. */
   private updateLinks(): void {
-    const { nodes } = this.membership;
+    const { nodes, displaced } = this.membership;
     for (const [node, link] of this.links) {
-      if (nodes.get(node)?.lease.incarnation === link.lease.incarnation) continue;
+      if (!displaced && nodes.get(node)?.lease.incarnation === link.lease.incarnation) continue;
       this.links.delete(node);
       link.close();
     }
-    for (const lease of nodes.others()) {
+    for (const lease of displaced ? [] : nodes.others()) {
       if (!this.links.has(lease.node) && lease.addresses.length > 0) this.links.set(lease.node, this.connect(lease));
     }
   }

@@ -1,0 +1,98 @@
+import type { JetStreamManager, StreamConfig, StreamInfo } from '@nats-io/jetstream';
+import type { Log } from '@trunkline/proto';
+
+/**
+ * Number of past values that the NATS key-value store keeps for each lease, so that a node can catch up after a short
+ * outage. NATS allows at most 64.
+ */
+const HISTORY = 64;
+/**
+ * Size limit of the bucket, in bytes. Some NATS accounts require a limit. The oldest entries are discarded first, and
+ * those belong to nodes that have left.
+ */
+const MAX_BYTES = 4 * 1024 * 1024;
+/** Minimum interval between attempts to increase the bucket's replica count, in ms. */
+const REPLICATE_INTERVAL_MS = 30_000;
+/** JetStream error codes: no suitable peers, insufficient resources, and replicas on a server without a cluster. */
+const REPLICAS_UNAVAILABLE: readonly number[] = [10005, 10023, 10074];
+
+/** Creates the JetStream stream behind the lease bucket, and increases its replica count to the configured number. */
+export class LeaseBucket {
+  readonly stream: string;
+  /** Subject prefix of the bucket's keys. */
+  readonly subjects: string;
+  private hasReplicas = true;
+  private nextAttempt = 0;
+  private lastError = '';
+
+  constructor(
+    private readonly cluster: string,
+    private readonly replicas: number,
+    private readonly log: Log,
+  ) {
+    this.stream = `KV_trunkline_${cluster}`;
+    this.subjects = `$KV.trunkline_${cluster}.`;
+  }
+
+  /** Returns the state of the bucket, after creating the bucket if necessary. */
+  async open(manager: JetStreamManager): Promise<StreamInfo> {
+    const { JetStreamApiCodes, JetStreamApiError } = await import('@nats-io/jetstream');
+    const info = await manager.streams.info(this.stream).catch((error: unknown) => {
+      if (!(error instanceof JetStreamApiError) || error.code !== JetStreamApiCodes.StreamNotFound) throw error;
+      return this.create(manager);
+    });
+    this.hasReplicas = info.config.num_replicas >= this.replicas;
+    return info;
+  }
+
+  private async create(manager: JetStreamManager): Promise<StreamInfo> {
+    const { JetStreamApiError } = await import('@nats-io/jetstream');
+    const config = await this.config();
+    return manager.streams.add(config).catch((error: unknown) => {
+      if (!(error instanceof JetStreamApiError) || !REPLICAS_UNAVAILABLE.includes(error.code)) throw error;
+      return manager.streams.add({ ...config, num_replicas: 1 });
+    });
+  }
+
+  private async config(): Promise<Partial<StreamConfig> & { name: string }> {
+    const { DiscardPolicy, RetentionPolicy, StorageType } = await import('@nats-io/jetstream');
+    return {
+      name: this.stream,
+      description: `Nodes of the Trunkline cluster ${this.cluster}`,
+      subjects: [`${this.subjects}>`],
+      max_msgs_per_subject: HISTORY,
+      max_bytes: MAX_BYTES,
+      retention: RetentionPolicy.Limits,
+      discard: DiscardPolicy.Old,
+      storage: StorageType.File,
+      num_replicas: this.replicas,
+      allow_rollup_hdrs: true,
+      deny_delete: true,
+      // Reads must be served by the stream leader, because a replica could be out of date.
+      allow_direct: false,
+    };
+  }
+
+  /**
+   * Tries to add missing replicas, unless the last attempt was recent. Never rejects, because the bucket also works
+   * with fewer replicas.
+   */
+  async replicate(manager: JetStreamManager): Promise<void> {
+    if (this.hasReplicas || performance.now() < this.nextAttempt) return;
+    this.nextAttempt = performance.now() + REPLICATE_INTERVAL_MS;
+    const { stream: bucket, replicas, log } = this;
+    try {
+      const { config } = await manager.streams.info(bucket);
+      if (config.num_replicas < replicas) {
+        await manager.streams.update(bucket, { num_replicas: replicas });
+        log.info({ bucket, replicas }, 'increased the replica count of the lease bucket');
+      }
+      this.hasReplicas = true;
+    } catch (error) {
+      const reason = (error as Error).message;
+      if (reason !== this.lastError)
+        log.warn({ bucket, replicas, reason }, 'cannot increase the replica count of the lease bucket: retrying');
+      this.lastError = reason;
+    }
+  }
+}
