@@ -8,7 +8,7 @@ import { loadQueueSystem, queueSystemNames } from './lib/queue-system.mjs';
 import { evaluate, rowText, summary, systemsWithoutMessages } from './lib/report.mjs';
 import { loadSystem, systemNames } from './lib/system.mjs';
 
-const live = ['throughput', 'latency', 'filters', 'storm', 'idle', 'slow', 'recovery', 'access', 'watched'];
+const live = ['throughput', 'latency', 'filters', 'storm', 'idle', 'slow', 'recovery', 'access', 'watched', 'sse'];
 const files = [...live, 'queues', 'amqp', 'many-queues', 'nodes'];
 /** Minimum share of CPU steal time that is mentioned in the report. */
 const MIN_REPORTED_STEAL = 0.002;

@@ -1,5 +1,5 @@
 // A provider for scenarios with hundreds of thousands of subscriptions. It counts the requests that it receives.
-import { setImmediate as turn } from 'node:timers/promises';
+import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
 import { connect } from '@trunkline/publisher';
 
 let provider;
@@ -83,4 +83,13 @@ async function sendKeys(subscription, { keys, body }) {
 export async function stop() {
   stopping = true;
   await flooding;
+}
+
+/** Sends `count` text responses of `size` bytes to the most recent subscription, one every `everyMs` milliseconds. */
+export async function tick({ count, size, everyMs }) {
+  const body = `${'x'.repeat(size - 1)}!`;
+  for (let sent = 0; sent < count; sent++) {
+    while (!newest.respond(body)) await newest.drained();
+    await pause(everyMs);
+  }
 }

@@ -36,14 +36,15 @@ export default {
    * @param port Port to listen on, for restarting at the same address.
    * @param webSocket Whether to listen for WebSocket connections too. The returned `url` then has both addresses.
    * @param cluster The `cluster` section of the configuration.
+   * @param http The `http` section of the configuration.
    */
-  async start({ port, webSocket = false, cluster } = {}) {
+  async start({ port, webSocket = false, cluster, http } = {}) {
     const at = port ?? (await freePort());
     const tcp = `tcp://127.0.0.1:${at}`;
     const listen = webSocket ? [tcp, `ws://127.0.0.1:${await freePort()}`] : [tcp];
     const file = join(mkdtempSync(join(scratch(), 'trunkline-')), 'config.json');
     const write = (access) =>
-      writeFileSync(file, JSON.stringify({ listen, services, access, cluster, log: { level: 'warn' } }));
+      writeFileSync(file, JSON.stringify({ listen, services, access, cluster, http, log: { level: 'warn' } }));
     write();
     const args = [...profiling('daemon'), program, 'dispatcher', '--config', file];
     const server = await startServer('trunkline', process.execPath, args, { port: at });

@@ -46,6 +46,11 @@ export interface Link {
   readonly remoteAddress?: string | undefined;
   /** Whether an accepted link is encrypted and its peer has authenticated with a key (CURVE). */
   readonly encrypted?: boolean;
+  /**
+   * Set on the in-memory link of a plain HTTP request. `linger` is the minimum time for which the request's stream stays
+   * open after the client has left, in milliseconds.
+   */
+  readonly http?: { readonly linger: number };
   /** Human-readable reason why an outgoing link is down, such as `ECONNREFUSED`. */
   readonly trouble?: string;
   /**

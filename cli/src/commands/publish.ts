@@ -1,3 +1,4 @@
+import { publishedLine } from '@trunkline/dispatcher/json-lines';
 import { TrunklineError } from '@trunkline/proto';
 import { openConnection } from '@trunkline/proto/connect';
 import { Provider, type PublishMessage } from '@trunkline/publisher/core';
@@ -8,7 +9,6 @@ import { InputText } from '../input-text.js';
 import { LineSplitter } from '../lines.js';
 import { printError } from '../output.js';
 import { byteText, fileSize, grouped, Progress } from '../progress.js';
-import { publishedLine } from '../published-line.js';
 import { onSignal } from '../signals.js';
 
 const DEFAULT_IN_FLIGHT = 2048;

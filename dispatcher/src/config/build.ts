@@ -119,7 +119,8 @@ function buildHttp(http: ConfigurationInput['http'], tls: TlsDefinition | undefi
   const input = typeof http === 'string' ? { address: http } : http;
   const { address, hosts = [], origins = [], ifTaken = 'fail' } = input;
   const basePath = input.basePath?.replace(/\/$/, '');
-  return { address, hosts, origins, ifTaken, ...(basePath ? { basePath } : {}), ...(tls && { tls }) };
+  const linger = input.linger === undefined ? {} : { linger: parseDuration(input.linger)! };
+  return { address, hosts, origins, ifTaken, ...linger, ...(basePath ? { basePath } : {}), ...(tls && { tls }) };
 }
 
 function buildAmqp(input: ConfigurationInput['amqp'], secrets: TlsDefinition | undefined): AmqpDefinition | undefined {

@@ -1,4 +1,4 @@
-import { object, type Schema, text } from './schema-parts.js';
+import { durationOrZero, object, type Schema, text } from './schema-parts.js';
 import { patterns } from './units.js';
 
 const address: Schema = {
@@ -29,7 +29,8 @@ export const trustedProxiesSchema = names(
 /** Schema of the `http` section. */
 export const httpSchema: Schema = {
   title: httpText,
-  description: 'HTTP listener for the admin views, metrics and health checks. If omitted, HTTP is disabled.',
+  description:
+    'HTTP listener for plain HTTP clients, the admin views, metrics and health checks. If omitted, HTTP is disabled.',
   anyOf: [
     { ...address, title: httpText },
     {
@@ -66,6 +67,10 @@ export const httpSchema: Schema = {
           pattern: patterns.basePath,
           default: '/',
         },
+        linger: durationOrZero(
+          'Minimum time for which a stream stays open after a plain HTTP client has left, so that the client can resume and the next client finds a value.',
+          { default: '10s' },
+        ),
         tls: object(
           'Certificate for HTTPS. If set, the listener accepts only TLS connections.',
           {

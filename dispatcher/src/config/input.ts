@@ -31,6 +31,7 @@ export interface HttpInput {
   origins?: string[];
   ifTaken?: 'fail' | 'anyPort';
   basePath?: string;
+  linger?: string;
   tls?: { certificateFile: string; keyFile: string };
 }
 

@@ -311,6 +311,7 @@ function checkSession(document: JsonDocument, root: Dictionary): void {
   checkDuration(document, ['session', 'heartbeat'], own(session, 'heartbeat'));
   checkDuration(document, ['session', 'patience'], own(session, 'patience'));
   checkDuration(document, ['session', 'helloWithin'], own(session, 'helloWithin'));
+  checkDuration(document, ['http', 'linger'], own(dictionary(own(root, 'http')), 'linger'));
   checkDuration(document, ['drain'], own(root, 'drain'));
   checkSize(document, ['memory', 'limit'], own(dictionary(own(root, 'memory')), 'limit'), minMemoryLimit, maxQueueSize);
   for (const name of ['maxMessage', 'receiveWindow', 'outbox']) {

@@ -40,6 +40,8 @@ export class HttpConnections {
   private readonly idle = new Set<Connection>();
   /** Connections with a request in progress, oldest first. */
   private readonly busy = new Set<Connection>();
+  /** Connections whose request in progress is a session. The session limits apply to these instead. */
+  private readonly sessions = new Set<Connection>();
   /** Connections that use one of the file descriptors kept for health checks, oldest first. */
   private readonly spare = new Set<Connection>();
   private pipelinedBytes = 0;
@@ -62,11 +64,11 @@ export class HttpConnections {
       socket.destroy();
       return;
     }
-    if (this.all.size >= this.limits.sockets) this.closeFirst(this.idle, this.opening, this.busy);
+    if (this.all.size - this.sessions.size >= this.limits.sockets) this.closeFirst(this.idle, this.opening, this.busy);
     const connection: Connection = { socket, endpoints: endpointsOf(socket), pipelined: [] };
     if (!takeDescriptor(socket, this.processLimit)) {
       if (this.spare.size >= SPARE_CONNECTIONS) {
-        const waiting = [...this.spare].filter((other) => !this.busy.has(other));
+        const waiting = [...this.spare].filter((other) => !this.isInUse(other));
         this.closeFirst(waiting, this.spare);
       }
       this.spare.add(connection);
@@ -84,7 +86,7 @@ export class HttpConnections {
   enqueue(request: IncomingMessage, response: ServerResponse): void {
     const connection = this.all.get(endpointsOf(request.socket));
     if (connection === undefined) request.socket.destroy();
-    else if (!this.busy.has(connection)) this.start(connection, request, response);
+    else if (!this.isInUse(connection)) this.start(connection, request, response);
     else {
       const bytes = memoryOf(request);
       connection.pipelined.push({ request, response, bytes });
@@ -107,6 +109,7 @@ export class HttpConnections {
   }
 
   private finished(connection: Connection): void {
+    if (this.sessions.delete(connection)) this.busy.add(connection);
     if (!this.busy.has(connection)) return;
     if (connection.pipelined.length > 0 && ++this.pipelinedRun >= MAX_PIPELINED_RUN) {
       this.pipelinedRun = 0;
@@ -139,7 +142,17 @@ export class HttpConnections {
   /** Whether a response is in progress on a connection. */
   isBusy(socket: Socket): boolean {
     const connection = this.all.get(endpointsOf(socket));
-    return connection !== undefined && this.busy.has(connection);
+    return connection !== undefined && this.isInUse(connection);
+  }
+
+  private isInUse(connection: Connection): boolean {
+    return this.busy.has(connection) || this.sessions.has(connection);
+  }
+
+  /** Stops counting a connection until its current response, which is served by a session, has ended. */
+  becomeSession(socket: Socket): void {
+    const connection = this.all.get(endpointsOf(socket));
+    if (connection !== undefined && this.busy.delete(connection)) this.sessions.add(connection);
   }
 
   /** Stops counting a connection that has become a WebSocket. The session limits apply to the connection instead. */
@@ -164,7 +177,7 @@ export class HttpConnections {
 
   private forget(connection: Connection): void {
     if (this.all.get(connection.endpoints) === connection) this.all.delete(connection.endpoints);
-    for (const group of [this.opening, this.idle, this.busy, this.spare]) group.delete(connection);
+    for (const group of [this.opening, this.idle, this.busy, this.sessions, this.spare]) group.delete(connection);
     for (const { bytes } of connection.pipelined.splice(0)) this.pipelinedBytes -= bytes;
   }
 }

@@ -10,6 +10,14 @@ export interface GuardRefusal {
 }
 
 /**
+ * Which pages may use a path:
+ * - `any`: every page.
+ * - `admin`: allowed origins may read, and any page may link to the path, because it cannot read the response.
+ * - `client`: allowed origins may read and post. Links are refused, because a request starts a provider.
+ */
+export type OriginPolicy = 'any' | 'admin' | 'client';
+
+/**
  * Host headers that DNS rebinding cannot produce, because a browser does not look them up in DNS. Any port is accepted,
  * since tunnels and container runtimes forward from other port numbers.
  */
@@ -57,7 +65,8 @@ export class Guards {
   }
 
   /** Returns the reason to reject a request because of the page that sent it, or undefined if the page is allowed. */
-  checkOrigin(request: IncomingMessage): GuardRefusal | undefined {
+  checkOrigin(request: IncomingMessage, policy: OriginPolicy = 'admin'): GuardRefusal | undefined {
+    if (policy === 'any') return undefined;
     const { origin } = request.headers;
     if (origin !== undefined && !this.allowsOrigin(origin, request)) {
       return {
@@ -66,7 +75,8 @@ export class Guards {
         cause: { header: 'origin', value: origin, setting: 'http.origins' },
       };
     }
-    return origin === undefined || request.method !== 'GET' ? crossSite(request) : undefined;
+    if (policy === 'client') return origin === undefined ? crossSite(request, false) : undefined;
+    return origin === undefined || request.method !== 'GET' ? crossSite(request, true) : undefined;
   }
 
   private isOwn(host: string | undefined, { socket }: IncomingMessage): boolean {
@@ -89,14 +99,11 @@ export class Guards {
   }
 }
 
-/**
- * Rejects cross-site requests, based on their Sec-Fetch headers. Following a link is allowed, because the linking page
- * cannot read the response.
- */
-function crossSite({ headers, method }: IncomingMessage): GuardRefusal | undefined {
+/** Rejects cross-site requests, based on their Sec-Fetch headers. */
+function crossSite({ headers, method }: IncomingMessage, allowsLinks: boolean): GuardRefusal | undefined {
   const site = headers['sec-fetch-site'];
   if (site === undefined || site === 'same-origin' || site === 'none') return undefined;
-  if (method === 'GET' && headers['sec-fetch-mode'] === 'navigate') return undefined;
+  if (allowsLinks && method === 'GET' && headers['sec-fetch-mode'] === 'navigate') return undefined;
   return { status: 403, message: 'cross-site requests are not allowed' };
 }
 

@@ -2,16 +2,16 @@ import { actions, everyInput, nodeInput, views } from '../admin/index.js';
 import type { Inputs } from '../admin/input.js';
 import type { View } from '../admin/operation.js';
 
-type ApiObject = Readonly<Record<string, unknown>>;
+export type ApiObject = Readonly<Record<string, unknown>>;
 
 const schemaOf = ({ required: _, description, ...schema }: Inputs[string]): ApiObject => ({ description, ...schema });
-const json = (schema: ApiObject): ApiObject => ({ 'application/json': { schema } });
+export const json = (schema: ApiObject): ApiObject => ({ 'application/json': { schema } });
 const ok = (schema: ApiObject): ApiObject => ({
   200: { description: 'Success.', content: json(schema) },
   ...refusals,
 });
 
-const errorSchema = {
+export const errorSchema = {
   type: 'object',
   required: ['error'],
   properties: {
@@ -29,6 +29,12 @@ const refusals = Object.fromEntries(
     403: 'The caller lacks the required permission.',
   }).map(([status, description]) => [status, { description, content: json(errorSchema) }]),
 );
+
+/** The part of the document that describes the paths for plain HTTP clients. */
+export interface ClientApi {
+  readonly paths: Readonly<Record<string, ApiObject>>;
+  readonly components: ApiObject;
+}
 
 type RowMembers = NonNullable<View['columns']>;
 
@@ -50,8 +56,8 @@ function listSchema(columns: RowMembers): ApiObject {
 }
 
 /** Builds the OpenAPI document from the same tables and schemas that serve and validate requests. */
-export function openApi(version: string, basePath = ''): ApiObject {
-  const paths: Record<string, ApiObject> = {};
+export function openApi(version: string, basePath = '', clients?: ClientApi): ApiObject {
+  const paths: Record<string, ApiObject> = { ...clients?.paths };
   for (const [name, { summary, inputs, columns }] of Object.entries(views)) {
     const parameters = Object.entries({ ...inputs, ...everyInput, ...nodeInput } as Inputs).map(([input, schema]) => ({
       name: input,
@@ -83,7 +89,7 @@ export function openApi(version: string, basePath = ''): ApiObject {
     info: { title: 'Trunkline dispatcher', version },
     ...(basePath === '' ? {} : { servers: [{ url: basePath }] }),
     paths,
-    components: { securitySchemes: { token: { type: 'http', scheme: 'bearer' } } },
+    components: { ...clients?.components, securitySchemes: { token: { type: 'http', scheme: 'bearer' } } },
     security: [{}, { token: [] }],
   };
 }

@@ -118,10 +118,10 @@ export class HttpPort {
     return `${name}:${typeof bound === 'object' && bound !== null ? bound.port : 0}`;
   }
 
-  /** Whether a connection may become a WebSocket or a live view. False at the limit of open files. */
+  /** Whether a connection may become a session or a live view. False at the limit of open files. */
   mayStayOpen(socket: Socket): boolean {
     if (this.connections.mayStayOpen(socket)) return true;
-    this.warnings.warn('WebSocket or live view rejected: connection limit reached', {});
+    this.warnings.warn('session or live view rejected: connection limit reached', {});
     return false;
   }
 

@@ -36,8 +36,12 @@ function inputOf(name: string, type: Inputs[string]['type'], text: string): unkn
  */
 export function jsonOf(name: string, text: string | Uint8Array): unknown {
   try {
-    return decodeParams(typeof text === 'string' ? new TextEncoder().encode(text) : text);
+    return decodeParams(typeof text === 'string' ? new TextEncoder().encode(text) : withoutByteOrderMark(text));
   } catch (error) {
     throw new TrunklineError('PARAMS_INVALID', `${name} is not valid JSON: ${(error as Error).message}`);
   }
 }
+
+/** Removes the byte order mark that Windows tools write at the start of a UTF-8 file. */
+export const withoutByteOrderMark = (bytes: Uint8Array): Uint8Array =>
+  bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf ? bytes.subarray(3) : bytes;

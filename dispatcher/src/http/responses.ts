@@ -8,7 +8,7 @@ export interface HttpLimits {
    * checks and metrics. The same number of idle keep-alive connections may stay open.
    */
   readonly connections: number;
-  /** Maximum number of open connections, not counting WebSocket sessions. */
+  /** Maximum number of open connections, not counting sessions. */
   readonly sockets: number;
   /** Maximum total memory of pipelined requests that wait for an earlier response, in bytes. */
   readonly pipelinedBytes: number;
@@ -18,6 +18,10 @@ export interface HttpLimits {
   readonly takeMs: number;
   /** Maximum total size of unsent responses, in bytes. Beyond this limit, requests get status 503 with Retry-After. */
   readonly unsentBytes: number;
+  /** Maximum total size of the bodies of requests and publishes in progress, in bytes. */
+  readonly bodyBytes: number;
+  /** Interval of the keep-alive bytes on a stream, in milliseconds. */
+  readonly keepAliveMs: number;
 }
 
 export const httpLimits: HttpLimits = {
@@ -27,6 +31,8 @@ export const httpLimits: HttpLimits = {
   requestMs: 10_000,
   takeMs: 30_000,
   unsentBytes: 64 * 1024 * 1024,
+  bodyBytes: 64 * 1024 * 1024,
+  keepAliveMs: 15_000,
 };
 
 /** Maximum size of a request body, in bytes. */
@@ -58,6 +64,8 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   STATE_INVALID: 500,
 };
 
+export const statusOf = (code: ErrorCode): number => statuses[code] ?? 400;
+
 /** Sends HTTP responses and enforces the limits on unsent bytes and read time. */
 export class HttpResponder {
   private unsent = 0;
@@ -88,10 +96,15 @@ export class HttpResponder {
   }
 
   /** Starts a streaming response that lasts until the client disconnects. */
-  begin(response: ServerResponse, type: string): void {
+  begin(response: ServerResponse, type: string, headers: Readonly<Record<string, string>> = {}): void {
     // Without X-Accel-Buffering, nginx holds the lines back until its buffer is full.
-    response.writeHead(200, { ...common, 'content-type': type, 'x-accel-buffering': 'no' });
+    response.writeHead(200, { ...common, 'content-type': type, 'x-accel-buffering': 'no', ...headers });
     response.flushHeaders();
+  }
+
+  /** Sends status 204, which must have neither a body nor a length. */
+  empty(response: ServerResponse, headers: Readonly<Record<string, string>> = {}): void {
+    if (!response.destroyed && !response.headersSent) response.writeHead(204, { ...common, ...headers }).end();
   }
 
   json(response: ServerResponse, text: string): void {
@@ -100,7 +113,12 @@ export class HttpResponder {
 
   /** Sends an error as JSON. The message may contain client input, so the response is never HTML. */
   fail(response: ServerResponse, status: number, code: ErrorCode, message: string, retryable = false): void {
-    const text = writeJson({ error: { code, message, retryable } })!;
+    this.sendError(response, status, { error: { code, message, retryable } });
+  }
+
+  /** Like `fail`, for a body with further fields. */
+  sendError(response: ServerResponse, status: number, body: object): void {
+    const text = writeJson(body)!;
     const more: Readonly<Record<number, Readonly<Record<string, string>>>> = {
       401: { 'www-authenticate': 'Bearer realm="trunkline"' },
       // Close the connection, because the rest of the request body is not read.
@@ -113,26 +131,38 @@ export class HttpResponder {
   /** Sends a `TrunklineError` with the matching HTTP status. Any other error is a bug and is rethrown. */
   refuse(response: ServerResponse, error: unknown): void {
     if (!(error instanceof TrunklineError)) throw error;
-    this.fail(response, statuses[error.code] ?? 400, error.code, error.message, error.retryable);
+    this.fail(response, statusOf(error.code), error.code, error.message, error.retryable);
   }
 }
 
 /**
  * Reads a request body.
- * @throws TrunklineError MESSAGE_TOO_LARGE, ABORTED
+ * @param admit Called with the size of each part. Returns an error to stop reading.
+ * @throws TrunklineError MESSAGE_TOO_LARGE, ABORTED, or the error that `admit` returned.
  */
-export async function bodyOf(request: IncomingMessage, max = MAX_BODY): Promise<Buffer> {
+export async function bodyOf(
+  request: IncomingMessage,
+  max = MAX_BODY,
+  admit?: (bytes: number) => TrunklineError | undefined,
+): Promise<Buffer> {
+  let refusal: TrunklineError | undefined;
   const parts: Buffer[] = [];
   let length = 0;
   try {
     for await (const part of request.iterator({ destroyOnReturn: false })) {
       parts.push(part as Buffer);
       length += (part as Buffer).length;
-      if (length > max) break;
+      refusal = admit?.((part as Buffer).length);
+      if (length > max || refusal !== undefined) break;
     }
   } catch {
     throw new TrunklineError('ABORTED', 'the connection closed before the request body was complete');
   }
   if (length > max) throw new TrunklineError('MESSAGE_TOO_LARGE', `the request body exceeds the limit of ${max} bytes`);
+  if (refusal !== undefined) throw refusal;
   return Buffer.concat(parts, length);
 }
+
+/** Returns the bearer token of a request, or an empty string. */
+export const tokenOf = ({ headers }: IncomingMessage): string =>
+  /^Bearer +(.+)$/i.exec(headers.authorization ?? '')?.[1] ?? '';

@@ -7,13 +7,15 @@ import type { AdminContext } from '../admin/context.js';
 import { type Admin, type Caller, views } from '../admin/index.js';
 import type { HttpDefinition } from '../table/configuration.js';
 import { dispatcherVersion } from '../version.js';
-import { checkAction, type GuardRefusal, Guards } from './guards.js';
+import { CLIENT_PATHS, HttpClients, routeOf } from './clients/index.js';
+import { clientPaths } from './clients/open-api.js';
+import { checkAction, type GuardRefusal, Guards, type OriginPolicy } from './guards.js';
 import { LiveResponse } from './live-response.js';
 import { credentialsOf, type RemoteApi } from './management-api.js';
 import { openApi } from './open-api.js';
 import { HttpPort } from './port.js';
 import { jsonOf, paramsOf } from './query.js';
-import { bodyOf, type HttpLimits, HttpResponder, httpLimits, MAX_BODY } from './responses.js';
+import { bodyOf, type HttpLimits, HttpResponder, httpLimits, MAX_BODY, tokenOf } from './responses.js';
 import { Scrapes } from './scrapes.js';
 import { CONSOLE, contentOf, PAGE_POLICY, type StaticFile, staticFiles } from './static-files.js';
 import { type UpgradeRefusal, WEB_SOCKET_PATH, WebSockets } from './web-sockets.js';
@@ -42,13 +44,14 @@ export interface HttpContext extends AdminContext {
 
 type HttpHandler = (request: IncomingMessage, response: ServerResponse, url: URL) => Promise<void> | void;
 
-/** The HTTP listener for the admin API, the console, health checks and metrics. */
+/** The HTTP listener for plain HTTP clients, the admin API, the console, health checks and metrics. */
 export class HttpServer {
   private port!: HttpPort;
   private readonly responder: HttpResponder;
   /** Metrics have their own limit on unsent bytes, so that slow readers of other responses cannot block a scrape. */
   private readonly metricsResponder: HttpResponder;
   private readonly scrapes: Scrapes;
+  private readonly clients: HttpClients;
   /** The management API, which handles requests with HTTP Basic credentials. */
   remoteApi: RemoteApi | undefined = undefined;
   private longBodies = 0;
@@ -71,6 +74,7 @@ export class HttpServer {
     this.responder = new HttpResponder(limits);
     this.metricsResponder = new HttpResponder(limits);
     this.scrapes = new Scrapes(subject);
+    this.clients = new HttpClients(subject, limits, (request) => this.admitClient(request));
     this.proxies = new TrustedProxies(subject.configuration.trustedProxies);
   }
 
@@ -115,10 +119,9 @@ export class HttpServer {
   }
 
   /** Checks the Host and Origin headers, and records a refusal in the log and the audit log. */
-  private guard(request: IncomingMessage, anyHost = false, anyOrigin = false): GuardRefusal | undefined {
+  private guard(request: IncomingMessage, anyHost = false, policy?: OriginPolicy): GuardRefusal | undefined {
     const refused =
-      (anyHost ? undefined : this.guards!.checkHost(request)) ??
-      (anyOrigin ? undefined : this.guards!.checkOrigin(request));
+      (anyHost ? undefined : this.guards!.checkHost(request)) ?? this.guards!.checkOrigin(request, policy);
     if (refused?.cause !== undefined) {
       this.subject.core.refusedOrigins.note({ ...refused.cause, address: this.proxies.clientOf(request) });
     }
@@ -143,16 +146,29 @@ export class HttpServer {
     if (request.url?.replace(/\?.*/s, '') !== path) {
       return { status: '404 Not Found', message: `WebSocket connections must use the path ${path}` };
     }
-    if (!this.port.mayStayOpen(request.socket)) return { status: '503 Service Unavailable', message: AT_FILE_LIMIT };
-    if (!this.isReady) return { status: '503 Service Unavailable', message: 'the dispatcher is not ready' };
-    // If authentication is configured, allow remote WebSocket connections too, because the client must then
-    // authenticate in its HELLO message.
+    const error = this.sessionRefusal(request);
+    if (error === undefined) return undefined;
+    return { status: error.retryable ? '503 Service Unavailable' : '403 Forbidden', message: error.message };
+  }
+
+  /** Returns the reason why a connection must not carry a session, if there is one. */
+  private sessionRefusal(request: IncomingMessage): TrunklineError | undefined {
+    const retryable = { retryable: true };
+    if (!this.port.mayStayOpen(request.socket)) return new TrunklineError('DISCONNECTED', AT_FILE_LIMIT, retryable);
+    if (!this.isReady) return new TrunklineError('SHUTTING_DOWN', 'the dispatcher is not ready', retryable);
+    // If authentication is configured, allow remote connections too, because the session then authenticates the client.
     const { tokens, access } = this.subject.configuration;
     if (this.proxies.isLocal(request) || tokens.length > 0 || access !== undefined) return undefined;
-    return {
-      status: '403 Forbidden',
-      message: 'remote and proxied connections require authentication: set "access" or "tokens"',
-    };
+    const message = 'remote and proxied connections require authentication: set "access" or "tokens"';
+    return new TrunklineError('FORBIDDEN', message);
+  }
+
+  /** Lets a plain HTTP request become a session, and returns the client's address. @throws TrunklineError */
+  private admitClient(request: IncomingMessage): string {
+    const error = this.sessionRefusal(request);
+    if (error !== undefined) throw error;
+    this.port.connections.becomeSession(request.socket);
+    return this.proxies.clientOf(request);
   }
 
   private answer(request: IncomingMessage, response: ServerResponse): void {
@@ -173,7 +189,8 @@ export class HttpServer {
     const path = isInside ? fullPath.slice(this.basePath.length) : fullPath;
     const isHealthCheck = HEALTH_PATHS.includes(path);
     const file = Object.hasOwn(staticFiles, path) ? staticFiles[path] : undefined;
-    const refused = this.guard(request, isHealthCheck, file?.shared);
+    const route = routeOf(path);
+    const refused = this.guard(request, isHealthCheck, file?.shared ? 'any' : route && 'client');
     if (refused !== undefined) {
       this.responder.fail(response, refused.status, 'FORBIDDEN', refused.message);
       return;
@@ -187,6 +204,7 @@ export class HttpServer {
       this.outsideBasePath(response, fullPath);
       return;
     }
+    if (route !== undefined) return this.clients.answer(route, request, response, url.searchParams);
     url.pathname = path;
     if (this.port.connections.isOverloaded && !METRICS_PATHS.includes(path)) {
       const message = `more than ${this.limits.connections} HTTP requests are in progress: retry later`;
@@ -235,9 +253,19 @@ export class HttpServer {
     '/metrics': (request: IncomingMessage, response: ServerResponse) => this.scrape(request, response, 'own'),
     '/metrics/cluster': (request: IncomingMessage, response: ServerResponse) =>
       this.scrape(request, response, 'ofCluster'),
-    '/openapi.json': (_: IncomingMessage, response: ServerResponse) =>
-      this.responder.json(response, JSON.stringify(openApi(dispatcherVersion, this.basePath), undefined, 1)),
+    '/openapi.json': (request: IncomingMessage, response: ServerResponse) => this.describe(request, response),
   });
+
+  /** Serves the OpenAPI document. It is public, but it names only the services and queues that the caller may use. */
+  private async describe(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const { configuration } = this.subject;
+    const { access, tokens } = configuration;
+    const allowsAnonymous = access === undefined ? tokens.length === 0 : Boolean(access.anonymous);
+    const caller = allowsAnonymous || tokenOf(request) !== '' ? await this.callerOf(request) : undefined;
+    const role = caller?.authenticated || access !== undefined ? caller?.principal?.role : undefined;
+    const document = openApi(dispatcherVersion, this.basePath, clientPaths(configuration, role));
+    this.responder.json(response, writeJson(document)!);
+  }
 
   private state(response: ServerResponse, status: number, text: string): void {
     this.responder.send(response, status, 'text/plain; charset=utf-8', `${text}\n`);
@@ -250,7 +278,8 @@ export class HttpServer {
   }
 
   private index(response: ServerResponse): void {
-    const paths = [...Object.keys(views).map((name) => `/api/${name}`), '/api/do', ...Object.keys(this.handlers)];
+    const admin = [...Object.keys(views).map((name) => `/api/${name}`), '/api/do'];
+    const paths = [...CLIENT_PATHS, ...admin, ...Object.keys(this.handlers)];
     this.state(
       response,
       200,
@@ -284,7 +313,7 @@ export class HttpServer {
    * @throws TrunklineError UNAUTHENTICATED if the token is invalid, or is required but missing.
    */
   private async callerOf(request: IncomingMessage, quota = ''): Promise<Caller> {
-    const token = /^Bearer +(.+)$/i.exec(request.headers.authorization ?? '')?.[1] ?? '';
+    const token = tokenOf(request);
     const address = this.proxies.clientOf(request);
     this.count(address, '', '', quota);
     const { authenticator, core } = this.subject;

@@ -89,7 +89,7 @@ export class MemoryBudget implements Flushable {
   readonly publishing = new MemoryAccount(this);
   /** Messages received from publishers that are currently blocked. */
   readonly blocked = new MemoryAccount(this);
-  /** AMQP messages that have only partly arrived, and uncommitted transactions. */
+  /** AMQP messages that have only partly arrived, uncommitted transactions, and the bodies of HTTP requests. */
   readonly incoming = new MemoryAccount(this);
   /** Responses that wait for a subscriber's credit. A response counts once per subscriber, though its bytes are shared. */
   readonly outboxes = new MemoryAccount(this);

@@ -11,7 +11,7 @@ const throwFault: ReportFault = (path, message) => {
  * share one stream. Ajv is not used, because it refuses 64-bit integers, and its patterns can take exponential time.
  */
 export class ParamsSchema {
-  private readonly rule: Rule;
+  readonly rule: Rule;
 
   /** @param report Receives the errors in the schema. By default, the first error is thrown as CONFIG_INVALID. */
   constructor(source: unknown, report = throwFault) {

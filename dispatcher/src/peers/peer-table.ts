@@ -6,6 +6,9 @@ import { FormerPeers } from './former-peers.js';
 import type { CreditHold } from './outbox/credit-hold.js';
 import { Peer } from './peer.js';
 
+/** Every plain HTTP request is a session, which would flood the log at the level `info`. */
+const levelOf = ({ link }: Session) => (link.http === undefined ? 'info' : 'debug');
+
 /** Tracks all open sessions and recently lost sessions. */
 export class PeerTable {
   /** Open sessions by the session ID used in views, logs and admin calls. */
@@ -34,14 +37,14 @@ export class PeerTable {
     }
     this.present.set(peer.id, peer);
     this.former.opened(peer);
-    core.log.info({ session: peer.id, peer: peer.name, link: session.link.label }, 'session open');
+    core.log[levelOf(session)]({ session: peer.id, peer: peer.name, link: session.link.label }, 'session open');
     return peer;
   }
 
   closed(peer: Peer, reason: TrunklineError): void {
     const { endedSessions, log, stopping } = this.core;
     this.present.delete(peer.id);
-    log.info({ session: peer.id, peer: peer.name, reason: reason.message }, 'session closed');
+    log[levelOf(peer.session)]({ session: peer.id, peer: peer.name, reason: reason.message }, 'session closed');
     endedSessions.set(reason.code, (endedSessions.get(reason.code) ?? 0) + 1);
     const returns = reason.retryable && !stopping;
     peer.close(reason.code === 'SESSION_LOST', returns);

@@ -40,7 +40,8 @@ export class BlockedPublishes {
   blocks(peer: Peer, queue: Queue): boolean {
     if (this.blocked.size > 0 && this.blocked.has(peer)) return true;
     if (queue.durable) return false;
-    if (!this.publishers.has(peer)) {
+    // An HTTP request has no further data to send, and its body already counts against the budget.
+    if (!this.publishers.has(peer) && peer.session.link.http === undefined) {
       this.publishers.add(peer);
       this.memory.reserve(this.receiveWindow);
     }

@@ -30,6 +30,8 @@ class StreamExtras {
   pinned = false;
   special: SpecialLanes | undefined = undefined;
   lingerTimer: Timer | undefined = undefined;
+  /** Time until which the stream stays open for HTTP clients that have left and may reconnect, in ms. */
+  heldUntil = 0;
   outdatedKeys: OutdatedKeys | undefined = undefined;
   /**
    * The stream's response count when STATUS was last sent, used to avoid sending the same STATUS twice. Reset to -1
@@ -196,10 +198,12 @@ export class Stream implements TimerOwner, UpstreamOwner {
    */
   left(member: StreamMember): void {
     const remote = this.count(member, -1);
+    const { http } = member.peer.session.link;
+    if (http !== undefined) this.hold(http.linger);
     if (this.members > 0 || this.pinned) return;
     // Keep the stream open longer after a cluster node unsubscribes, because that node's clients may be reconnecting
     // through another node.
-    const linger = Math.max(this.service.definition.linger, remote && this.served ? NODE_LINGER : 0);
+    const linger = Math.max(this.service.definition.linger, remote && this.served ? NODE_LINGER : 0, this.heldFor);
     if (linger === 0 || this.status === 'pending') {
       this.close();
     } else {
@@ -207,6 +211,15 @@ export class Stream implements TimerOwner, UpstreamOwner {
       extras.lingerTimer ??= new Timer(this);
       this.core.context.timers.start(extras.lingerTimer, linger);
     }
+  }
+
+  private hold(ms: number): void {
+    if (ms > this.heldFor) this.ensureExtras().heldUntil = this.core.now() + ms;
+  }
+
+  private get heldFor(): number {
+    const until = this.extras?.heldUntil ?? 0;
+    return until === 0 ? 0 : Math.max(0, Math.floor(until - this.core.now()));
   }
 
   private closeLane(lane: Lane): void {

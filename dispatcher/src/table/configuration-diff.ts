@@ -103,6 +103,7 @@ export function diffConfigurations(before: Configuration, after: Configuration):
   if (!sameValue(http, after.http)) restart.push('http');
   if (!sameValue(http?.hosts, before.http?.hosts)) live.push('http.hosts');
   if (!sameValue(http?.origins, before.http?.origins)) live.push('http.origins');
+  if (http?.linger !== before.http?.linger) live.push('http.linger');
   if (!sameValue(http?.tls, before.http?.tls)) live.push('http.tls.certificateFile');
   if (!sameValue(before.trustedProxies ?? [], after.trustedProxies ?? [])) live.push('trustedProxies');
   if (!sameValue(before.cluster, after.cluster)) restart.push('cluster');
@@ -169,7 +170,7 @@ export function keptAmqp(
 }
 
 /**
- * Returns the HTTP settings in effect after a reload. The accepted hosts and origins and the TLS certificate can change.
+ * Returns the HTTP settings in effect after a reload. The hosts, origins, linger and TLS certificate can change.
  * @internal
  */
 export function keptHttp(
@@ -177,8 +178,9 @@ export function keptHttp(
   after: HttpDefinition | undefined,
 ): HttpDefinition | undefined {
   if (before === undefined || after === undefined) return before;
-  const { hosts, origins, tls } = after;
-  return { ...before, hosts, origins, ...(before.tls && tls && { tls }) };
+  const { hosts, origins, tls, linger } = after;
+  const { linger: _, ...fixed } = before;
+  return { ...fixed, hosts, origins, ...(linger !== undefined && { linger }), ...(before.tls && tls && { tls }) };
 }
 
 function changedModules(before: readonly ModuleReference[], after: readonly ModuleReference[]): string[] {

@@ -84,8 +84,11 @@ export interface ClusterDefinition {
   readonly alone: 'keep' | 'stop';
 }
 
+/** Default of `http.linger`, in ms. */
+export const HTTP_LINGER = 10_000;
+
 /**
- * Settings of the HTTP listener for administration and monitoring.
+ * Settings of the HTTP listener.
  * @internal
  */
 export interface HttpDefinition {
@@ -99,6 +102,8 @@ export interface HttpDefinition {
   readonly ifTaken: 'fail' | 'anyPort';
   /** Prefix of all paths, such as `/trunkline`, without a trailing slash. */
   readonly basePath?: string;
+  /** Minimum time for which a stream stays open after an HTTP client has left, in ms. Default: `HTTP_LINGER`. */
+  readonly linger?: number;
   /** The certificate for HTTPS. If undefined, the listener uses plain HTTP. */
   readonly tls?: TlsDefinition;
 }

@@ -93,6 +93,10 @@ export class SessionHost implements LinkEvents, TimerOwner {
     return this.sessions.values();
   }
 
+  sessionOf(link: Link): Session | undefined {
+    return this.sessions.get(link);
+  }
+
   onBatch(link: Link, batch: Uint8Array): void {
     this.options.context.flusher.beginStep();
     const session = this.sessions.get(link);

@@ -84,7 +84,7 @@ export class MessageIds {
   }
 
   /** Publishes the messages whose IDs are new, and confirms the others with the sequence number of their original. */
-  publish(publisher: Publisher, { bytes, number: first }: NumberedMessages, confirm: Confirm): void {
+  publish(publisher: Publisher | undefined, { bytes, number: first }: NumberedMessages, confirm: Confirm): void {
     const { queue } = this;
     this.evict();
     for (let at = 0, number = first; at < bytes.length; at += readU32(bytes, at), number++) {

@@ -81,7 +81,7 @@ export class PublishBuffer {
    * its original sequence number and not stored again. The caller must not modify the buffer afterwards.
    */
   publish(
-    publisher: Publisher,
+    publisher: Publisher | undefined,
     buffer: Uint8Array,
     start: number,
     end: number,
@@ -89,7 +89,7 @@ export class PublishBuffer {
     number: number,
     confirm: Confirm,
   ): void {
-    if (number > publisher.last) {
+    if (publisher === undefined || number > publisher.last) {
       this.accept(publisher, buffer, start, end, count, number, confirm);
       return;
     }

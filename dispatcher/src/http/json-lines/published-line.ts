@@ -1,6 +1,14 @@
 import { type Meta, readJson } from '@trunkline/proto';
-import type { PublishMessage } from '@trunkline/publisher/core';
-import { fieldText, isMarked } from './json.js';
+import { fieldText, isMarked } from './message-json.js';
+
+/**
+ * A message to publish. `json` marks a body that is JSON text.
+ * @internal
+ */
+export interface PublishedLine extends Partial<Meta> {
+  readonly body?: unknown;
+  readonly json?: boolean;
+}
 
 const text = new TextDecoder('utf-8', { fatal: true });
 const known: readonly string[] = ['body', 'id', 'tag', 'key', 'attrs', 'contentType', 'ttlMs', 'delayMs', 'json'];
@@ -25,8 +33,9 @@ const doubles: readonly unknown[] = ['NaN', 'Infinity', '-Infinity', '-0'];
 /**
  * Parses one line of `publish --json` input. Returns undefined for a blank line.
  * @throws Error if the line is invalid.
+ * @internal
  */
-export function publishedLine(line: Uint8Array): PublishMessage | undefined {
+export function publishedLine(line: Uint8Array): PublishedLine | undefined {
   const json = decode(line);
   if (json.trim() === '') return undefined;
   const fields = objectOf(readJson(line, json));

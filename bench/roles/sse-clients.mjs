@@ -1,0 +1,38 @@
+// Reads Server-Sent Events over raw sockets, and counts the events whose body ends with "!".
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { setTimeout as pause } from 'node:timers/promises';
+
+const MARK = '!'.charCodeAt(0);
+/** Number of clients that connect at the same time. */
+const BATCH_SIZE = 250;
+const TIMEOUT_MS = 120_000;
+
+let events = 0;
+let closed = 0;
+
+async function openOne(port, code) {
+  const socket = connect(port, '127.0.0.1');
+  socket.write(`GET /services/${code}/stream HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n`);
+  for (let text = ''; !text.includes('event: snapshot'); ) {
+    text += (await once(socket, 'data', { signal: AbortSignal.timeout(TIMEOUT_MS) }))[0];
+    if (text.includes('disconnected')) throw new Error(`the stream was refused: ${text}`);
+  }
+  socket.on('error', () => {}).on('close', () => closed++);
+  socket.on('data', (part) => {
+    for (let at = part.indexOf(MARK); at >= 0; at = part.indexOf(MARK, at + 1)) events++;
+  });
+}
+
+export async function open({ port, code, count }) {
+  for (let first = 0; first < count; first += BATCH_SIZE) {
+    await Promise.all(Array.from({ length: Math.min(BATCH_SIZE, count - first) }, () => openOne(port, code)));
+  }
+}
+
+/** Resolves once the clients have received `total` events together. */
+export async function received({ total }) {
+  for (const limit = Date.now() + TIMEOUT_MS; events < total; await pause(10)) {
+    if (closed > 0 || Date.now() > limit) throw new Error(`${events} of ${total} events, ${closed} clients closed`);
+  }
+}

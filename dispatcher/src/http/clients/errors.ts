@@ -1,0 +1,45 @@
+import { type ErrorCode, knownCode, payload, TrunklineError } from '@trunkline/proto';
+import { statusOf } from '../responses.js';
+
+/** The statuses of errors that only sessions produce. */
+const statuses: Partial<Record<ErrorCode, number>> = {
+  KICKED: 403,
+  SERVICE_REMOVED: 404,
+  REFUSED: 422,
+  STORE_DAMAGED: 500,
+  CONFIG_INVALID: 500,
+  HANDLER_FAILED: 502,
+  EXITED: 502,
+  CLOSED: 503,
+  NOT_PROVIDED: 503,
+  QUEUE_FULL: 503,
+  SESSION_LOST: 503,
+  SLOW_CONSUMER: 503,
+  TIMEOUT: 504,
+};
+
+export function clientStatus({ code, retryable }: TrunklineError): number {
+  // The only limit that a retry cannot overcome is the size of the params.
+  if (code === 'LIMIT_EXCEEDED' && !retryable) return 413;
+  return statuses[code] ?? statusOf(code);
+}
+
+export function errorFields({ code, message, retryable, position, exit }: TrunklineError): object {
+  return { code, message, retryable, position, exit };
+}
+
+/** Decodes a REFUSED message. */
+export function refusalOf(batch: Uint8Array, at: number): TrunklineError {
+  const { code, message, retryable, position } = payload.readPayload(payload.refused, batch, at);
+  const more = { retryable, position: position || undefined };
+  return new TrunklineError(knownCode(code, 'REFUSED'), message || undefined, more);
+}
+
+/** Decodes an END message. The code of the result is COMPLETED if the stream ended normally. */
+export function endingOf(batch: Uint8Array, at: number): TrunklineError {
+  const { code, message, retryable, exit } = payload.readPayload(payload.end, batch, at);
+  return new TrunklineError(knownCode(code || 'COMPLETED', 'REFUSED'), message || undefined, { retryable, exit });
+}
+
+export const isSuccess = ({ code, exit = 0 }: TrunklineError): boolean =>
+  code === 'COMPLETED' || (code === 'EXITED' && exit === 0);

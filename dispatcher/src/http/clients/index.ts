@@ -1,0 +1,308 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { encodeParams, paramsKey, payload, singleMessage, TrunklineError, Type, writeJson } from '@trunkline/proto';
+import type { AdminContext } from '../../admin/context.js';
+import type { Service } from '../../streams/services.js';
+import { HTTP_LINGER } from '../../table/configuration.js';
+import { jsonOf } from '../query.js';
+import { bodyOf, type HttpLimits, HttpResponder, tokenOf } from '../responses.js';
+import { clientStatus, errorFields } from './errors.js';
+import { EventCache, type EventFormat, NDJSON, SSE_BODY, SSE_JSON } from './event-formats.js';
+import { END_ID, type EventId, fromBase64, parseEventId, toBase64 } from './event-id.js';
+import { WriteScheduler } from './event-socket.js';
+import { LocalSession } from './local-session.js';
+import { invalidOption, Options, type Verb } from './options.js';
+import { BODY_TYPES, type BodyType, metaOf, Publication } from './publish.js';
+import { contentOf, SingleAnswer } from './single-answer.js';
+import { disconnection, StreamResponse, type StreamServices } from './stream-response.js';
+import { resolveTarget } from './targets.js';
+
+/** Maximum size of the body of a publish, in bytes. */
+const MAX_PUBLISH_BODY = 16 * 1024 * 1024;
+const NO_EPOCH = new Uint8Array(0);
+
+const CALL_OVER = new TrunklineError('CLOSED', 'the HTTP request has ended');
+/** Retryable, so that the dispatcher keeps counting the responses that a filtered subscription misses. */
+const READER_LEFT = new TrunklineError('CLOSED', 'the HTTP client has disconnected', { retryable: true });
+
+export const CLIENT_PATHS = [
+  '/services/{service}/stream',
+  '/services/{service}/value',
+  '/services/{service}/request',
+  '/queues/{queue}',
+] as const;
+
+export interface Route {
+  readonly verb: Verb;
+  /** The code or name of the service or queue, percent-encoded. */
+  readonly target: string;
+}
+
+/** Returns the route of a path for plain HTTP clients, or undefined for any other path. */
+export function routeOf(path: string): Route | undefined {
+  const [, service, verb = 'publish', queue] =
+    /^\/(?:services\/([^/]+)\/(stream|value|request)|queues\/([^/]+))$/.exec(path) ?? [];
+  const target = service ?? queue;
+  return target === undefined ? undefined : { verb: verb as Verb, target };
+}
+
+interface Call extends Route {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  readonly options: Options;
+}
+
+/** A call whose session is open and may use the code. */
+interface OpenCall {
+  readonly session: LocalSession;
+  readonly code: number;
+  /** Undefined for a queue or an unknown code. */
+  readonly service: Service | undefined;
+}
+
+/** Serves streams, values, requests and publishes to plain HTTP clients. Each HTTP request is one session. */
+export class HttpClients implements StreamServices {
+  /** Separate from the admin API's responder, so that slow readers of values cannot block the console. */
+  readonly responder: HttpResponder;
+  readonly scheduler: WriteScheduler;
+  readonly cache = new EventCache();
+  /** The nonces of the open streams' sessions, in Base64url. */
+  private readonly streams = new Set<string>();
+  private bodyBytes = 0;
+
+  /** @param admit Returns the client's address, or throws if the connection must not carry a session. */
+  constructor(
+    private readonly dispatcher: AdminContext,
+    private readonly limits: HttpLimits,
+    private readonly admit: (request: IncomingMessage) => string,
+  ) {
+    this.responder = new HttpResponder(limits);
+    this.scheduler = new WriteScheduler(limits, dispatcher.core.memory.outboxes);
+  }
+
+  /** Answers a request that has passed the Host and Origin guards. */
+  async answer(
+    route: Route,
+    request: IncomingMessage,
+    response: ServerResponse,
+    query: URLSearchParams,
+  ): Promise<void> {
+    if (this.answerByHeaders(route, request, response)) return;
+    const format = route.verb === 'stream' ? formatOf(request, query) : undefined;
+    try {
+      const call = { ...route, request, response, options: new Options(route.verb, query) };
+      if (format !== undefined) await this.stream(call, format);
+      else if (route.verb === 'publish') await this.publish(call);
+      else await this.single(call, route.verb === 'value' ? 'value' : 'request');
+    } catch (error) {
+      if (!(error instanceof TrunklineError)) throw error;
+      this.refuse(response, error, format);
+    }
+  }
+
+  /** Sets the CORS headers, and answers a preflight or a wrong method or content type. Returns true if it answered. */
+  private answerByHeaders({ verb }: Route, request: IncomingMessage, response: ServerResponse): boolean {
+    const method = verb === 'stream' || verb === 'value' ? 'GET' : 'POST';
+    const { origin, 'content-encoding': encoding = 'identity' } = request.headers;
+    response.setHeader('vary', 'origin, accept');
+    if (origin !== undefined) {
+      response.setHeader('access-control-allow-origin', origin);
+      response.setHeader('access-control-expose-headers', 'trunkline-status, retry-after');
+    }
+    if (request.method === 'OPTIONS') {
+      this.responder.empty(response, {
+        'access-control-allow-methods': method,
+        'access-control-allow-headers': 'authorization, cache-control, content-type, idempotency-key, last-event-id',
+        'access-control-max-age': '600',
+      });
+      return true;
+    }
+    // No HTML form can send the accepted content types, so a page needs a successful preflight to post.
+    const types = BODY_TYPES.filter((type) => verb === 'publish' || type !== 'application/x-ndjson');
+    if (request.method !== method) {
+      response.setHeader('allow', `${method}, OPTIONS`);
+      this.responder.fail(response, 405, 'OPTION_INVALID', `this path requires the method ${method}`);
+    } else if (method === 'POST' && !types.includes(bodyTypeOf(request))) {
+      this.responder.fail(response, 415, 'OPTION_INVALID', `Content-Type must be one of ${types.join(', ')}`);
+    } else if (encoding.toLowerCase() !== 'identity') {
+      this.responder.fail(response, 415, 'OPTION_INVALID', 'Content-Encoding is not supported: send the plain body');
+    } else return false;
+    return true;
+  }
+
+  refuse(response: ServerResponse, error: TrunklineError, format?: EventFormat, more: object = {}): void {
+    if (response.destroyed || response.headersSent) return;
+    // An EventSource gives up for good after an error status, but reconnects after a response that simply ends.
+    if (error.retryable && format !== undefined && format !== NDJSON) {
+      this.responder.send(
+        response,
+        200,
+        format.contentType,
+        format.opening + format.event('status', disconnection(error)),
+      );
+      return;
+    }
+    const status = clientStatus(error);
+    if (status === 429) response.setHeader('retry-after', '1');
+    // Close the connection instead of reading the rest of a refused body.
+    if (!response.req.complete && response.req.method === 'POST') response.setHeader('connection', 'close');
+    this.responder.sendError(response, status, { error: errorFields(error), ...more });
+  }
+
+  /** Opens the session of a call. The session ends with the response. */
+  private async open({ verb, target, request, response }: Call, after?: EventId): Promise<OpenCall> {
+    const { dispatcher } = this;
+    const session = new LocalSession(dispatcher, this.admit(request));
+    const nonce = toBase64(session.nonce);
+    if (verb === 'stream') this.streams.add(nonce);
+    response.once('close', () => {
+      this.streams.delete(nonce);
+      session.close(verb === 'stream' ? READER_LEFT : CALL_OVER);
+    });
+    // Naming an open session as the previous one would cancel its subscription, but the ID may come from another tab.
+    const previous = after === undefined || this.streams.has(after.session) ? undefined : fromBase64(after.session);
+    const peer = await session.open(tokenOf(request), previous);
+    const permission = verb === 'publish' ? 'publish' : 'subscribe';
+    const code = resolveTarget(dispatcher.configuration, peer, permission, decoded(target));
+    const isQueue = dispatcher.owners.find(code)?.kind === 'queue';
+    if (isQueue && verb !== 'publish')
+      throw invalidOption(`${code} is a queue, which HTTP clients can only publish to`);
+    return { session, code, service: dispatcher.registry.service(code) };
+  }
+
+  private get linger(): number {
+    return this.dispatcher.configuration.http?.linger ?? HTTP_LINGER;
+  }
+
+  private async stream(call: Call, format: EventFormat): Promise<void> {
+    const { request, response, options } = call;
+    const lastId = String(request.headers['last-event-id'] ?? '') || options.text('after');
+    if (lastId === END_ID) {
+      this.responder.empty(response);
+      return;
+    }
+    const after = lastId === '' ? undefined : parseEventId(lastId);
+    options.choice('output');
+    const { KEPT, LIVE, AFTER } = payload.StartFrom;
+    const from = options.choice('start') === 'live' ? LIVE : KEPT;
+    const { session, code, service } = await this.open(call, after);
+    const params = options.params(service?.paramsSchema?.rule);
+    const message = requestMessage(session, code, {
+      params,
+      filter: options.text('filter').trim(),
+      returnHandler: options.text('return'),
+      group: options.text('group'),
+      rate: options.rate,
+      overflow: options.choice('overflow') || defaultOverflow(service),
+      start:
+        after === undefined
+          ? { from, sequence: 0, epoch: NO_EPOCH }
+          : { from: AFTER, sequence: after.sequence, epoch: fromBase64(after.epoch), count: after.count },
+    });
+    session.linger = this.linger;
+    new StreamResponse(this, session, response, { code, key: `${code} ${paramsKey(params)}`, format, after });
+    session.send(message);
+  }
+
+  private async single(call: Call, verb: 'value' | 'request'): Promise<void> {
+    const { response, options } = call;
+    const { timeout } = options;
+    const asJson = options.choice('output') === 'json';
+    const { session, code, service } = await this.open(call);
+    const params = verb === 'value' ? options.params(service?.paramsSchema?.rule) : await this.paramsOf(call, service);
+    const from = verb === 'value' ? payload.StartFrom.KEPT : payload.StartFrom.LIVE;
+    const start = { from, sequence: 0, epoch: NO_EPOCH };
+    const message = requestMessage(session, code, { params, filter: options.text('filter').trim(), start });
+    // A lingering stream that retains nothing would make the next caller wait for a change.
+    if (verb === 'value' && service?.definition.keep.mode !== 'none') session.linger = this.linger;
+    const { result } = new SingleAnswer(session, verb, code, timeout);
+    session.send(message);
+    const answer = await result.finally(() => session.close(CALL_OVER));
+    const headers = { 'trunkline-status': answer.status === 'stale' ? 'stale' : 'live' };
+    if (answer.message === undefined) this.responder.empty(response, headers);
+    else this.responder.send(response, 200, ...contentOf(answer.message, asJson), headers);
+  }
+
+  /** Returns the params of a `request`, which are in the body or else in the query string. */
+  private async paramsOf(call: Call, service: Service | undefined): Promise<Uint8Array> {
+    // Whitespace and escapes make JSON longer than its canonical form, whose size the service checks.
+    const body = await this.readBody(call, service === undefined ? undefined : 4 * service.definition.limits.maxParams);
+    if (body.length === 0) return call.options.params(service?.paramsSchema?.rule);
+    if (call.options.hasParams) throw new TrunklineError('PARAMS_INVALID', 'params are in both the body and the URL');
+    return bodyTypeOf(call.request) === 'application/json' ? encodeParams(jsonOf('the body', body)) : body;
+  }
+
+  private async publish(call: Call): Promise<void> {
+    const { request, response, options } = call;
+    const { timeout } = options;
+    const meta = metaOf(options, request.headers['idempotency-key']?.toString());
+    const { session, code } = await this.open(call);
+    const publication = new Publication(session, code);
+    const type = bodyTypeOf(request);
+    await publication.parse(type, await this.readBody(call, MAX_PUBLISH_BODY), meta);
+    const error = await publication.store(timeout);
+    session.close(CALL_OVER);
+    const { sequences } = publication;
+    const isLines = type === 'application/x-ndjson';
+    if (error !== undefined) this.refuse(response, error, undefined, isLines ? { sequences } : {});
+    else {
+      const stored = writeJson(isLines ? { sequences } : { sequence: sequences[0] });
+      this.responder.send(response, 201, 'application/json', `${stored}\n`);
+    }
+  }
+
+  /** Reads a body, which counts against the limit on all bodies and the memory budget until the response ends. */
+  private readBody({ request, response }: Call, max: number | undefined): Promise<Buffer> {
+    const { incoming } = this.dispatcher.core.memory;
+    let charged = 0;
+    let isOver = response.destroyed;
+    const charge = (bytes: number) => {
+      charged += bytes;
+      this.bodyBytes += bytes;
+      incoming.add(bytes);
+    };
+    response.once('close', () => {
+      isOver = true;
+      charge(-charged);
+    });
+    return bodyOf(request, max, (bytes) => {
+      if (isOver) return CALL_OVER;
+      charge(bytes);
+      if (this.bodyBytes <= this.limits.bodyBytes) return undefined;
+      return new TrunklineError('LIMIT_EXCEEDED', 'too many large requests in progress: retry later', {
+        retryable: true,
+      });
+    });
+  }
+}
+
+function requestMessage(session: LocalSession, code: number, fields: Partial<payload.Request>): Uint8Array {
+  return session.checked(
+    singleMessage({ type: Type.REQUEST, code }, payload.request.encode({ request: 1, ...fields })),
+  );
+}
+
+function formatOf({ headers }: IncomingMessage, query: URLSearchParams): EventFormat {
+  if (!/\btext\/event-stream\b/i.test(headers.accept ?? '')) return NDJSON;
+  return query.get('output') === 'json' ? SSE_JSON : SSE_BODY;
+}
+
+const bodyTypeOf = ({ headers }: IncomingMessage) =>
+  (headers['content-type'] ?? '').split(';')[0]!.trim().toLowerCase() as BodyType;
+
+/** Returns the service's first overflow policy other than `block`, with which one page could stall a provider. */
+function defaultOverflow(service: Service | undefined): string {
+  const policy = service === undefined ? '' : service.definition.overflow.find((each) => each !== 'block');
+  if (policy !== undefined) return policy;
+  throw new TrunklineError(
+    'OVERFLOW_NOT_ALLOWED',
+    'the service allows only overflow "block", which HTTP streams cannot use',
+  );
+}
+
+function decoded(segment: string): string {
+  try {
+    return decodeURIComponent(segment);
+  } catch {
+    throw invalidOption('the path has an invalid percent-encoding');
+  }
+}

@@ -1,0 +1,122 @@
+import type { AccessRole } from '../../access/role.js';
+import { isObject } from '../../params/rule.js';
+import type { Configuration } from '../../table/configuration.js';
+import { type ApiObject, type ClientApi, errorSchema, json } from '../open-api.js';
+import { optionSchemas, optionsOf, type Verb } from './options.js';
+import { namesOf } from './targets.js';
+
+/** Maximum number of services, and of queues, that get paths of their own. The generic paths describe the others. */
+const MAX_NAMED = 1000;
+
+const failure = { $ref: '#/components/responses/clientError' };
+const binary = { 'application/octet-stream': {} };
+const integers = { type: 'array', items: { type: 'integer' } };
+
+const components = {
+  responses: { clientError: { description: 'The request failed or timed out.', content: json(errorSchema) } },
+  parameters: {
+    ...Object.fromEntries(
+      Object.entries(optionSchemas).map(([name, { description, ...schema }]) => [
+        name,
+        { name, in: 'query', description, schema },
+      ]),
+    ),
+    lastEventId: header('Last-Event-ID', 'ID of the event after which to resume.'),
+    idempotencyKey: header('Idempotency-Key', 'Message ID. A queue stores a message with a known ID only once.'),
+  },
+};
+
+const answer = {
+  200: {
+    description: 'The body of the response, with the content type that the provider gave it.',
+    headers: { 'Trunkline-Status': { schema: { enum: ['live', 'stale'] } } },
+    content: { '*/*': {} },
+  },
+  204: { description: 'The stream completed without a response.' },
+  default: failure,
+};
+
+function header(name: string, description: string): ApiObject {
+  return { name, in: 'header', description, schema: { type: 'string' } };
+}
+
+const reference = (name: string): ApiObject => ({ $ref: `#/components/parameters/${name}` });
+const options = (verb: Verb): ApiObject[] => optionsOf[verb].map(reference);
+
+function pathParameter(name: string): ApiObject {
+  return { name, in: 'path', required: true, description: `Code or name of the ${name}.`, schema: { type: 'string' } };
+}
+
+/** Describes params as one `params.NAME` for each field of the schema, or else as one JSON text. */
+function queryParams(schema: ApiObject): ApiObject[] {
+  const { properties, required } = schema;
+  if (!isObject(properties)) {
+    const description = 'The params as JSON. Alternatively, give each field as params.NAME=TEXT.';
+    return [{ name: 'params', in: 'query', description, content: json(schema) }];
+  }
+  return Object.entries(properties as Readonly<Record<string, ApiObject>>).map(([name, field]) => ({
+    name: `params.${name}`,
+    in: 'query',
+    required: Array.isArray(required) && required.includes(name) && field.default === undefined,
+    ...(field.type === 'object' || field.properties !== undefined ? { content: json(field) } : { schema: field }),
+  }));
+}
+
+/** Describes the paths of one service. `suffix` makes the operation IDs unique. */
+function servicePaths(segment: string, suffix: string, schema: ApiObject, given: ApiObject[]): [string, ApiObject][] {
+  const operation = (verb: Verb, summary: string, parameters: ApiObject[]) => ({
+    operationId: `${verb}Service${suffix}`,
+    summary,
+    parameters: [...given, ...parameters, ...options(verb)],
+    responses: answer,
+  });
+  const stream = {
+    ...operation('stream', 'Subscribes to a stream.', [...queryParams(schema), reference('lastEventId')]),
+    responses: {
+      200: { description: 'Messages and events.', content: { 'text/event-stream': {}, 'application/x-ndjson': {} } },
+      204: { description: 'The client has already received the end of the stream.' },
+      default: failure,
+    },
+  };
+  const requestBody = { description: 'The params.', content: { ...json(schema), ...binary } };
+  return [
+    [`/services/${segment}/stream`, { get: stream }],
+    [`/services/${segment}/value`, { get: operation('value', 'Returns the current value.', queryParams(schema)) }],
+    [
+      `/services/${segment}/request`,
+      { post: { ...operation('request', 'Returns the final response.', []), requestBody } },
+    ],
+  ];
+}
+
+function queuePath(segment: string, suffix: string, given: ApiObject[]): [string, ApiObject] {
+  const stored = { type: 'object', properties: { sequence: { type: 'integer' }, sequences: integers } };
+  const post = {
+    operationId: `publishToQueue${suffix}`,
+    summary: 'Stores one message, or one message for each line of NDJSON.',
+    parameters: [...given, reference('idempotencyKey'), ...options('publish')],
+    requestBody: { required: true, content: { ...json({}), 'application/x-ndjson': {}, ...binary } },
+    responses: { 201: { description: 'The messages are stored.', content: json(stored) }, default: failure },
+  };
+  return [`/queues/${segment}`, { post }];
+}
+
+/** Describes the paths for plain HTTP clients, with separate paths for the services and queues that a role may use. */
+export function clientPaths(configuration: Configuration, role: AccessRole | undefined): ClientApi {
+  const names = namesOf(configuration);
+  const segmentOf = (verb: 'subscribe' | 'publish', name: string, code: number) =>
+    names[verb].get(name) === code && !/^(\d+|\.\.?)$/.test(name) ? encodeURIComponent(name.toWellFormed()) : `${code}`;
+  const services = configuration.services.filter(({ from, to }) => from === to && role?.allows('subscribe', from));
+  const queues = configuration.queues.filter(({ code }) => role?.allows('publish', code));
+  const paths = [
+    ...servicePaths('{service}', '', {}, [pathParameter('service')]),
+    queuePath('{queue}', '', [pathParameter('queue')]),
+    ...services
+      .slice(0, MAX_NAMED)
+      .flatMap(({ name, from, params }) =>
+        servicePaths(segmentOf('subscribe', name, from), `${from}`, { ...params }, []),
+      ),
+    ...queues.slice(0, MAX_NAMED).map(({ name, code }) => queuePath(segmentOf('publish', name, code), `${code}`, [])),
+  ];
+  return { paths: Object.fromEntries(paths), components };
+}

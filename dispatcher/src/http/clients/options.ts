@@ -1,0 +1,136 @@
+import { decodeParams, encodeParams, MAX_DELAY, TrunklineError } from '@trunkline/proto';
+import { parseDuration } from '../../config/units.js';
+import { keyOf, type Rule, shortened } from '../../params/rule.js';
+import { jsonOf } from '../query.js';
+
+/** Default time for which a call waits for its answer, in ms. */
+const DEFAULT_TIMEOUT = 10_000;
+
+/** The query parameters of the client paths, as JSON Schemas for the OpenAPI document. */
+export const optionSchemas = {
+  filter: { type: 'string', description: 'CEL expression over tag, key, attrs and body.' },
+  start: { enum: ['kept', 'live'], description: 'Whether the stream starts with the retained responses.' },
+  after: { type: 'string', description: 'ID of the event after which to resume. Last-Event-ID takes precedence.' },
+  return: { type: 'string', description: 'Name of the return handler.' },
+  group: { type: 'string', description: 'Name of the subscriber group, with return=group.' },
+  rate: { type: 'integer', minimum: 1, description: 'Messages per second and key, with return=latest.' },
+  overflow: { enum: ['dropOldest', 'latest', 'disconnect'], description: 'Policy for a client that falls behind.' },
+  output: { enum: ['body', 'json'], description: 'With json, a message is an object with its metadata and body.' },
+  timeout: { type: 'string', description: 'Time to wait for the answer, such as 500ms. Default: 10s.' },
+  key: { type: 'string', description: 'Key of the message.' },
+  tag: { type: 'string', description: 'Tag of the message.' },
+  id: { type: 'string', description: 'Message ID for deduplication, like the Idempotency-Key header.' },
+  ttl: { type: 'string', description: 'Time after which the message expires, such as 5m.' },
+  delay: { type: 'string', description: 'Time before which the message is not delivered, such as 30s.' },
+} as const;
+export type OptionName = keyof typeof optionSchemas;
+type Choice = 'start' | 'overflow' | 'output';
+
+export type Verb = 'stream' | 'value' | 'request' | 'publish';
+
+/** The options of each path. All paths except `publish` also take params. */
+export const optionsOf: Readonly<Record<Verb, readonly OptionName[]>> = {
+  stream: ['filter', 'start', 'after', 'return', 'group', 'rate', 'overflow', 'output'],
+  value: ['filter', 'output', 'timeout'],
+  request: ['output', 'timeout'],
+  publish: ['key', 'tag', 'id', 'ttl', 'delay', 'timeout'],
+};
+
+const FIELD = 'params.';
+
+export const invalidOption = (message: string): TrunklineError => new TrunklineError('OPTION_INVALID', message);
+
+/** The query string of a client path. Every method throws OPTION_INVALID or PARAMS_INVALID for an invalid value. */
+export class Options {
+  /** The values of `params.NAME`, by name. */
+  private readonly fields = new Map<string, string[]>();
+
+  constructor(
+    verb: Verb,
+    private readonly query: URLSearchParams,
+  ) {
+    const takesParams = verb !== 'publish';
+    const known: readonly string[] = takesParams ? ['params', ...optionsOf[verb]] : optionsOf[verb];
+    const seen = new Set<string>();
+    for (const [name, text] of query) {
+      if (takesParams && name.startsWith(FIELD)) {
+        const field = name.slice(FIELD.length);
+        if (this.fields.get(field)?.push(text) === undefined) this.fields.set(field, [text]);
+      } else if (!known.includes(name)) {
+        const accepted = [...(takesParams ? [`${FIELD}NAME`] : []), ...known].join(', ');
+        throw invalidOption(`unknown option ${shortened(name)}; this path accepts ${accepted}`);
+      } else if (seen.has(name)) throw invalidOption(`${name} is given twice`);
+      seen.add(name);
+    }
+  }
+
+  /** Returns the value of an option, or an empty string. */
+  text(name: OptionName): string {
+    return this.query.get(name) ?? '';
+  }
+
+  choice(name: Choice): string {
+    const text = this.text(name);
+    const allowed: readonly string[] = optionSchemas[name].enum;
+    if (text === '' || allowed.includes(text)) return text;
+    throw invalidOption(`${name} must be one of ${allowed.join(', ')}`);
+  }
+
+  /** Returns a duration in ms, or undefined if the option is absent. */
+  duration(name: 'timeout' | 'ttl' | 'delay'): number | undefined {
+    const text = this.text(name);
+    if (text === '') return undefined;
+    const ms = parseDuration(text);
+    if (ms !== undefined && ms <= MAX_DELAY) return ms;
+    throw invalidOption(`${name} must be a duration such as 500ms, 5s or 2m, of at most 24 days`);
+  }
+
+  get timeout(): number {
+    return this.duration('timeout') ?? DEFAULT_TIMEOUT;
+  }
+
+  get rate(): number {
+    const text = this.text('rate');
+    if (/^([1-9]\d{0,8})?$/.test(text)) return Number(text);
+    throw invalidOption('rate must be a whole number above zero');
+  }
+
+  get hasParams(): boolean {
+    return this.fields.size > 0 || this.query.has('params');
+  }
+
+  /** Returns the params in canonical encoding, so that HTTP clients share streams with the SDKs. */
+  params(schema: Rule | undefined): Uint8Array {
+    const whole = this.query.get('params');
+    if (this.fields.size === 0) return encodeParams(whole === null ? undefined : jsonOf('params', whole));
+    if (whole !== null) throw new TrunklineError('PARAMS_INVALID', 'use either params or params.NAME, not both');
+    const fields = [...this.fields].map(([name, texts]) => {
+      const rule = schema?.properties?.get(name) ?? (schema?.others || undefined);
+      return [name, fieldOf(name, texts, rule)];
+    });
+    return encodeParams(Object.fromEntries(fields));
+  }
+}
+
+/** Converts the values of one `params.NAME`. An array is written as JSON, or by repeating the name. */
+function fieldOf(name: string, texts: readonly string[], rule: Rule | undefined): unknown {
+  const isList = rule?.types?.includes('array') === true;
+  if (texts.length > 1 && !isList) {
+    throw new TrunklineError('PARAMS_INVALID', `${FIELD}${shortened(name)} is given twice`);
+  }
+  const value = typed(texts[0]!, rule);
+  const isWhole = texts.length === 1 && (rule?.types?.length !== 1 || Array.isArray(value));
+  return isList && !isWhole ? texts.map((text) => typed(text, rule.items)) : value;
+}
+
+/** Keeps a text if the schema allows it as a string, and parses it as JSON otherwise. */
+function typed(text: string, rule: Rule | undefined): unknown {
+  const isText = rule?.types?.includes('string') !== false && rule?.allowed?.keys.has(keyOf(text)) !== false;
+  if (isText || text === '' || rule?.types?.every((type) => type === 'string')) return text;
+  try {
+    return decodeParams(new TextEncoder().encode(text));
+  } catch {
+    // The schema rejects the text later, with a message that names the field and its type.
+    return text;
+  }
+}

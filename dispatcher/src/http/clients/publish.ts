@@ -1,0 +1,156 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import {
+  decodeJson,
+  encodeMessage,
+  Flag,
+  joinBytes,
+  knownCode,
+  MAX_MESSAGE_ID,
+  type Meta,
+  payload,
+  TrunklineError,
+  Type,
+} from '@trunkline/proto';
+import { UNTRACKED_PUBLISHER } from '../../protocol/queue-messages.js';
+import { type PublishedLine, publishedLine } from '../json-lines/index.js';
+import { withoutByteOrderMark } from '../query.js';
+import type { LocalSession, SessionListener } from './local-session.js';
+import { invalidOption, type Options } from './options.js';
+
+/** Maximum number of lines in one request. */
+const MAX_LINES = 10_000;
+/** Size at which a batch of messages is closed, and after which parsing yields to the event loop, in bytes. */
+const BATCH_BYTES = 64 * 1024;
+const LINE_FEED = 0x0a;
+
+export const BODY_TYPES = ['application/json', 'application/x-ndjson', 'application/octet-stream'] as const;
+export type BodyType = (typeof BODY_TYPES)[number];
+
+/**
+ * Returns the metadata that the query string and the Idempotency-Key header give to the messages of a request.
+ * @throws TrunklineError OPTION_INVALID
+ */
+export function metaOf(options: Options, header = ''): Partial<Meta> {
+  // Node.js decodes header values as Latin-1. The header may be a quoted string.
+  const given = Buffer.from(header, 'latin1')
+    .toString()
+    .replace(/^"(.*)"$/, '$1');
+  const id = given || options.text('id');
+  if (![id, ''].includes(options.text('id'))) throw invalidOption('id and the Idempotency-Key header differ');
+  if (id.length > MAX_MESSAGE_ID) throw invalidOption(`id must have at most ${MAX_MESSAGE_ID} characters`);
+  const [ttlMs, delayMs] = [options.duration('ttl'), options.duration('delay')];
+  const named = { key: options.text('key'), tag: options.text('tag') };
+  return { ...named, ...(id !== '' && { id }), ...(ttlMs ? { ttlMs } : {}), ...(delayMs ? { delayMs } : {}) };
+}
+
+/** The messages of one request. Each is encoded before any is sent, so an invalid line stores nothing. */
+export class Publication implements SessionListener {
+  /** The sequence number of each message, or null while the message is not known to be stored. */
+  readonly sequences: (number | null)[] = [];
+  private readonly messages: Uint8Array[] = [];
+  private sent = 0;
+  private sentBytes = 0;
+  private answered = 0;
+  private refusal: TrunklineError | undefined = undefined;
+  private done: (error: TrunklineError | undefined) => void = () => {};
+
+  constructor(
+    private readonly session: LocalSession,
+    private readonly code: number,
+  ) {}
+
+  /** @throws TrunklineError BODY_INVALID, META_INVALID or MESSAGE_TOO_LARGE. */
+  async parse(type: BodyType, body: Buffer, meta: Partial<Meta>): Promise<void> {
+    if (type === 'application/x-ndjson') await this.parseLines(body, meta);
+    else if (type === 'application/octet-stream') this.add({ ...meta, body });
+    else {
+      const text = withoutByteOrderMark(body);
+      if (decodeJson(text) === undefined) throw new TrunklineError('BODY_INVALID', 'the body is empty, not JSON');
+      this.add({ ...meta, body: text, json: true });
+    }
+  }
+
+  private async parseLines(body: Buffer, meta: Partial<Meta>): Promise<void> {
+    for (let start = 0, number = 1, yielded = 0; start < body.length; number++) {
+      if (number > MAX_LINES)
+        throw new TrunklineError('MESSAGE_TOO_LARGE', `the body has more than ${MAX_LINES} lines`);
+      const found = body.indexOf(LINE_FEED, start);
+      const end = found < 0 ? body.length : found;
+      try {
+        const line = publishedLine(body.subarray(start, end));
+        const id = meta.id === undefined ? {} : { id: `${meta.id}:${number}` };
+        if (line !== undefined) this.add({ ...meta, ...id, ...line });
+      } catch (error) {
+        const code = error instanceof TrunklineError ? error.code : 'BODY_INVALID';
+        throw new TrunklineError(code, `line ${number}: ${(error as Error).message}`);
+      }
+      start = end + 1;
+      if (start - yielded < BATCH_BYTES) continue;
+      yielded = start;
+      await nextTurn();
+    }
+  }
+
+  private add({ body, json, ...meta }: PublishedLine): void {
+    const flags = (json ? Flag.JSON : 0) | (meta.id === undefined ? 0 : Flag.ID);
+    const sequence = this.messages.length + 1;
+    const header = { type: Type.PUBLISH, code: this.code, line: UNTRACKED_PUBLISHER, sequence, flags };
+    this.messages.push(this.session.checked(encodeMessage(header, body, meta)));
+    this.sequences.push(null);
+  }
+
+  /** Publishes the messages. Resolves with the first error, or with undefined once all messages are stored. */
+  async store(timeoutMs: number): Promise<TrunklineError | undefined> {
+    if (this.messages.length === 0) return undefined;
+    this.session.listen(this);
+    const timeout = () => this.unconfirmed('TIMEOUT', `no confirmation within ${timeoutMs} ms`);
+    const timer = setTimeout(timeout, timeoutMs).unref();
+    const outcome = await new Promise<TrunklineError | undefined>((resolve) => {
+      this.done = resolve;
+      this.sendAllowed();
+    });
+    clearTimeout(timer);
+    return outcome;
+  }
+
+  private sendAllowed(): void {
+    const { messages, session } = this;
+    while (this.sent < messages.length && this.sentBytes < session.creditLimit) {
+      const first = this.sent;
+      const limit = this.sentBytes + BATCH_BYTES;
+      while (this.sent < messages.length && this.sentBytes < limit) this.sentBytes += messages[this.sent++]!.length;
+      session.send(this.sent === first + 1 ? messages[first]! : joinBytes(messages.slice(first, this.sent)));
+    }
+  }
+
+  control(type: number, batch: Uint8Array, at: number): void {
+    if (type === Type.CREDIT) this.sendAllowed();
+    else if (type === Type.PUBLISHED) this.confirmed(payload.readPayload(payload.published, batch, at));
+    else if (type === Type.AGAIN) this.unconfirmed('DISCONNECTED', 'lost the node that stores the queue');
+    else if (type === Type.NOTICE) {
+      this.unconfirmed('DISCONNECTED', payload.readPayload(payload.notice, batch, at).message);
+    }
+  }
+
+  private confirmed({ stored, refused }: payload.Published): void {
+    for (let at = 0; at < stored.length; at += 3) {
+      const [number, count, sequence] = [stored[at]!, stored[at + 1]!, stored[at + 2]!];
+      for (let index = 0; index < count; index++) this.sequences[number - 1 + index] = sequence + index;
+      this.answered += count;
+    }
+    for (const { code, message, retryable, count } of refused) {
+      this.refusal ??= new TrunklineError(knownCode(code, 'REFUSED'), message || undefined, { retryable });
+      this.answered += count;
+    }
+    if (this.answered >= this.messages.length) this.done(this.refusal);
+  }
+
+  closed({ code, message, retryable }: TrunklineError): void {
+    this.unconfirmed(code, message, retryable);
+  }
+
+  private unconfirmed(code: TrunklineError['code'], cause: string, retryable = true): void {
+    const message = `${cause}; the message may have been stored, so retry with the same id to store it only once`;
+    this.done(new TrunklineError(code, message, { retryable }));
+  }
+}

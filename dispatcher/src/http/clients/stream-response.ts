@@ -1,0 +1,247 @@
+import type { ServerResponse } from 'node:http';
+import { Flag, OFFSET, payload, readU32, readU53, TrunklineError, Type } from '@trunkline/proto';
+import type { HttpResponder } from '../responses.js';
+import { endingOf, errorFields, refusalOf } from './errors.js';
+import { type EventCache, type EventFormat, encodeResponse } from './event-formats.js';
+import { END_ID, type EventId, toBase64 } from './event-id.js';
+import { EventSocket, type WriteScheduler } from './event-socket.js';
+import type { LocalSession, SessionListener } from './local-session.js';
+
+/** Time for which the status line is held back, so that a refusal can still be an error status, in ms. */
+const ANSWER_MS = 1000;
+const NOT_LIVE = Flag.SNAPSHOT | Flag.SNAPSHOT_END;
+
+/** The objects that all streams of a listener share. */
+export interface StreamServices {
+  readonly responder: HttpResponder;
+  readonly scheduler: WriteScheduler;
+  readonly cache: EventCache;
+  /** Answers a request that failed before its first byte. */
+  refuse(response: ServerResponse, error: TrunklineError, format: EventFormat): void;
+}
+
+export interface StreamRequest {
+  readonly code: number;
+  /** Identifies the service code and params. */
+  readonly key: string;
+  readonly format: EventFormat;
+  readonly after: EventId | undefined;
+}
+
+/** Turns the messages of one subscription into the events of an HTTP response, and tracks where the client resumes. */
+export class StreamResponse implements SessionListener {
+  private socket: EventSocket | undefined = undefined;
+  /** Runs first until the status line is due, and then for the keep-alive bytes. */
+  private timer: NodeJS.Timeout;
+  private isOver = false;
+  private waitingFor: string;
+  private cacheKey = '';
+  private epoch = '';
+  /** Every response up to this sequence number has been written, or reported in a gap. */
+  private position = 0;
+  /** The dispatcher's count of responses for a filter or return handler. 0 if sequence numbers suffice. */
+  private count = 0;
+  private readonly nonce: string;
+  /** The stream's sequence number when the request was accepted. */
+  private joined = 0;
+  /** Live responses up to this sequence number were delivered by another cluster node, and are dropped. */
+  private floor = 0;
+  /** Whether responses can arrive out of order, so that only POSITION advances the position (PROTOCOL.md M-115). */
+  private late = false;
+  private isResuming = false;
+  /** Number of snapshot responses so far. Undefined outside the snapshot. */
+  private snapshotCount: number | undefined = undefined;
+
+  constructor(
+    private readonly services: StreamServices,
+    private readonly session: LocalSession,
+    private readonly response: ServerResponse,
+    private readonly request: StreamRequest,
+  ) {
+    session.listen(this);
+    this.nonce = toBase64(session.nonce);
+    this.waitingFor = `the provider of service ${request.code} has not responded`;
+    this.timer = setTimeout(() => this.reportWaiting(), ANSWER_MS).unref();
+  }
+
+  get unsent(): number {
+    return this.socket?.unsent ?? 0;
+  }
+
+  private get id(): string {
+    const id = `${this.epoch}.${this.position}`;
+    return this.count === 0 ? id : `${id}.${this.count}.${this.nonce}`;
+  }
+
+  /** Returns the body of the response, and sends the headers first if necessary. */
+  private get body(): EventSocket {
+    if (this.socket !== undefined) return this.socket;
+    const { response, services } = this;
+    const { contentType, opening, keepAlive } = this.request.format;
+    response.removeHeader('transfer-encoding');
+    services.responder.begin(response, contentType, { 'cache-control': 'no-store, no-transform', connection: 'close' });
+    const socket = new EventSocket(response, services.scheduler, this.session);
+    this.socket = socket;
+    if (opening !== '') socket.write(opening);
+    clearTimeout(this.timer);
+    this.timer = setInterval(() => socket.write(keepAlive), services.scheduler.limits.keepAliveMs).unref();
+    return socket;
+  }
+
+  private event(name: string, fields: object, id = '', credit = 0): void {
+    const { format } = this.request;
+    this.body.write(format.head(id) + format.event(name, fields), credit);
+  }
+
+  private reportWaiting(): void {
+    if (!this.isGone) this.event('status', { state: 'pending', reason: this.waitingFor });
+  }
+
+  private get isGone(): boolean {
+    return this.isOver || this.response.destroyed;
+  }
+
+  control(type: number, batch: Uint8Array, at: number): void {
+    if (this.isGone) return;
+    if (type === Type.ACCEPTED) this.accepted(batch, at);
+    else if (type === Type.REFUSED) this.closed(refusalOf(batch, at));
+    else if (type === Type.END) this.finish(endingOf(batch, at));
+    else if (type === Type.GAP) this.gap(payload.readPayload(payload.gap, batch, at));
+    else if (type === Type.POSITION) this.moved(readU53(batch, at + OFFSET.sequence));
+    else if (type === Type.STATUS) {
+      const { state, reason } = payload.readPayload(payload.status, batch, at);
+      this.event('status', { state, reason });
+    } else if (type === Type.NOTICE) {
+      this.waitingFor = payload.readPayload(payload.notice, batch, at).message;
+      if (this.socket !== undefined) this.reportWaiting();
+    }
+  }
+
+  private accepted(batch: Uint8Array, at: number): void {
+    const { epoch, snapshot, status, reason = '', late, count } = payload.readPayload(payload.accepted, batch, at);
+    const { key, format, after } = this.request;
+    this.epoch = toBase64(epoch);
+    this.joined = readU53(batch, at + OFFSET.sequence);
+    this.late = late;
+    this.count = count;
+    this.cacheKey = [format.name, readU32(batch, at + OFFSET.line), this.epoch, key].join(' ');
+    this.isResuming = after?.epoch === this.epoch;
+    if (after !== undefined && this.isResuming) this.position = after.sequence;
+    if (this.position > this.joined) this.floor = this.position;
+    this.event('status', { state: status, reason });
+    // The dispatcher reports the losses within an epoch. It cannot know what the client missed in an earlier epoch.
+    if (after !== undefined && !this.isResuming && after.sequence + this.joined > 0) {
+      this.event('gap', { count: 0, first: 0, last: 0, reason: 'history' });
+    }
+    this.snapshotCount = 0;
+    if (snapshot) return;
+    this.advance(this.joined);
+    this.endSnapshot(0);
+  }
+
+  private advance(sequence: number): void {
+    if (sequence > this.position) this.position = sequence;
+  }
+
+  private endSnapshot(credit: number): void {
+    this.event('snapshot', { count: this.snapshotCount, sequence: this.joined }, this.id, credit);
+    this.snapshotCount = undefined;
+  }
+
+  private moved(sequence: number): void {
+    if (this.snapshotCount !== undefined || sequence <= this.position) return;
+    this.position = sequence;
+    this.body.write(this.request.format.position(this.id));
+  }
+
+  private gap({ count, first, last, reason }: payload.Gap): void {
+    const isLive = this.snapshotCount === undefined;
+    if (isLive && reason !== 'history' && this.count > 0) this.count += count;
+    if (isLive && !this.late) this.advance(last);
+    this.event('gap', { count, first, last, reason }, isLive ? this.id : '');
+  }
+
+  data(batch: Uint8Array, start: number, end: number): void {
+    for (let at = start; at < end && !this.isGone; ) {
+      if ((batch[at + OFFSET.flags]! & NOT_LIVE) !== 0) at = this.retained(batch, at);
+      else if (readU53(batch, at + OFFSET.sequence) <= this.floor) {
+        this.session.consume(readU32(batch, at));
+        at += readU32(batch, at);
+      } else at = this.count === 0 ? this.shared(batch, at, end) : this.counted(batch, at, end);
+    }
+  }
+
+  /** Writes one message of the snapshot, and returns the offset after it. */
+  private retained(batch: Uint8Array, at: number): number {
+    const length = readU32(batch, at);
+    const { format } = this.request;
+    // Delayed responses from before the reconnect may follow the snapshot, so it must not advance the position.
+    if (!this.late || !this.isResuming) this.advance(readU53(batch, at + OFFSET.sequence));
+    if ((batch[at + OFFSET.flags]! & Flag.SNAPSHOT_END) !== 0) this.endSnapshot(length);
+    else {
+      this.snapshotCount = (this.snapshotCount ?? 0) + 1;
+      this.body.write(format.head(this.id) + encodeResponse(format, batch, at), length);
+    }
+    return at + length;
+  }
+
+  /** Writes consecutive live responses whose bytes are the same for all clients, and returns the offset after them. */
+  private shared(batch: Uint8Array, start: number, end: number): number {
+    let sequence = readU53(batch, start + OFFSET.sequence);
+    let at = start + readU32(batch, start);
+    for (; at < end && readU53(batch, at + OFFSET.sequence) === sequence + 1; at += readU32(batch, at)) sequence++;
+    const events = this.services.cache.of(this.cacheKey, this.request.format);
+    this.body.write(events.run(batch, start, at, this.epoch), at - start);
+    this.advance(sequence);
+    return at;
+  }
+
+  /** Writes live responses whose IDs contain this client's count, and returns the offset after them. */
+  private counted(batch: Uint8Array, start: number, end: number): number {
+    const { format } = this.request;
+    const events = this.services.cache.of(this.cacheKey, format);
+    let text = '';
+    for (let at = start; at < end; at += readU32(batch, at)) {
+      const sequence = readU53(batch, at + OFFSET.sequence);
+      this.count++;
+      if (!this.late) this.advance(sequence);
+      text += format.head(this.id) + events.text(batch, at, sequence);
+    }
+    this.body.write(text, end - start);
+    return end;
+  }
+
+  /** Ends the response after the stream has ended. After a retryable end, an `EventSource` reconnects. */
+  private finish(ending: TrunklineError): void {
+    this.event('end', errorFields(ending), ending.retryable ? '' : END_ID);
+    this.stop();
+  }
+
+  closed(reason: TrunklineError): void {
+    if (this.isGone) this.stop();
+    else if (this.socket === undefined) {
+      this.services.refuse(this.response, reason, this.request.format);
+      this.stop();
+    } else if (reason.retryable) {
+      this.event('status', disconnection(reason));
+      this.stop();
+    } else this.finish(reason);
+  }
+
+  private stop(): void {
+    if (this.isOver) return;
+    this.isOver = true;
+    clearTimeout(this.timer);
+    this.socket?.end();
+    this.session.close(STREAM_OVER);
+  }
+}
+
+const STREAM_OVER = new TrunklineError('CLOSED', 'the HTTP response has ended');
+
+/** Returns the fields of the `status` event that precedes a temporary disconnection. */
+export const disconnection = ({ code, message }: TrunklineError): object => ({
+  state: 'disconnected',
+  reason: message,
+  code,
+});

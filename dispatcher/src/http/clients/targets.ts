@@ -1,0 +1,53 @@
+import { TrunklineError } from '@trunkline/proto';
+import { shortened } from '../../params/rule.js';
+import type { Peer } from '../../peers/peer.js';
+import type { Configuration } from '../../table/configuration.js';
+
+const MAX_CODE = 0xffff_ffff;
+/** Stands for a name that belongs to several codes. */
+const AMBIGUOUS = 0;
+
+type Permission = 'subscribe' | 'publish';
+type Names = Readonly<Record<Permission, ReadonlyMap<string, number>>>;
+
+const indexes = new WeakMap<Configuration, Names>();
+
+function indexOf(entries: Iterable<readonly [name: string, code: number]>): Map<string, number> {
+  const codes = new Map<string, number>();
+  for (const [name, code] of entries) codes.set(name, codes.has(name) ? AMBIGUOUS : code);
+  return codes;
+}
+
+/** Returns the codes of the configured services and queues by name. */
+export function namesOf(configuration: Configuration): Names {
+  const { services, queues } = configuration;
+  const names = indexes.get(configuration) ?? {
+    subscribe: indexOf(services.map(({ name, from, to }) => [name, from === to ? from : AMBIGUOUS] as const)),
+    publish: indexOf(queues.map(({ name, code }) => [name, code] as const)),
+  };
+  indexes.set(configuration, names);
+  return names;
+}
+
+/**
+ * Resolves the code or name in a path, and checks that the session may use it. A restricted role gets the same error for
+ * an unknown name as for a forbidden one, so it cannot find out which names exist.
+ * @throws TrunklineError FORBIDDEN or UNKNOWN_SERVICE.
+ */
+export function resolveTarget(configuration: Configuration, peer: Peer, verb: Permission, target: string): number {
+  const found = /^\d+$/.test(target) ? Number(target) : namesOf(configuration)[verb].get(target);
+  const code = found !== undefined && found >= 1 && found <= MAX_CODE ? found : undefined;
+  const { role } = peer.principal;
+  const shown = shortened(target);
+  if (code === undefined ? !role.allowsAll(verb, 1, MAX_CODE) : !role.allows(verb, code)) {
+    peer.core.audit.note(peer.subject, verb, code === undefined ? shown : `${code}`, 'FORBIDDEN');
+    throw new TrunklineError('FORBIDDEN', `the role "${role.name}" may not use ${shown}`);
+  }
+  if (code !== undefined) return code;
+  const kind = verb === 'publish' ? 'queue' : 'live service';
+  const isAmbiguous = namesOf(configuration)[verb].get(target) === AMBIGUOUS;
+  const problem = isAmbiguous
+    ? `the name ${shown} belongs to several codes: use a code`
+    : `no ${kind} is named ${shown}`;
+  throw new TrunklineError('UNKNOWN_SERVICE', problem);
+}

@@ -1,0 +1,104 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { RawHttp, requestText } from '../../../support/raw-http.js';
+import { until } from '../../../support/wait.js';
+import { failure, Site } from './site.js';
+
+test('value returns the newest response, asks the provider once, and marks a stale value', async (t) => {
+  const site = await Site.start(t, [{ code: 1, keep: { ring: 10 } }]);
+  const first = site.get('/services/1/value');
+  const source = await site.source();
+  source.respond({ price: 1 }, { key: 'a' });
+  const { text, headers } = await first;
+  assert.deepEqual(
+    [text, headers['content-type'], headers['trunkline-status']],
+    ['{"price":1}', 'application/json', 'live'],
+  );
+  source.stale('rate limited');
+  source.respond({ price: 2 }, { key: 'b' });
+  source.stale('rate limited again');
+  await until(async () => (await site.get('/api/streams')).text.includes('again'), 'the stream is stale');
+  const stale = await site.get('/services/1/value');
+  assert.deepEqual([stale.text, stale.headers['trunkline-status']], ['{"price":2}', 'stale']);
+  const filtered = await site.get('/services/1/value?output=json&filter=key==%22a%22');
+  assert.deepEqual([JSON.parse(filtered.text).key, site.upstream.length], ['a', 1]);
+});
+
+test('value of a service that retains nothing asks the provider each time', async (t) => {
+  const site = await Site.start(t, [{ code: 20 }]);
+  let asked = 0;
+  site.provider.provide(20, (subscription) => void subscription.respond(++asked));
+  for (const expected of ['1', '2']) {
+    assert.equal((await site.get('/services/20/value')).text, expected);
+    await until(() => site.sessions.length === 0, 'the session has closed');
+  }
+});
+
+test('the content type of a provider is passed on only if it is valid, and never as active content', async (t) => {
+  const site = await Site.start(t, [{ code: 20 }]);
+  site.provider.provide(20, (subscription) => {
+    const contentType = String(subscription.params);
+    subscription.respond(contentType === 'bytes' ? Uint8Array.of(0xff) : '<p>', { contentType, final: true });
+  });
+  const types = {
+    'text/html': 'text/html',
+    'text/html\r\nset-cookie: a=b': 'text/plain; charset=utf-8',
+    bytes: 'application/octet-stream',
+  };
+  for (const [given, expected] of Object.entries(types)) {
+    const { headers } = await site.post('/services/20/request', JSON.stringify(given));
+    assert.equal(headers.get('content-type'), expected);
+    assert.match(headers.get('content-security-policy')!, /default-src 'none'/);
+    assert.equal(headers.get('x-content-type-options'), 'nosniff');
+  }
+});
+
+test('request returns the final response, and equal requests share one call', async (t) => {
+  const site = await Site.start(t, [{ code: 1 }]);
+  const answers = [
+    site.post('/services/1/request', '\uFEFF{ "b": 1.0, "a": "x" }'),
+    site.post('/services/1/request', '{"a":"x","b":1}', 'application/octet-stream'),
+    site.post(`/services/1/request?params=${encodeURIComponent('{"a":"x","b":1}')}`, ''),
+  ];
+  await until(() => site.local.dispatcher.registry.service(1)!.subscribers === 3, 'all requests have joined');
+  const source = await site.source();
+  source.respond('progress');
+  source.respond('done', { final: true });
+  for (const answer of answers) assert.equal((await answer).text, 'done');
+  assert.equal(site.upstream.length, 1);
+});
+
+test('each way in which a call ends has its status', async (t) => {
+  const site = await Site.start(t, [{ code: 1 }, { code: '20-21' }]);
+  site.provider.provide(20, (subscription) => {
+    const { params } = subscription;
+    if (params === 'throw') throw new Error('broken');
+    if (params === 'refuse') subscription.refuse();
+    if (params === 'last') subscription.respond('last');
+    subscription.end();
+  });
+  const ask = (body: string, type?: string) => site.post('/services/20/request', body, type);
+  assert.deepEqual([(await ask('"last"')).text, (await ask('"none"')).status], ['last', 204]);
+  assert.equal(failure(await ask('"refuse"')), '422 REFUSED');
+  assert.equal(failure(await ask('"throw"')), '502 HANDLER_FAILED');
+  assert.equal(failure(await ask('{')), '400 PARAMS_INVALID');
+  assert.equal(failure(await ask(JSON.stringify('x'.repeat(70_000)))), '413 LIMIT_EXCEEDED');
+  assert.equal(failure(await ask('a=1', 'application/x-www-form-urlencoded')), '415 OPTION_INVALID');
+  assert.equal(failure(await site.post('/services/1/request?timeout=50ms', '1')), '504 TIMEOUT');
+  await until(async () => (await site.source()).over, 'the provider is told to stop');
+  const waiting = await site.open('/services/21/stream');
+  await waiting.received('no provider');
+  await until(
+    async () => /no value .* no provider/.test((await site.get('/services/21/value?timeout=50ms')).text),
+    '504',
+  );
+});
+
+test('a connection serves further requests after a call, in order', async (t) => {
+  const site = await Site.start(t, [{ code: 20 }]);
+  site.provider.provide(20, (subscription) => void subscription.respond(subscription.params, { final: true }));
+  const requests = ['"first"', '"second"'].map((body) => requestText('POST /services/20/request', {}, body));
+  const raw = new RawHttp(t, Number(new URL(site.url).port), requests.join('') + requestText('GET /healthz'));
+  assert.deepEqual(await raw.statuses(3), [200, 200, 200]);
+  assert.match(raw.received, /first.*second/s);
+});

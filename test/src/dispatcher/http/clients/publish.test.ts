@@ -1,0 +1,103 @@
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import type { QueueMessage } from '@trunkline/subscriber';
+import { RawHttp, requestText } from '../../../support/raw-http.js';
+import { until } from '../../../support/wait.js';
+import { failure, Site } from './site.js';
+
+const LINES = 'application/x-ndjson';
+const services = [
+  { code: 21, name: 'orders', kind: 'queue' },
+  { code: 22, kind: 'queue', storage: 'memory', maxMessages: 2, maxMessage: '1KiB' },
+];
+const start = (t: TestContext) => Site.start(t, services, { dataDirectory: 'data' });
+
+async function stored(site: Site, count: number): Promise<QueueMessage[]> {
+  const messages: QueueMessage[] = [];
+  (await site.client()).consume(21, { start: 'earliest' }, (message) => void messages.push(message));
+  await until(() => messages.length >= count, `${count} messages are consumed`);
+  return messages;
+}
+
+test('a publish stores the exact body with its key and tag, and returns the sequence', async (t) => {
+  const site = await start(t);
+  const json = await site.post(
+    '/queues/orders?key=a&tag=new&ttl=1h',
+    '\uFEFF{"price": 1.10}',
+    'Application/JSON; charset=utf-8',
+  );
+  const bytes = await site.post('/queues/21', Uint8Array.of(0, 0xff), 'application/octet-stream');
+  assert.deepEqual([json.status, json.text, bytes.text], [201, '{"sequence":1}\n', '{"sequence":2}\n']);
+  const [first, second] = await stored(site, 2);
+  assert.deepEqual([first!.text(), first!.key, first!.tag, first!.isJson], ['{"price": 1.10}', 'a', 'new', true]);
+  assert.deepEqual([[...second!.body], second!.isJson], [[0, 0xff], false]);
+  // Remembering each request as a publisher would displace the SDKs, whose resends could then be stored twice.
+  assert.equal(site.local.dispatcher.queues.find(21)!.publishBuffer.publishers.size, 0);
+});
+
+test('a retry with the same id is stored once, also after a restart', async (t) => {
+  const site = await start(t);
+  const answers = [await site.post('/queues/orders?id=order-7', '1')];
+  answers.push(await site.post('/queues/orders', '1', undefined, { 'idempotency-key': '"order-7"' }));
+  await site.local.daemon.stop();
+  await site.local.run();
+  site.url = site.local.dispatcher.httpAddress!;
+  answers.push(await site.post('/queues/orders', '1', undefined, { 'idempotency-key': 'order-7' }));
+  for (let round = 0; round < 2; round++) answers.push(await site.post('/queues/orders?id=batch', '{}\n{}', LINES));
+  assert.deepEqual(
+    answers.map(({ text }) => String(Object.values(JSON.parse(text)))),
+    ['1', '1', '1', '2,3', '2,3'],
+  );
+  assert.equal((await site.post('/queues/orders?id=a', '1', undefined, { 'idempotency-key': 'b' })).status, 400);
+});
+
+test('NDJSON stores a message per line in order, and an invalid line stores nothing', async (t) => {
+  const site = await start(t);
+  const invalid = await site.post('/queues/orders', '{"body":1}\n{"bodie":2}\n', LINES);
+  assert.match(invalid.text, /line 2: unknown field/);
+  const small = await site.post(
+    '/queues/orders?key=k',
+    '\uFEFF{"body":{"n":1.0}}\r\n\r\n{"body":"text","key":"own"}',
+    LINES,
+  );
+  assert.equal(small.text, '{"sequences":[1,2]}\n');
+  assert.deepEqual(
+    (await stored(site, 2)).map((message) => `${message.key} ${message.text()}`),
+    ['k {"n":1.0}', 'own text'],
+  );
+  // The body is larger than the dispatcher's receive window.
+  const large = await site.post('/queues/orders', `{"body":"${'x'.repeat(5000)}"}\n`.repeat(1000), LINES);
+  assert.deepEqual(
+    JSON.parse(large.text).sequences,
+    Array.from({ length: 1000 }, (_, index) => index + 3),
+  );
+});
+
+test('a refused publish names its cause, and says which lines were stored', async (t) => {
+  const site = await start(t);
+  assert.equal(failure(await site.post('/queues/22', '{')), '400 BODY_INVALID');
+  assert.equal(failure(await site.post('/queues/22', '')), '400 BODY_INVALID');
+  assert.match((await site.post('/queues/22', Buffer.from('\uFEFF{}', 'utf16le'))).text, /not valid UTF-8/);
+  assert.equal(failure(await site.post('/queues/22', '1', 'text/plain')), '415 OPTION_INVALID');
+  assert.equal((await site.post('/queues/22', '1', undefined, { 'content-encoding': 'gzip' })).status, 415);
+  assert.equal(failure(await site.post('/queues/22?delay=soon', '1')), '400 OPTION_INVALID');
+  assert.equal(failure(await site.post('/queues/23', '1')), '404 UNKNOWN_SERVICE');
+  assert.equal(failure(await site.post('/queues/22', JSON.stringify('x'.repeat(2000)))), '413 MESSAGE_TOO_LARGE');
+  assert.equal(failure(await site.post('/queues/22', '{}\n'.repeat(10_001), LINES)), '413 MESSAGE_TOO_LARGE');
+  const full = await site.post('/queues/22', '{}\n{}\n{}\n', LINES);
+  assert.deepEqual([failure(full), full.headers.get('retry-after')], ['503 QUEUE_FULL', '1']);
+  assert.deepEqual(JSON.parse(full.text).sequences, [1, 2, null]);
+});
+
+test('the bodies in progress are limited in total, and an abandoned body is released', async (t) => {
+  const site = await start(t);
+  await site.limit({ bodyBytes: 1000 });
+  const { incoming } = site.local.dispatcher.core.memory;
+  const partial = requestText('POST /queues/orders', {}, '1'.repeat(1000)).slice(0, -100);
+  const slow = new RawHttp(t, Number(new URL(site.url).port), partial);
+  await until(() => incoming.bytes === 900, 'the partial body counts against the memory budget');
+  assert.equal(failure(await site.post('/queues/orders', '1'.repeat(200))), '429 LIMIT_EXCEEDED');
+  slow.socket.destroy();
+  await until(() => incoming.bytes === 0 && site.sessions.length === 0, 'the body is released');
+  assert.equal((await site.post('/queues/orders', '1'.repeat(200))).text, '{"sequence":1}\n');
+});
