@@ -54,8 +54,9 @@ export class FrameDecoder {
   ) {}
 
   /** @throws AmqpError FRAME_ERROR, or any error thrown by the sink. */
-  read(chunk: Uint8Array): void {
-    const limit = chunk.length;
+  read({ buffer, byteOffset, length: limit }: Uint8Array): void {
+    // Frames that span reads are plain arrays. If the others were Buffers, V8 would optimize every decoder for both.
+    const chunk = new Uint8Array(buffer, byteOffset, limit);
     let at = this.resume(chunk);
     while (at < limit) {
       if (limit - at < FRAME_HEAD) {
