@@ -144,7 +144,9 @@ export class AmqpLedger {
       const kept = queue.get(id);
       if (kept === undefined) continue;
       kept.confirmed = true;
-      if (kept.place === 'unsure') this.waits(kept);
+      // A confirm can follow the delivery. A closing channel then still holds the message, which is not ready yet.
+      const isReturning = this.returning.some((each) => each.kept === kept);
+      if (kept.place === 'unsure' && !isReturning) this.waits(kept);
     }
   }
 
@@ -164,13 +166,15 @@ export class AmqpLedger {
       return;
     }
     const name = () => `${queue} ${id} (of ${kept.publisher})`;
+    // A requeued message can be redelivered within the same step, and the broker writes to sockets in any order.
+    const twin = this.fresh.find((other) => other.kept === kept);
+    const isOnce = twin === undefined;
+    const precedesTwin = twin?.redelivered === true && channel.returns > 0;
     this.check(
-      kept.place !== 'done' || this.mayStall,
+      kept.place !== 'done' || precedesTwin || this.mayStall,
       'acks',
       () => `${name()} was settled at ${kept.at} and is redelivered`,
     );
-    // A requeued message can be redelivered within the same step, and the broker writes to sockets in any order.
-    const isOnce = !this.fresh.some((other) => other.kept === kept);
     this.fresh.push({ queue, kept, redelivered, wasSent: kept.sent, wasInFlight: kept.place === 'inFlight' });
     this.world.trace(`broker sends ${channel.publisher} ${tag}: ${queue} ${id}${redelivered ? ' again' : ''}`);
     kept.sent = true;
