@@ -8,7 +8,10 @@ export interface DaemonLog extends Log {
   level: string;
 }
 
-/** Creates a logger that writes JSON lines to standard error and never blocks on a slow reader. */
+/**
+ * Creates a logger that writes JSON lines to standard error and never blocks on a slow reader.
+ * @internal
+ */
 export function createLog(): { readonly log: DaemonLog; readonly output: LogOutput } {
   const output = new LogOutput((lines) =>
     log.warn({ lines }, 'dropped log lines because the reader of the log was too slow'),

@@ -25,6 +25,7 @@ import type { HttpServer } from './http/index.js';
 import type { Scrapes } from './http/scrapes.js';
 import type { PinoLogger } from './pino-logger.js';
 import { processMemory } from './process-memory.js';
+import { SourcesProcess } from './sources-process.js';
 import { SqliteStore } from './stores/index.js';
 import type { Configuration, CurveDefinition } from './table/configuration.js';
 import { keptCurve } from './table/configuration-diff.js';
@@ -62,6 +63,7 @@ export class Daemon extends DeprecatedDaemon {
     private readonly http: HttpServer | Scrapes | undefined,
     private readonly amqp: AmqpEndpoint | undefined,
     private readonly cluster: ClusterRuntime | undefined,
+    private readonly sources: SourcesProcess,
   ) {
     super();
     this.keyFileWatcher.update();
@@ -111,6 +113,7 @@ export class Daemon extends DeprecatedDaemon {
       cluster: cluster.options,
       joinCluster: (await import('./join-cluster.js')).joinCluster,
     };
+    const sources = new SourcesProcess(log);
     const more = {
       date,
       version: dispatcherVersion,
@@ -118,6 +121,7 @@ export class Daemon extends DeprecatedDaemon {
       memoryProbe: processMemory(),
       readQueueOptions,
       reread,
+      sourcesAddress: () => sources.address,
       ...access,
       ...store,
       ...prover,
@@ -131,6 +135,8 @@ export class Daemon extends DeprecatedDaemon {
     try {
       const server = await openHttp(dispatcher, log);
       http = server ?? (await openScrapes(dispatcher));
+      sources.check(configuration.sources);
+      await sources.update(configuration.sources);
       await dispatcher.start();
       amqp = await openAmqp(dispatcher);
       if (server !== undefined) {
@@ -139,6 +145,7 @@ export class Daemon extends DeprecatedDaemon {
       }
     } catch (error) {
       if (dispatcher.isReady) await dispatcher.stop();
+      await sources.close();
       await http?.close();
       await cluster?.close();
       await transport.close();
@@ -149,7 +156,19 @@ export class Daemon extends DeprecatedDaemon {
     const queues = configuration.queues.length;
     const services = configuration.services.length + queues;
     log.info({ file, services, queues, pid: process.pid }, 'dispatcher started');
-    daemon = new Daemon(file, snapshot, log as PinoLogger, dispatcher, transport, handlers, audit, http, amqp, cluster);
+    daemon = new Daemon(
+      file,
+      snapshot,
+      log as PinoLogger,
+      dispatcher,
+      transport,
+      handlers,
+      audit,
+      http,
+      amqp,
+      cluster,
+      sources,
+    );
     return daemon;
   }
 
@@ -185,6 +204,7 @@ export class Daemon extends DeprecatedDaemon {
     const { configuration } = await readConfiguration(this.file);
     this.checkModules(configuration);
     this.checkKeys(configuration);
+    this.sources.check(configuration.sources);
     return this.dispatcher.planReload(configuration);
   }
 
@@ -209,6 +229,7 @@ export class Daemon extends DeprecatedDaemon {
     if (this.stopped !== undefined) throw new TrunklineError('SHUTTING_DOWN', 'the dispatcher is stopping');
     this.checkModules(configuration);
     this.checkKeys(configuration);
+    this.sources.check(configuration.sources);
     // Install the new CURVE encryption keys before reloading, because the reload may connect to an address that needs
     // them.
     const curve = curveOf(keptCurve(this.dispatcher.configuration.curve, configuration.curve), configuration);
@@ -221,6 +242,7 @@ export class Daemon extends DeprecatedDaemon {
     this.log.level = configuration.log.level;
     this.audit.use(configuration.auditFile);
     this.amqp?.reload();
+    await this.sources.update(configuration.sources);
     await this.dispatcher.core.bulkTasks.settled();
     const { diff, removed, ended, moved } = report;
     if (diff.unchanged) this.log.info({}, 'reload: no change');
@@ -281,6 +303,7 @@ export class Daemon extends DeprecatedDaemon {
     await this.amqp?.close();
     // Keep the HTTP listener open during the drain, so that readiness checks report the shutdown.
     const report = await this.dispatcher.stop();
+    await this.sources.close();
     await this.http?.close();
     await this.cluster?.close();
     await this.transport.close();

@@ -91,6 +91,8 @@ export interface DispatcherOptions {
    * @throws TrunklineError CONFIG_INVALID if the configuration is rejected.
    */
   readonly reread?: (dryRun: boolean) => Promise<ReloadReport>;
+  /** Returns the address of the process that runs the configuration's `sources`. */
+  readonly sourcesAddress?: () => string;
   /** Makes the dispatcher a cluster node. The transport must support the addresses of the other nodes. */
   readonly cluster?: ClusterOptions;
   /** @internal The cluster code, if it is loaded already. Otherwise `start` loads it when `cluster` is set. */
@@ -203,8 +205,14 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
       (provider, session) => this.providerSessions.up(provider, session),
     );
     this.relays = new Relays(this.core, this.providers, () => this.configuration.services);
-    const { transport, prove } = options;
-    const connectContext = { transport, prove, events: this.events, configuration: () => this.configuration };
+    const { transport, prove, sourcesAddress } = options;
+    const connectContext = {
+      transport,
+      prove,
+      sourcesAddress,
+      events: this.events,
+      configuration: () => this.configuration,
+    };
     this.providerSessions = new ProviderSessions(this.core, this.registry, this.relays, connectContext);
     this.recorder = new Recorder(this.core, this.registry, this.queues, this.providers.currentHold);
     const { core, registry, queues, owners, statics, relays, recorder, authenticator, application, offers, peers } =

@@ -40,15 +40,18 @@ export {
   type ServiceInput,
   type ServiceOptions,
   type ServiceOptionsInput,
+  type ServiceSourceInput,
   type SessionInput,
   type SizeInput,
+  type SourceInput,
+  SourcesFile,
   serviceDefaults,
   sessionDefaults,
   type VirtualHostInput,
 } from './config/index.js';
 export { accessFromDefinitions } from './config/rabbitmq-users.js';
 export { Daemon, type DaemonOptions, runDaemon } from './daemon.js';
-export type { DaemonLog } from './daemon-log.js';
+export { createLog, type DaemonLog } from './daemon-log.js';
 export { PUBLISHER_RANGES } from './deprecated.js';
 export { Dispatcher, type DispatcherOptions, type ReloadReport, type StopReport } from './dispatcher.js';
 export {
@@ -119,6 +122,7 @@ export {
   type Run,
   SharedConfirm,
 } from './queues/index.js';
+export type { FromSourcesProcess, ToSourcesProcess } from './sources-process.js';
 export type {
   AmqpDefinition,
   AmqpTlsDefinition,
@@ -144,3 +148,14 @@ export {
 } from './table/configuration-diff.js';
 export { ForwardingTable } from './table/forwarding-table.js';
 export { type Keep, type Overflow, overflows, type RecordDefinition, type ServiceDefinition } from './table/service.js';
+export type {
+  CommandServiceDefinition,
+  HttpServiceDefinition,
+  HttpSourceDefinition,
+  MessageMatch,
+  SourceDefinition,
+  SourceServiceDefinition,
+  SourcesDefinition,
+  WebSocketServiceDefinition,
+  WebSocketSourceDefinition,
+} from './table/sources.js';

@@ -6,7 +6,7 @@ import {
   integer,
   type Log,
   type Meta,
-  type payload,
+  payload,
   type Role,
   type Session,
   type SessionContext,
@@ -177,6 +177,14 @@ export class Provider implements AsyncDisposable {
     const count = this.subscriptionsOf(code) + change;
     if (count === 0) this.counts.delete(code);
     else this.counts.set(code, count);
+  }
+
+  /** @internal Sends the figures of the built-in sources to every connected dispatcher (PROTOCOL.md §26). */
+  reportSources(sources: readonly payload.SourceFigures[]): void {
+    const bytes = payload.sourceReport.encode({ sources: sources.slice(0, payload.MAX_REPORTED_SOURCES) });
+    for (const { session, takesSourceReports } of this.sessions.values()) {
+      if (takesSourceReports && bytes.length < session.peerMaxMessage / 2) session.send({ type: Type.STATUS }, bytes);
+    }
   }
 
   // ---- Queues ----

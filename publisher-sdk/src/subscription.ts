@@ -119,6 +119,12 @@ export interface Subscription {
    * Subscribers receive a gap with the reason `source`. Returns false if the subscription has ended.
    */
   gap(): boolean;
+  /**
+   * Reports that a response has been sent for every current key, and accepts the request if necessary. The dispatcher
+   * then discards other keys that it retained from a previous provider. Call this method if the keys become known only
+   * after the handler has returned. Returns false if the subscription has ended.
+   */
+  loaded(): boolean;
 }
 
 type State = 'starting' | 'accepted' | 'over';
@@ -400,6 +406,13 @@ export class ProviderSubscription implements Subscription {
     if (this.state === 'over') return false;
     this.accept();
     if (this.peer.takesSourceReports) this.peer.send(Type.GAP, this);
+    return true;
+  }
+
+  loaded(): boolean {
+    if (this.state === 'over') return false;
+    this.accept();
+    this.peer.loaded(this);
     return true;
   }
 

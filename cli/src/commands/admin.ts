@@ -7,6 +7,7 @@ import { Exit, Failure } from '../exit.js';
 import { toJson } from '../json.js';
 import { printError, stdout } from '../output.js';
 import { onSignal } from '../signals.js';
+import { sourceTable } from '../source-table.js';
 import { statusLines } from '../status-lines.js';
 import { table } from '../table.js';
 
@@ -149,8 +150,16 @@ export async function withClient(
   }
 }
 
-/** Defines a command that prints all pages of a list view as a table or JSON array. */
-export function list(name: string, summary: string, columns: readonly string[]): Command {
+/**
+ * Defines a command that prints all pages of a list view as a table or JSON array.
+ * @param moreLines Returns the lines to print below the default table.
+ */
+export function list(
+  name: string,
+  summary: string,
+  columns: readonly string[],
+  moreLines?: (rows: readonly ViewRow[]) => string[],
+): Command {
   return {
     name,
     summary,
@@ -162,6 +171,8 @@ export function list(name: string, summary: string, columns: readonly string[]):
         show(client, input, { show: name }, ({ items }) => {
           if (input.flag('json')) stdout.line(`[${items.map(toJson).join(',\n')}]`);
           else printTable(input, columns, items);
+          if (input.flag('json') || input.text('columns') !== undefined) return;
+          for (const line of moreLines?.(items) ?? []) stdout.line(line);
         }),
       ),
   };
@@ -207,16 +218,12 @@ export const sessions = list('sessions', 'list connected sessions', [
   'slow',
 ]);
 
-export const providers = list('providers', 'list providers', [
-  'name',
-  'kind',
-  'up',
-  'starts',
-  'streams',
-  'unanswered',
-  'waiting',
-  'hanging',
-]);
+export const providers = list(
+  'providers',
+  'list providers',
+  ['name', 'kind', 'up', 'starts', 'streams', 'unanswered', 'waiting', 'hanging'],
+  sourceTable,
+);
 
 export const nodes = list('nodes', 'list cluster nodes and their state', [
   'node',

@@ -28,6 +28,7 @@ import { redrive } from './redrive.js';
 import { request } from './request.js';
 import { restore } from './restore.js';
 import { sharing } from './sharing.js';
+import { sources } from './sources.js';
 import { sub } from './sub.js';
 import { token } from './token.js';
 import { top } from './top.js';
@@ -49,7 +50,8 @@ export const groups: readonly CommandGroup[] = [
     entries: [
       { command: sub, example: `trunkline sub 1001 --params '{"symbol":"ACME"}' --filter 'body.price > 100.0'` },
       { command: request, example: `trunkline request 2001 --params '{"id":7}'` },
-      { command: provide, example: 'trunkline provide 3001 -- tail -F {file}' },
+      { command: provide, example: 'trunkline provide 3001 -- tail -F logs/{file}' },
+      { command: sources, example: 'trunkline sources --config trunkline.json' },
     ],
   },
   {

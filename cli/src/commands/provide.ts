@@ -39,7 +39,9 @@ the command's process group receives SIGTERM, and SIGKILL after --timeout-kill.
   Params     TRUNKLINE_PARAMS holds the params as JSON ({} if there are none) and TRUNKLINE_CODE the service code.
              {name} in ARGS is replaced by that param, as a single argument and without a shell. Write {{name}}
              for a literal {name}. The request is rejected if a param is missing, or if it starts with "-" and
-             could be read as an option. Such values are allowed after a "--" in ARGS.
+             could be read as an option. Such values are allowed after a "--" in ARGS. Subscribers choose the
+             values, so put a directory before a file name: logs/{name} rejects ".." and stays inside logs,
+             whereas {name} alone can name any file.
   Responses  Each line of standard output is one response. A JSON object is sent as a JSON body, with its scalar
              fields as attrs and its string fields "key" and "tag" as key and tag. Any other line is sent as text.
   End        When the command has exited and closed its output, the stream ends with EXITED and the exit code

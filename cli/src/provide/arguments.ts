@@ -7,9 +7,15 @@ const placeholder = /\{\{([A-Za-z_][\w.-]*)\}\}|\{([A-Za-z_][\w.-]*)\}/g;
 /** Matches negative numbers, which commands do not mistake for options. */
 const number = /^-\d[\d.eE+-]*$/;
 
+/** Matches a template in which a slash precedes a placeholder. */
+const followsDirectory = /\/.*\{/s;
+
+const parentSegments = (path: string): number => path.split('/').filter((segment) => segment === '..').length;
+
 /**
  * Replaces `{name}` placeholders with params. Each template yields exactly one argument, and no shell is involved. To
- * prevent option injection, a param may only start with "-" if its placeholder follows `--`.
+ * prevent option injection, a param may only start with "-" if its placeholder follows `--`. To prevent path
+ * traversal, a param that follows a directory, as in `logs/{file}`, must not add a ".." segment.
  * @throws TrunklineError REFUSED if a param is missing or unsafe as an argument.
  */
 export function fillArguments(templates: readonly string[], params: unknown): string[] {
@@ -22,6 +28,9 @@ export function fillArguments(templates: readonly string[], params: unknown): st
     const isOption = filled.startsWith('-') && !template.startsWith('-') && !number.test(filled);
     if (isOption && (end < 0 || index < end)) {
       throw new TrunklineError('REFUSED', `the param for ${template} must not start with "-"`);
+    }
+    if (followsDirectory.test(template) && parentSegments(filled) > parentSegments(template)) {
+      throw new TrunklineError('REFUSED', `the param for ${template} must not contain the path segment ".."`);
     }
     return filled;
   });

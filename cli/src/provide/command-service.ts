@@ -10,6 +10,10 @@ export interface CommandTemplate {
   readonly command: string;
   /** Argument templates, with `{name}` placeholders for params. */
   readonly args: readonly string[];
+  /** Additional environment variables. */
+  readonly env?: Readonly<Record<string, string>>;
+  /** The working directory. Default: that of this process. */
+  readonly directory?: string;
 }
 
 /**
@@ -27,17 +31,22 @@ export class CommandService {
     this.watchdog = new Watchdog(killAfterMs);
   }
 
+  /** Number of commands that have not exited yet. */
+  get processes(): number {
+    return this.running.size;
+  }
+
   /**
    * The provider's request handler.
    * @throws TrunklineError REFUSED or PARAMS_INVALID if the command could not be started.
    */
   readonly handle = async (subscription: Subscription): Promise<() => void> => {
-    const { command, args } = this.template;
+    const { command, args, directory: cwd } = this.template;
     const { params, paramsBytes, code } = subscription;
     const json = params === undefined ? '{}' : new TextDecoder().decode(paramsBytes);
     const filled = fillArguments(args, params);
-    const env = { ...process.env, TRUNKLINE_PARAMS: json, TRUNKLINE_CODE: String(code) };
-    const group = await ProcessGroup.start(command, filled, env, this.watchdog, this.killAfterMs);
+    const env = { ...process.env, ...this.template.env, TRUNKLINE_PARAMS: json, TRUNKLINE_CODE: String(code) };
+    const group = await ProcessGroup.start(command, filled, { env, cwd }, this.watchdog, this.killAfterMs);
     this.running.add(group);
     void group.gone.then(() => this.running.delete(group));
     void forward(group, subscription);

@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process';
 import type { Readable } from 'node:stream';
 import { TrunklineError } from '@trunkline/proto';
 import { interruptedBy } from '../exit.js';
@@ -50,13 +50,13 @@ export class ProcessGroup {
   static async start(
     command: string,
     args: readonly string[],
-    env: NodeJS.ProcessEnv,
+    options: Pick<SpawnOptions, 'env' | 'cwd'>,
     watchdog: Watchdog,
     killAfterMs: number,
   ): Promise<ProcessGroup> {
     let child: ChildProcess;
     try {
-      child = spawn(command, args, { detached: true, stdio: ['ignore', 'pipe', 'inherit'], env });
+      child = spawn(command, args, { detached: true, stdio: ['ignore', 'pipe', 'inherit'], ...options });
     } catch (error) {
       throw cannotStart(command, error);
     }

@@ -15,7 +15,9 @@ import type {
 } from '../table/configuration.js';
 import { relayName } from '../table/relay-name.js';
 import type { Keep, RecordDefinition, ServiceDefinition } from '../table/service.js';
+import { SOURCES_PROVIDER } from '../table/sources.js';
 import { buildAccess } from './access.js';
+import { keepOfSource } from './build-sources.js';
 import { buildCluster } from './cluster.js';
 import {
   amqpDefaults,
@@ -72,7 +74,7 @@ export function buildConfiguration(
     cluster: buildCluster(input.cluster, baseDirectory),
     services: input.services
       .filter(({ kind }) => kind !== 'queue')
-      .map((service) => buildService(service, input.defaults ?? {})),
+      .map((service) => buildService(service, defaultsOf(service, input))),
     queues: input.services.filter(({ kind }) => kind === 'queue').map(buildQueue),
     dataDirectory: input.dataDirectory === undefined ? undefined : resolve(baseDirectory, input.dataDirectory),
     modules: {
@@ -134,6 +136,20 @@ function buildAmqp(input: ConfigurationInput['amqp'], secrets: TlsDefinition | u
     tls: secrets && { address: tls?.address ?? secureAddress(address), ...secrets },
     ...(definitions && { definitions }),
   };
+}
+
+/**
+ * Whether the dispatcher's own sources process provides a service. A cluster node starts no such process, because each
+ * node would spend the whole budget of a source.
+ */
+export const usesOwnSources = ({ source, providers }: ServiceInput, { cluster }: ConfigurationInput): boolean =>
+  source !== undefined && providers === undefined && cluster === undefined;
+
+function defaultsOf(service: ServiceInput, input: ConfigurationInput): ServiceOptionsInput {
+  const { defaults = {} } = input;
+  if (service.source === undefined) return defaults;
+  const providers = usesOwnSources(service, input) ? [SOURCES_PROVIDER] : 'dynamic';
+  return { retry: true, ...defaults, keep: keepOfSource(service.source), providers };
 }
 
 function buildService(service: ServiceInput, defaults: ServiceOptionsInput): ServiceDefinition {

@@ -38,3 +38,5 @@ export { ConfigurationError, type ConfigurationProblem, formatProblem } from './
 export { readQueueOptions } from './queue-options.js';
 export type { RuleOptions } from './rules.js';
 export { configurationSchema } from './schema.js';
+export type { ServiceSourceInput, SourceInput } from './source-input.js';
+export { SourcesFile } from './sources-file.js';

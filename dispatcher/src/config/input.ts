@@ -1,5 +1,6 @@
 import type { RateLimits } from '../access/rate-limits.js';
 import type { Overflow } from '../table/service.js';
+import type { ServiceSourceInput, SourceInput } from './source-input.js';
 
 /** The contents of a configuration file. The JSON Schema (`configurationSchema`) documents each key. */
 export interface ConfigurationInput {
@@ -11,6 +12,7 @@ export interface ConfigurationInput {
   cluster?: ClusterInput;
   dataDirectory?: string;
   defaults?: ServiceOptionsInput;
+  sources?: Record<string, SourceInput>;
   services: ServiceInput[];
   modules?: ModulesInput;
   session?: Partial<SessionInput>;
@@ -245,6 +247,7 @@ export type ServiceInput = Omit<ServiceOptionsInput, 'retry'> &
     name?: string;
     kind?: 'live' | 'queue';
     params?: object;
+    source?: ServiceSourceInput;
     record?: RecordInput;
     home?: string;
     amqp?: string | { name: string; vhost?: string };

@@ -3,7 +3,8 @@ import { type FileHandle, open } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import type { Configuration, CurveDefinition } from '../table/configuration.js';
 import { checkAccess } from './access.js';
-import { buildConfiguration } from './build.js';
+import { buildConfiguration, usesOwnSources } from './build.js';
+import { buildSources } from './build-sources.js';
 import { checkSchema } from './check-schema.js';
 import { JsonDocument } from './document.js';
 import { describeFileError } from './file-errors.js';
@@ -47,15 +48,20 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
   }
   if (document.problems.length > 0) throw new ConfigurationError(placeholders.redact(document.problems).sort(byPlace));
   const input = document.value as ConfigurationInput;
-  const configuration = buildConfiguration(input, options.baseDirectory, curve, certificates, jwtKeys);
   const { hidden } = placeholders;
+  const served = input.services.filter((service) => usesOwnSources(service, input));
+  const sources = buildSources(input.sources ?? {}, served, options.baseDirectory, hidden.keys());
+  const configuration = {
+    ...buildConfiguration(input, options.baseDirectory, curve, certificates, jwtKeys),
+    ...(sources && { sources }),
+  };
   return {
     configuration: hidden.size === 0 ? configuration : { ...configuration, placeholders: hidden },
     warnings: placeholders.redact(document.warnings),
   };
 }
 
-const byPlace = (a: ConfigurationProblem, b: ConfigurationProblem): number =>
+export const byPlace = (a: ConfigurationProblem, b: ConfigurationProblem): number =>
   (a.line ?? 0) - (b.line ?? 0) || (a.column ?? 0) - (b.column ?? 0);
 
 /**

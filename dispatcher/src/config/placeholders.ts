@@ -4,6 +4,7 @@ import { curveKeyBytes } from '@trunkline/proto/keys';
 import type { JsonDocument } from './document.js';
 import type { ConfigurationProblem, Path } from './problems.js';
 import type { RuleOptions } from './rules.js';
+import { escapeFields, templateKeys } from './source-input.js';
 
 const NAME = /[A-Za-z_]\w*/y;
 const FILE = 'file:';
@@ -14,7 +15,7 @@ const OTHER_SYNTAX = /^(\$[A-Z_][A-Z\d_]*|\$\([A-Za-z_]\w*\)|%[A-Z_][A-Z\d_]*%|\
 /**
  * Minimum length of a substituted value that is redacted everywhere. Shorter values would also match unrelated text.
  */
-const MIN_SECRET = 6;
+export const MIN_SECRET = 6;
 
 class PlaceholderError extends Error {}
 
@@ -27,6 +28,8 @@ class Expansion {
   constructor(
     private readonly text: string,
     private readonly options: RuleOptions,
+    /** Whether the result is a template of a source, in which substituted text must not be read as a param. */
+    private readonly isTemplate: boolean,
   ) {}
 
   /**
@@ -57,7 +60,7 @@ class Expansion {
     this.skip('${');
     const value = this.skip(FILE) ? this.file(depth, isUsed) : this.variable(depth, isUsed);
     if (depth === 1) this.values.set(value, this.text.slice(start, this.at));
-    return value;
+    return depth === 1 && this.isTemplate ? escapeFields(value) : value;
   }
 
   private close(): void {
@@ -134,7 +137,8 @@ export class Placeholders {
   }
 
   private expand(text: string, path: Path): string {
-    const expansion = new Expansion(text, this.options);
+    const isTemplate = path[0] === 'services' && path[2] === 'source' && templateKeys.includes(String(path[3]));
+    const expansion = new Expansion(text, this.options, isTemplate);
     try {
       const result = expansion.read();
       if (expansion.values.size > 0) this.quoted.set(shown(result), shown(text));

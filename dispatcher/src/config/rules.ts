@@ -19,6 +19,7 @@ import { addressAt, checkAmqp, checkHttp, checkListen, type Listening } from './
 import { checkParamsSchema } from './params-rules.js';
 import { hint, type Path } from './problems.js';
 import { RelayTokenCheck } from './relays.js';
+import { checkSources } from './source-rules.js';
 import {
   type CodeRange,
   maxCode,
@@ -71,6 +72,7 @@ export function checkRules(document: JsonDocument, options: RuleOptions): void {
     checkRetry(document, owner);
   }
   checkSession(document, root);
+  checkSources(document, root);
   checkQueues(document, root, owners);
   for (const owner of owners)
     if (!isQueue(owner)) checkCombinations(document, owner, defaults, dictionary(root.session));
@@ -126,7 +128,7 @@ function checkQueues(document: JsonDocument, root: Dictionary, owners: readonly 
   for (const owner of owners) {
     const { at, options } = owner;
     const foreign = isQueue(owner)
-      ? [...Object.keys(serviceDefaults), 'params']
+      ? [...Object.keys(serviceDefaults), 'params', 'source']
       : [...queueOptionNames, 'amqp', 'home'];
     const kind = isQueue(owner) ? 'live services' : 'queues (kind "queue")';
     for (const name of foreign) {

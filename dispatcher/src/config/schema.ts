@@ -5,6 +5,7 @@ import { httpSchema, trustedProxiesSchema } from './http-schema.js';
 import { drainDefault, logLevelDefault, logLevels, rateDefaults, sessionDefaults } from './input.js';
 import { billion, count, duration, durationOrZero, list, object, type Schema, size, text } from './schema-parts.js';
 import { serviceOptions, serviceSchema } from './service-schema.js';
+import { sourcesSchema } from './source-schema.js';
 import { maxQueueSize, patterns } from './units.js';
 
 const listenText = 'an address, or {"address": ADDRESS, "origins": […], "certificateFile": PATH, "keyFile": PATH}';
@@ -172,6 +173,7 @@ export const configurationSchema: Schema = {
         'Directory for queues stored on disk, relative to the configuration file. Created if it does not exist.',
       ),
       defaults: object('Default options for all live services. Each service can override them.', serviceOptions),
+      sources: sourcesSchema,
       services: {
         title: 'a list of services',
         description: 'The forwarding table: the live services and queues of this dispatcher, by service code.',

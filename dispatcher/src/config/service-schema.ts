@@ -13,6 +13,7 @@ import {
   streamBackoffDefaults,
 } from './input.js';
 import { billion, count, duration, durationOrZero, list, object, type Schema, size, text } from './schema-parts.js';
+import { serviceSourceSchema } from './source-schema.js';
 import { maxCode, maxQueueSize, patterns } from './units.js';
 
 const d = serviceDefaults;
@@ -396,6 +397,7 @@ export const serviceSchema = object(
       type: 'object',
       additionalProperties: { description: 'A JSON Schema keyword, such as "properties" or "required".' },
     },
+    source: serviceSourceSchema,
     record,
     home: nodeName('Cluster node that hosts the queue. Defaults to cluster.home.'),
     amqp: {

@@ -8,6 +8,7 @@ import { type EventLoopDelay, quantiles } from './event-loop-delay.js';
 import { LabelledMetrics, labelsFor, MAX_LABELS, type Metric, OTHERS } from './labelled-metrics.js';
 import { label, type MetricSample, MetricsText, type MetricType } from './metrics-text.js';
 import { QueueMetrics } from './queue-metrics.js';
+import { SourceMetrics } from './source-metrics.js';
 import { addStore } from './store-metrics.js';
 
 const streamsHelp = 'Number of streams (distinct requests) of the service, by status.';
@@ -102,6 +103,7 @@ const serviceMetrics: readonly Metric<Service>[] = [
 export class Metrics {
   private readonly services = new LabelledMetrics('service', serviceMetrics);
   private readonly queues = new QueueMetrics();
+  private readonly sources = new SourceMetrics();
 
   constructor(
     private readonly dispatcher: AdminContext,
@@ -115,6 +117,7 @@ export class Metrics {
     await this.queues.add(text, dispatcher);
     await addStore(text, dispatcher);
     await addSessions(text, dispatcher);
+    this.sources.add(text, dispatcher);
     addAmqp(text, dispatcher);
     addNodes(text, dispatcher);
     await addCertificates(text, dispatcher.configuration);

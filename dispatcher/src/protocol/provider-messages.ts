@@ -121,8 +121,9 @@ export class ProviderMessages {
       case Type.STATUS:
       case Type.GAP:
         if (peer.provider === undefined) peer.session.countFault('unexpected');
-        else if (type === Type.STATUS) this.status(peer, batch, at);
-        else this.gap(peer, batch, at);
+        else if (type === Type.GAP) this.gap(peer, batch, at);
+        else if (readU32(batch, at + OFFSET.code) !== 0) this.status(peer, batch, at);
+        else peer.provider.updateSources(peer.session.decode(payload.sourceReport, batch, at)?.sources ?? []);
         return;
       case Type.SYNC:
         if (peer.provider === undefined) peer.session.countFault('unexpected');

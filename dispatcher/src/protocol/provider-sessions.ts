@@ -11,6 +11,7 @@ import type { Peer } from '../peers/peer.js';
 import type { Provider } from '../providers/provider.js';
 import type { Registry } from '../streams/registry.js';
 import type { Configuration } from '../table/configuration.js';
+import { SOURCES_PROVIDER } from '../table/sources.js';
 import type { Relay } from './relay/relay.js';
 import type { Relays } from './relay/relays.js';
 
@@ -22,6 +23,8 @@ export interface ConnectContext {
   /** The session event handlers, which are the same as for incoming sessions. */
   readonly events: SessionEvents;
   configuration(): Configuration;
+  /** Returns the address of the sources process. */
+  readonly sourcesAddress?: (() => string) | undefined;
 }
 
 /** Options for an outgoing connection to a provider, relay or cluster node. */
@@ -55,9 +58,9 @@ export class ProviderSessions {
 
   /** Connects to a static provider or relay. The peer counts as a provider without sending OFFER. */
   dial(provider: Provider): Connection {
-    const { prove, configuration } = this.connectContext;
+    const { prove, configuration, sourcesAddress } = this.connectContext;
     const relay = this.relays.at(provider);
-    const address = provider.address!;
+    const address = (provider.address === SOURCES_PROVIDER ? sourcesAddress?.() : undefined) ?? provider.address!;
     return this.connect(provider, {
       addresses: [address],
       token: () => (relay && configuration().relayTokens?.[address]) ?? configuration().token,
@@ -152,6 +155,7 @@ export class ProviderSessions {
   down(provider: Provider, reason: string): void {
     this.registry.offers.forget(provider);
     provider.session = undefined;
+    provider.updateSources([]);
     this.providers.delete(provider);
     provider.pacer.paused = true;
     provider.prober.close();

@@ -1,9 +1,12 @@
-import type { Session } from '@trunkline/proto';
+import type { payload, Session } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 import type { ProviderView } from '../handlers/handlers.js';
 import { Pacer, Prober } from './pacer.js';
 import type { Ending, Upstream } from './upstream.js';
 import { UpstreamList } from './upstream-list.js';
+
+/** Maximum length of a text in the figures of a source, in characters. */
+const MAX_FIGURE_TEXT = 256;
 
 /** Sends upstream subscriptions to another dispatcher, using the subscriber protocol. */
 export interface RelayPort {
@@ -34,6 +37,8 @@ export class Provider implements ProviderView {
   /** Number of CANCEL messages sent. `cancelsRead` is the number that the provider has confirmed. */
   cancels = 0;
   cancelsRead = 0;
+  /** The latest figures of the built-in sources that the provider runs. */
+  sources: readonly payload.SourceFigures[] = [];
 
   constructor(
     core: Core,
@@ -67,6 +72,19 @@ export class Provider implements ProviderView {
    */
   countsIn<Counts>(totals: { readonly upstreams: Counts; readonly atNodes: Counts }): Counts {
     return totals.upstreams;
+  }
+
+  /** Stores a report. A source keeps its object, by which the metrics recognize that its counters continue. */
+  updateSources(report: readonly payload.SourceFigures[]): void {
+    const idOf = ({ kind, name }: payload.SourceFigures) => `${kind} ${name}`;
+    const known = new Map(this.sources.map((figures) => [idOf(figures), figures]));
+    const cut = (text: string) => text.slice(0, MAX_FIGURE_TEXT).toWellFormed();
+    this.sources = report.map((given) => {
+      const figures = { ...given, name: cut(given.name), kind: cut(given.kind), lastError: cut(given.lastError) };
+      const previous = known.get(idOf(figures));
+      known.delete(idOf(figures));
+      return previous === undefined ? figures : Object.assign(previous, figures);
+    });
   }
 
   get load(): number {

@@ -64,7 +64,7 @@ export function changedFields(a: ServiceDefinition, b: ServiceDefinition): strin
 export interface ConfigurationDiff {
   readonly services: TableDiff;
   /**
-   * Changed settings outside the forwarding table that a reload applies: `access`, `limits`, `queues`, `drain`,
+   * Changed settings outside the forwarding table that a reload applies: `access`, `limits`, `queues`, `sources`, `drain`,
    * `trustedProxies`, `http.hosts`, `http.origins` and `log.level`, and for new connections `tokens`, `token`, `serverKey`, `curve.allowedKeysFile`, `listen.origins`,
    * `listen.certificateFile`, `http.tls.certificateFile` and `amqp.tls.certificateFile`.
    */
@@ -91,6 +91,7 @@ export function diffConfigurations(before: Configuration, after: Configuration):
   if (before.auditFile !== after.auditFile) live.push('access.audit');
   if (!sameValue(before.limits, after.limits)) live.push('limits');
   if (!sameValue(byCode(before), byCode(after))) live.push('queues');
+  if (!sameValue(before.sources, after.sources)) live.push('sources');
   if (before.token !== after.token || !sameValue(before.relayTokens ?? {}, after.relayTokens ?? {})) live.push('token');
   if (!sameValue(before.serverKeys, after.serverKeys)) live.push('serverKey');
   live.push(...changedListening(before, after));

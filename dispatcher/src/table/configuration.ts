@@ -2,6 +2,7 @@ import type { AccessDefinition } from '../access/access.js';
 import type { RateLimits } from '../access/rate-limits.js';
 import type { QueueDeclaration } from '../queues/declaration.js';
 import type { ServiceDefinition } from './service.js';
+import type { SourcesDefinition } from './sources.js';
 
 /** @internal */
 export interface ConfiguredQueue extends QueueDeclaration {
@@ -150,6 +151,8 @@ export interface Configuration {
   /** The live services of the forwarding table. */
   readonly services: readonly ServiceDefinition[];
   readonly queues: readonly ConfiguredQueue[];
+  /** The sources that this dispatcher runs in a child process. Undefined if there are none. */
+  readonly sources?: SourcesDefinition;
   /** Directory of the store for disk queues. If undefined, only in-memory queues are available. */
   readonly dataDirectory: string | undefined;
   readonly modules: {

@@ -111,6 +111,41 @@ export const routes: Codec<Routes> = {
   },
 };
 
+const noFigures = {
+  name: '',
+  kind: '',
+  streams: 0,
+  stale: 0,
+  requests: 0,
+  notModified: 0,
+  errors: 0,
+  messages: 0,
+  unmatched: 0,
+  budgetLeft: 0,
+  intervalMs: 0,
+  connections: 0,
+  lastError: '',
+};
+/** @internal */
+export type SourceFigures = typeof noFigures;
+/**
+ * Maximum number of sources in a provider's report. Further sources are ignored.
+ * @internal
+ */
+export const MAX_REPORTED_SOURCES = 512;
+const reportFields = codec(trunkline.SourceReport as never, { sources: [] as Partial<SourceFigures>[] });
+/** @internal */
+export const sourceReport: Codec<{ sources: SourceFigures[] }> = {
+  encode: (value) => reportFields.encode(value),
+  decode(bytes) {
+    const figuresOf = (given: Partial<SourceFigures>): SourceFigures => ({
+      ...noFigures,
+      ...Object.fromEntries(Object.entries(given).map(([name, value]) => [name, plain(value)])),
+    });
+    return { sources: reportFields.decode(bytes).sources.slice(0, MAX_REPORTED_SOURCES).map(figuresOf) };
+  },
+};
+
 /**
  * A range of `count` consecutive publishes that the dispatcher refused. `first` is the number that the publisher gave
  * to the first of them.

@@ -6,7 +6,7 @@ import { startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
 
 const commands =
-  'init dispatcher check sub request provide publish consume queues peek purge remove redeliver redrive pause resume declare delete ' +
+  'init dispatcher check sub request provide sources publish consume queues peek purge remove redeliver redrive pause resume declare delete ' +
   'exchanges exchange bindings bind vhosts vhost definitions ' +
   'top status services streams stream sharing sessions session providers nodes audit kick reload backup restore keygen token password completion';
 

@@ -22,6 +22,14 @@ function withPlaceholders(value: unknown, placeholders: ReadonlyMap<string, stri
   return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, withPlaceholders(item, placeholders)]));
 }
 
+/** Returns the limits of each source. URLs, headers and messages are omitted because they may contain credentials. */
+function sourcesOf({ sources }: NonNullable<Configuration['sources']>): object {
+  const isShown = ([key, value]: [string, unknown]) => typeof value === 'number' || key === 'kind' || key === 'budget';
+  return Object.fromEntries(
+    Object.entries(sources).map(([name, source]) => [name, Object.fromEntries(Object.entries(source).filter(isShown))]),
+  );
+}
+
 function sectionsOf({ access, curve, http, modules, ...rest }: Configuration): object {
   const withoutOptions = (list: Configuration['modules']['sendHandlers']) =>
     list.map(({ name, path }) => ({ name, path }));
@@ -35,6 +43,7 @@ function sectionsOf({ access, curve, http, modules, ...rest }: Configuration): o
     trustedProxies: rest.trustedProxies ?? [],
     services: rest.services,
     queues: rest.queues,
+    ...(rest.sources && { sources: sourcesOf(rest.sources) }),
     dataDirectory: rest.dataDirectory ?? null,
     session: rest.session,
     tokens: rest.tokens.map(() => HIDDEN),

@@ -54,7 +54,7 @@ export const sessions = {
   find: ({ peers }, key) => peers.get(key as number),
 } satisfies List<Peer>;
 
-function* allProviders({ peers, statics }: AdminContext): Generator<Provider> {
+export function* allProviders({ peers, statics }: AdminContext): Generator<Provider> {
   yield* statics.all();
   for (const { provider } of peers.values()) {
     if (provider !== undefined && provider.address === undefined) yield provider;
@@ -85,6 +85,10 @@ export const providers = {
       ({ pacer }) => pacer.hanging.size,
     ),
     hangingRequests: array('The first hanging requests, each with its code, params and start time.', hangingRequests),
+    sources: array(
+      'Built-in sources that the provider runs, each with its requests, budget, connections and last error.',
+      ({ sources }) => sources.map((figures) => ({ ...figures })),
+    ),
   },
   all: allProviders,
   key: (provider) => provider,

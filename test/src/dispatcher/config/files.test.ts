@@ -80,7 +80,8 @@ test("the schema's defaults are the defaults in code", () => {
     Object.entries(schema.properties ?? {}).filter(([key]) => !withoutDefaults.includes(key)),
   );
   const spelledOut = defaultsIn({ properties: root });
-  const service = defaultsIn(schema.properties?.services?.items);
+  const { source, ...service } = defaultsIn(schema.properties?.services?.items);
+  assert.deepEqual(source, { maxProcesses: 100, messages: {} });
   const ofQueues = Object.keys(queueOptionDefaults);
   const live = Object.fromEntries(Object.entries(service).filter(([name]) => !ofQueues.includes(name)));
   assert.deepEqual(service, { kind: 'live', ...serviceDefaults, ...queueOptionDefaults });

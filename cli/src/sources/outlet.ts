@@ -1,0 +1,128 @@
+import { TrunklineError } from '@trunkline/proto';
+import type { Subscription } from '@trunkline/publisher';
+
+/** JSON texts by key. A value without a key has the empty key. */
+export type Values = ReadonlyMap<string, string>;
+
+/** Maximum number of keys whose newest event waits for flow-control credit. */
+const MAX_WAITING_EVENTS = 10_000;
+
+/**
+ * Delivers the data and status of a source to one subscription, without ever blocking the source. An outlet remembers
+ * what it has sent, and outlives reloads, so that subscribers receive only changes.
+ */
+export class Outlet {
+  private readonly sent = new Map<string, string>();
+  /** The responses that wait for credit, by key. Undefined stands for a removal. */
+  private readonly waiting = new Map<string, string | undefined>();
+  private isBlocked = false;
+  private owesGap = false;
+  private owesLoaded = false;
+  private wasLoaded = false;
+  /** The reason why the source is unavailable. */
+  private problem: string | undefined = undefined;
+  /** The reason why the dispatcher cannot accept the last value, such as its size. */
+  private rejection: string | undefined = undefined;
+  /** The reason that the dispatcher knows. Undefined while the dispatcher considers the stream live. */
+  private reported: string | undefined = undefined;
+  /** Whether the outlet has been attached to a source before. */
+  isUsed = false;
+
+  constructor(readonly subscription: Subscription) {}
+
+  get isStale(): boolean {
+    return this.reported !== undefined;
+  }
+
+  /** Sends the differences between the complete current state of a source and the state that was sent before. */
+  setState(values: Values, problem: string | undefined): void {
+    const { sent, waiting } = this;
+    waiting.clear();
+    for (const key of sent.keys()) if (key !== '' && !values.has(key)) waiting.set(key, undefined);
+    for (const [key, body] of values) if (sent.get(key) !== body) waiting.set(key, body);
+    this.owesLoaded = !this.wasLoaded && !values.has('');
+    this.problem = problem;
+    this.rejection = undefined;
+    this.flush(true);
+  }
+
+  /** Sends an event. Without credit, only the newest event of each key is kept, and subscribers receive a gap. */
+  event(key: string, body: string): void {
+    const { waiting } = this;
+    this.problem = undefined;
+    this.rejection = undefined;
+    if (!this.isBlocked && this.respond(key, body)) {
+      if (this.rejection !== undefined) this.subscription.gap();
+      this.report();
+      return;
+    }
+    if (waiting.delete(key) || waiting.size >= MAX_WAITING_EVENTS) this.owesGap = true;
+    if (waiting.size < MAX_WAITING_EVENTS) waiting.set(key, body);
+    this.block(false);
+  }
+
+  /** Reports the reason why the source is unavailable, or with undefined, that the source is available. */
+  setProblem(problem: string | undefined): void {
+    this.problem = problem;
+    this.report();
+  }
+
+  /** Ends the stream for good. */
+  refuse(message: string): void {
+    this.subscription.end({ code: 'REFUSED', message });
+  }
+
+  private flush(isState: boolean): void {
+    const { subscription, waiting, sent } = this;
+    if (!this.isBlocked) {
+      if (this.owesGap) subscription.gap();
+      this.owesGap = false;
+      for (const [key, body] of waiting) {
+        const { rejection } = this;
+        if (!this.respond(key, body)) break;
+        waiting.delete(key);
+        if (body === undefined) sent.delete(key);
+        else if (isState && this.rejection === rejection) sent.set(key, body);
+      }
+    }
+    if (waiting.size > 0) this.block(isState);
+    else if (this.owesLoaded) {
+      subscription.loaded();
+      this.wasLoaded = true;
+      this.owesLoaded = false;
+    }
+    this.report();
+  }
+
+  /** Returns false if there is no credit. */
+  private respond(key: string, body: string | undefined): boolean {
+    try {
+      const options = body === undefined ? { key, removed: true } : { key, json: true };
+      if (!this.subscription.respond(body, options)) return false;
+      this.reported = undefined;
+    } catch (error) {
+      if (!(error instanceof TrunklineError)) throw error;
+      this.rejection = `a value of the source cannot be delivered: ${error.message}`;
+    }
+    return true;
+  }
+
+  private block(isState: boolean): void {
+    if (this.isBlocked) return;
+    this.isBlocked = true;
+    const resume = () => {
+      this.isBlocked = false;
+      this.flush(isState);
+    };
+    // Call `drained` only after the handler has returned. The SDK would otherwise take the keys sent so far for all keys.
+    queueMicrotask(() => void this.subscription.drained().then(resume, () => {}));
+  }
+
+  private report(): void {
+    const reason = this.problem ?? this.rejection;
+    if (reason === this.reported) return;
+    this.reported = reason;
+    if (reason === undefined) this.subscription.live();
+    else this.subscription.stale(reason);
+  }
+}

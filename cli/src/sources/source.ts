@@ -1,0 +1,94 @@
+import { type Clock, type Log, MAX_DELAY, type payload, Timer, type Timers } from '@trunkline/proto';
+
+/** The environment of a source. Tests substitute a simulated clock. */
+export interface SourceContext {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly log: Log;
+  /** Removes secrets from text that came from a source or from the configuration. */
+  redact(text: string): string;
+}
+
+/** Maximum size of the values that one source retains, in bytes. */
+export const MAX_RETAINED_BYTES = 256 * 1024 * 1024;
+/** Minimum time between two warnings about one source, in ms. */
+const WARN_EVERY = 60_000;
+
+/** A restartable timeout with a callback. A delay beyond the limit of a timer is shortened to that limit. */
+export class Timeout {
+  private readonly timer: Timer;
+
+  constructor(
+    private readonly timers: Timers,
+    onTimer: () => void,
+  ) {
+    this.timer = new Timer({ onTimer });
+  }
+
+  get active(): boolean {
+    return this.timer.active;
+  }
+
+  start(delay: number): void {
+    this.timers.start(this.timer, Math.min(MAX_DELAY, Math.max(0, delay)));
+  }
+
+  stop(): void {
+    this.timers.stop(this.timer);
+  }
+}
+
+/** The counters and the last error of one source. They outlive reloads. */
+export class SourceStatistics {
+  requests = 0;
+  notModified = 0;
+  errors = 0;
+  messages = 0;
+  unmatched = 0;
+  private lastError = '';
+  private warnedAt = Number.NEGATIVE_INFINITY;
+  private owesRecovery = false;
+
+  constructor(
+    readonly name: string,
+    private readonly context: SourceContext,
+  ) {}
+
+  /**
+   * Counts a failure, and logs at most one failure per minute so that a dead source does not flood the log.
+   * @returns The reason to report to subscribers.
+   */
+  failed(problem: string): string {
+    const { clock, log } = this.context;
+    this.errors++;
+    this.lastError = problem;
+    if (clock.now() - this.warnedAt >= WARN_EVERY) {
+      this.warnedAt = clock.now();
+      this.owesRecovery = true;
+      log.warn({ source: this.name, problem, errors: this.errors }, 'source failed');
+    }
+    return this.reason(problem);
+  }
+
+  succeeded(): void {
+    if (this.owesRecovery) this.context.log.info({ source: this.name }, 'source is responding');
+    this.owesRecovery = false;
+  }
+
+  reason(problem: string): string {
+    return `${this.name}: ${problem}`;
+  }
+
+  figures(kind: string, gauges: Partial<payload.SourceFigures>): payload.SourceFigures {
+    const { name, requests, notModified, errors, messages, unmatched, lastError } = this;
+    const none = { streams: 0, stale: 0, budgetLeft: 0, intervalMs: 0, connections: 0 };
+    return { name, kind, requests, notModified, errors, messages, unmatched, lastError, ...none, ...gauges };
+  }
+}
+
+/** Describes a network error by its code alone, because the message can contain the URL or a header. */
+export function codeOf(error: unknown): string {
+  const { code, cause } = error as { code?: unknown; cause?: unknown };
+  if (typeof code === 'string' && /^[A-Z][A-Z\d_]*$/.test(code)) return code;
+  return cause instanceof Error ? codeOf(cause) : 'request failed';
+}

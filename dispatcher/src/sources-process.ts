@@ -1,0 +1,219 @@
+import { type ChildProcess, fork } from 'node:child_process';
+import { existsSync, lstatSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { type Log, TrunklineError } from '@trunkline/proto';
+import { type SourcesDefinition, withoutSecrets } from './table/sources.js';
+
+/**
+ * A message from the dispatcher to its sources process.
+ * @internal
+ */
+export type ToSourcesProcess =
+  | {
+      readonly type: 'start';
+      readonly socket: string;
+      readonly isRestart: boolean;
+      readonly definition: SourcesDefinition;
+    }
+  | { readonly type: 'update'; readonly definition: SourcesDefinition }
+  | { readonly type: 'ping' };
+
+/**
+ * A message from the sources process to its dispatcher.
+ * @internal
+ */
+export type FromSourcesProcess =
+  | { readonly type: 'ready' | 'pong' }
+  | { readonly type: 'log'; readonly level: keyof Log; readonly fields: object; readonly message: string };
+
+const FIRST_RESTART_MS = 250;
+/** Longest delay before a restart. A process that has run for this long resets the backoff. */
+const MAX_RESTART_MS = 30_000;
+const PING_MS = 5000;
+/** Number of consecutive unanswered pings after which the process is killed and restarted. */
+const MAX_MISSED_PINGS = 12;
+/** Time that the process has to stop its commands and exit, before it is killed. */
+const STOP_MS = 10_000;
+/** Maximum length of a logged line of standard error, in characters. */
+const MAX_LINE = 4096;
+/** Longest temporary directory that leaves room for the socket's name, because a socket path has at most 103 bytes. */
+const MAX_TMPDIR = 60;
+
+/**
+ * Runs the built-in sources in a child process, so that parsing a large response never delays the dispatcher. The child
+ * listens on a socket in a private directory, where the dispatcher connects to it as a static provider.
+ */
+export class SourcesProcess {
+  private definition: SourcesDefinition | undefined = undefined;
+  private directory: string | undefined = undefined;
+  private child: ChildProcess | undefined = undefined;
+  private restartTimer: NodeJS.Timeout | undefined = undefined;
+  private failures = 0;
+  private stopping: Promise<void> = Promise.resolve();
+
+  constructor(private readonly log: Log) {}
+
+  /** The address of the child's socket, which stays the same across restarts. */
+  get address(): string {
+    return `ipc://${this.socket}`;
+  }
+
+  private get socket(): string {
+    const parent = Buffer.byteLength(tmpdir()) > MAX_TMPDIR ? '/tmp' : tmpdir();
+    try {
+      this.directory ??= mkdtempSync(join(parent, 'trunkline-sources-'));
+    } catch (error) {
+      const problem = `sources need a writable temporary directory, but ${parent} is not (set TMPDIR)`;
+      throw new TrunklineError('CONFIG_INVALID', problem, { cause: error });
+    }
+    return join(this.directory, 'socket');
+  }
+
+  /**
+   * Checks that `update` can run a definition.
+   * @throws TrunklineError CONFIG_INVALID
+   */
+  check(definition: SourcesDefinition | undefined): void {
+    if (definition !== undefined) void [findProgram(), this.socket];
+  }
+
+  /**
+   * Starts the child, passes it a changed definition, or stops it if there is no definition. Resolves when a new child
+   * listens or has failed to start, in which case it is restarted in the background. Never rejects.
+   */
+  async update(definition: SourcesDefinition | undefined): Promise<void> {
+    this.definition = definition;
+    if (definition === undefined) this.stopChild();
+    else this.send({ type: 'update', definition });
+    await this.stopping;
+    if (this.child === undefined) await this.start(false);
+  }
+
+  /** Stops the child and removes its directory. Never rejects. */
+  async close(): Promise<void> {
+    await this.update(undefined);
+    if (this.directory !== undefined) rmSync(this.directory, { recursive: true, force: true });
+  }
+
+  private send(message: ToSourcesProcess): void {
+    // A failed send means that the child is exiting, which the `exit` event reports.
+    if (this.child?.connected) this.child.send(message, () => {});
+  }
+
+  private async start(isRestart: boolean): Promise<void> {
+    clearTimeout(this.restartTimer);
+    const { definition } = this;
+    if (definition === undefined) return;
+    try {
+      const { socket } = this;
+      restoreDirectory(this.directory!);
+      // The definition contains secrets, so it is sent over the IPC channel and not as an argument.
+      const child = fork(findProgram(), {
+        execArgv: [],
+        serialization: 'advanced',
+        stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+      });
+      this.child = child;
+      this.send({ type: 'start', socket, isRestart, definition });
+      await this.supervise(child);
+    } catch (error) {
+      this.restartLater((error as Error).message);
+    }
+  }
+
+  /** Handles the events of a child. Resolves when the child is ready or has exited. */
+  private supervise(child: ChildProcess): Promise<void> {
+    const startedAt = performance.now();
+    let missedPings = 0;
+    const pings = setInterval(() => {
+      if (++missedPings > MAX_MISSED_PINGS) child.kill('SIGKILL');
+      else this.send({ type: 'ping' });
+    }, PING_MS).unref();
+    this.logErrorOutput(child);
+    return new Promise((resolve) => {
+      const ended = (reason: string) => {
+        clearInterval(pings);
+        resolve();
+        if (this.child !== child) return;
+        this.child = undefined;
+        if (performance.now() - startedAt >= MAX_RESTART_MS) this.failures = 0;
+        this.restartLater(missedPings > MAX_MISSED_PINGS ? 'unresponsive' : reason);
+      };
+      child.on('exit', (code, signal) => ended(signal ?? `exit code ${code}`));
+      child.on('error', (error) => child.pid === undefined && ended(error.message));
+      child.on('message', (message: FromSourcesProcess) => {
+        missedPings = 0;
+        if (message.type === 'log') this.log[message.level](message.fields, message.message);
+        if (message.type !== 'ready') return;
+        this.log.info({ pid: child.pid }, 'sources process started');
+        resolve();
+      });
+    });
+  }
+
+  /** Logs the standard error of the child and its commands line by line, which keeps the log valid JSON. */
+  private logErrorOutput({ stderr }: ChildProcess): void {
+    let rest = '';
+    let secrets: readonly string[] = [];
+    const write = (line: string) => {
+      secrets = this.definition?.secrets ?? secrets;
+      const text = withoutSecrets(line, secrets).slice(0, MAX_LINE);
+      if (text.trim() !== '') this.log.warn({ text }, 'error output of the sources process');
+    };
+    stderr?.setEncoding('utf8').on('data', (chunk: string) => {
+      const lines = (rest + chunk).split('\n');
+      // Keep more than is logged, so that a secret that spans the limit is still recognized.
+      rest = lines.pop()!.slice(0, 4 * MAX_LINE);
+      for (const line of lines) write(line);
+    });
+    stderr?.on('end', () => write(rest));
+  }
+
+  private restartLater(reason: string): void {
+    const delayMs = Math.min(MAX_RESTART_MS, FIRST_RESTART_MS * 2 ** this.failures++);
+    this.log.error({ reason, delayMs }, 'sources process ended: restarting it');
+    this.restartTimer = setTimeout(() => void this.start(true), delayMs);
+  }
+
+  private stopChild(): void {
+    const { child } = this;
+    this.child = undefined;
+    if (child?.pid === undefined) return;
+    this.stopping = new Promise((resolve) => {
+      const timer = setTimeout(() => child.kill('SIGKILL'), STOP_MS);
+      child.once('exit', () => {
+        clearTimeout(timer);
+        // A process that a command left behind may still hold the pipe open.
+        child.stderr?.destroy();
+        resolve();
+      });
+      child.kill('SIGTERM');
+    });
+  }
+}
+
+/** Recreates the socket's directory if a cleaner of temporary files has removed it, and checks that it is private. */
+function restoreDirectory(directory: string): void {
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  const stats = lstatSync(directory);
+  if (!stats.isDirectory() || stats.uid !== (process.getuid?.() ?? stats.uid)) {
+    throw new Error(`${directory} belongs to another user`);
+  }
+  rmSync(join(directory, 'socket'), { force: true });
+}
+
+/** Returns the path of the child's program. It is part of the `cli` package, because it uses the publisher SDK. */
+function findProgram(): string {
+  const sibling = fileURLToPath(new URL('../../cli/dist/sources/child.js', import.meta.url));
+  try {
+    return existsSync(sibling)
+      ? sibling
+      : createRequire(import.meta.url).resolve('@trunkline/cli/dist/sources/child.js');
+  } catch (error) {
+    const problem = 'a service with a "source" needs the package @trunkline/cli: install it';
+    throw new TrunklineError('CONFIG_INVALID', problem, { cause: error });
+  }
+}
