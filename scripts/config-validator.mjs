@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { Ajv } from 'ajv';
 import standalone from 'ajv/dist/standalone/index.js';
+import { transformSync } from 'esbuild';
 import { configurationSchema, editorKeywords } from '../dispatcher/dist/config/schema.js';
 
 // The output embeds the schema, of which error messages need only the titles.
@@ -26,4 +27,7 @@ const code = compiled.replace(/require\("ajv\/dist\/runtime\/(\w+)"\)/g, (_call,
   return `${name}Module`;
 });
 const imports = [...helpers].map((name) => `import ${name}Module from 'ajv/dist/runtime/${name}.js';\n`);
-writeFileSync(new URL('../dispatcher/dist/config/validator.js', import.meta.url), imports.join('') + code);
+writeFileSync(
+  new URL('../dispatcher/dist/config/validator.js', import.meta.url),
+  transformSync(imports.join('') + code, { minify: true }).code,
+);

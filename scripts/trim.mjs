@@ -1,12 +1,12 @@
 // Reduces the compiled workspace packages to what their users need, which makes the tarball a quarter smaller:
 //
 // - JavaScript files lose their comments. Editors read doc comments from the declaration files.
-// - Declaration files lose the comments of private members.
+// - Declaration files lose the comments of private members, and of the dispatcher's classes that no entry point exports.
 // - Declaration files that no entry point imports are listed in `dist/.npmignore`. They stay on disk for the tests.
 //
 // All code keeps its line and column, so stack traces and source maps remain valid.
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { dirname, join, sep } from 'node:path';
+import { basename, dirname, join, sep } from 'node:path';
 import { parse } from 'acorn';
 import { manifestOf, packages, rewriteFile } from './workspaces.mjs';
 
@@ -33,8 +33,17 @@ function withoutComments(source) {
 const withoutPrivateComments = (source) =>
   source.replaceAll(/^ +\/\*\*(?:[^*]|\*(?!\/))*\*\/(?=\n +private )/gm, blank);
 
-/** The declaration files that the entry points of all packages import, directly or indirectly. */
-function publicDeclarations() {
+/** Removes the comments of class members, except those with a tag such as `@deprecated`, which tools read. */
+const withoutMemberComments = (source) =>
+  source.replaceAll(/^(?:export )?declare (?:abstract )?class .*\{\n(?: .*\n|\n)*?\}/gm, (declaration) =>
+    declaration.replaceAll(/^ +\/\*\*(?:[^*@]|\*(?!\/))*\*\/$/gm, blank),
+  );
+
+const IMPORT = /\b(?:from |import |import\()['"](\.[^'"\n]+)['"]/g;
+const REEXPORT = /^export [^;]*? from ['"](\.[^'"\n]+)['"]/gm;
+
+/** The declaration files that the entry points of all packages reach through a kind of statement, even indirectly. */
+function declarationsReachedBy(statement) {
   const declarationOf = (file) => file.replace(/\.js$/, '.d.ts');
   const found = new Set();
   for (const folder of packages) {
@@ -45,14 +54,15 @@ function publicDeclarations() {
   // A Set's iterator also visits the entries that the loop adds.
   for (const file of found) {
     if (!existsSync(file)) continue;
-    for (const [, path] of readFileSync(file, 'utf8').matchAll(/\b(?:from |import |import\()['"](\.[^'"\n]+)['"]/g)) {
+    for (const [, path] of readFileSync(file, 'utf8').matchAll(statement)) {
       found.add(declarationOf(join(dirname(file), path)));
     }
   }
   return found;
 }
 
-const published = publicDeclarations();
+const published = declarationsReachedBy(IMPORT);
+const exported = declarationsReachedBy(REEXPORT);
 for (const folder of packages) {
   const dist = join(folder, 'dist');
   const ignored = [];
@@ -61,8 +71,10 @@ for (const folder of packages) {
     if (entry.startsWith(`web${sep}`)) continue;
     const file = join(dist, entry);
     if (entry.endsWith('.js')) rewriteFile(file, withoutComments);
-    else if (published.has(file)) rewriteFile(file, withoutPrivateComments);
-    else if (entry.endsWith('.d.ts')) ignored.push(`/${entry.replaceAll(sep, '/')}\n`);
+    else if (published.has(file)) {
+      const isInternal = basename(folder) === 'dispatcher' && !exported.has(file);
+      rewriteFile(file, (source) => withoutPrivateComments(isInternal ? withoutMemberComments(source) : source));
+    } else if (entry.endsWith('.d.ts')) ignored.push(`/${entry.replaceAll(sep, '/')}\n`);
   }
   writeFileSync(join(dist, '.npmignore'), ignored.join(''));
 }

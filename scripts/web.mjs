@@ -36,6 +36,12 @@ const listed = (text) =>
     .map((name) => name.split(/ as /))
     .map(([name, alias = name]) => ({ name, alias }));
 
+/** Removes the comments of internal declarations and their members, which the bundle does not export. */
+const withoutInternalComments = (text) =>
+  text.replace(/^\/\*\*(?:[^*]|\*(?!\/))*@internal(?:[^*]|\*(?!\/))*\*\/\n(.*\n(?:(?: .*)?\n)*)/gm, (_, declaration) =>
+    declaration.replace(/^ +\/\*\*(?:[^*]|\*(?!\/))*\*\/\n/gm, ''),
+  );
+
 /**
  * Converts a declaration file to a namespace.
  * @param text The declarations, if they should not be read from `path`.
@@ -46,7 +52,7 @@ function load(path, text = readFileSync(path, 'utf8')) {
   const module = { name: `m${modules.size}`, exports: new Set(), body: [] };
   modules.set(path, module);
   const target = (specifier) => load(resolve(dirname(path), specifier.replace(/\.js$/, '.d.ts')));
-  const rest = text
+  const rest = withoutInternalComments(text)
     .replace(/^\/\/#.*$/gm, '')
     .replace(/^\/\/\/ <reference .*$/gm, (line) => {
       globals.add(line.replace(' preserve="true"', ''));
