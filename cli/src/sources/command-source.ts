@@ -3,6 +3,7 @@ import { type payload, TrunklineError } from '@trunkline/proto';
 import type { Subscription } from '@trunkline/publisher';
 import { CommandService } from '../provide/command-service.js';
 import { type SourceContext, SourceStatistics } from './source.js';
+import { fillText } from './templates.js';
 
 /** Delay between SIGTERM and SIGKILL when a command is stopped, in ms. */
 const KILL_AFTER = 5000;
@@ -18,7 +19,9 @@ export class CommandSource {
     private readonly context: SourceContext,
   ) {
     const { command, env, directory, name } = definition;
-    this.service = new CommandService({ command: command[0]!, args: command.slice(1), env, directory }, KILL_AFTER);
+    // A command's arguments have no fields that start with "$", so the command service does not know their escape.
+    const args = command.slice(1).map((argument) => argument.replaceAll(/\{(\{\$[A-Za-z_][\w.-]*\})\}/g, '$1'));
+    this.service = new CommandService({ command: fillText(command[0]!, {}), args, env, directory }, KILL_AFTER);
     this.statistics = new SourceStatistics(name, context);
   }
 

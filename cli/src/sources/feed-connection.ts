@@ -3,8 +3,8 @@ import type { WebSocketSourceDefinition } from '@trunkline/dispatcher';
 import { writeJson } from '@trunkline/proto';
 import WebSocket from 'ws';
 import { requestedPause } from './budget.js';
+import { type Document, parseDocument } from './document.js';
 import { compileMatch } from './pointer.js';
-import { type Document, parseDocument } from './polled-url.js';
 import { codeOf, type SourceContext, Timeout } from './source.js';
 
 /** The side of a connection that knows the topics. */

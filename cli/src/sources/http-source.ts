@@ -1,9 +1,10 @@
 import type { HttpServiceDefinition, HttpSourceDefinition } from '@trunkline/dispatcher';
 import { type payload, TrunklineError } from '@trunkline/proto';
 import { type Budget, requestedPause } from './budget.js';
+import { type Document, parseDocument } from './document.js';
 import type { HttpFailure, HttpResponse, SendRequest } from './http-request.js';
 import type { Outlet } from './outlet.js';
-import { type Document, PolledUrl, parseDocument, type Reader, valuesOf } from './polled-url.js';
+import { PolledUrl, type Reader, valuesOf } from './polled-url.js';
 import { MAX_RETAINED_BYTES, type SourceContext, type SourceStatistics, Timeout } from './source.js';
 import { fillPath } from './templates.js';
 
@@ -64,7 +65,7 @@ export class HttpSource {
     this.unused.delete(polled);
     if (this.parts.budget.pause > 0 && this.dueIn(polled) <= 0) polled.delay = this.pauseReason;
     // A remembered value that is overdue would look current, so the stream waits for the next poll.
-    const isOutdated = polled.readers.size === 1 && polled.problem === undefined && this.dueIn(polled) <= 0;
+    const isOutdated = polled.succeededAt === undefined && polled.problem === undefined && this.dueIn(polled) <= 0;
     if (isOutdated) outlet.setProblem(undefined);
     else this.deliver(polled, [reader]);
     this.schedule(polled);
@@ -172,8 +173,8 @@ export class HttpSource {
   }
 
   private markLate(polled: PolledUrl): void {
+    if (polled.problem !== undefined) return;
     if (this.parts.budget.pause > 0) polled.delay = this.pauseReason;
-    else if (polled.problem !== undefined) return;
     else polled.delay = this.parts.statistics.reason('polling is late: demand exceeds the budget or the concurrency');
     this.deliver(polled);
   }

@@ -51,8 +51,9 @@ export class Outlet {
     const { waiting } = this;
     this.problem = undefined;
     this.rejection = undefined;
-    if (!this.isBlocked && this.respond(key, body)) {
-      if (this.rejection !== undefined) this.subscription.gap();
+    const result = this.isBlocked ? 'no credit' : this.respond(key, body);
+    if (result !== 'no credit') {
+      if (result === 'rejected') this.subscription.gap();
       this.report();
       return;
     }
@@ -78,11 +79,11 @@ export class Outlet {
       if (this.owesGap) subscription.gap();
       this.owesGap = false;
       for (const [key, body] of waiting) {
-        const { rejection } = this;
-        if (!this.respond(key, body)) break;
+        const result = this.respond(key, body);
+        if (result === 'no credit') break;
         waiting.delete(key);
         if (body === undefined) sent.delete(key);
-        else if (isState && this.rejection === rejection) sent.set(key, body);
+        else if (isState && result === 'sent') sent.set(key, body);
       }
     }
     if (waiting.size > 0) this.block(isState);
@@ -94,17 +95,17 @@ export class Outlet {
     this.report();
   }
 
-  /** Returns false if there is no credit. */
-  private respond(key: string, body: string | undefined): boolean {
+  private respond(key: string, body: string | undefined): 'sent' | 'no credit' | 'rejected' {
     try {
       const options = body === undefined ? { key, removed: true } : { key, json: true };
-      if (!this.subscription.respond(body, options)) return false;
+      if (!this.subscription.respond(body, options)) return 'no credit';
       this.reported = undefined;
+      return 'sent';
     } catch (error) {
       if (!(error instanceof TrunklineError)) throw error;
       this.rejection = `a value of the source cannot be delivered: ${error.message}`;
+      return 'rejected';
     }
-    return true;
   }
 
   private block(isState: boolean): void {

@@ -12,11 +12,6 @@ export class Pointer {
       .map((step) => step.replaceAll('~1', '/').replaceAll('~0', '~'));
   }
 
-  /** Whether the pointer selects the whole value. */
-  get isRoot(): boolean {
-    return this.steps.length === 0;
-  }
-
   /** Returns the first selected value, or undefined if there is none. */
   first(root: unknown): unknown {
     let value = root;

@@ -1,26 +1,8 @@
 import type { HttpServiceDefinition } from '@trunkline/dispatcher';
-import { readJson, writeJson } from '@trunkline/proto';
+import { type Document, encodePart } from './document.js';
 import type { Outlet, Values } from './outlet.js';
 import { Pointer } from './pointer.js';
 import type { Timeout } from './source.js';
-
-const utf8 = new TextDecoder('utf-8', { fatal: true });
-
-/** A response body, as text and parsed. */
-export interface Document {
-  readonly text: string;
-  readonly value: unknown;
-}
-
-/** Returns undefined if the bytes are not JSON. */
-export function parseDocument(bytes: Uint8Array): Document | undefined {
-  try {
-    const text = utf8.decode(bytes);
-    return { text, value: readJson(bytes, text) };
-  } catch {
-    return undefined;
-  }
-}
 
 /** Returns the values that a service takes from a response, or the reason why the response does not fit the service. */
 export function valuesOf({ text, value }: Document, service: HttpServiceDefinition): Values | string {
@@ -35,11 +17,9 @@ export function valuesOf({ text, value }: Document, service: HttpServiceDefiniti
     if (key === undefined) return `an item of the response has no key at ${service.key}`;
     const body = bodyAt.first(item);
     if (body === undefined) return `the response has no value at ${service.body}`;
-    try {
-      values.set(key, writeJson(body)!);
-    } catch {
-      return 'the response is nested too deeply';
-    }
+    const encoded = encodePart(body);
+    if (encoded === undefined) return 'the response is nested too deeply';
+    values.set(key, encoded);
   }
   return values;
 }

@@ -88,7 +88,7 @@ export class SourceRunner {
       return new HttpSource(definition, { context, statistics, budget, send: sendRequest });
     }
     const notBefore = context.clock.now() + (isRestart ? definition.dialEvery : 0);
-    const dialing = old?.kind === 'websocket' ? old.parts.dialing : { notBefore, failures: 0 };
+    const dialing = old?.kind === 'websocket' ? old.parts.dialing : { notBefore, failures: 0, outage: undefined };
     return new WebSocketSource(definition, { context, statistics, dialing });
   }
 
@@ -108,7 +108,9 @@ export class SourceRunner {
   private adapt(served: Served, definition: SourceServiceDefinition): boolean {
     const source = definition.kind === 'command' ? undefined : this.sources.get(definition.source);
     if (source === served.source && isDeepStrictEqual(served.definition, definition)) return true;
-    if (source === undefined || definition.kind !== served.definition.kind) return false;
+    const previous = served.definition;
+    if (definition.kind === 'command' || previous.kind !== definition.kind) return false;
+    if (!isDeepStrictEqual(previous.retention, definition.retention)) return false;
     served.definition = definition;
     served.source = source;
     for (const [outlet, leave] of [...served.outlets]) {

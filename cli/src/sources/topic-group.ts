@@ -59,12 +59,13 @@ export interface Route {
 export class TopicGroup {
   readonly topics = new Set<Topic>();
   connection: FeedConnection | undefined = undefined;
-  /** The reason why there is no connection. */
-  problem: string | undefined = undefined;
   dialedAt = 0;
   private readonly toSubscribe = new Set<Topic>();
   private readonly toUnsubscribe = new Set<Topic>();
   private lastId = 0;
+
+  /** @param problem The reason why there is no connection. */
+  constructor(public problem: string | undefined) {}
 
   add(topic: Topic): void {
     this.topics.add(topic);

@@ -1,9 +1,9 @@
 import type { WebSocketServiceDefinition, WebSocketSourceDefinition } from '@trunkline/dispatcher';
 import { type payload, TrunklineError, writeJson } from '@trunkline/proto';
+import { type Document, encodePart } from './document.js';
 import { FeedConnection } from './feed-connection.js';
 import type { Outlet } from './outlet.js';
 import { compileMatch, Pointer } from './pointer.js';
-import type { Document } from './polled-url.js';
 import { MAX_RETAINED_BYTES, type SourceContext, type SourceStatistics, Timeout } from './source.js';
 import { fillJson, fillText } from './templates.js';
 import { type Route, Topic, TopicGroup } from './topic-group.js';
@@ -23,6 +23,8 @@ const ENTRY_BYTES = 100;
 export interface DialSchedule {
   notBefore: number;
   failures: number;
+  /** The reason why the last connection was lost, until the next attempt. */
+  outage: string | undefined;
 }
 
 export interface WebSocketSourceParts {
@@ -150,7 +152,7 @@ export class WebSocketSource {
     for (;;) {
       for (const group of this.groups) if (group.topics.size < topicsPerConnection) return group;
       const [removeOldest] = this.unused.values();
-      if (this.groups.size < maxConnections) this.groups.add(new TopicGroup());
+      if (this.groups.size < maxConnections) this.groups.add(new TopicGroup(this.parts.dialing.outage));
       else if (removeOldest !== undefined) removeOldest();
       else {
         const problem = `already subscribed to ${topicsPerConnection * maxConnections} topics`;
@@ -216,6 +218,7 @@ export class WebSocketSource {
     if (now >= dialing.notBefore) {
       this.delayDialing(this.definition.dialEvery);
       statistics.requests++;
+      dialing.outage = undefined;
       group.dialedAt = now;
       group.connection = new FeedConnection(this.definition, context, {
         nextMessage: () => group.nextMessage(this.definition.topicsPerMessage, context.clock.now()),
@@ -239,9 +242,10 @@ export class WebSocketSource {
     if (lasted >= MAX_DIAL_BACKOFF) dialing.failures = 0;
     this.delayDialing(Math.min(MAX_DIAL_BACKOFF, dialEvery * 2 ** dialing.failures++) - lasted);
     if (pause !== undefined) this.delayDialing(pause === 'unknown' ? MAX_DIAL_BACKOFF : pause);
-    group.lost(statistics.failed(problem));
+    dialing.outage = statistics.failed(problem);
+    group.lost(dialing.outage);
     // A topic that is waiting for its first connection would otherwise stay live for as long as the backoff lasts.
-    for (const other of this.groups) if (!other.connection && !other.problem) other.lost(group.problem!);
+    for (const other of this.groups) if (!other.connection && !other.problem) other.lost(dialing.outage);
     this.scheduleDial();
   }
 
@@ -266,7 +270,9 @@ export class WebSocketSource {
         const body = route?.topic.group === group ? router.body.first(item) : undefined;
         if (route === undefined || body === undefined) continue;
         isDelivered = true;
-        this.deliver(router, route, router.key?.text(item) ?? '', body === value ? text : writeJson(body)!);
+        const encoded = body === value ? text : encodePart(body);
+        if (encoded === undefined) route.topic.reportGap();
+        else this.deliver(router, route, router.key?.text(item) ?? '', encoded);
       }
     }
     if (hasTopic && !isDelivered) statistics.unmatched++;
@@ -282,7 +288,7 @@ export class WebSocketSource {
       this.parts.statistics.succeeded();
     }
     for (const outlet of outlets) outlet.event(key, body);
-    if (!service.replays) return;
+    if (service.retention.keep === 'none') return;
     const previous = last.get(key);
     if (previous !== undefined) this.retainedBytes -= sizeOf(key, previous);
     if (this.retainedBytes + sizeOf(key, body) > MAX_RETAINED_BYTES) last.delete(key);

@@ -2,7 +2,7 @@ import { unescape as percentDecoded } from 'node:querystring';
 import type { SourceDefinition, SourceServiceDefinition, SourcesDefinition } from '../table/sources.js';
 import type { ServiceInput } from './input.js';
 import { MIN_SECRET } from './placeholders.js';
-import { type ServiceSourceInput, type SourceInput, sourceDefaults } from './source-input.js';
+import { escapeFields, type ServiceSourceInput, type SourceInput, sourceDefaults } from './source-input.js';
 import { parseDuration, parseSize } from './units.js';
 
 /** Minimum length of a string in a login message that is treated as a secret. Shorter strings are usually keywords. */
@@ -31,7 +31,12 @@ export function buildSources(
   const sources = Object.fromEntries([...names].map((name) => [name, buildSource(inputs[name]!)]));
   const secrets = [...substituted, ...Object.values(sources).flatMap(credentialsOf)]
     .filter((secret) => secret.length >= MIN_SECRET)
-    .flatMap((secret) => [secret, encodeURIComponent(secret.toWellFormed()), JSON.stringify(secret).slice(1, -1)]);
+    .flatMap((secret) => [
+      secret,
+      encodeURIComponent(secret.toWellFormed()),
+      JSON.stringify(secret).slice(1, -1),
+      escapeFields(secret),
+    ]);
   return {
     sources,
     services: served.map((service) => buildService(service, sources, directory)),
@@ -118,11 +123,11 @@ function buildService(
       maxProcesses,
     };
   }
+  const retention = { keep: service.keep ?? keepOfSource(input), maxKept: service.limits?.maxKept };
   if (sources[source]!.kind === 'http') {
     const { path, every, each, key, body } = input;
-    return { kind: 'http', code, source, path: path!, every: milliseconds(every!), each, key, body };
+    return { kind: 'http', code, source, path: path!, every: milliseconds(every!), each, key, body, retention };
   }
   const { topic, subscribe, unsubscribe, messages } = input;
-  const replays = service.keep !== 'none';
-  return { kind: 'websocket', code, source, topic: topic!, subscribe, unsubscribe, messages: messages!, replays };
+  return { kind: 'websocket', code, source, topic: topic!, subscribe, unsubscribe, messages: messages!, retention };
 }

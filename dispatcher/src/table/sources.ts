@@ -49,6 +49,12 @@ export interface WebSocketSourceDefinition {
   readonly grace: number;
 }
 
+/** The options whose change makes the dispatcher discard a stream's snapshot, which the source must then send again. */
+interface Retention {
+  readonly keep: unknown;
+  readonly maxKept: unknown;
+}
+
 /** @internal */
 export interface HttpServiceDefinition {
   readonly kind: 'http';
@@ -59,6 +65,7 @@ export interface HttpServiceDefinition {
   readonly each: string | undefined;
   readonly key: string | undefined;
   readonly body: string | undefined;
+  readonly retention: Retention;
 }
 
 /** @internal */
@@ -76,8 +83,7 @@ export interface WebSocketServiceDefinition {
     readonly key?: string;
     readonly body?: string;
   };
-  /** Whether the service retains responses, so that a new stream may start with the last messages of its topic. */
-  readonly replays: boolean;
+  readonly retention: Retention;
 }
 
 /** @internal */

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { TestContext } from 'node:test';
+import { parseConfiguration, type SourcesDefinition } from '@trunkline/dispatcher';
 import type { payload } from '@trunkline/proto';
 import { type Client, connect } from '@trunkline/subscriber';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
@@ -63,6 +64,11 @@ export async function startSources(t: TestContext, sources: object, services: ob
 export async function figuresOf(client: Client): Promise<payload.SourceFigures[]> {
   const answer = await client.request(0, { params: { show: 'providers' } });
   return (answer.json() as { items: { sources: payload.SourceFigures[] }[] }).items.flatMap(({ sources }) => sources);
+}
+
+export function definitionOf(input: { sources: object; services: object[] }): SourcesDefinition {
+  const bytes = new TextEncoder().encode(JSON.stringify({ listen: ['tcp://127.0.0.1:0'], ...input }));
+  return parseConfiguration(bytes, { baseDirectory: '/' }).configuration.sources!;
 }
 
 /** A params schema with required string params. */

@@ -80,6 +80,10 @@ test('a reload starts, changes and stops the sources without disturbing unchange
   assert.deepEqual([first.texts, second.texts, third.texts], [['"/a"'], ['"/b"', '"/c"'], ['"/d"']]);
   assert.deepEqual([first.reasons, second.reasons], [[], []]);
 
+  // The dispatcher discards the snapshot when `keep` changes, so the source must send the unchanged value again.
+  await reload(changed, [{ ...polled(1, '/a'), keep: { ring: 5 } }]);
+  await until(() => first.texts.length === 2, 'the value is sent again');
+
   const pids = childPids(local.logged);
   assert.equal(pids.length, 1);
   await reload({}, []);

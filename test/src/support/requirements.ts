@@ -89,7 +89,7 @@ export const requirements = {
   bash: programs(['bash']),
   zsh: programs(['zsh']),
   fish: programs(['fish']),
-  coreutils: programs(['cat', 'echo', 'head', 'mkfifo', 'mv', 'rm', 'sleep', 'stty', 'wc'], ['coreutils']),
+  coreutils: programs(['cat', 'echo', 'head', 'mkfifo', 'mv', 'rm', 'sleep', 'stty', 'tail', 'wc'], ['coreutils']),
   tmux: programs(['tmux', 'ps'], ['tmux', 'procps']),
   git: {
     isMet: () => findPrograms('tar').length > 0 && isGitClone(),

@@ -1,0 +1,127 @@
+import { type HttpServiceDefinition, type HttpSourceDefinition, parseConfiguration } from '@trunkline/dispatcher';
+import { silentLog, Timers } from '@trunkline/proto';
+import type { RespondOptions, Subscription } from '@trunkline/publisher';
+import { Budget } from '../../../cli/dist/sources/budget.js';
+import type { HttpFailure } from '../../../cli/dist/sources/http-request.js';
+import { HttpSource } from '../../../cli/dist/sources/http-source.js';
+import { Outlet } from '../../../cli/dist/sources/outlet.js';
+import { SourceStatistics } from '../../../cli/dist/sources/source.js';
+
+/** A subscription that records what a source sends, and has credit for a given number of responses. */
+export class RecordingSubscription {
+  readonly events: string[] = [];
+  credit = Number.POSITIVE_INFINITY;
+  /** Detaches the subscription from its source. */
+  leave = () => {};
+  private onCredit = () => {};
+
+  constructor(readonly params: unknown = undefined) {}
+
+  outlet(): Outlet {
+    return new Outlet(this as unknown as Subscription);
+  }
+
+  respond(body: string | undefined, { key, removed }: RespondOptions): boolean {
+    if (this.credit === 0) return false;
+    this.credit--;
+    this.events.push(removed ? `-${key}` : `${key ? `${key}=` : ''}${body}`);
+    return true;
+  }
+
+  drained(): Promise<void> {
+    return new Promise((resolve) => {
+      this.onCredit = resolve;
+    });
+  }
+
+  async grant(credit: number): Promise<void> {
+    await settled();
+    this.credit = credit;
+    this.onCredit();
+    await settled();
+  }
+
+  stale = (reason: string) => this.events.push(`stale: ${reason}`);
+  live = () => this.events.push('live');
+  gap = () => this.events.push('gap');
+  loaded = () => this.events.push('loaded');
+
+  end({ message }: { message: string }): void {
+    this.events.push(`end: ${message}`);
+    this.leave();
+  }
+}
+
+/** Lets pending promise callbacks run. */
+async function settled(): Promise<void> {
+  for (let turn = 0; turn < 8; turn++) await Promise.resolve();
+}
+
+export interface SimulatedRequest {
+  readonly at: number;
+  readonly path: string;
+  readonly etag: string | undefined;
+}
+export type SimulatedAnswer = { status?: number; headers?: Record<string, string>; body?: string } | HttpFailure;
+
+/** An HTTP source in front of a scripted API, on a virtual clock. */
+export class SimulatedApi {
+  now = 0;
+  readonly requests: SimulatedRequest[] = [];
+  readonly warnings: object[] = [];
+  answer: (request: SimulatedRequest) => SimulatedAnswer = () => ({ body: '1' });
+  readonly source: HttpSource;
+  private readonly clock = { now: () => this.now };
+  private readonly timers = new Timers(this.clock);
+  private readonly services: readonly HttpServiceDefinition[];
+
+  /** @param services The `source` of each service, without `name` and `path`. */
+  constructor(options: object, ...services: object[]) {
+    const params = { properties: { id: { type: 'integer' } }, required: ['id'] };
+    const input = {
+      listen: ['tcp://127.0.0.1:0'],
+      sources: { api: { http: 'http://127.0.0.1', ...options } },
+      services: services.map((more, at) => ({ code: at + 1, params, source: { name: 'api', path: '/{id}', ...more } })),
+    };
+    const bytes = new TextEncoder().encode(JSON.stringify(input));
+    const built = parseConfiguration(bytes, { baseDirectory: '/' }).configuration.sources!;
+    const definition = built.sources.api as HttpSourceDefinition;
+    this.services = built.services as HttpServiceDefinition[];
+    const log = { ...silentLog, warn: (fields: object) => void this.warnings.push(fields) };
+    const context = { clock: this.clock, timers: this.timers, log, redact: String };
+    this.source = new HttpSource(definition, {
+      context,
+      statistics: new SourceStatistics('api', context),
+      budget: new Budget(this.clock, definition.budget),
+      send: async (_, { url, etag }) => {
+        const request = { at: this.now, path: new URL(url).pathname, etag };
+        this.requests.push(request);
+        const answer = this.answer(request);
+        if ('problem' in answer) return answer;
+        const { status = 200, headers = {}, body = '' } = answer;
+        return { status, header: (name) => headers[name] ?? null, body: new TextEncoder().encode(body) };
+      },
+    });
+  }
+
+  subscribe(id: number, service = 0): RecordingSubscription {
+    const subscription = new RecordingSubscription({ id });
+    subscription.leave = this.source.join(this.services[service]!, subscription.outlet());
+    return subscription;
+  }
+
+  /** The times of the requests for one ID, in seconds. */
+  timesOf(id: number): number[] {
+    return this.requests.filter(({ path }) => path === `/${id}`).map(({ at }) => Math.round(at / 1000));
+  }
+
+  async run(seconds: number): Promise<void> {
+    const end = this.now + seconds * 1000;
+    for (let next = this.timers.nextDeadline(); next !== undefined && next <= end; next = this.timers.nextDeadline()) {
+      this.now = Math.max(this.now, next);
+      this.timers.advance();
+      for (let count = -1; count !== this.requests.length; await settled()) count = this.requests.length;
+    }
+    this.now = end;
+  }
+}
