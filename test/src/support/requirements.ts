@@ -1,7 +1,7 @@
 // Everything that a test can need in addition to Node.js. A test declares its needs with `requires(…)` and is skipped
 // where one is missing. The test runner reads this table to list the skipped tests and to install the packages.
 import { spawnSync } from 'node:child_process';
-import { accessSync, constants, existsSync } from 'node:fs';
+import { accessSync, constants, existsSync, readdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { repository } from './command.js';
@@ -18,6 +18,13 @@ export interface Requirement {
 export const RELEASED = '2d09149';
 /** Search path for servers. Debian installs them in `/usr/sbin`, which is not on the PATH of ordinary users. */
 export const SERVER_PATH = `${process.env.PATH}${delimiter}/usr/sbin`;
+const POSTGRES_VERSIONS = '/usr/lib/postgresql';
+/** Returns the search path for the programs of PostgreSQL, which Debian installs in one folder per version. */
+export const postgresPath = (): string =>
+  (existsSync(POSTGRES_VERSIONS) ? readdirSync(POSTGRES_VERSIONS) : [])
+    .map((version) => join(POSTGRES_VERSIONS, version, 'bin'))
+    .concat(SERVER_PATH)
+    .join(delimiter);
 /** Environment variable that turns a missing requirement into an error. The runner sets it for `--require-all`. */
 export const REQUIRE_ALL_VARIABLE = 'TRUNKLINE_TEST_REQUIRE_ALL';
 /** Start of the skip reason of a test with missing requirements. Their comma-separated names follow. */
@@ -109,6 +116,11 @@ export const requirements = {
   nginx: programs(['nginx'], ['nginx'], SERVER_PATH),
   haproxy: programs(['haproxy'], ['haproxy'], SERVER_PATH),
   mosquitto: programs(['mosquitto'], ['mosquitto'], SERVER_PATH),
+  'mosquitto-clients': programs(['mosquitto_pub'], ['mosquitto-clients']),
+  postgresql: {
+    isMet: () => ['initdb', 'postgres', 'psql'].every((name) => findPrograms(name, postgresPath()).length > 0),
+    packages: ['postgresql'],
+  },
   'rabbitmq-server': programs(['rabbitmq-server', 'epmd'], ['rabbitmq-server'], SERVER_PATH),
   python: pythonModules([], ['python3']),
   pyzmq: pythonModules(['zmq', 'google.protobuf'], ['python3-zmq', 'python3-protobuf']),
@@ -118,6 +130,8 @@ export const requirements = {
   rabbitmqadmin: programs(['rabbitmqadmin'], ['rabbitmq-server']),
   'axe-core': npmPackage('test/tools', 'axe-core'),
   'oidc-provider': npmPackage('test/tools', 'oidc-provider'),
+  mqtt: npmPackage('test/tools', 'mqtt'),
+  pg: npmPackage('test/tools', 'pg'),
   'typescript-5': npmPackage('test/tools', 'typescript'),
   'bench-clients': npmPackage('bench', 'ioredis'),
   'network-namespaces': {
