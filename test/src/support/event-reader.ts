@@ -1,8 +1,14 @@
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { get, type IncomingMessage } from 'node:http';
+import { get as getSecure } from 'node:https';
+import { join } from 'node:path';
 import type { TestContext } from 'node:test';
+import { repository } from './command.js';
 import { until } from './wait.js';
 
+/** The self-signed certificate that a reader trusts. */
+export const CERTIFICATE = join(repository, 'test/fixtures/tls/one.pem');
 export const SSE = { accept: 'text/event-stream' };
 
 export interface ServerEvent {
@@ -26,7 +32,9 @@ export class EventReader {
   }
 
   static async open(t: TestContext, url: string, headers: Readonly<Record<string, string>> = SSE) {
-    const request = get(url, { headers, agent: false });
+    const request = url.startsWith('https:')
+      ? getSecure(url, { headers, agent: false, ca: readFileSync(CERTIFICATE), servername: 'localhost' })
+      : get(url, { headers, agent: false });
     t.after(() => request.on('error', () => {}).destroy());
     const [response] = (await once(request, 'response')) as [IncomingMessage];
     request.on('error', () => {});

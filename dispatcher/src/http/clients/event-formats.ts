@@ -72,7 +72,7 @@ export const NDJSON: EventFormat = {
 };
 
 /** Encodes a response without its head. A response with undecodable metadata becomes a gap. */
-export function encodeResponse(format: EventFormat, batch: Uint8Array, at: number): string {
+function encodeResponse(format: EventFormat, batch: Uint8Array, at: number): string {
   const message = new StreamMessage(batch, at);
   try {
     return format.message(message);
@@ -82,8 +82,9 @@ export function encodeResponse(format: EventFormat, batch: Uint8Array, at: numbe
   }
 }
 
-/** The live responses of one stream in one format, each encoded once for all clients. */
+/** The responses of one stream in one format, each encoded once for all clients. */
 export class EncodedEvents {
+  /** By sequence number, which is negated for a snapshot response because its JSON form differs. */
   private readonly texts = new Map<number, string>();
   private readonly runs = new Map<number, { readonly length: number; readonly bytes: Buffer }>();
 
@@ -91,15 +92,16 @@ export class EncodedEvents {
 
   /** Returns a response without its head. */
   text(batch: Uint8Array, at: number, sequence: number): string {
-    let text = this.texts.get(sequence);
+    const key = (batch[at + OFFSET.flags]! & Flag.SNAPSHOT) === 0 ? sequence : -sequence;
+    let text = this.texts.get(key);
     if (text === undefined) {
       text = encodeResponse(this.format, batch, at);
-      this.texts.set(sequence, text);
+      this.texts.set(key, text);
     }
     return text;
   }
 
-  /** Returns the complete events for responses with consecutive sequence numbers, whose IDs have no count. */
+  /** Returns the complete events for live responses with consecutive sequence numbers, whose IDs have no count. */
   run(batch: Uint8Array, start: number, end: number, epoch: string): Buffer {
     const first = readU53(batch, start + OFFSET.sequence);
     const known = this.runs.get(first);

@@ -1,49 +1,23 @@
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { Fifo } from '@trunkline/proto';
 import type { MemoryAccount } from '../../memory/budget.js';
 import type { HttpLimits } from '../responses.js';
+import type { FlushQueue } from './flush-queue.js';
 
-/** Time for which sockets are written before the event loop gets a turn, in ms. */
-const SLICE_MS = 5;
-/** Number of sockets written between two readings of the clock. */
-const CLOCK_EVERY = 16;
-
-/**
- * Writes the pending events of all streams in time slices. A write costs far more than an event, so events that arrive
- * while a client waits for its turn share one write. The batches therefore grow with the load.
- */
-export class WriteScheduler {
-  private readonly waiting = new Fifo<EventSocket>();
-  private scheduled = false;
-
-  constructor(
-    readonly limits: HttpLimits,
-    /** The account for the events that wait for slow clients. */
-    readonly memory: MemoryAccount,
-  ) {}
-
-  add(socket: EventSocket): void {
-    this.waiting.push(socket);
-    this.schedule();
-  }
-
-  private schedule(): void {
-    if (this.scheduled) return;
-    this.scheduled = true;
-    setImmediate(() => this.run());
-  }
-
-  private run(): void {
-    const until = performance.now() + SLICE_MS;
-    for (let count = 1; this.waiting.size > 0; count++) {
-      this.waiting.shift()!.flush();
-      if (count % CLOCK_EVERY === 0 && performance.now() >= until) break;
-    }
-    this.scheduled = false;
-    if (this.waiting.size > 0) this.schedule();
-  }
+/** The objects that the sockets of all streams share. */
+export interface SocketServices {
+  /**
+   * A write costs far more than an event. Events that arrive while a client waits in this queue share one write, so the
+   * batches grow with the load.
+   */
+  readonly writes: FlushQueue;
+  readonly limits: HttpLimits;
+  /** The account for the events that wait for slow clients. */
+  readonly memory: MemoryAccount;
 }
+
+/** Encoded events, or a function that encodes them when the client's turn has come. */
+type Part = string | Buffer | (() => string);
 
 /**
  * The body of a streaming response. It ends with the connection instead of using chunked encoding, so that the same bytes
@@ -51,7 +25,7 @@ export class WriteScheduler {
  */
 export class EventSocket {
   private readonly socket: Socket;
-  private parts: (string | Buffer)[] = [];
+  private parts: Part[] = [];
   private pendingLength = 0;
   /** Size of the session's messages whose events the operating system has not accepted yet, in bytes. */
   private owed = 0;
@@ -62,7 +36,7 @@ export class EventSocket {
 
   constructor(
     private readonly response: ServerResponse,
-    private readonly scheduler: WriteScheduler,
+    private readonly services: SocketServices,
     private readonly session: { consume(bytes: number): void },
   ) {
     this.socket = response.socket!;
@@ -75,9 +49,9 @@ export class EventSocket {
   }
 
   /** @param credit Size of the messages that the data encodes, in bytes. */
-  write(data: string | Buffer, credit = 0): void {
-    if (this.parts.push(data) === 1) this.scheduler.add(this);
-    this.pendingLength += data.length;
+  write(data: Part, credit = 0): void {
+    if (this.parts.push(data) === 1) this.services.writes.add(this);
+    this.pendingLength += typeof data === 'function' ? credit : data.length;
     this.owed += credit;
   }
 
@@ -87,10 +61,10 @@ export class EventSocket {
     this.parts = [];
     this.pendingLength = 0;
     if (!socket.writable) return;
-    if (parts.length === 1) socket.write(parts[0]!);
+    if (parts.length === 1) socket.write(encoded(parts[0]!));
     else {
       socket.cork();
-      for (const part of parts) socket.write(part);
+      for (const part of parts) socket.write(encoded(part));
       socket.uncork();
     }
     if (socket.writableNeedDrain && socket.writableLength > 0) this.stalled();
@@ -98,7 +72,7 @@ export class EventSocket {
   }
 
   private stalled(): void {
-    const { memory, limits } = this.scheduler;
+    const { memory, limits } = this.services;
     memory.add(this.socket.writableLength - this.charged);
     this.charged = this.socket.writableLength;
     // Under memory pressure, disconnect a client that is still behind when its next events are due.
@@ -116,7 +90,7 @@ export class EventSocket {
   private release(): void {
     clearTimeout(this.stallTimer);
     this.stallTimer = undefined;
-    if (this.charged > 0) this.scheduler.memory.add(-this.charged);
+    if (this.charged > 0) this.services.memory.add(-this.charged);
     this.charged = 0;
   }
 
@@ -128,3 +102,5 @@ export class EventSocket {
     if (this.socket.writableLength > 0) this.stalled();
   }
 }
+
+const encoded = (part: Part): string | Buffer => (typeof part === 'function' ? part() : part);

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { encodeParams, paramsKey, payload, singleMessage, TrunklineError, Type, writeJson } from '@trunkline/proto';
 import type { AdminContext } from '../../admin/context.js';
+import type { MemoryAccount } from '../../memory/budget.js';
 import type { Service } from '../../streams/services.js';
 import { HTTP_LINGER } from '../../table/configuration.js';
 import { jsonOf } from '../query.js';
@@ -8,7 +9,7 @@ import { bodyOf, type HttpLimits, HttpResponder, tokenOf } from '../responses.js
 import { clientStatus, errorFields } from './errors.js';
 import { EventCache, type EventFormat, NDJSON, SSE_BODY, SSE_JSON } from './event-formats.js';
 import { END_ID, type EventId, fromBase64, parseEventId, toBase64 } from './event-id.js';
-import { WriteScheduler } from './event-socket.js';
+import { FlushQueue } from './flush-queue.js';
 import { LocalSession } from './local-session.js';
 import { invalidOption, Options, type Verb } from './options.js';
 import { BODY_TYPES, type BodyType, metaOf, Publication } from './publish.js';
@@ -63,7 +64,10 @@ interface OpenCall {
 export class HttpClients implements StreamServices {
   /** Separate from the admin API's responder, so that slow readers of values cannot block the console. */
   readonly responder: HttpResponder;
-  readonly scheduler: WriteScheduler;
+  readonly writes: FlushQueue;
+  readonly memory: MemoryAccount;
+  /** The batches on their way to the dispatcher. A separate queue, so that a call does not wait for a large fan-out. */
+  private readonly deliveries: FlushQueue;
   readonly cache = new EventCache();
   /** The nonces of the open streams' sessions, in Base64url. */
   private readonly streams = new Set<string>();
@@ -72,11 +76,14 @@ export class HttpClients implements StreamServices {
   /** @param admit Returns the client's address, or throws if the connection must not carry a session. */
   constructor(
     private readonly dispatcher: AdminContext,
-    private readonly limits: HttpLimits,
+    readonly limits: HttpLimits,
     private readonly admit: (request: IncomingMessage) => string,
   ) {
     this.responder = new HttpResponder(limits);
-    this.scheduler = new WriteScheduler(limits, dispatcher.core.memory.outboxes);
+    const { context, memory } = dispatcher.core;
+    this.writes = new FlushQueue(context.onFault);
+    this.deliveries = new FlushQueue(context.onFault);
+    this.memory = memory.outboxes;
   }
 
   /** Answers a request that has passed the Host and Origin guards. */
@@ -151,7 +158,7 @@ export class HttpClients implements StreamServices {
   /** Opens the session of a call. The session ends with the response. */
   private async open({ verb, target, request, response }: Call, after?: EventId): Promise<OpenCall> {
     const { dispatcher } = this;
-    const session = new LocalSession(dispatcher, this.admit(request));
+    const session = new LocalSession(dispatcher, this.deliveries, this.admit(request));
     const nonce = toBase64(session.nonce);
     if (verb === 'stream') this.streams.add(nonce);
     response.once('close', () => {

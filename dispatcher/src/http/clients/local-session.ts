@@ -12,6 +12,7 @@ import {
 } from '@trunkline/proto';
 import type { AdminContext } from '../../admin/context.js';
 import type { Peer } from '../../peers/peer.js';
+import type { FlushQueue } from './flush-queue.js';
 
 /** Receive window of a session, in bytes. It bounds the responses that wait for a slow HTTP client outside the outbox. */
 const WINDOW = 256 * 1024;
@@ -79,6 +80,7 @@ export class LocalSession {
 
   constructor(
     private readonly dispatcher: Pick<AdminContext, 'host' | 'core'>,
+    private readonly deliveries: FlushQueue,
     address: string,
   ) {
     this.link = new LocalLink(address, this);
@@ -127,7 +129,7 @@ export class LocalSession {
 
   /** Passes a batch to the dispatcher in a later event-loop iteration, because the dispatcher may be the caller. */
   send(batch: Uint8Array): void {
-    if (this.closedBy === undefined) setImmediate(() => this.deliver(batch));
+    if (this.closedBy === undefined) this.deliveries.add({ flush: () => this.deliver(batch) });
   }
 
   private deliver(batch: Uint8Array): void {
@@ -178,11 +180,12 @@ export class LocalSession {
     if (this.closedBy !== undefined) return;
     const { code, message, retryable } = reason;
     this.end(reason);
-    setImmediate(() => {
+    const flush = () => {
       this.deliver(singleMessage({ type: Type.BYE }, payload.bye.encode({ code, message, retryable })));
       // A session whose authentication is still pending ignores the BYE.
       this.dispatcher.host.onDown(this.link, message);
-    });
+    };
+    this.deliveries.add({ flush });
   }
 
   /** Records that the session has ended, and releases the listener, because the dispatcher may remember the link. */

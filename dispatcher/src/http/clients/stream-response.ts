@@ -2,19 +2,18 @@ import type { ServerResponse } from 'node:http';
 import { Flag, OFFSET, payload, readU32, readU53, TrunklineError, Type } from '@trunkline/proto';
 import type { HttpResponder } from '../responses.js';
 import { endingOf, errorFields, refusalOf } from './errors.js';
-import { type EventCache, type EventFormat, encodeResponse } from './event-formats.js';
+import type { EventCache, EventFormat } from './event-formats.js';
 import { END_ID, type EventId, toBase64 } from './event-id.js';
-import { EventSocket, type WriteScheduler } from './event-socket.js';
+import { EventSocket, type SocketServices } from './event-socket.js';
 import type { LocalSession, SessionListener } from './local-session.js';
 
 /** Time for which the status line is held back, so that a refusal can still be an error status, in ms. */
 const ANSWER_MS = 1000;
-const NOT_LIVE = Flag.SNAPSHOT | Flag.SNAPSHOT_END;
+const SNAPSHOT_FLAGS = Flag.SNAPSHOT | Flag.SNAPSHOT_END;
 
 /** The objects that all streams of a listener share. */
-export interface StreamServices {
+export interface StreamServices extends SocketServices {
   readonly responder: HttpResponder;
-  readonly scheduler: WriteScheduler;
   readonly cache: EventCache;
   /** Answers a request that failed before its first byte. */
   refuse(response: ServerResponse, error: TrunklineError, format: EventFormat): void;
@@ -69,8 +68,11 @@ export class StreamResponse implements SessionListener {
   }
 
   private get id(): string {
-    const id = `${this.epoch}.${this.position}`;
-    return this.count === 0 ? id : `${id}.${this.count}.${this.nonce}`;
+    return this.idAt(this.position, this.count);
+  }
+
+  private idAt(position: number, count: number): string {
+    return count === 0 ? `${this.epoch}.${position}` : `${this.epoch}.${position}.${count}.${this.nonce}`;
   }
 
   /** Returns the body of the response, and sends the headers first if necessary. */
@@ -80,11 +82,11 @@ export class StreamResponse implements SessionListener {
     const { contentType, opening, keepAlive } = this.request.format;
     response.removeHeader('transfer-encoding');
     services.responder.begin(response, contentType, { 'cache-control': 'no-store, no-transform', connection: 'close' });
-    const socket = new EventSocket(response, services.scheduler, this.session);
+    const socket = new EventSocket(response, services, this.session);
     this.socket = socket;
     if (opening !== '') socket.write(opening);
     clearTimeout(this.timer);
-    this.timer = setInterval(() => socket.write(keepAlive), services.scheduler.limits.keepAliveMs).unref();
+    this.timer = setInterval(() => socket.write(keepAlive), services.limits.keepAliveMs).unref();
     return socket;
   }
 
@@ -163,26 +165,25 @@ export class StreamResponse implements SessionListener {
 
   data(batch: Uint8Array, start: number, end: number): void {
     for (let at = start; at < end && !this.isGone; ) {
-      if ((batch[at + OFFSET.flags]! & NOT_LIVE) !== 0) at = this.retained(batch, at);
-      else if (readU53(batch, at + OFFSET.sequence) <= this.floor) {
-        this.session.consume(readU32(batch, at));
-        at += readU32(batch, at);
-      } else at = this.count === 0 ? this.shared(batch, at, end) : this.counted(batch, at, end);
+      const flags = batch[at + OFFSET.flags]! & SNAPSHOT_FLAGS;
+      const sequence = readU53(batch, at + OFFSET.sequence);
+      if (flags === Flag.SNAPSHOT || (flags === 0 && sequence > this.floor)) {
+        at = flags === 0 && this.count === 0 ? this.shared(batch, at, end) : this.individual(batch, at, end, flags);
+        continue;
+      }
+      const length = readU32(batch, at);
+      at += length;
+      if (flags === 0) this.session.consume(length);
+      else {
+        if (this.advancesInSnapshot) this.advance(sequence);
+        this.endSnapshot(length);
+      }
     }
   }
 
-  /** Writes one message of the snapshot, and returns the offset after it. */
-  private retained(batch: Uint8Array, at: number): number {
-    const length = readU32(batch, at);
-    const { format } = this.request;
-    // Delayed responses from before the reconnect may follow the snapshot, so it must not advance the position.
-    if (!this.late || !this.isResuming) this.advance(readU53(batch, at + OFFSET.sequence));
-    if ((batch[at + OFFSET.flags]! & Flag.SNAPSHOT_END) !== 0) this.endSnapshot(length);
-    else {
-      this.snapshotCount = (this.snapshotCount ?? 0) + 1;
-      this.body.write(format.head(this.id) + encodeResponse(format, batch, at), length);
-    }
-    return at + length;
+  /** Delayed responses from before a reconnect may follow the snapshot, which then must not advance the position. */
+  private get advancesInSnapshot(): boolean {
+    return !this.late || !this.isResuming;
   }
 
   /** Writes consecutive live responses whose bytes are the same for all clients, and returns the offset after them. */
@@ -196,18 +197,35 @@ export class StreamResponse implements SessionListener {
     return at;
   }
 
-  /** Writes live responses whose IDs contain this client's count, and returns the offset after them. */
-  private counted(batch: Uint8Array, start: number, end: number): number {
+  /**
+   * Writes consecutive snapshot responses, or live responses whose IDs contain this client's count, and returns the
+   * offset after them. The text is built only when it is written, so a burst is not held once per client.
+   */
+  private individual(batch: Uint8Array, start: number, limit: number, flags: number): number {
     const { format } = this.request;
-    const events = this.services.cache.of(this.cacheKey, format);
-    let text = '';
-    for (let at = start; at < end; at += readU32(batch, at)) {
-      const sequence = readU53(batch, at + OFFSET.sequence);
-      this.count++;
-      if (!this.late) this.advance(sequence);
-      text += format.head(this.id) + events.text(batch, at, sequence);
+    const isLive = flags === 0;
+    const advances = isLive ? !this.late : this.advancesInSnapshot;
+    let { position, count } = this;
+    let end = start;
+    for (; end < limit && (batch[end + OFFSET.flags]! & SNAPSHOT_FLAGS) === flags; end += readU32(batch, end)) {
+      const sequence = readU53(batch, end + OFFSET.sequence);
+      if (isLive && sequence <= this.floor) break;
+      if (isLive) this.count++;
+      else this.snapshotCount = (this.snapshotCount ?? 0) + 1;
+      if (advances) this.advance(sequence);
     }
-    this.body.write(text, end - start);
+    const events = this.services.cache.of(this.cacheKey, format);
+    const encode = () => {
+      let text = '';
+      for (let at = start; at < end; at += readU32(batch, at)) {
+        const sequence = readU53(batch, at + OFFSET.sequence);
+        if (isLive) count++;
+        if (advances && sequence > position) position = sequence;
+        text += format.head(this.idAt(position, count)) + events.text(batch, at, sequence);
+      }
+      return text;
+    };
+    this.body.write(encode, end - start);
     return end;
   }
 

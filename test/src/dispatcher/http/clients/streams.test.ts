@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SSE } from '../../../support/event-reader.js';
+import { CERTIFICATE, SSE } from '../../../support/event-reader.js';
 import { until } from '../../../support/wait.js';
 import { failure, Site } from './site.js';
 
@@ -188,6 +188,35 @@ test('a stream lingers for http.linger even if an SDK leaves last, and a new epo
   await until(() => site.upstream[1]!.over, 'the provider is told to stop');
   const again = await (await site.open(`/services/1/stream?params=1&after=${other.lastId}`)).received('snapshot');
   assert.deepEqual(again.named('gap'), [{ count: 0, first: 0, last: 0, reason: 'history' }]);
+});
+
+test('every event ID resumes exactly, inside a snapshot and with a filter, also over TLS', async (t) => {
+  const tls = { certificateFile: CERTIFICATE, keyFile: CERTIFICATE.replace('.pem', '.key') };
+  const http = { address: '127.0.0.1:0', basePath: '/bus', tls };
+  const site = await Site.start(t, [{ code: 1, keep: { ring: 1000 } }], { http });
+  const path = '/services/1/stream?filter=body.n%252==0';
+  await (await site.client()).subscribe(1, {}, () => {}).accepted();
+  const source = await site.source();
+  const respond = (from: number, to: number) => {
+    for (let n = from; n <= to; n++) source.respond({ n, pad: 'x'.repeat(2000) });
+  };
+  respond(1, 400);
+  await site.arrived(1, 400);
+  const first = await (await site.open(path, {})).received('"event":"snapshot"');
+  respond(401, 800);
+  const messagesOf = async (reader: typeof first) => {
+    await reader.received(`"n":800,"pad":"${'x'.repeat(2000)}"}}\n`);
+    return reader.lines.filter(({ event }) => event === undefined || event === 'gap');
+  };
+  const all = await messagesOf(first);
+  assert.equal(all.length, 400);
+  for (const index of [0, 150, 199, 200, 333]) {
+    const rest = await messagesOf(await site.open(`${path}&after=${all[index]!.id}`, {}));
+    assert.deepEqual(
+      rest.map(({ sequence }) => sequence),
+      all.slice(index + 1).map(({ sequence }) => sequence),
+    );
+  }
 });
 
 test('a stream without a provider says what it waits for, and stays alive', async (t) => {

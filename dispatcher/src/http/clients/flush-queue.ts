@@ -1,0 +1,36 @@
+import { type FaultListener, Fifo, type Flushable, reportFault } from '@trunkline/proto';
+
+/** Time for which items are flushed before the event loop gets a turn, in ms. */
+const SLICE_MS = 5;
+
+/** Flushes items in order, in time slices, so that the work for 10,000 HTTP clients delays no other session. */
+export class FlushQueue {
+  private readonly waiting = new Fifo<Flushable>();
+  private scheduled = false;
+
+  constructor(private readonly onFault: FaultListener | undefined) {}
+
+  add(item: Flushable): void {
+    this.waiting.push(item);
+    this.schedule();
+  }
+
+  private schedule(): void {
+    if (this.scheduled) return;
+    this.scheduled = true;
+    setImmediate(() => this.run());
+  }
+
+  private run(): void {
+    const until = performance.now() + SLICE_MS;
+    do {
+      try {
+        this.waiting.shift()!.flush();
+      } catch (error) {
+        reportFault(this.onFault, error);
+      }
+    } while (this.waiting.size > 0 && performance.now() < until);
+    this.scheduled = false;
+    if (this.waiting.size > 0) this.schedule();
+  }
+}
