@@ -24,9 +24,10 @@ export class Children {
     });
   }
 
-  #spawn(name, args, stderr) {
+  #spawn(name, args, stderr, env = {}) {
     const child = spawn(process.execPath, ['--import', guard, ...args], {
       stdio: ['ignore', 'inherit', stderr, 'ipc'],
+      env: { ...process.env, ...env },
     });
     const ended = once(child, 'exit').then(() => {
       this.#running.delete(child);
@@ -42,9 +43,9 @@ export class Children {
   }
 
   /** Starts the dispatcher, logging to a file. Resolves with its addresses once it has started. */
-  async startDispatcher(config, log) {
+  async startDispatcher(config, log, env) {
     const file = openSync(log, 'a');
-    const child = this.#spawn('dispatcher', [trunkline, 'dispatcher', '--config', config], file);
+    const child = this.#spawn('dispatcher', [trunkline, 'dispatcher', '--config', config], file, env);
     closeSync(file);
     for (;;) {
       const text = await readFile(log, 'utf8');

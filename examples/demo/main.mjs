@@ -1,4 +1,4 @@
-// Local demo with a dispatcher, two providers and eleven subscribers.
+// Local demo with a dispatcher, a rate-limited API as a source, two providers and their subscribers.
 //
 //   npm start                        run until Ctrl-C
 //   npm start -- --seconds 10        stop after 10 seconds
@@ -6,6 +6,7 @@
 //
 // While the demo runs, try these commands in another terminal:
 //
+//   curl -N 'http://127.0.0.1:7480/services/weather/stream?params.city=Oslo'
 //   npx trunkline sub 2001 --params '{"intervalMs":1000}' --filter 'key == "all"'
 //   npx trunkline top
 //
@@ -22,6 +23,7 @@ import { connect } from '@trunkline/subscriber';
 import { Children } from './children.mjs';
 import { Screen } from './screen.mjs';
 import { startSubscribers } from './subscribers.mjs';
+import { startReaders, WeatherApi } from './weather.mjs';
 
 const here = (path) => fileURLToPath(new URL(path, import.meta.url));
 
@@ -35,9 +37,9 @@ function readOptions() {
 }
 
 /** Runs the demo until the time is up or `stop` is aborted. */
-async function run({ seconds, config }, folder, children, stop) {
+async function run({ seconds, config }, { folder, children, api }, stop) {
   const log = join(folder, 'dispatcher.log');
-  const { address, http } = await children.startDispatcher(config, log);
+  const { address, http } = await children.startDispatcher(config, log, { WEATHER_API: api.url });
   children.start('metrics provider', 'metrics-provider.mjs', [address]);
   children.start('log provider', 'log-provider.mjs', [address, folder]);
 
@@ -50,29 +52,38 @@ async function run({ seconds, config }, folder, children, stop) {
     return client;
   };
   const screen = new Screen(address, http);
+  const readers = new AbortController();
+  stop.addEventListener('abort', () => readers.abort());
   try {
+    if (http?.startsWith('http:')) await startReaders(http, readers.signal);
     const subscribers = await startSubscribers(open, log, (line) => screen.line(line));
-    await show(screen, subscribers, await open('table'), seconds, stop);
+    await show(screen, { subscribers, api, admin: await open('table') }, seconds, stop);
   } catch (error) {
     if (!stop.aborted) throw error;
   } finally {
     screen.close();
+    readers.abort();
     await Promise.all(clients.map((client) => client.close()));
   }
 }
 
 /** Refreshes the screen until the time is up or `stop` is aborted. */
-async function show(screen, subscribers, admin, seconds, stop) {
-  /** Fetches the list of streams from the admin API (service code 0). */
-  const streams = async () => (await admin.request(0, { params: { show: 'streams' }, timeoutMs: 5000 })).json().items;
+async function show(screen, { subscribers, api, admin }, seconds, stop) {
+  /** Fetches a list from the admin API (service code 0). */
+  const list = async (show) => (await admin.request(0, { params: { show }, timeoutMs: 5000 })).json().items;
+  const state = async () => ({
+    subscribers,
+    streams: await list('streams'),
+    summary: api.summary(await list('services')),
+  });
 
   await Promise.all(subscribers.map(({ subscription }) => subscription.accepted(stop)));
   const end = performance.now() + (seconds ?? Number.POSITIVE_INFINITY) * 1000;
   while (performance.now() < end) {
-    screen.show(subscribers, await streams());
+    screen.show(await state());
     await pause(Math.max(0, Math.min(screen.period, end - performance.now())), undefined, { signal: stop });
   }
-  screen.last(subscribers, await streams());
+  screen.last(await state());
 }
 
 async function main() {
@@ -84,11 +95,13 @@ async function main() {
   const folder = await mkdtemp(join(tmpdir(), 'trunkline-demo-'));
   // Stop the demo if a child process exits unexpectedly.
   const children = new Children((reason) => stop.abort(new Error(reason)));
+  const api = await WeatherApi.start();
   try {
-    await run(options, folder, children, stop.signal);
+    await run(options, { folder, children, api }, stop.signal);
     if (stop.signal.reason instanceof Error && stop.signal.reason.name === 'Error') throw stop.signal.reason;
   } finally {
     await children.stop();
+    api.close();
     await rm(folder, { recursive: true, force: true });
   }
 }

@@ -1,6 +1,8 @@
 // Displays the subscribers and streams. A terminal is redrawn in place. Other outputs get log lines and periodic
 // tables.
 
+import { weatherUrl } from './weather.mjs';
+
 const CLEAR = '\u001b[H\u001b[J';
 const HIDE_CURSOR = '\u001b[?25l';
 const SHOW_CURSOR = '\u001b[?25h';
@@ -18,7 +20,7 @@ export class Screen {
     this.#write(
       this.#live
         ? `${HIDE_CURSOR}${CLEAR}`
-        : `dispatcher at ${address}\n${http === undefined ? '' : `HTTP port at ${http}\n`}`,
+        : `dispatcher at ${address}\n${http === undefined ? '' : `HTTP port at ${http}\ncurl -N '${weatherUrl(http)}'\n`}`,
     );
   }
 
@@ -31,16 +33,17 @@ export class Screen {
     if (!this.#live) this.#write(`${printable(text).slice(0, 160)}\n`);
   }
 
-  show(subscribers, streams) {
+  show({ subscribers, streams, summary }) {
     if (!this.#live) {
-      this.#write(`\n${streamTable(streams).join('\n')}\n\n`);
+      this.#write(`\n${[...summary, ...streamTable(streams)].join('\n')}\n\n`);
       return;
     }
     const width = process.stdout.columns ?? 120;
     const lines = [
       `Trunkline demo, dispatcher at ${this.#address} (Ctrl-C to stop)`,
       `npx trunkline sub 2001 --params '{"intervalMs":1000}' --dispatcher ${this.#address}`,
-      ...(this.#http === undefined ? [] : [`Web console: ${this.#http}`]),
+      ...(this.#http === undefined ? [] : [`curl -N '${weatherUrl(this.#http)}'`, `Web console: ${this.#http}`]),
+      ...summary,
       '',
       ...subscriberTable(subscribers),
       '',
@@ -49,9 +52,9 @@ export class Screen {
     this.#write(`${CLEAR}${lines.map((line) => line.slice(0, width)).join('\n')}\n`);
   }
 
-  last(subscribers, streams) {
+  last({ subscribers, streams, summary }) {
     this.#write(`${this.#live ? CLEAR : '\n'}${subscriberTable(subscribers).join('\n')}\n\n`);
-    this.#write(`${streamTable(streams).join('\n')}\n`);
+    this.#write(`${[...summary, ...streamTable(streams)].join('\n')}\n`);
   }
 
   close() {

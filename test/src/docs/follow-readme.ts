@@ -14,6 +14,7 @@ type Step = { readonly command: string } | { readonly file: string; readonly pro
 /** Long-running commands and the output that signals readiness. All other commands must exit with code 0. */
 const longRunning: Readonly<Record<string, RegExp>> = {
   'npm start': /dispatcher at tcp:/,
+  curl: /"body":\{"city":"Oslo",.*\n/,
   'node provide.mjs': /^/,
   'node subscribe.mjs': /(ACME \d+\.\d\d\n){3}/,
   'npx trunkline dispatcher': /dispatcher started/,
@@ -77,8 +78,8 @@ function start(context: TestContext, command: string, cwd: string): RunningComma
  */
 export async function follow(context: TestContext, markdown: string, realInstall: boolean): Promise<string[]> {
   const clone = copyRepository(context);
-  const port = String(await freePort());
-  const moved = (text: string) => text.replaceAll('7400', port);
+  const [port, httpPort] = [String(await freePort()), String(await freePort())];
+  const moved = (text: string) => text.replace(/7400|7480/g, (found) => (found === '7400' ? port : httpPort));
   for (const file of ['config/demo.json', ...readdirSync(join(clone, 'cli/init')).map((name) => `cli/init/${name}`)]) {
     writeFileSync(join(clone, file), moved(readFileSync(join(clone, file), 'utf8')));
   }
@@ -95,14 +96,14 @@ export async function follow(context: TestContext, markdown: string, realInstall
     done.push(command);
     if (command.startsWith('npm install git+')) {
       // The remaining steps run in a new project, so the demo must release its port.
-      for (const each of running) process.kill(-each.pid, 'SIGTERM');
+      for (const each of running.toReversed()) process.kill(-each.pid, 'SIGTERM');
       await Promise.all(running.map(({ exited }) => exited));
       running = [];
       folder = temporaryFolder(context);
       writeFileSync(join(folder, 'package.json'), '{}');
     }
-    const last = start(context, adapted(command, clone, realInstall), folder);
-    const shows = longRunning[command.replace(/^npm ci && /, '')];
+    const last = start(context, adapted(moved(command), clone, realInstall), folder);
+    const shows = longRunning[command.replace(/^npm ci && |(?<=^curl) .*/, '')];
     if (shows === undefined) assert.equal(await last.exited, 0, `${command}\n${last.out}\n${last.err}`);
     else {
       await last.until(() => shows.test(last.out + last.err), `${command} shows ${shows}`);

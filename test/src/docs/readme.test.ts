@@ -4,7 +4,17 @@ import { requires } from '../support/requirements.js';
 import { follow } from './follow-readme.js';
 import { read } from './repository.js';
 
-test('the README commands work in a fresh clone', requires('git', 'npm', 'npx', 'bash', 'coreutils'), async (t) => {
-  const commands = await follow(t, read('README.md'), false);
-  assert.ok(commands.length >= 7, commands.join('\n'));
+test('the configuration in the README is part of the demo configuration', () => {
+  const shown = JSON.parse(`{${/^```json\n([\s\S]*?)^```/m.exec(read('README.md'))![1]}}`);
+  const { sources, services } = JSON.parse(read('config/demo.json')) as { sources: object; services: object[] };
+  assert.deepEqual(shown, { sources, services: services.filter((service) => 'source' in service) });
 });
+
+test(
+  'the README commands work in a fresh clone',
+  requires('git', 'npm', 'npx', 'bash', 'coreutils', 'curl'),
+  async (t) => {
+    const commands = await follow(t, read('README.md'), false);
+    assert.ok(commands.length >= 7, commands.join('\n'));
+  },
+);

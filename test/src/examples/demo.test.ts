@@ -7,6 +7,7 @@ import { type TestContext, test } from 'node:test';
 import { connect } from '@trunkline/subscriber';
 import { startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { repository, runScript, trunkline } from '../support/command.js';
+import { EventReader } from '../support/event-reader.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
@@ -79,6 +80,7 @@ test(
       ['2005', '1', '1', '1', 'live'],
       ['2005', '1', '1', '1', 'live'],
       ['2101', '2', '1', '1', 'live'],
+      ['2201', '20', '1', '1', 'live'],
     ]);
     for (const [code, , , , messagesIn] of found) {
       if (code === '2002' || code === '2101') assert.notEqual(messagesIn, '0', last);
@@ -100,7 +102,21 @@ test('the demo uses a free HTTP port if the configured port is in use', async (c
   const port = /^HTTP port at (\S+)$/m.exec(running.out)![1]!;
   assert.notEqual(port, `http://${address}`);
   const answer = await fetch(`${port}/api/streams?sort=-subscribers&limit=1`);
-  assert.deepEqual(((await answer.json()) as { items: { code: number }[] }).items[0]?.code, 2001);
+  assert.deepEqual(((await answer.json()) as { items: { code: number }[] }).items[0]?.code, 2201);
+  assert.equal(await running.kill('SIGINT'), 0);
+});
+
+test('the demo shares its rate-limited API, and counts the calls that were saved', async (context) => {
+  const file = await writeDemoFile(context, { http: '127.0.0.1:0' });
+  const running = runScript(context, [demo('main.mjs'), '--config', file]);
+  await running.until(() => running.out.includes('\ncurl '), 'the demo prints a curl command');
+  const reader = await EventReader.open(context, /^curl -N '(.*)'$/m.exec(running.out)![1]!, {});
+  await reader.received('"city":"Oslo"');
+  const summary =
+    /^weather: 21 subscribers got (\d+) values from (\d+) API calls: ([1-9]\d+) calls saved, 0 rejected$/m;
+  await running.until(() => summary.test(running.out), 'the summary includes the new reader');
+  const [values, calls, saved] = summary.exec(running.out)!.slice(1).map(Number) as [number, number, number];
+  assert.ok(saved === values - calls && calls * 5 < values, `${values} values, ${calls} calls`);
   assert.equal(await running.kill('SIGINT'), 0);
 });
 

@@ -107,6 +107,7 @@ export const requirements = {
   npx: { isMet: () => findPrograms('npx').length > 0, remedy: 'put npx on the PATH' },
   prlimit: programs(['prlimit'], ['util-linux']),
   systemd: programs(['systemd-analyze'], ['systemd']),
+  curl: programs(['curl']),
   chromium: programs(['chromium']),
   prometheus: programs(['prometheus', 'promtool'], ['prometheus']),
   protoc: programs(['protoc'], ['protobuf-compiler']),

@@ -218,7 +218,8 @@ test('the demo configuration has the settings that the demo programs rely on', (
   const { services, session, listen } = parseText(shippedBytes('demo.json'));
   assert.deepEqual(listen, [{ address: 'tcp://127.0.0.1:7400' }]);
   assert.equal(session.heartbeat, 1000);
-  assert.ok(services.every(({ providers, probeAfter }) => providers === 'dynamic' && probeAfter === 2000));
+  const provided = services.filter(({ name }) => name !== 'weather');
+  assert.ok(provided.every(({ providers, probeAfter }) => providers === 'dynamic' && probeAfter === 2000));
 });
 
 test('reports a missing or unreadable file with its name and the reason (F89)', async (context) => {
