@@ -4,7 +4,7 @@ const provider = await connect('tcp://127.0.0.1:7400');
 
 // The handler is called once per symbol, regardless of the number of subscribers.
 provider.provide(1001, (subscription) => {
-  const { symbol } = subscription.params;
+  const { symbol } = Object(subscription.params); // A subscriber may send no params.
   let price = 100;
   const timer = setInterval(() => {
     price += Math.random() - 0.5;

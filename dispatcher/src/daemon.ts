@@ -14,8 +14,9 @@ import type { AmqpEndpoint } from './amqp/index.js';
 import { AuditFile } from './audit-file.js';
 import type { ClusterRuntime } from './cluster/nats/index.js';
 import { FileWatcher } from './config/file-watcher.js';
-import { readConfiguration, readQueueOptions } from './config/index.js';
-import { ConfigurationSnapshot } from './config/snapshot.js';
+import { readQueueOptions } from './config/index.js';
+import { type ConfigurationOrigin, type EmbeddedConfiguration, fileOrigin, objectOrigin } from './config/origin.js';
+import type { ConfigurationSnapshot } from './config/snapshot.js';
 import { createLog, type DaemonLog } from './daemon-log.js';
 import { DeprecatedDaemon } from './deprecated.js';
 import { Dispatcher, type ReloadReport, type StopReport } from './dispatcher.js';
@@ -40,7 +41,15 @@ export interface DaemonOptions {
   readonly output?: LogOutput;
 }
 
-/** Runs a dispatcher from a configuration file, together with its transports, HTTP and AMQP listeners, and logs. */
+/** Options for starting a daemon without a configuration file. */
+export interface EmbeddedOptions extends Omit<DaemonOptions, 'file'> {
+  /** The configuration, which is read again on every reload. */
+  readonly configuration: EmbeddedConfiguration;
+  /** The directory that relative paths in the configuration refer to. Default: the current directory. */
+  readonly directory?: string;
+}
+
+/** Runs a dispatcher from a configuration, together with its transports, HTTP and AMQP listeners, and logs. */
 export class Daemon extends DeprecatedDaemon {
   private reloading: Promise<unknown> = Promise.resolve();
   private readonly keyFileWatcher = new FileWatcher(
@@ -52,7 +61,7 @@ export class Daemon extends DeprecatedDaemon {
   private stopped: Promise<StopReport> | undefined = undefined;
 
   private constructor(
-    private readonly file: string,
+    private readonly origin: ConfigurationOrigin,
     private snapshot: ConfigurationSnapshot,
     /** The pino logger, or the logger that was passed to `start`, which may have only the methods of `DaemonLog`. */
     readonly log: PinoLogger,
@@ -70,15 +79,16 @@ export class Daemon extends DeprecatedDaemon {
   }
 
   /**
-   * Reads the configuration file and starts the dispatcher. Resolves once all listeners are open.
-   * @throws ConfigurationError if the file is invalid.
+   * Reads the configuration file or object and starts the dispatcher. Resolves once all listeners are open.
+   * @throws ConfigurationError if the configuration is invalid.
    * @throws TrunklineError ADDRESS_IN_USE or ADDRESS_INVALID if a listener cannot be opened, CONFIG_INVALID if a module
    * cannot be loaded, or STORE_DAMAGED, STORE_LOCKED, STORE_FULL or STORE_FAILED if the store cannot be opened.
    */
-  static async start(options: DaemonOptions): Promise<Daemon> {
-    const { file } = options;
+  static async start(options: DaemonOptions | EmbeddedOptions): Promise<Daemon> {
+    const origin = originOf(options);
+    const { file } = origin;
     const { log, output } = logOf(options);
-    const snapshot = await ConfigurationSnapshot.read(file);
+    const snapshot = await origin.read();
     const { configuration, warnings } = snapshot.loaded;
     log.level = configuration.log.level;
     for (const { path, message } of warnings) log.warn({ file, path }, message);
@@ -157,7 +167,7 @@ export class Daemon extends DeprecatedDaemon {
     const services = configuration.services.length + queues;
     log.info({ file, services, queues, pid: process.pid }, 'dispatcher started');
     daemon = new Daemon(
-      file,
+      origin,
       snapshot,
       log as PinoLogger,
       dispatcher,
@@ -170,6 +180,16 @@ export class Daemon extends DeprecatedDaemon {
       sources,
     );
     return daemon;
+  }
+
+  /** The first listen address, with the port that was actually bound. Empty after the daemon has stopped. */
+  get address(): string {
+    return this.dispatcher.addresses[0] ?? '';
+  }
+
+  /** The URL of the HTTP port, with the port that was actually bound. Undefined if `http` is not configured. */
+  get httpAddress(): string | undefined {
+    return this.dispatcher.httpAddress;
   }
 
   private get httpServer(): HttpServer | undefined {
@@ -201,7 +221,7 @@ export class Daemon extends DeprecatedDaemon {
    * same errors as `reloadOrThrow`.
    */
   async planReload(): Promise<ReloadReport> {
-    const { configuration } = await readConfiguration(this.file);
+    const { configuration } = (await this.origin.read()).loaded;
     this.checkModules(configuration);
     this.checkKeys(configuration);
     this.sources.check(configuration.sources);
@@ -210,8 +230,9 @@ export class Daemon extends DeprecatedDaemon {
 
   private async reloadNow(): Promise<ReloadReport> {
     try {
-      const snapshot = await ConfigurationSnapshot.read(this.file);
-      for (const { path, message } of snapshot.loaded.warnings) this.log.warn({ file: this.file, path }, message);
+      const snapshot = await this.origin.read();
+      for (const { path, message } of snapshot.loaded.warnings)
+        this.log.warn({ file: this.origin.file, path }, message);
       return await this.apply(snapshot);
     } catch (error) {
       const problems = error instanceof Error && 'problems' in error ? error.problems : undefined;
@@ -296,6 +317,11 @@ export class Daemon extends DeprecatedDaemon {
     return this.stopped;
   }
 
+  /** Stops the daemon at the end of an `await using` block. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stop();
+  }
+
   private async stopNow(): Promise<StopReport> {
     this.log.info({}, 'stopping');
     this.keyFileWatcher.stop();
@@ -313,6 +339,14 @@ export class Daemon extends DeprecatedDaemon {
     this.log[level](report, 'dispatcher stopped');
     return report;
   }
+}
+
+/** @throws TrunklineError OPTION_INVALID */
+function originOf(options: DaemonOptions | EmbeddedOptions): ConfigurationOrigin {
+  const { file, configuration, directory }: Partial<DaemonOptions & EmbeddedOptions> = options;
+  if (configuration === undefined && file !== undefined) return fileOrigin(file);
+  if (configuration !== undefined && file === undefined) return objectOrigin(configuration, directory);
+  throw new TrunklineError('OPTION_INVALID', 'pass either the option file or the option configuration');
 }
 
 /**
@@ -403,7 +437,10 @@ function contextOf({ session }: Configuration, onFault: (error: unknown) => void
 }
 
 /** Returns the caller's logger, or creates the default logger. */
-function logOf({ log, output }: DaemonOptions): { readonly log: DaemonLog; readonly output?: LogOutput | undefined } {
+function logOf({ log, output }: Omit<DaemonOptions, 'file'>): {
+  readonly log: DaemonLog;
+  readonly output?: LogOutput | undefined;
+} {
   return log === undefined ? createLog() : { log, output };
 }
 

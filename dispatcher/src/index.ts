@@ -49,8 +49,9 @@ export {
   sessionDefaults,
   type VirtualHostInput,
 } from './config/index.js';
+export type { EmbeddedConfiguration } from './config/origin.js';
 export { accessFromDefinitions } from './config/rabbitmq-users.js';
-export { Daemon, type DaemonOptions, runDaemon } from './daemon.js';
+export { Daemon, type DaemonOptions, type EmbeddedOptions, runDaemon } from './daemon.js';
 export { createLog, type DaemonLog } from './daemon-log.js';
 export { PUBLISHER_RANGES } from './deprecated.js';
 export { Dispatcher, type DispatcherOptions, type ReloadReport, type StopReport } from './dispatcher.js';

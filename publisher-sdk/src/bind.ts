@@ -1,3 +1,4 @@
+import type { ServiceTypes } from '@trunkline/proto';
 import {
   KnownOptions,
   type Log,
@@ -11,6 +12,7 @@ import {
 import { consoleLog, nodeContext } from '@trunkline/proto/connect';
 import { type CurveOptions, openTransport } from '@trunkline/proto/transport';
 import { Provider } from './provider.js';
+import type { TypedProvider } from './typed-provider.js';
 
 /** Options of `bind()`. */
 export interface BindOptions {
@@ -48,6 +50,14 @@ const known = new KnownOptions<BindOptions>('bind', {
  * specifies. If the port is `0` or `*`, `provider.address` contains the port that the system chose.
  * @throws TrunklineError ADDRESS_INVALID, ADDRESS_IN_USE or OPTION_INVALID.
  */
+export function bind(address: string, options?: BindOptions): Promise<Provider>;
+/** Like `bind` without a type argument, but checks codes, params and bodies against `Services` at compile time. */
+export function bind<Services extends ServiceTypes<Services>>(
+  address: string,
+  options?: BindOptions,
+): Promise<TypedProvider<Services>>;
+// Calls use the first matching signature and `ReturnType` uses the last, so both are the untyped one.
+export function bind(address: string, options?: BindOptions): Promise<Provider>;
 export async function bind(address: string, options: BindOptions = {}): Promise<Provider> {
   const { token, maxSessions } = options;
   if (typeof address !== 'string') throw new TrunklineError('ADDRESS_INVALID', 'an address must be a string');

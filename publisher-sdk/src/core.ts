@@ -15,3 +15,4 @@ export type { PublishOptions } from './publish-options.js';
 export { MAX_UNCONFIRMED } from './publishing.js';
 export type { Codes } from './registrations.js';
 export type { EndOptions, Handler, RespondOptions, Subscription } from './subscription.js';
+export type { TypedHandler, TypedProvider, TypedSubscription } from './typed-provider.js';

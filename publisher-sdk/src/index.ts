@@ -25,4 +25,7 @@ export {
   type Reply,
   type RespondOptions,
   type Subscription,
+  type TypedHandler,
+  type TypedProvider,
+  type TypedSubscription,
 } from './core.js';

@@ -1,6 +1,8 @@
+import type { ServiceTypes } from '@trunkline/proto';
 import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } from '@trunkline/proto/connect';
 import type { Client } from './client.js';
 import { openClient } from './open-client.js';
+import type { TypedClient } from './typed-client.js';
 
 /**
  * Connects to a dispatcher and resolves with a client once the first session is open. The client then reconnects
@@ -10,6 +12,14 @@ import { openClient } from './open-client.js';
  * @throws TrunklineError ADDRESS_INVALID, OPTION_INVALID, HANDLER_EXISTS, TIMEOUT, ABORTED, or the non-retryable error
  * with which the dispatcher rejected the session.
  */
+export function connect(target: ConnectTarget, options?: ConnectOptions): Promise<Client>;
+/** Like `connect` without a type argument, but checks codes, params and bodies against `Services` at compile time. */
+export function connect<Services extends ServiceTypes<Services>>(
+  target: ConnectTarget,
+  options?: ConnectOptions,
+): Promise<TypedClient<Services>>;
+// Calls use the first matching signature and `ReturnType` uses the last, so both are the untyped one.
+export function connect(target: ConnectTarget, options?: ConnectOptions): Promise<Client>;
 export async function connect(target: ConnectTarget, options: ConnectOptions = {}): Promise<Client> {
   return openClient(openConnection(target, options), options, options.log ?? consoleLog);
 }

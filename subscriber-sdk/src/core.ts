@@ -31,4 +31,5 @@ export {
   type SubscriptionState,
 } from './subscriptions/subscription.js';
 export type { Task } from './subscriptions/task.js';
+export type { TypedClient, TypedConsumer, TypedMessage, TypedQueueMessage, TypedSubscription } from './typed-client.js';
 export type { SlowEvent } from './window-share.js';

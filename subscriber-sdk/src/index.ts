@@ -45,4 +45,9 @@ export {
   type SubscriptionEvents,
   type SubscriptionState,
   type Task,
+  type TypedClient,
+  type TypedConsumer,
+  type TypedMessage,
+  type TypedQueueMessage,
+  type TypedSubscription,
 } from './core.js';

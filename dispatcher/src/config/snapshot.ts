@@ -44,6 +44,14 @@ export class ConfigurationSnapshot {
     return new ConfigurationSnapshot(file, await readBytes(file), new Map());
   }
 
+  /**
+   * Like `read`, for contents that are in memory. Relative paths refer to the directory of `file`.
+   * @throws ConfigurationError
+   */
+  static of(file: string, bytes: Uint8Array): ConfigurationSnapshot {
+    return new ConfigurationSnapshot(file, bytes, new Map());
+  }
+
   /** Paths of the certificates, keys and other files that the configuration file refers to. */
   get keyFiles(): readonly string[] {
     return [...this.contents.keys()];

@@ -13,16 +13,17 @@ import { filesUnder, read, root } from './repository.js';
 const ADDRESS = 'tcp://127.0.0.1:7400';
 
 /** Compiles the snippets in strict mode, as an application would, and returns their output folder. */
-async function compile(t: TestContext, snippets: readonly string[]): Promise<string> {
+async function compile(t: TestContext, snippets: readonly string[], extension = 'mts'): Promise<string> {
   // The snippets must be inside the repository to resolve the `trunkline` package.
   const parent = join(root, 'test', 'dist', 'snippets');
   await mkdir(parent, { recursive: true });
   const folder = await mkdtemp(join(parent, 'readme-'));
   t.after(() => rm(folder, { recursive: true, force: true }));
-  const names = snippets.map((_, index) => join(folder, `snippet-${index}.mts`));
+  const names = snippets.map((_, index) => join(folder, `snippet-${index}.${extension}`));
   for (const [index, name] of names.entries()) await writeFile(name, snippets[index]!);
   const tsc = join(dirname(createRequire(import.meta.url).resolve('typescript/package.json')), 'bin', 'tsc');
   const options = ['--ignoreConfig', '--strict', '--target', 'es2023', '--module', 'nodenext', '--types', 'node'];
+  if (extension === 'mjs') options.push('--allowJs', '--checkJs', '--noEmit');
   const child = spawn(process.execPath, [tsc, ...options, '--skipLibCheck', ...names], { cwd: root });
   let output = '';
   child.stdout.on('data', (data) => {
@@ -61,12 +62,22 @@ async function outputOf(t: TestContext, page: string, address = ADDRESS): Promis
 test('only the pages covered by this file contain runnable TypeScript snippets', () => {
   assert.deepEqual(
     filesUnder('docs', '.md').filter((page) => snippetsOf(page).length > 0),
-    ['docs/embedding.md', 'docs/providers.md', 'docs/queues.md', 'docs/subscribers.md'],
+    ['docs/embedding.md', 'docs/providers.md', 'docs/queues.md', 'docs/subscribers.md', 'docs/typescript.md'],
   );
 });
 
 test('the embedding example starts a dispatcher, gets a response and exits', async (t) => {
   assert.match(await outputOf(t, 'docs/embedding.md'), /\{ price: 42 \}/);
+});
+
+test('the TypeScript example compiles, and its test passes', async (t) => {
+  assert.match(await outputOf(t, 'docs/typescript.md'), /a request returns the price/);
+});
+
+test('the programs of trunkline init compile in strict mode, as JavaScript and as TypeScript', async (t) => {
+  const programs = ['cli/init/provide.mjs', 'cli/init/subscribe.mjs'];
+  await compile(t, programs.map(read));
+  await compile(t, programs.map(read), 'mjs');
 });
 
 test('the queue example publishes and consumes a message with the configuration on its page', async (t) => {
@@ -80,10 +91,10 @@ test('the queue example publishes and consumes a message with the configuration 
 });
 
 test('the provider and subscriber examples compile and run against a dispatcher', async (t) => {
-  const { services } = JSON.parse(read('config/demo.json')) as { services: { kind?: string }[] };
+  const { services } = JSON.parse(read('config/demo.json')) as { services: { kind?: string; source?: object }[] };
   const { daemon } = await startLocalDaemon(t, {
     listen: ['tcp://127.0.0.1:*'],
-    services: services.filter(({ kind }) => kind !== 'queue'),
+    services: services.filter(({ kind, source }) => kind !== 'queue' && source === undefined),
     log: { level: 'error' },
   });
   const address = daemon.dispatcher.addresses[0]!;

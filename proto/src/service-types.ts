@@ -1,0 +1,28 @@
+// Types that describe an application's services to both SDKs. They have no effect at run time.
+
+/**
+ * The params and the message body of one service or queue.
+ * @internal
+ */
+export interface ServiceType {
+  readonly params?: unknown;
+  readonly body?: unknown;
+}
+
+/**
+ * Constraint for a type that maps service codes to their params and bodies.
+ * @internal
+ */
+export type ServiceTypes<Services> = { readonly [Code in keyof Services]: ServiceType };
+
+/** @internal */
+export type CodeOf<Services> = keyof Services & number;
+
+/**
+ * The params of a service. A service that declares none takes none.
+ * @internal
+ */
+export type ParamsOf<Service extends ServiceType> = 'params' extends keyof Service ? Service['params'] : undefined;
+
+/** @internal */
+export type BodyOf<Service extends ServiceType> = 'body' extends keyof Service ? Service['body'] : unknown;

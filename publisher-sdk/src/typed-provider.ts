@@ -1,0 +1,52 @@
+import type { BodyOf, CodeOf, ParamsOf, ServiceTypes } from '@trunkline/proto';
+import type { Provided, Provider } from './provider.js';
+import type { PublishMessage } from './publish-many.js';
+import type { PublishOptions } from './publish-options.js';
+import type { Codes } from './registrations.js';
+import type { Handler, RespondOptions, Subscription } from './subscription.js';
+
+/** A body that is JSON text already, which the option `json` marks. */
+type Encoded = string | Uint8Array;
+
+/** The provider's side of a stream, with the service's params and body types. */
+export interface TypedSubscription<Params, Body> extends Subscription {
+  readonly params: Params;
+  respond(body: undefined, options: RespondOptions & { readonly removed: true }): boolean;
+  respond(body: Encoded, options: RespondOptions & { readonly json: true }): boolean;
+  respond(body: Body, options?: RespondOptions): boolean;
+}
+
+/** A handler returns the final response, a cleanup function, the result of `respond` or `end`, or nothing. */
+type Result<Body> = Body | (() => unknown) | boolean | ReturnType<() => void>;
+
+/** A handler with the service's params and body types. */
+export type TypedHandler<Params, Body> = (
+  subscription: TypedSubscription<Params, Body>,
+) => Result<Body> | PromiseLike<Result<Body>>;
+
+type TypedPublishMessage<Body> = Omit<PublishMessage, 'body'> &
+  ({ readonly body: Body } | { readonly body: Encoded; readonly json: true });
+
+/**
+ * The provider that `connect<Services>()` and `bind<Services>()` return. It accepts only the codes and bodies in
+ * `Services`, and its handlers receive the declared params types. The types are not checked at run time.
+ */
+export interface TypedProvider<Services extends ServiceTypes<Services>> extends Provider {
+  /** A range may contain services of different types, so its handler is untyped. */
+  provide(codes: Exclude<Codes, number>, handler: Handler): Provided;
+  provide<Code extends CodeOf<Services>>(
+    code: Code,
+    handler: TypedHandler<ParamsOf<Services[Code]>, BodyOf<Services[Code]>>,
+  ): Provided;
+  publish(code: CodeOf<Services>, body: Encoded, options: PublishOptions & { readonly json: true }): Promise<number>;
+  publish<Code extends CodeOf<Services>>(
+    code: Code,
+    body: BodyOf<Services[Code]>,
+    options?: PublishOptions,
+  ): Promise<number>;
+  publishMany<Code extends CodeOf<Services>>(
+    code: Code,
+    messages: readonly TypedPublishMessage<BodyOf<Services[Code]>>[],
+    options?: PublishOptions,
+  ): Promise<number[]>;
+}

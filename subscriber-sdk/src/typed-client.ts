@@ -1,0 +1,78 @@
+import type { BodyOf, CodeOf, ParamsOf, ServiceType, ServiceTypes } from '@trunkline/proto';
+import type { Client } from './client.js';
+import type { Consumer } from './consumers/consumer.js';
+import type { QueueMessage } from './consumers/queue-message.js';
+import type { MessageIterator } from './iterator.js';
+import type { Message } from './message.js';
+import type { ConsumeOptions, RequestOptions, SubscribeOptions } from './options.js';
+import type { Subscription } from './subscriptions/subscription.js';
+import type { Task } from './subscriptions/task.js';
+
+/** Strings and bytes are sent as they are, so their type says nothing about the result of parsing them as JSON. */
+type Parsed<Body> = [Body] extends [string | Uint8Array] ? unknown : Body;
+
+/** A response whose `json()` returns the service's body type. */
+export interface TypedMessage<Body> extends Message {
+  json(): Parsed<Body>;
+}
+
+/** A queue message whose `json()` returns the queue's body type. */
+export interface TypedQueueMessage<Body> extends QueueMessage {
+  json(): Parsed<Body>;
+}
+
+type Listener<Body> = (message: TypedMessage<Body>) => unknown;
+
+/** A subscription whose loops and `message` listeners receive typed messages. */
+export type TypedSubscription<Body> = {
+  [Symbol.asyncIterator](): MessageIterator<TypedMessage<Body>>;
+  on(name: 'message', listener: Listener<Body>): () => void;
+  once(name: 'message', listener: Listener<Body>): () => void;
+  off(name: 'message', listener: Listener<Body>): void;
+} & Subscription;
+
+/** A consumer whose loop receives typed messages. */
+export interface TypedConsumer<Body> extends Consumer {
+  [Symbol.asyncIterator](): MessageIterator<TypedQueueMessage<Body>>;
+}
+
+type WithParams<Options, Service extends ServiceType> = Omit<Options, 'params'> &
+  (undefined extends ParamsOf<Service>
+    ? { readonly params?: ParamsOf<Service> }
+    : { readonly params: ParamsOf<Service> });
+
+/** The arguments after the code. The options may be omitted only if the params may. */
+type Arguments<Options, Service extends ServiceType, Rest extends unknown[] = []> =
+  undefined extends ParamsOf<Service>
+    ? [options?: WithParams<Options, Service>, ...Rest]
+    : [options: WithParams<Options, Service>, ...Rest];
+
+/**
+ * The client that `connect<Services>()` returns. It accepts only the codes and params in `Services`, and its messages have
+ * the declared body types. The types are not checked at run time.
+ */
+export interface TypedClient<Services extends ServiceTypes<Services>> extends Client {
+  subscribe<Code extends CodeOf<Services>>(
+    code: Code,
+    ...rest: Arguments<
+      SubscribeOptions,
+      Services[Code],
+      [handler?: (message: TypedMessage<BodyOf<Services[Code]>>) => unknown]
+    >
+  ): TypedSubscription<BodyOf<Services[Code]>>;
+  request<Code extends CodeOf<Services>>(
+    code: Code,
+    ...rest: Arguments<RequestOptions, Services[Code]>
+  ): Promise<TypedMessage<BodyOf<Services[Code]>>>;
+  consume<Code extends CodeOf<Services>>(
+    code: Code,
+    options?: ConsumeOptions,
+    handler?: (message: TypedQueueMessage<BodyOf<Services[Code]>>) => unknown,
+  ): TypedConsumer<BodyOf<Services[Code]>>;
+  run<Code extends CodeOf<Services>>(
+    task: WithParams<Omit<Task, 'code' | 'onMessage'>, Services[Code]> & {
+      readonly code: Code;
+      onMessage(message: TypedMessage<BodyOf<Services[Code]>>): unknown;
+    },
+  ): TypedSubscription<BodyOf<Services[Code]>>;
+}

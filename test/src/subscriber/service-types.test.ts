@@ -1,0 +1,106 @@
+// The build checks the types: it fails if a line after `@ts-expect-error` compiles.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Daemon } from '@trunkline/dispatcher';
+import { bind, connect as connectProvider, type Provider, type TypedProvider } from '@trunkline/publisher';
+import { type Client, connect, type TypedClient } from '@trunkline/subscriber';
+import { quiet } from '../support/in-process-daemon.js';
+
+interface Services {
+  1: { params: { symbol: string; depth?: number }; body: { price: number } };
+  2: { body: string };
+  3: { body: { order: number } };
+}
+
+type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;
+const services = [{ code: '1-2' }, { code: 3, kind: 'queue' as const, storage: 'memory' as const }];
+
+test('typed clients and providers exchange the declared params and bodies', async () => {
+  await using daemon = await Daemon.start({ configuration: { services } });
+  await using provider = await connectProvider<Services>(daemon.address, quiet);
+  await using client = await connect<Services>(daemon.address, quiet);
+  provider.provide(1, async ({ params }) => ({ price: params.symbol.length }));
+  provider.provide(2, (subscription) => subscription.respond('text', { final: true }));
+  const params = { symbol: 'ACME' };
+  const numbers: number[] = [(await client.request(1, { params })).json().price];
+  for await (const message of client.subscribe(1, { params })) numbers.push(message.json().price);
+  await provider.publish(3, { order: 7 });
+  for await (const message of client.consume(3, { start: 'earliest' })) {
+    numbers.push(message.json().order);
+    break;
+  }
+  assert.deepEqual([numbers, (await client.request(2)).text()], [[4, 4, 7], 'text']);
+});
+
+test('without a type argument, the clients have their usual types', async () => {
+  await using daemon = await Daemon.start({ configuration: { services } });
+  await using client = await connect(daemon.address, quiet);
+  await using provider = await connectProvider(daemon.address, quiet);
+  const same: [
+    Same<typeof client, Client>,
+    Same<typeof provider, Provider>,
+    Same<Awaited<ReturnType<typeof connect>>, Client>,
+    Same<Awaited<ReturnType<typeof connectProvider | typeof bind>>, Provider>,
+  ] = [true, true, true, true];
+  provider.provide(1, ({ params }) => params);
+  assert.deepEqual((await client.request(1, { params: same })).json(), same);
+});
+
+export function subscriberTypes(client: TypedClient<Services>): Client {
+  const params = { symbol: 'ACME' };
+  client.subscribe(2).on('status', ({ state }) => state.length);
+  client
+    .subscribe(1, { params, start: 'live' }, (message) => message.json().price)
+    .on('message', (message) => message.json().price);
+  client.run({ code: 1, params, onMessage: (message) => message.json().price });
+  // @ts-expect-error unknown code
+  client.subscribe(4);
+  // @ts-expect-error unknown code
+  client.consume(4);
+  // @ts-expect-error missing options
+  client.subscribe(1);
+  // @ts-expect-error missing params
+  void client.request(1, {});
+  // @ts-expect-error missing params
+  client.run({ code: 1, onMessage: () => {} });
+  // @ts-expect-error misspelt param
+  client.subscribe(1, { params: { symbol: 'ACME', dept: 1 } });
+  // @ts-expect-error wrong param type
+  void client.request(1, { params: { symbol: 1 } });
+  // @ts-expect-error the service has no params
+  client.subscribe(2, { params });
+  // @ts-expect-error unknown field of the body
+  client.subscribe(1, { params }, (message) => message.json().size);
+  // @ts-expect-error unknown field of the body
+  client.consume(3, {}, (message) => message.json().price);
+  // @ts-expect-error a text body is not JSON
+  client.subscribe(2, {}, (message) => message.json().length);
+  return client;
+}
+
+export async function providerTypes(provider: TypedProvider<Services>): Promise<Provider> {
+  provider.provide(1, (subscription) => {
+    subscription.respond('{"price":1}', { json: true });
+    subscription.respond(undefined, { key: 'a', removed: true });
+  });
+  provider.provide(1, async () => () => {});
+  provider.provide({ from: 10, to: 20 }, ({ params }) => params);
+  await provider.publishMany(3, [{ body: { order: 1 }, key: 'a' }]);
+  // @ts-expect-error unknown code
+  provider.provide(4, () => {});
+  // @ts-expect-error unknown param
+  provider.provide(1, ({ params }) => void params.account);
+  // @ts-expect-error wrong body
+  provider.provide(1, (subscription) => subscription.respond({ price: '1' }));
+  // @ts-expect-error missing body
+  provider.provide(1, (subscription) => subscription.respond());
+  // @ts-expect-error wrong final response
+  provider.provide(1, async () => ({ price: '1' }));
+  // @ts-expect-error wrong body
+  await provider.publish(3, { price: 1 });
+  // @ts-expect-error wrong body
+  await provider.publishMany(3, [{ body: 7 }]);
+  // @ts-expect-error unknown code
+  await (await bind<Services>('tcp://127.0.0.1:0')).publish(4, { order: 1 });
+  return provider;
+}
