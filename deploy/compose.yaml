@@ -17,6 +17,8 @@ services:
     secrets:
       - trunkline-token
     read_only: true
+    # For the socket of the built-in sources.
+    tmpfs: [/tmp]
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
     # The dispatcher uses 70% of this limit unless the configuration sets memory.limit.

@@ -136,7 +136,11 @@ spec:
             - { name: configuration, mountPath: /etc/trunkline, readOnly: true }
             - { name: secrets, mountPath: /run/secrets/trunkline, readOnly: true }
             - { name: data, mountPath: /var/lib/trunkline }
+            - { name: tmp, mountPath: /tmp }
       volumes:
+        # For the socket of the built-in sources.
+        - name: tmp
+          emptyDir: { sizeLimit: 1Mi }
         - name: configuration
           configMap: { name: trunkline }
         - name: secrets

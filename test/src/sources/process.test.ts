@@ -116,6 +116,16 @@ test('the sources process needs no token, and its figures appear in the command 
   }
 });
 
+test('a dispatcher with sources and no writable temporary directory does not start', async (t) => {
+  const folder = temporaryFolder(t);
+  const file = join(folder, 'trunkline.json');
+  const services = [{ code: 1, source: { command: ['date'] } }];
+  writeFileSync(file, JSON.stringify({ listen: ['tcp://127.0.0.1:0'], services }));
+  const daemon = trunkline(t, ['dispatcher', '--config', file], { env: { TMPDIR: join(folder, 'no') } });
+  assert.equal(await daemon.exited, 2);
+  assert.match(daemon.err, /sources need a writable temporary directory.*set TMPDIR/);
+});
+
 const hasLogged = (running: RunningCommand, text: string) =>
   running.until(() => logOf(running).some(({ msg }) => msg.startsWith(text)), text);
 
