@@ -1,5 +1,5 @@
-# A cluster of three dispatchers. It needs a NATS server with JetStream, your own build of deploy/Dockerfile, and a Secret
-# named "trunkline" with the keys "token" and "nats-url". See docs/deployment.md.
+# Three dispatchers with replicated queues. They need three NATS servers with JetStream, your own build of
+# deploy/Dockerfile, and a Secret named "trunkline" with the keys "token" and "nats-url". See docs/deployment.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -16,7 +16,8 @@ data:
         "name": "trunkline",
         "node": "${POD_NAME}",
         "address": "tcp://${POD_NAME}.trunkline-nodes:7400",
-        "home": "trunkline-0",
+        "home": ["trunkline-0", "trunkline-1", "trunkline-2"],
+        "replicas": 3,
         "nats": ["${file:/run/secrets/trunkline/nats-url}"]
       },
       "services": [
@@ -79,8 +80,8 @@ spec:
       automountServiceAccountToken: false
       # Service links would set TRUNKLINE_PORT and similar variables in the container.
       enableServiceLinks: false
-      # Longer than the preStop hook and "drain" together.
-      terminationGracePeriodSeconds: 40
+      # Longer than the preStop hook and twice "drain", because the home node hands over its queues first.
+      terminationGracePeriodSeconds: 65
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000

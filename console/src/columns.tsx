@@ -182,6 +182,11 @@ export const nodeColumns: readonly GridColumn<NodeRow>[] = [
   }),
   text('since', 'since', { width: '6.5rem', value: ({ since }) => moment(since) }),
   text('address', 'address', { from: 800 }),
+  text('queues', 'queues', {
+    width: '6rem',
+    from: 720,
+    value: ({ queues }) => (queues === 'failed' ? <b class="alarm">{queues}</b> : queues),
+  }),
   text('services', 'differs', {
     width: '7rem',
     from: 640,

@@ -97,7 +97,10 @@ export class Daemon extends DeprecatedDaemon {
     const { helloWithin } = configuration.session;
     const handshakeTimeout = helloWithin === undefined ? {} : { strangerMs: helloWithin };
     const transport = openTransport({ log, curve, ...handshakeTimeout });
-    const cluster = await openNodes(configuration, transport, log);
+    const cluster = await openNodes(configuration, transport, log).catch(async (error: unknown) => {
+      await transport.close();
+      throw error;
+    });
     let dispatcher: Dispatcher | undefined;
     let daemon: Daemon | undefined;
     const context = contextOf(configuration, (error) => {
@@ -105,7 +108,8 @@ export class Daemon extends DeprecatedDaemon {
       if (dispatcher !== undefined) dispatcher.core.counters.faults++;
     });
     const { dataDirectory } = configuration;
-    const store = dataDirectory === undefined ? {} : { store: new SqliteStore({ directory: dataDirectory }) };
+    const hasOwnStore = dataDirectory !== undefined && cluster?.options.replica === undefined;
+    const store = hasOwnStore ? { store: new SqliteStore({ directory: dataDirectory }) } : {};
     const date = () => Date.now();
     const reread = (dryRun: boolean) => {
       if (daemon === undefined)
@@ -350,17 +354,27 @@ function originOf(options: DaemonOptions | EmbeddedOptions): ConfigurationOrigin
 }
 
 /**
- * Loads the cluster code and connects to NATS if a cluster is configured.
- * @throws TrunklineError CONFIG_INVALID if the NATS client is not installed.
+ * Loads the cluster code and connects to NATS if a cluster is configured. On a node that is listed in `cluster.home`, also
+ * opens the copy of the replicated queues.
+ * @throws TrunklineError CONFIG_INVALID if the NATS client is not installed, or an error of the store.
  */
 async function openNodes(
-  { cluster }: Configuration,
+  { cluster, dataDirectory }: Configuration,
   transport: Transport,
   log: Log,
 ): Promise<ClusterRuntime | undefined> {
   if (cluster === undefined) return undefined;
   const { openCluster } = await import('./cluster/nats/index.js');
-  return openCluster(cluster, transport, log);
+  const runtime = await openCluster(cluster, transport, log);
+  if (dataDirectory === undefined || cluster.homes?.includes(cluster.node) !== true) return runtime;
+  try {
+    const { openReplication } = await import('./replication/index.js');
+    const { replica, close } = await openReplication(cluster, dataDirectory, log);
+    return { ...runtime, options: { ...runtime.options, replica }, close: () => close().then(runtime.close) };
+  } catch (error) {
+    await runtime.close();
+    throw error;
+  }
 }
 
 /**

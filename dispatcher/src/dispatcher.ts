@@ -26,6 +26,7 @@ import { toNative } from './amqp/broker/format/native-form.js';
 import type { Cluster } from './cluster/cluster.js';
 import type { NodeServices } from './cluster/node-services.js';
 import type { ClusterOptions } from './cluster/ports.js';
+import type { MovingBroker, QueuesHost } from './cluster/queues/hosted-queues.js';
 import type { StreamRouter } from './cluster/streams/stream-router.js';
 import { Core } from './core/core.js';
 import { DeprecatedDispatcher } from './deprecated.js';
@@ -116,7 +117,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
   readonly peerTable: PeerTable;
   readonly authenticator: Authenticator;
   readonly statics: StaticProviders;
-  readonly queues: Queues;
+  private activeQueues: Queues;
   readonly owners: CodeOwners;
   readonly admin: Admin;
   private clustering: Cluster = standalone;
@@ -137,6 +138,8 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
   /** Address of the HTTP listener, if one is open. */
   httpAddress: string | undefined = undefined;
   broker: OperatedBroker | undefined = undefined;
+  /** @internal Starts and stops the AMQP broker in a cluster with replicated queues. */
+  movingBroker: MovingBroker | undefined = undefined;
   /** Addresses of the AMQP listeners. */
   amqpAddresses: readonly string[] = [];
   private stopped: Promise<StopReport> | undefined = undefined;
@@ -147,7 +150,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     super();
     const { context, configuration, handlers, log } = options;
     this.startedAt = context.clock.now();
-    const { store, date = () => 0, uptime, readQueueOptions = noOptions, credentials, writeAudit } = options;
+    const { store, date = () => 0, readQueueOptions = noOptions, credentials, writeAudit } = options;
     const audit = new AuditTrail(date, writeAudit);
     this.core = new Core(context, log, configuration.session.outboxBytes, audit, options.memoryProbe);
     const { memory } = this.core;
@@ -166,21 +169,8 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     };
     this.statics = new StaticProviders(this.core, (provider) => this.providerSessions.dial(provider));
     this.registry = new Registry(this.core, configuration.services, handlers, (address) => this.statics.get(address));
-    const { clock, timers, flusher } = context;
     this.readQueueOptions = readQueueOptions;
-    const compile = (filter: string) => compileFor(this.core, filter);
-    this.queues = new Queues({
-      clock,
-      timers,
-      flusher,
-      log,
-      memory,
-      store,
-      date,
-      uptime,
-      compile,
-      readNative: toNative,
-    });
+    this.activeQueues = this.createQueues(store);
     this.owners = new CodeOwners(this.registry, this.queues);
     this.admin = new Admin(this);
     const { maxSubscriptions } = configuration.session;
@@ -277,8 +267,47 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     const { core, registry, owners, authenticator, recorder, providers, providerSessions } = this;
     const parts = { core, transport, registry, peers: this.peers, owners, authenticator, recorder, providerSessions };
     const homes = { homes: () => this.homes, homeOf: (code: number) => this.homeOf(code) };
-    this.clustering = join({ ...parts, ...homes, providerMessages: providers }, this.admin, cluster);
+    this.clustering = join(
+      { ...parts, ...homes, providerMessages: providers, queuesHost: this.queuesHost() },
+      this.admin,
+      cluster,
+    );
     this.queueMessages.remote = this.clustering.queues;
+  }
+
+  private createQueues(store: Store | undefined): Queues {
+    const { core, options } = this;
+    const { context, log, date = () => 0, uptime } = options;
+    const { clock, timers, flusher } = context;
+    const ports = { clock, timers, flusher, log, date, uptime, memory: core.memory };
+    const compile = (filter: string) => compileFor(core, filter);
+    return new Queues({ ...ports, store, standbyCopy: options.cluster?.replica, compile, readNative: toNative });
+  }
+
+  /** Returns the means by which a cluster node opens and closes replicated queues while it runs. */
+  private queuesHost(): QueuesHost {
+    const { core, peers, queueMessages, owners, recorder } = this;
+    return {
+      core,
+      peers,
+      queueMessages,
+      drain: () => this.configuration.drain,
+      canServe: () => this.configuration.amqp === undefined || this.movingBroker !== undefined,
+      broker: () => this.movingBroker,
+      createQueues: (store) => this.createQueues(store),
+      useQueues: (queues) => {
+        this.activeQueues.backups.close();
+        this.activeQueues = queues;
+        for (const user of [owners, queueMessages, recorder]) user.queues = queues;
+        this.reloader.useQueues(queues);
+        recorder.update(this.configuration.services);
+      },
+    };
+  }
+
+  /** The queue engine. A cluster node replaces it when the node gains or loses the replicated queues. */
+  get queues(): Queues {
+    return this.activeQueues;
   }
 
   /** The active configuration. */
@@ -311,8 +340,8 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     return this.queues.find(code) === undefined ? this.homes.of(code) : undefined;
   }
 
-  /** Attaches the AMQP broker, which enables recording services into exchanges. */
-  useBroker(exchanges: ExchangePort, operated: OperatedBroker): void {
+  /** Attaches or detaches the AMQP broker, which enables recording services into exchanges. */
+  useBroker(exchanges: ExchangePort | undefined, operated: OperatedBroker | undefined): void {
     this.broker = operated;
     this.recorder.useExchanges(exchanges);
   }

@@ -22,7 +22,7 @@ import { QueueHomes } from './table/queue-homes.js';
 interface Configurable {
   readonly core: Core;
   readonly registry: Registry;
-  readonly queues: Queues;
+  queues: Queues;
   readonly owners: CodeOwners;
   readonly statics: StaticProviders;
   readonly relays: Relays;
@@ -60,13 +60,22 @@ export class Reloader {
     this.configureQueues(this.active, this.parts.owners.clashes(this.active));
   }
 
+  /** Switches to another queue engine, and creates the configured queues that belong on this node. */
+  useQueues(queues: Queues): void {
+    this.parts.queues = queues;
+    this.createQueues();
+  }
+
   /** Validates a configuration and reports what `apply` would change. */
   plan(configuration: Configuration): ReloadReport {
     const { core, owners, queues, registry } = this.parts;
     if (core.stopping) throw new TrunklineError('CLOSED', 'the dispatcher is stopping');
     const clashes = owners.clashes(configuration);
     owners.refuseAdded(clashes, this.active);
-    queues.checkConfiguration(withoutClashes(configuration, clashes));
+    const homes = new QueueHomes({ ...configuration, cluster: this.active.cluster }, this.homes);
+    queues.checkConfiguration(
+      withoutClashes(configuration, clashes).filter(({ code }) => homes.of(code) === undefined),
+    );
     const diff = diffConfigurations(this.active, configuration);
     this.parts.cluster().checkReload(diff);
     const removed = diff.services.removed.map(({ name }) => name);
@@ -86,7 +95,7 @@ export class Reloader {
     const applied = registry.replace(configuration.services, handlers);
     statics.update(configuration.services);
     relays.reloaded();
-    this.activeHomes = new QueueHomes(this.active);
+    this.activeHomes = new QueueHomes(this.active, homes);
     this.parts.cluster().reloaded(homes);
     this.configureQueues(configuration, clashes);
     recorder.update(configuration.services);

@@ -146,6 +146,24 @@ groups:
           summary: "AMQP clients open {{ $value | humanize }} connections per second at {{ $labels.instance }}."
           action: Look for a client that reconnects in a loop or opens a connection per message.
 
+      - alert: TrunklineQueuesWithoutHome
+        expr: max by (job) (trunkline_replication_homes) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No node of {{ $labels.job }} serves the replicated queues."
+          action: Run trunkline nodes, and check that a majority of the NATS servers is running.
+
+      - alert: TrunklineQueuesWithoutStandby
+        expr: max by (job) (trunkline_replication_standbys) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No node of {{ $labels.job }} is ready to take over the replicated queues."
+          action: Run trunkline nodes, and start or repair the other nodes in cluster.home.
+
       - alert: TrunklineVersionsDiffer
         expr: count by (job) (count by (job, version) (trunkline_info)) > 1
         for: 1h

@@ -234,6 +234,9 @@ export const nodes = list('nodes', 'list cluster nodes and their state', [
   'upstreams',
   'behind',
   'differs',
+  'queues',
+  'lag',
+  'logBytes',
   'version',
 ]);
 

@@ -49,7 +49,10 @@ export const backup: Command = {
     ...adminOptions,
     json: { help: 'print the result as JSON' },
     timeout: { value: 'DURATION', help: 'timeout for each part of the backup (default: 15s)' },
-    node: { value: 'NAME', help: 'cluster node whose store to back up (default: the node named by cluster.home)' },
+    node: {
+      value: 'NAME',
+      help: 'cluster node whose store to back up (default: the home node, or one of its standbys)',
+    },
   },
   details: `The backup contains every message that was confirmed before the command started. Publishing and consuming
 continue meanwhile. This command writes FILE, not the dispatcher, and FILE appears only when it is complete. Use - for

@@ -31,21 +31,25 @@ export class AmqpGateway {
   private readonly clients = new Map<Socket, TunnelSocket | undefined>();
   private logged = Number.NEGATIVE_INFINITY;
 
-  private constructor(
+  /**
+   * @param home Returns the name of the node that hosts the broker.
+   * @param local Returns the local broker's listener while this node itself is the home of replicated queues.
+   */
+  constructor(
     private readonly subject: ManagementContext,
     private readonly nodes: NodeServices,
-    private readonly home: string,
+    private readonly home: () => string,
+    private readonly local: () => AmqpListener | undefined = () => undefined,
   ) {
     this.management = forwardingManagementApi(subject, nodes.calls, home);
     this.ports = new AmqpPorts(subject.core.log, (socket, peer, name) => this.accept(socket, peer, name));
   }
 
   /** @throws TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID */
-  static async open(subject: ManagementContext, nodes: NodeServices, home: string): Promise<AmqpGateway> {
-    const gateway = new AmqpGateway(subject, nodes, home);
-    await gateway.ports.listen(subject.configuration.amqp!);
-    subject.core.log.info({ amqp: gateway.addresses, home }, 'AMQP port open');
-    return gateway;
+  async listen(): Promise<void> {
+    const { configuration, core } = this.subject;
+    await this.ports.listen(configuration.amqp!);
+    core.log.info({ amqp: this.addresses, home: this.home() }, 'AMQP port open');
   }
 
   get addresses(): readonly string[] {
@@ -62,12 +66,18 @@ export class AmqpGateway {
     // Forward the connection only once the client sends data, so that TCP health checks never reach the broker's node.
     socket.once('data', (first) => {
       socket.setTimeout(0).pause().unshift(first);
-      this.forward(socket, { peer, certificateName, socket: local });
+      const listener = this.local();
+      if (listener === undefined) this.forward(socket, { peer, certificateName, socket: local });
+      else {
+        this.clients.delete(socket);
+        listener.accept(socket, peer, certificateName);
+        socket.resume();
+      }
     });
   }
 
   private forward(socket: Socket, origin: ClientOrigin): void {
-    const cancel = this.nodes.tunnels.open(this.home, JSON.stringify(origin), (tunnel) => {
+    const cancel = this.nodes.tunnels.open(this.home(), JSON.stringify(origin), (tunnel) => {
       socket.off('close', cancel);
       if (tunnel === undefined) {
         this.reject(socket);
@@ -89,7 +99,12 @@ export class AmqpGateway {
     socket.destroy();
     if (core.now() - this.logged < LOG_INTERVAL_MS) return;
     this.logged = core.now();
-    core.log.warn({ home: this.home }, 'rejecting AMQP clients: the home node is unavailable');
+    core.log.warn({ home: this.home() }, 'rejecting AMQP clients: the home node is unavailable');
+  }
+
+  /** Disconnects the clients whose connections lead to a node that no longer hosts the broker. */
+  disconnectForwarded(): void {
+    for (const [socket, home] of this.clients) if (home !== undefined) socket.destroy();
   }
 
   /** Applies the TLS certificate of a reloaded configuration. */

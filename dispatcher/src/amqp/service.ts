@@ -1,5 +1,6 @@
 import type { Authenticator } from '../access/authenticator.js';
 import type { NodeServices } from '../cluster/node-services.js';
+import type { MovingBroker } from '../cluster/queues/hosted-queues.js';
 import type { Core } from '../core/core.js';
 import type { Queues } from '../queues/index.js';
 import type { CodeOwners } from '../table/code-owners.js';
@@ -29,6 +30,8 @@ export interface AmqpContext {
   readonly owners: CodeOwners;
   readonly homes: QueueHomes;
   readonly nodeServices: NodeServices | undefined;
+  /** Set by the listener of a cluster with replicated queues, so that the broker follows their home. */
+  movingBroker: MovingBroker | undefined;
   readonly tokens: readonly string[];
   readonly startedAt: number;
   /** True while another process has this node's name in the cluster. */
@@ -37,7 +40,7 @@ export interface AmqpContext {
    * Registers the AMQP broker with the dispatcher, so that admin views can inspect it and services can copy their
    * responses to its exchanges.
    */
-  useBroker(broker: Broker, operator: BrokerOperator): void;
+  useBroker(broker: Broker | undefined, operator: BrokerOperator | undefined): void;
   /** Returns the time in milliseconds since the Unix epoch. */
   date(): number;
 }
@@ -54,26 +57,30 @@ export class AmqpService {
 
   /**
    * Starts the broker and its listeners. The store must be open and the configured queues must exist.
+   * @param hasPorts False if the caller owns the ports and passes connections to `listener`.
    * @throws TrunklineError ADDRESS_IN_USE, ADDRESS_INVALID
    */
-  static async open(subject: AmqpContext): Promise<AmqpService> {
+  static async open(subject: AmqpContext, hasPorts = true): Promise<AmqpService> {
     const { configuration, queues, owners, core } = subject;
     const { context, log } = core;
     const { codes, definitions } = configuration.amqp!;
     const date = () => subject.date();
     const isTaken = (code: number) => owners.find(code) !== undefined || subject.homes.has(code);
-    const lacksReplicas = configuration.cluster !== undefined;
+    const lacksReplicas = configuration.cluster !== undefined && configuration.cluster.homes === undefined;
     const broker = new Broker({ queues, random: context.random, log, date, codes, isTaken, lacksReplicas });
     broker.open();
     if (definitions !== undefined) {
       const { left } = new DefinitionsImport(broker).runSync(definitions);
-      await broker.stored();
+      await broker.stored().catch((error: unknown) => {
+        broker.close();
+        throw error;
+      });
       for (const text of left) log.error({ definition: text }, 'definition in the configuration skipped');
     }
     const pace = (items: Iterator<unknown>) => core.background.each(items, () => undefined);
     const operator = new BrokerOperator(broker, dispatcherVersion, pace);
     subject.useBroker(broker, operator);
-    const listener = await AmqpListener.listen(configuration.amqp!, {
+    const listener = await AmqpListener.listen(hasPorts ? configuration.amqp : undefined, {
       broker,
       context,
       log,
@@ -88,7 +95,7 @@ export class AmqpService {
         return user;
       },
     });
-    log.info({ amqp: listener.addresses }, 'AMQP port open');
+    if (hasPorts) log.info({ amqp: listener.addresses }, 'AMQP port open');
     const management = new ManagementApi(broker, operator, subject);
     if (subject.nodeServices !== undefined) {
       acceptTunnels(subject.nodeServices, listener);
@@ -108,7 +115,10 @@ export class AmqpService {
 
   async close(): Promise<void> {
     const { nodeServices } = this.subject;
-    if (nodeServices !== undefined) nodeServices.tunnels.accept = undefined;
+    if (nodeServices !== undefined) {
+      nodeServices.tunnels.accept = undefined;
+      serveManagement(nodeServices.calls, undefined);
+    }
     await this.listener.close();
     this.broker.close();
   }

@@ -15,6 +15,8 @@ import type { Cluster } from './cluster.js';
 import { isNode, NodeCredentials } from './node-credentials.js';
 import { NodeServices } from './node-services.js';
 import type { ClusterOptions } from './ports.js';
+import type { QueuesHost } from './queues/hosted-queues.js';
+import { MovingHome } from './queues/moving-home.js';
 import type { RemoteQueues } from './queues/remote-queues.js';
 import { RemoteRecorder } from './queues/remote-recorder.js';
 import { nodeAdmission, receivePosition, receiveShare } from './streams/node-subscriptions.js';
@@ -31,6 +33,7 @@ export interface ClusterHost {
   readonly recorder: Recorder;
   readonly providerMessages: ProviderMessages;
   readonly providerSessions: ProviderSessions;
+  readonly queuesHost: QueuesHost;
   /** Returns the current assignment of queues to nodes. */
   homes(): QueueHomes;
   /** Returns the name of the other node that stores the queue, or undefined if the queue is local. */
@@ -46,6 +49,8 @@ export class ClusterNode implements Cluster {
   readonly queues: RemoteQueues;
   readonly listen: readonly string[];
   private readonly credentials: NodeCredentials;
+  /** Undefined unless `cluster.home` is a list. */
+  private readonly movingHome: MovingHome | undefined = undefined;
 
   constructor(
     private readonly host: ClusterHost,
@@ -55,9 +60,13 @@ export class ClusterNode implements Cluster {
     this.listen = options.listen;
     this.credentials = new NodeCredentials(core.context.random);
     this.router = new StreamRouter(host, options, this.credentials.token, () => this.disconnectClients());
-    const routeTo = (node: string) => this.router.routeTo(node);
-    this.services = new NodeServices({ core, transport, self: options.node, routeTo }, host.homeOf);
+    const routeTo = (node: string) => this.router.routeTo(host.homes().resolve(node));
+    this.services = new NodeServices({ core, transport, self: options.node, routeTo }, host.homeOf, host.homes);
     this.queues = this.services.queues;
+    const parts = { cluster: options, membership: this.router.membership, remote: this.queues, homes: host.homes };
+    this.movingHome =
+      host.homes().anyHome === undefined ? undefined : new MovingHome({ ...parts, host: host.queuesHost });
+    this.router.replicaStatus = () => this.movingHome?.status;
     host.authenticator.extension = (token) => this.credentials.identify(token);
     recorder.remote = new RemoteRecorder(recorder, registry, this.services.calls, host.homes);
   }
@@ -87,13 +96,16 @@ export class ClusterNode implements Cluster {
 
   open(): void {
     this.router.open(this.host.homes().text);
+    this.movingHome?.onTimer();
   }
 
   leave(): Promise<void> {
-    return this.router.leave();
+    // Hand over the queues first, because the other nodes reach them only while this node has a lease.
+    return this.movingHome?.leave().then(() => this.router.leave()) ?? this.router.leave();
   }
 
   close(): Promise<void> {
+    this.movingHome?.stop();
     this.services.calls.close();
     return this.router.close();
   }
@@ -126,8 +138,9 @@ export class ClusterNode implements Cluster {
 
   mayBeRemoteQueue(peer: Peer, code: number, batch: Uint8Array, at: number): boolean {
     const { homes, owners, registry } = this.host;
-    if (homes().main === undefined || isNode(peer) || owners.find(code)?.kind === 'service') return false;
+    if (homes().main === undefined || owners.find(code)?.kind === 'service') return false;
     const { session } = peer;
+    if (isNode(peer)) return homes().isStandby && (session.decode(payload.request, batch, at)?.window ?? 0) > 0;
     if (!session.peerFeatures.includes('verbs')) return registry.service(code) === undefined;
     return (session.decode(payload.request, batch, at)?.window ?? 0) > 0;
   }

@@ -1,5 +1,6 @@
 import { OFFSET, readU32 } from '@trunkline/proto';
 import type { Peer } from '../peers/peer.js';
+import type { QueueHomes } from '../table/queue-homes.js';
 import { RemoteQueues } from './queues/remote-queues.js';
 import { NodeCalls } from './rpc/node-calls.js';
 import { type NodeNetwork, NodeType } from './rpc/node-session.js';
@@ -12,8 +13,8 @@ export class NodeServices {
   readonly tunnels: Tunnels;
 
   /** @param homeOf Returns the other node that stores the queue with the given code. */
-  constructor(network: NodeNetwork, homeOf: (code: number) => string | undefined) {
-    this.queues = new RemoteQueues(network, homeOf);
+  constructor(network: NodeNetwork, homeOf: (code: number) => string | undefined, homes: () => QueueHomes) {
+    this.queues = new RemoteQueues(network, homeOf, homes);
     this.calls = new NodeCalls(network);
     this.tunnels = new Tunnels(network);
   }

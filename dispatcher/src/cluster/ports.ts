@@ -1,3 +1,5 @@
+import type { QueueReplica, ReplicaStatus } from './queues/replica.js';
+
 /** The record that a node publishes to announce its cluster membership. A lease expires unless it is renewed. */
 export interface Lease {
   readonly node: string;
@@ -36,6 +38,8 @@ export interface Lease {
   /** Fingerprint of the forwarding table, which should be the same on all nodes. */
   readonly table: string;
   readonly version: string;
+  /** The state of the node's copy of the replicated queues, if it keeps one. */
+  readonly replica?: ReplicaStatus | undefined;
 }
 
 /** Receives events from the lease store. All callbacks are synchronous. */
@@ -87,6 +91,8 @@ export interface ClusterOptions {
   /** Version of this dispatcher, shown in the admin views. */
   readonly version: string;
   readonly members: LeaseStore;
+  /** This node's copy of the replicated queues, if the node is listed in `cluster.home`. */
+  readonly replica?: QueueReplica | undefined;
   /** Additional listen addresses, used only by other nodes. */
   readonly listen: readonly string[];
   /** Addresses at which other nodes can connect to this node, in order of preference. */
@@ -130,4 +136,6 @@ export interface NodeState {
   readonly behind: boolean;
   /** Whether the node's forwarding table differs from the local table. */
   readonly differs: boolean;
+  /** The state of the node's copy of the replicated queues, as of its latest lease renewal. */
+  readonly replica?: ReplicaStatus | undefined;
 }

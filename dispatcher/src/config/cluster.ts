@@ -5,13 +5,16 @@ import type { Dictionary } from './dictionary.js';
 import type { JsonDocument } from './document.js';
 import { type ClusterInput, clusterDefaults, sessionDefaults } from './input.js';
 import type { RuleOptions } from './rules.js';
-import { maxDuration, parseDuration } from './units.js';
+import { maxDuration, parseDuration, parseSize } from './units.js';
 
 /**
  * Minimum duration of a node's cluster membership lease, in heartbeat intervals. Providers take up to four intervals to
  * detect that a node has failed, and no other node may take over that node's subscriptions before then.
  */
 const MIN_LEASE_HEARTBEATS = 4;
+
+/** Smallest log that leaves room for messages next to an empty database and its write-ahead log. */
+const MIN_LOG_BYTES = 64 * 1024 * 1024;
 
 const dictionary = (value: unknown): Dictionary =>
   typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Dictionary) : {};
@@ -26,6 +29,7 @@ export function checkCluster(document: JsonDocument, root: Dictionary, options: 
   checkAddress(document, cluster, root);
   checkFiles(document, cluster, options);
   checkHomes(document, cluster, root);
+  checkReplication(document, cluster, root);
   for (const [index, { record, upstream = dictionary(root.defaults).upstream }] of list(root.services)
     .map(dictionary)
     .entries()) {
@@ -61,6 +65,33 @@ function checkHomes(document: JsonDocument, cluster: Dictionary, root: Dictionar
     } else if (amqp !== undefined && home !== (cluster.home ?? home)) {
       document.report([...at, 'home'], `a queue with an AMQP name must have the home node ${cluster.home}`);
     }
+  }
+}
+
+/** Checks the settings that a list in `cluster.home` requires. */
+function checkReplication(document: JsonDocument, cluster: Dictionary, root: Dictionary): void {
+  const { home, node, nats, replicas, maxLogBytes } = cluster;
+  if (!Array.isArray(home)) {
+    if (maxLogBytes !== undefined)
+      document.report(['cluster', 'maxLogBytes'], 'applies only if "cluster.home" is a list of nodes', 'key');
+    return;
+  }
+  if ((parseSize(maxLogBytes) ?? MIN_LOG_BYTES) < MIN_LOG_BYTES)
+    document.report(['cluster', 'maxLogBytes'], 'must be at least 64MiB');
+  if (replicas === 2 || (replicas === undefined && list(nats).length < 3)) {
+    const remedy =
+      'list three servers in "nats" or set "replicas" to 3, or set "replicas" to 1 to accept a single server';
+    document.report(
+      ['cluster', replicas === 2 ? 'replicas' : 'home'],
+      `replicated queues need three NATS servers: ${remedy}`,
+    );
+  }
+  if (home.includes(node) && root.dataDirectory === undefined)
+    document.report(['cluster', 'home'], `node ${node} keeps a copy of the queues, so it needs a "dataDirectory"`);
+  for (const [index, service] of list(root.services).map(dictionary).entries()) {
+    if (!home.includes(service.home)) continue;
+    const remedy = 'remove "home" to replicate the queue, or name a node outside the list';
+    document.report(['services', index, 'home'], `node ${service.home} is listed in "cluster.home": ${remedy}`);
   }
 }
 
@@ -160,7 +191,9 @@ export function buildCluster(input: ClusterInput | undefined, baseDirectory: str
     node,
     servers: nats,
     ...(input.domain !== undefined && { domain: input.domain }),
-    home: input.home,
+    home: Array.isArray(input.home) ? input.home[0] : input.home,
+    ...(Array.isArray(input.home) && { homes: input.home }),
+    ...(input.maxLogBytes !== undefined && { maxLogBytes: parseSize(input.maxLogBytes)! }),
     address,
     credentialsFile: path(credentialsFile),
     tls: tls && {

@@ -55,8 +55,9 @@ export interface ClusterInput {
   domain?: string;
   credentialsFile?: string;
   tls?: { caFile?: string; certificateFile?: string; keyFile?: string };
-  home?: string;
+  home?: string | string[];
   replicas?: number;
+  maxLogBytes?: number | string;
   lease?: string;
   grace?: string;
   alone?: 'keep' | 'stop';

@@ -61,6 +61,8 @@ export class Core implements Flushable {
   readonly memory: MemoryBudget;
   /** True during shutdown, when no more requests are sent to providers. */
   stopping = false;
+  /** True while this node hands its replicated queues over. Local queues then deliver no more messages. */
+  deliveriesPaused = false;
   /** Time of the last message loss for any subscriber or consumer, in ms. Undefined if nothing has been lost. */
   lostAt: number | undefined = undefined;
   /** Reusable buffer for building stream epochs. The first 8 bytes are random and identify this process. */

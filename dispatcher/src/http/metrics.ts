@@ -8,6 +8,7 @@ import { type EventLoopDelay, quantiles } from './event-loop-delay.js';
 import { LabelledMetrics, labelsFor, MAX_LABELS, type Metric, OTHERS } from './labelled-metrics.js';
 import { label, type MetricSample, MetricsText, type MetricType } from './metrics-text.js';
 import { QueueMetrics } from './queue-metrics.js';
+import { addReplication } from './replication-metrics.js';
 import { SourceMetrics } from './source-metrics.js';
 import { addStore } from './store-metrics.js';
 
@@ -191,12 +192,13 @@ async function addSessions(text: MetricsText, { core, peers, statics }: AdminCon
  * Adds metrics about the cluster as this node sees it. If nodes report different values, the network may be
  * partitioned.
  */
-function addNodes(text: MetricsText, { cluster }: AdminContext): void {
+function addNodes(text: MetricsText, { cluster, homes }: AdminContext): void {
   if (cluster === undefined) return;
   const states = new Map<string, number>();
   const nodes = cluster.nodes();
   for (const { state } of nodes) states.set(state, (states.get(state) ?? 0) + 1);
   const samples = [...states].map(([state, count]): MetricSample => [label('state', state), count]);
+  addReplication(text, nodes, homes);
   text.add('trunkline_nodes', 'gauge', 'Number of cluster nodes, by state.', samples);
   const help =
     'Number of streams received from each node. For the local node, the number of upstream subscriptions to providers.';

@@ -48,6 +48,10 @@ export class BlockedPublishes {
     return this.memory.isFull;
   }
 
+  has(peer: Peer): boolean {
+    return this.blocked.has(peer);
+  }
+
   /** Calls `publish` when memory is available again, unless the session closes first. */
   add(peer: Peer, bytes: number, publish: () => void): void {
     const runs = this.blocked.get(peer) ?? new Fifo<BlockedRun>();

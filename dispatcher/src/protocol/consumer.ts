@@ -15,7 +15,7 @@ const MAX_RECALLED = 512;
  * handler may need a response from a service before it can acknowledge.
  */
 export function sessionCapacity({ peer: { session, outbox, core } }: Consumer): number {
-  if (session.state !== 'open' || outbox.congested || core.stopping) return 0;
+  if (session.state !== 'open' || outbox.congested || core.stopping || core.deliveriesPaused) return 0;
   if (session.isHalfFree) return Number.POSITIVE_INFINITY;
   session.awaitHalf();
   return 0;

@@ -23,7 +23,7 @@ import { Backups } from './storage/backups.js';
 import { Committer, queueRecord, removedRecord, TIME_RECORD } from './storage/committer.js';
 import { RecordList, type RecordSet } from './storage/record-set.js';
 import { Restorer } from './storage/restorer.js';
-import type { Damage, Store } from './storage/store.js';
+import { type Damage, POSITION_RECORD, type Store } from './storage/store.js';
 import { isAmqpForm, type NativeReader, nativeCopy, withAttributes } from './storage/stored-message.js';
 
 /** Interval for detecting a change of the system date or a system suspend, in ms. */
@@ -39,6 +39,8 @@ export interface QueuesOptions {
   readonly memory?: MemoryBudget | undefined;
   /** The store for disk queues. Without a store, only in-memory queues are available. */
   readonly store?: Store | undefined;
+  /** The copy that backups read on a standby node, which has no store of its own. */
+  readonly standbyCopy?: Pick<Store, 'snapshot'> | undefined;
   /** Returns the system date in ms since the Unix epoch. */
   readonly date: () => number;
   /** Returns the system uptime. If omitted, downtime is measured by the system date alone. */
@@ -219,6 +221,11 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     }
     this.foreign = restorer.foreign;
     for (const key of restorer.orphans) this.committer.record(key, null);
+    // A copy that is opened as an ordinary store diverges from the log, so it must never pass for a copy again.
+    if (this.takeRecords(POSITION_RECORD).size > 0) {
+      this.committer.record(POSITION_RECORD, null);
+      this.log.warn({}, 'the store was a copy of replicated queues, and is no longer replicated');
+    }
     this.nextId = restorer.nextId;
     const messages = [...this.entries].reduce((sum, { queue }) => sum + queue.depth, 0);
     this.log.info({ queues: this.entries.size, messages }, 'store open');
@@ -457,6 +464,24 @@ export class Queues extends DeprecatedQueues implements QueueHost {
     if (queue.durable) this.committer.deleteGroup(group);
     await this.committer.flushed();
     return true;
+  }
+
+  /** Number of unacknowledged deliveries in all queues. */
+  get inFlightCount(): number {
+    let sum = 0;
+    for (const { queue } of this.all()) for (const group of queue.allGroups()) sum += group.inFlightCount;
+    return sum;
+  }
+
+  /** Releases the memory of all queues without changing the store, for a process that outlives its queues. */
+  discard(reason: string): void {
+    this.timers.stop(this.timeTimer);
+    this.committer.close();
+    this.backups.close();
+    for (const entry of [...this.entries]) {
+      this.entries.delete(entry);
+      entry.queue.close(reason);
+    }
   }
 
   /** Commits pending changes and closes the store. Never rejects. */

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { TrunklineError } from '@trunkline/proto/errors';
-import { StoreDamage } from '../queues/storage/store.js';
+import { POSITION_RECORD, StoreDamage } from '../queues/storage/store.js';
 import { BackupDecoder, type BackupHeader } from './backup-file.js';
 import { SqliteStore } from './sqlite/index.js';
 
@@ -78,6 +78,9 @@ async function readThrough(
   { signal, onProgress }: UnpackOptions,
 ): Promise<Omit<UnpackedBackup, keyof BackupHeader>> {
   const contents = await store.open();
+  // A backup of a replicated store is restored as an ordinary store, which can be moved into a new log.
+  if (new Map(contents.recordSet!().take(POSITION_RECORD)).size > 0)
+    await store.commit({ append: [], put: new Map([[POSITION_RECORD, null]]), trim: [], drop: [] });
   const damages = contents.damages.slice(0, MAX_DAMAGES).map(({ message }) => message);
   let messages = 0;
   let bytes = 0;

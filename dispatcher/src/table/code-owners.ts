@@ -32,7 +32,7 @@ export interface CodeClash {
 export class CodeOwners {
   constructor(
     private readonly services: Services,
-    private readonly queues: ServedQueues,
+    public queues: ServedQueues,
   ) {}
 
   find(code: number): CodeOwner | undefined {

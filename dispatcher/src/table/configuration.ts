@@ -76,6 +76,10 @@ export interface ClusterDefinition {
     | undefined;
   /** The node that runs the AMQP broker and stores all queues that do not name another node. */
   readonly home: string | undefined;
+  /** The nodes that keep a copy of the replicated queues, if `cluster.home` is a list. `home` is then the first of them. */
+  readonly homes?: readonly string[];
+  /** Size limit of the log of the replicated queues, in bytes. */
+  readonly maxLogBytes?: number;
   /** Number of NATS servers that replicate the cluster's membership records (leases). */
   readonly replicas: number;
   /** Address at which other nodes can connect to this node directly, bypassing NATS. */

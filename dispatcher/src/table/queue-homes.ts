@@ -1,27 +1,58 @@
 import type { Configuration } from './configuration.js';
 
 /**
- * Assigns queues to cluster nodes. The assignment depends only on the configuration, so a queue is unavailable while
- * its node is down and never fails over.
+ * Assigns queues to cluster nodes. A queue with a single home node is unavailable while that node is down. If
+ * `cluster.home` is a list, the queues without a home of their own are replicated, and move among the listed nodes.
  */
 export class QueueHomes {
-  /** The node that runs the AMQP broker and stores queues declared at run time. Undefined if that is the local node. */
-  readonly main: string | undefined = undefined;
+  /** The nodes that keep a copy of the replicated queues, in order of preference. Empty without replication. */
+  readonly listed: readonly string[];
+  /** The name that stands for whichever node is the home of the replicated queues, such as `a|b|c`. */
+  readonly anyHome: string | undefined = undefined;
+  /** The node that serves the replicated queues. Undefined while no node is known to do so. */
+  current: string | undefined = undefined;
   /**
    * The assignment of queues to nodes as a canonical string, which is equal on all nodes whose configurations agree.
    */
   readonly text: string;
-  /** Names of all other nodes that store queues. */
+  /** Names of all other nodes that store queues without replication. */
   readonly others: ReadonlySet<string>;
+  private readonly self: string | undefined = undefined;
+  private readonly defaultHome: string | undefined = undefined;
+  /** The configured queues, each with its own home node if it names one. */
   private readonly configured = new Map<number, string | undefined>();
 
-  constructor({ cluster, queues }: Pick<Configuration, 'cluster' | 'queues'>) {
-    const other = (home = cluster?.home) => (cluster === undefined || home === cluster.node ? undefined : home);
-    this.main = other();
-    for (const { code, home } of queues) this.configured.set(code, other(home));
-    this.others = new Set([this.main, ...this.configured.values()].filter((home) => home !== undefined));
-    const homes = queues.map(({ code, home = cluster?.home }) => `${code} ${home}`);
-    this.text = [cluster?.home, ...homes.sort()].join();
+  /** @param before The assignment that this one replaces after a reload. */
+  constructor({ cluster, queues }: Pick<Configuration, 'cluster' | 'queues'>, before?: QueueHomes) {
+    this.self = cluster?.node;
+    this.listed = cluster?.homes ?? [];
+    this.anyHome = cluster?.homes?.join('|');
+    this.current = before?.current;
+    this.defaultHome = this.anyHome ?? cluster?.home;
+    for (const { code, home } of queues) this.configured.set(code, cluster && home);
+    const named = [this.defaultHome, ...this.configured.values()].filter((home) => home !== undefined);
+    this.others = new Set(named.filter((home) => home !== this.self && home !== this.anyHome));
+    const homes = queues.map(({ code, home = this.defaultHome }) => `${code} ${home}`);
+    this.text = [this.defaultHome, ...homes.sort()].join();
+  }
+
+  /** The node that runs the AMQP broker and stores queues declared at run time. Undefined if that is the local node. */
+  get main(): string | undefined {
+    return this.other(this.current ?? this.defaultHome);
+  }
+
+  /** Whether this node keeps a copy of the replicated queues, but does not serve them. */
+  get isStandby(): boolean {
+    return this.current !== this.self && this.listed.includes(this.self ?? '');
+  }
+
+  /** Replaces `anyHome` with the name of the current home, if there is one. */
+  resolve(node: string): string {
+    return node === this.anyHome ? (this.current ?? node) : node;
+  }
+
+  private other(home: string | undefined): string | undefined {
+    return home === this.self ? undefined : home;
   }
 
   /** Whether the configuration defines a queue with this code on any node. */
@@ -31,11 +62,12 @@ export class QueueHomes {
 
   /** Whether any queue is assigned to a different node than in the previous configuration. */
   movesFrom(before: QueueHomes): boolean {
-    return [...this.configured].some(([code, home]) => before.has(code) && before.of(code) !== home);
+    return [...this.configured.keys()].some((code) => before.has(code) && before.of(code) !== this.of(code));
   }
 
   /** Returns the other node that would store the queue with this code, or undefined if the queue would be local. */
   of(code: number): string | undefined {
-    return this.configured.has(code) ? this.configured.get(code) : this.main;
+    const home = this.configured.get(code);
+    return home === undefined ? this.main : this.other(home);
   }
 }

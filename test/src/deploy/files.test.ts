@@ -35,3 +35,27 @@ test('each pod of the StatefulSet gets its own node name and address from one fi
     assert.deepEqual([node, address], [pod, `tcp://${pod}.trunkline-nodes:7400`]);
   }
 });
+
+test('each node of the Compose cluster is listed as a home and reaches the NATS servers of the same file', () => {
+  const compose = read('deploy/cluster/compose.yaml');
+  const valuesOf = (name: string) =>
+    [...compose.matchAll(new RegExp(`${name}: (\\w+)`, 'g'))].map(([, value]) => value!);
+  const [nodes, servers] = [valuesOf('TRUNKLINE_NODE'), valuesOf('NATS_NAME')];
+  assert.equal(nodes.length, 3);
+  for (const name of nodes) {
+    const options = {
+      baseDirectory: '/',
+      readKeyFile: () => 'a-long-enough-token',
+      environment: { TRUNKLINE_NODE: name },
+    };
+    const { cluster } = parseConfiguration(
+      new TextEncoder().encode(read('deploy/cluster/trunkline.json')),
+      options,
+    ).configuration;
+    assert.deepEqual([cluster!.node, cluster!.homes, cluster!.replicas], [name, nodes, 3]);
+    assert.deepEqual(
+      cluster!.servers,
+      servers.map((server) => `nats://${server}:4222`),
+    );
+  }
+});

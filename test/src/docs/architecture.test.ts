@@ -63,6 +63,7 @@ test('every configuration key in docs/limits.md exists', () => {
     ...limits,
     ...rates,
     'drain',
+    'cluster.maxLogBytes',
     'memory.limit',
     'services.deduplication',
   ]);

@@ -59,7 +59,7 @@ export const backupActions: Readonly<Record<string, Action>> = {
 
 async function startBackup({ core, queues, cluster, homes, version }: AdminContext): Promise<object> {
   const otherHomes = [...homes.others].sort();
-  if (cluster !== undefined && queues.store === undefined) {
+  if (cluster !== undefined && queues.store === undefined && !homes.isStandby) {
     const advice = otherHomes.length === 0 ? '' : `; the nodes that store queues are ${otherHomes.join(', ')}`;
     throw new TrunklineError('OPTION_INVALID', `node ${cluster.self} has no "dataDirectory" to back up${advice}`);
   }

@@ -99,11 +99,21 @@ export class ClusterAdmin {
     return `{${members},"missing":${JSON.stringify([...missing])}}`;
   }
 
-  private homeOf({ at }: Action | View, { code }: Fields): string {
+  private homeOf({ at, right }: Action | View, { code }: Fields): string {
     const { dispatcher } = this;
+    const standby = right === 'backup' ? this.firstStandby() : undefined;
+    if (standby !== undefined) return standby;
     const home =
       at === 'queue' ? dispatcher.homeOf(code as number) : at === 'broker' ? dispatcher.homes.main : undefined;
     return home ?? this.cluster.self;
+  }
+
+  /** A standby is the better source of a backup, because the home cannot trim the log during one. */
+  private firstStandby(): string | undefined {
+    const standbys = this.cluster
+      .nodes()
+      .filter(({ state, replica }) => state === 'up' && replica?.state === 'standby');
+    return this.dispatcher.homes.listed.find((name) => standbys.some(({ node }) => node === name));
   }
 
   private known(node: string | undefined): string | undefined {

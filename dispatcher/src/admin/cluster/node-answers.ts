@@ -54,6 +54,11 @@ export class NodeAnswers {
     const actor = sent === undefined ? UNRESTRICTED : { name: sent.name, role: new AccessRole(sent.role) };
     if (!Object.hasOwn(isAction ? actions : views, name))
       invalid(`this node does not support ${name}: the nodes run different versions`);
+    if (isAction && dispatcher.homes.isStandby) {
+      const { at, right } = actions[name]!;
+      if ((at === 'queue' || at === 'broker') && right !== 'backup')
+        throw new TrunklineError('DISCONNECTED', 'this node is not the home of the queues', { retryable: true });
+    }
     if (isAction) return writeJson(await actions[name]!.run(dispatcher, fields, actor))!;
     const view = views[name]!;
     const live = every === undefined ? undefined : this.acquireRates(subjectOf(name, fields), every);

@@ -3,6 +3,7 @@ import type { AdminContext } from '../context.js';
 import { dateOf } from '../query/column.js';
 import type { Moment } from '../query/list.js';
 import type { Trouble } from './problems.js';
+import { replicationProblems } from './replication-problems.js';
 
 type Description = readonly [what: string, advice: string];
 
@@ -45,7 +46,7 @@ export function nodeProblems({ cluster, homes }: AdminContext, silent: ReadonlyS
   });
   for (const home of homes.others)
     if (!nodes.some(({ node }) => node === home)) problems.push(problemOf(home, HOME_DOWN, 0));
-  return problems;
+  return [...replicationProblems(nodes, homes.listed), ...problems];
 }
 
 function problemOf(node: string, [what, advice]: Description, since: number): Trouble {

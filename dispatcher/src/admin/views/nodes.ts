@@ -32,6 +32,18 @@ export const nodes = {
       'Whether the services configured on the node differ from those of the local node.',
       ({ differs }) => differs,
     ),
+    queues: text(
+      'Role of the node for replicated queues: home, opening (taking over), standby, loading (catching up), failed or leaving. Empty if the node keeps no copy.',
+      ({ replica }) => replica?.state ?? '',
+    ),
+    lag: integer(
+      'Number of log entries that the copy of the replicated queues lacks.',
+      ({ replica }) => replica?.lag ?? 0,
+    ),
+    logBytes: integer(
+      'Size of the log of the replicated queues in bytes, as the node last measured it.',
+      ({ replica }) => replica?.logBytes ?? 0,
+    ),
   },
   all: ({ cluster }) => cluster?.nodes() ?? [],
   key: ({ node }) => node,

@@ -14,11 +14,14 @@ export class AmqpListener {
     this.ports = new AmqpPorts(settings.log, (socket, peer, name) => this.accept(socket, peer, name));
   }
 
-  /** @throws TrunklineError ADDRESS_IN_USE or ADDRESS_INVALID. No port stays open after a failure. */
-  static async listen(definition: AmqpDefinition, settings: AmqpSettings): Promise<AmqpListener> {
+  /**
+   * @param definition The ports to open. Without it, connections arrive only through `accept`.
+   * @throws TrunklineError ADDRESS_IN_USE or ADDRESS_INVALID. No port stays open after a failure.
+   */
+  static async listen(definition: AmqpDefinition | undefined, settings: AmqpSettings): Promise<AmqpListener> {
     const listener = new AmqpListener(settings);
     try {
-      await listener.ports.listen(definition);
+      if (definition !== undefined) await listener.ports.listen(definition);
       return listener;
     } catch (error) {
       await listener.close();

@@ -20,7 +20,7 @@ interface ForwardedRequest {
 }
 
 /** Creates a management API that forwards every request to the cluster node that hosts the AMQP broker. */
-export function forwardingManagementApi(subject: ManagementContext, calls: NodeCalls, home: string): RemoteApi {
+export function forwardingManagementApi(subject: ManagementContext, calls: NodeCalls, home: () => string): RemoteApi {
   const passwords = new WeakMap<RemoteLogin, string>();
   return {
     async logIn(name, password, address) {
@@ -32,7 +32,7 @@ export function forwardingManagementApi(subject: ManagementContext, calls: NodeC
       const shown = { name: login.name, password: passwords.get(login)! };
       const request: ForwardedRequest = { ...rest, ...shown, query: String(query), caller };
       try {
-        return JSON.parse(await calls.callWithText(home, 'management', JSON.stringify(request))) as ApiResponse;
+        return JSON.parse(await calls.callWithText(home(), 'management', JSON.stringify(request))) as ApiResponse;
       } catch (error) {
         if (!(error instanceof TrunklineError)) throw error;
         return failure(503, 'service_unavailable', error.message);
@@ -41,9 +41,10 @@ export function forwardingManagementApi(subject: ManagementContext, calls: NodeC
   };
 }
 
-/** Serves the management API requests that other cluster nodes forward to the local broker. */
-export function serveManagement(calls: NodeCalls, api: RemoteApi): void {
+/** Serves the management API requests that other cluster nodes forward to the local broker, or rejects them without `api`. */
+export function serveManagement(calls: NodeCalls, api: RemoteApi | undefined): void {
   calls.serveText('management', async (text) => {
+    if (api === undefined) return JSON.stringify(failure(503, 'service_unavailable', 'the AMQP broker has stopped'));
     const { name, password, query, caller, ...rest } = JSON.parse(text) as ForwardedRequest;
     const login = await api.logIn(name, password, caller.address ?? '');
     if (login === undefined) return JSON.stringify(failure(401, 'not_authorised', 'Login failed'));

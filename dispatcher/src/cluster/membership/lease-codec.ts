@@ -1,4 +1,5 @@
 import type { Lease } from '../ports.js';
+import { isReplicaStatus } from '../queues/replica.js';
 
 /** Validators for the fields of a lease. */
 const fields: Readonly<Record<keyof Lease, (value: unknown) => boolean>> = {
@@ -15,6 +16,7 @@ const fields: Readonly<Record<keyof Lease, (value: unknown) => boolean>> = {
   key: isText,
   table: isText,
   version: isText,
+  replica: (value) => value === undefined || isReplicaStatus(value),
 };
 
 function isText(value: unknown): boolean {
@@ -43,7 +45,7 @@ export function readLease(node: string, bytes: Uint8Array): Lease | undefined {
       if (!isValid(found[name])) throw new TypeError(name);
       return [name, found[name]] as const;
     });
-    return Object.fromEntries(entries) as unknown as Lease;
+    return Object.fromEntries(entries.filter(([, value]) => value !== undefined)) as unknown as Lease;
   } catch {
     return undefined;
   }

@@ -10,6 +10,7 @@ import {
   writeU32,
 } from '@trunkline/proto';
 import type { Peer } from '../../peers/peer.js';
+import type { QueueMessages } from '../../protocol/queue-messages.js';
 import { type NodeNetwork, NodeSession, type NodeSessionEvents } from '../rpc/node-session.js';
 import { SendQueue } from '../rpc/send-queue.js';
 import { RemoteConsumer } from './remote-consumer.js';
@@ -104,6 +105,26 @@ export class HomeSession implements NodeSessionEvents {
   /** @param lost True if the client's session ended abruptly, without a BYE message. */
   close(lost: boolean): void {
     this.home.close(lost ? 'SESSION_LOST' : 'CLOSED');
+  }
+
+  /** Ends the session with a node that is no longer the home. The next session is opened with the new home. */
+  reconnect(): void {
+    this.home.session?.close('SESSION_LOST', 'the queues have moved to another node', true);
+  }
+
+  /**
+   * Ends the proxy because this node has become the home, and asks the client to repeat its requests. A client does not
+   * repeat a request that is still unanswered, so such a request is passed to `local`.
+   */
+  dissolve(local: Pick<QueueMessages, 'adopt'>): void {
+    this.home.close('SESSION_LOST');
+    this.waiting.drop();
+    for (const consumer of this.consumers.values()) {
+      consumer.forget();
+      if (consumer.homeLine === 0) local.adopt(this.peer, consumer.code, consumer.fields);
+      else sendAgain(this.peer, consumer, consumer.fields.request);
+    }
+    this.publishers.askAll();
   }
 
   // ---- Events from the home node ----

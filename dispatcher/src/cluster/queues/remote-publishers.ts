@@ -78,6 +78,17 @@ export class RemotePublishers {
     }
   }
 
+  /** Asks all publishers to resend their unconfirmed messages. */
+  askAll(): void {
+    for (const publisher of this.publishers.values()) if (publisher.state === 'passing') publisher.state = 'missed';
+    this.onHomeAvailable();
+  }
+
+  /** Whether a publisher has been asked to resend its messages, and has not confirmed that yet. */
+  isAsked(code: number, line: number): boolean {
+    return this.publishers.get(`${code} ${line}`)?.state === 'asked';
+  }
+
   /**
    * Resumes forwarding a publisher's messages after the publisher has confirmed the request to resend (AGAIN). The
    * publisher then resends all its unconfirmed messages.

@@ -45,6 +45,8 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   private readonly pollTimer = new Timer(this);
   private readonly served: ServedCodes;
   private table = '';
+  /** Returns the state of this node's copy of the replicated queues. */
+  replicaStatus: () => Lease['replica'] = () => undefined;
 
   /** @param key The token that other nodes present to this node. */
   constructor(
@@ -68,6 +70,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
         codes: this.served.ranges,
         silent: this.served.silent,
         table: this.table,
+        replica: this.replicaStatus(),
         version: cluster.version,
         key,
       }),
@@ -311,6 +314,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
       upstreams,
       behind: own !== undefined && membership.isBehind(own.lease),
       differs: false,
+      replica: this.replicaStatus(),
     };
   }
 
@@ -329,6 +333,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
       upstreams: link?.provider.upstreams.size ?? 0,
       behind: this.membership.isBehind(lease),
       differs: table !== this.table,
+      replica: lease.replica,
     };
   }
 }

@@ -11,6 +11,7 @@ const MAX_READS = 4;
 
 interface BackupsOptions {
   readonly store?: Store | undefined;
+  readonly standbyCopy?: Pick<Store, 'snapshot'> | undefined;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -53,7 +54,8 @@ export class Backups {
    * STORE_FAILED.
    */
   async start(id: string): Promise<{ readonly bytes: number; readonly date: number }> {
-    const { store, clock, timers, log } = this.options;
+    const { clock, timers, log } = this.options;
+    const store = this.options.store ?? this.options.standbyCopy;
     if (store?.snapshot === undefined)
       throw new TrunklineError('OPTION_INVALID', 'there is no store to back up: "dataDirectory" is not configured');
     if (this.running !== undefined && this.reads === 0 && clock.now() - this.running.lastRead >= REPLACE_AFTER)

@@ -186,6 +186,7 @@ export class Committer implements Flushable {
    */
   flushed(): Promise<void> {
     if (this.options.store === undefined) return Promise.resolve();
+    if (this.closed) return Promise.reject(closedError());
     return new Promise((resolve, reject) => {
       this.done.push((error) => (error === undefined ? resolve() : reject(error)));
       this.schedule();
@@ -233,7 +234,7 @@ export class Committer implements Flushable {
     const { store } = this.options;
     if (store === undefined) return;
     this.urgent = false;
-    const budget = { bytes: COMMIT_BYTES, messages: COMMIT_MESSAGES };
+    const budget = { bytes: store.commitBytes ?? COMMIT_BYTES, messages: COMMIT_MESSAGES };
     const batches = this.takeBatches(budget);
     const changed = this.takeQueueRecords();
     const groups = this.prepareGroups();
@@ -412,8 +413,11 @@ export class Committer implements Flushable {
     this.inMemory.close();
     this.closed = true;
     this.blocked = true;
+    for (const notify of this.done.splice(0)) notify(closedError());
   }
 }
+
+const closedError = () => new TrunklineError('STORE_FAILED', 'the store was closed', { retryable: true });
 
 function refusalOf(error: TrunklineError): PublishRefusal {
   const code = error.code === 'STORE_FULL' ? 'STORE_FULL' : 'STORE_FAILED';

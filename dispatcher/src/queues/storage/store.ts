@@ -6,6 +6,9 @@ import type { RecordSet } from './record-set.js';
  * interpret either. All implementations pass the same contract tests.
  */
 
+/** The record in which a copy of a replicated store keeps its position in the log. */
+export const POSITION_RECORD = 'log';
+
 /**
  * The messages of one queue that were stored by one commit, concatenated in wire format.
  * @internal
@@ -106,6 +109,8 @@ export interface StoreSnapshot {
 
 /** @internal */
 export interface Store {
+  /** Size of the messages that one commit should not exceed, in bytes, if the store has a preference. */
+  readonly commitBytes?: number;
   /**
    * Opens the store and returns its contents. A failure leaves the stored data unchanged.
    * @throws TrunklineError STORE_DAMAGED, STORE_LOCKED, STORE_FULL or STORE_FAILED.

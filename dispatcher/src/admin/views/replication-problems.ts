@@ -1,0 +1,48 @@
+import type { NodeState } from '../../cluster/ports.js';
+import type { Trouble } from './problems.js';
+
+/** Number of log entries that a standby may lack before it is reported. */
+const MAX_LAG = 10_000;
+
+function problem(text: string, advice: string, node?: string): Trouble {
+  const impact = { since: 0, subscribers: 0, messages: 0 };
+  return { kind: 'node', text, advice, ...impact, command: 'trunkline nodes', ...(node !== undefined && { node }) };
+}
+
+/**
+ * Returns the problems of the replicated queues.
+ * @param listed The names in `cluster.home`, if it is a list.
+ */
+export function replicationProblems(nodes: readonly NodeState[], listed: readonly string[]): Trouble[] {
+  if (listed.length === 0) return [];
+  const copies = nodes.flatMap(({ node, replica }) => (replica === undefined ? [] : [{ ...replica, node }]));
+  const problems: Trouble[] = [];
+  if (!copies.some(({ state }) => state === 'home')) {
+    const advice = `Publishers and consumers wait until one of the nodes ${listed.join(', ')} takes over, which needs a majority of the NATS servers.`;
+    problems.push(problem('the replicated queues have no home node', advice));
+  } else if (!copies.some(({ state }) => state === 'standby')) {
+    const advice = 'If the home node fails, the queues are unavailable until a node listed in cluster.home starts.';
+    problems.push(problem('the replicated queues have no standby', advice));
+  }
+  for (const node of listed) {
+    const copy = copies.find((each) => each.node === node);
+    if (copy === undefined) {
+      const advice =
+        'Start the node with the same list in cluster.home. An empty data directory is filled from the log.';
+      problems.push(problem(`node ${node} is missing as a standby of the replicated queues`, advice, node));
+    } else if (copy.state === 'failed') {
+      const advice = 'The node cannot take over the queues. The high availability guide lists the causes and remedies.';
+      problems.push(problem(`the copy of the queues at node ${node} has failed: ${copy.error}`, advice, node));
+    } else if (copy.error !== '') {
+      const advice =
+        'Nothing is confirmed without the log. Check that a majority of the NATS servers is running and has free storage.';
+      problems.push(problem(`on ${node}: ${copy.error}`, advice, node));
+    } else if (copy.lag > MAX_LAG) {
+      const advice = 'A takeover by this node would take longer. Check its disk and its connection to NATS.';
+      problems.push(problem(`the copy of the queues at node ${node} lacks ${copy.lag} log entries`, advice, node));
+    }
+  }
+  const advice = 'The queues work, but confirmed messages survive fewer failures than they should.';
+  for (const warning of new Set(copies.flatMap(({ warnings }) => warnings))) problems.push(problem(warning, advice));
+  return problems;
+}

@@ -1,0 +1,219 @@
+import { Timer, type TimerOwner, TrunklineError } from '@trunkline/proto';
+import type { QueueHomes } from '../../table/queue-homes.js';
+import type { Membership } from '../membership/membership.js';
+import type { ClusterOptions } from '../ports.js';
+import { HostedQueues, type QueuesHost } from './hosted-queues.js';
+import type { RemoteQueues } from './remote-queues.js';
+import type { QueueReplica, ReplicaStatus } from './replica.js';
+import { type Candidacy, claimHolder, highestPosition, isClaimHeld, predecessors } from './succession.js';
+
+/** Interval at which a node reviews the leases, in ms. */
+const TICK_MS = 50;
+/** Maximum length of an error message in a lease. */
+const MAX_ERROR = 400;
+
+type Role = 'standby' | 'claiming' | 'opening' | 'home' | 'closing';
+
+const moves: Readonly<Record<Role, readonly Role[]>> = {
+  standby: ['claiming'],
+  claiming: ['standby', 'opening'],
+  opening: ['home', 'closing'],
+  home: ['closing'],
+  closing: ['standby'],
+};
+
+export interface MovingHomeParts {
+  readonly host: QueuesHost;
+  readonly cluster: ClusterOptions;
+  readonly membership: Membership;
+  readonly remote: RemoteQueues;
+  homes(): QueueHomes;
+}
+
+/**
+ * Tracks which node is the home of the replicated queues. On a node with a copy, also takes the queues over when their
+ * home is gone, and gives them up.
+ */
+export class MovingHome implements TimerOwner {
+  private role: Role = 'standby';
+  private isLeaving = false;
+  private readonly replica: QueueReplica | undefined = undefined;
+  private hosted: HostedQueues | undefined = undefined;
+  /** Sequence of this process's latest claim. */
+  private claim = 0;
+  /** Sequence of the claim whose holder receives this node's requests. */
+  private followed = 0;
+  /** The times since which this node has been a member, has been unable to renew its lease, and has seen no home. */
+  private memberSince: number | undefined = undefined;
+  private aloneSince: number | undefined = undefined;
+  private vacantSince: number | undefined = undefined;
+  /** Why this node's last time as the home ended in a failure, and when it may try again. */
+  private failure = { message: '', until: Number.NEGATIVE_INFINITY };
+  private announced = '';
+  private readonly timer = new Timer(this);
+
+  constructor(private readonly parts: MovingHomeParts) {
+    this.replica = parts.cluster.replica;
+  }
+
+  private now(): number {
+    return this.parts.host.core.now();
+  }
+
+  /** The status for this node's lease. Undefined if the node has no copy. */
+  get status(): ReplicaStatus | undefined {
+    const { replica, role, claim, failure } = this;
+    if (replica === undefined) return undefined;
+    const copy = replica.status;
+    const hasFailed = this.now() < failure.until;
+    let state: ReplicaStatus['state'] = hasFailed ? 'failed' : copy.state;
+    if (role === 'opening' || role === 'home') state = role;
+    else if (this.isLeaving) state = 'leaving';
+    else if (role === 'closing' && !hasFailed) state = 'loading';
+    const error = (copy.error || (hasFailed ? failure.message : '')).slice(0, MAX_ERROR);
+    return { ...copy, state, error, run: replica.run, claim };
+  }
+
+  private move(next: Role): void {
+    if (!moves[this.role].includes(next))
+      throw new TrunklineError('STATE_INVALID', `invalid home state transition from ${this.role} to ${next}`);
+    this.role = next;
+    this.announce();
+  }
+
+  /** Rewrites the lease at once if other nodes act on the change. Positions and sizes wait for the next renewal. */
+  private announce(): void {
+    const { state, claim, log, importing } = this.status ?? {};
+    const text = `${state} ${claim} ${log} ${importing}`;
+    if (text === this.announced) return;
+    this.announced = text;
+    this.parts.membership.rewriteLease();
+  }
+
+  onTimer(): void {
+    const { membership, host, cluster } = this.parts;
+    host.core.context.timers.start(this.timer, TICK_MS);
+    const now = this.now();
+    const isMember = membership.state === 'member' && !membership.isAlone;
+    this.memberSince = isMember ? (this.memberSince ?? now) : undefined;
+    this.aloneSince = isMember ? undefined : (this.aloneSince ?? now);
+    const holder = claimHolder(membership.nodes.others());
+    if (this.role === 'opening' || this.role === 'home') {
+      if (holder !== undefined && holder.claim > this.claim)
+        this.abandon(`node ${holder.node} has taken over the queues`);
+      else if (membership.displaced) this.abandon('another dispatcher has taken the name of this node');
+      // Free the clients of a node that is cut off, so that they can reach the new home through another node.
+      else if (now - (this.aloneSince ?? now) > cluster.lease) this.abandon('this node is no longer a cluster member');
+    } else {
+      this.follow(holder?.state === 'home' ? holder : undefined);
+      if (this.role === 'standby') this.review(now);
+    }
+    this.announce();
+  }
+
+  private follow(home: { readonly node: string; readonly claim: number } | undefined): void {
+    const { host, remote, homes } = this.parts;
+    homes().current = home?.node;
+    if (home === undefined || home.claim === this.followed) return;
+    this.followed = home.claim;
+    host.core.log.info({ home: home.node }, 'the queues have a new home node');
+    remote.homeMoved();
+    host.broker()?.homeMoved();
+  }
+
+  // ---- Taking over ----
+
+  private review(now: number): void {
+    const { membership, host, cluster, homes } = this.parts;
+    const { replica, status } = this;
+    if (replica === undefined || status === undefined) return;
+    const others = [...membership.nodes.others()];
+    // A node that has just joined gives the home time to rejoin too, as after an outage of NATS.
+    const hasSettled = this.memberSince !== undefined && now - this.memberSince >= cluster.grace;
+    if (!hasSettled || status.state !== 'standby' || !host.canServe() || isClaimHeld(replica.claim, others)) {
+      this.vacantSince = undefined;
+      return;
+    }
+    this.vacantSince ??= now;
+    const candidacy: Candidacy = { self: cluster.node, status, homes: homes().listed, others };
+    const before = predecessors(candidacy);
+    if (before === undefined) return;
+    // Each earlier node gets a limited time, in case it is a member but cannot reach the log.
+    const patience = (state: ReplicaStatus['state']) =>
+      state === 'standby' ? cluster.lease / 2 : state === 'loading' ? cluster.grace : 0;
+    if (now - this.vacantSince < before.reduce((sum, state) => sum + patience(state), 0)) return;
+    void this.takeOver(replica, highestPosition(candidacy));
+  }
+
+  private async takeOver(replica: QueueReplica, minimum: number): Promise<void> {
+    const { host, remote, homes, cluster } = this.parts;
+    this.move('claiming');
+    const store = await replica.takeOver(replica.claim?.sequence ?? 0, minimum);
+    if (store === undefined || this.isLeaving) {
+      this.claim = store?.claim ?? this.claim;
+      await store?.close();
+      this.move('standby');
+      return;
+    }
+    const hosted = new HostedQueues(host, store, remote, (isServing) => {
+      homes().current = isServing ? cluster.node : undefined;
+    });
+    this.hosted = hosted;
+    this.claim = store.claim;
+    this.move('opening');
+    store.onLost = (error) => void this.lose(hosted, error);
+    try {
+      await hosted.open();
+    } catch (error) {
+      const cause = error instanceof TrunklineError ? error : new TrunklineError('STORE_FAILED', String(error));
+      store.abandon(cause);
+      await this.lose(hosted, cause);
+    }
+    if (this.hosted !== hosted) return;
+    this.move('home');
+    host.core.log.info({ claim: this.claim }, 'this node is the home of the queues');
+  }
+
+  // ---- Giving up ----
+
+  private abandon(reason: string): void {
+    this.hosted?.store.abandon(new TrunklineError('STORE_FAILED', reason));
+  }
+
+  private async lose(hosted: HostedQueues, { code, message }: TrunklineError): Promise<void> {
+    if (this.hosted !== hosted) return;
+    const { host, cluster } = this.parts;
+    host.core.log.error({ code, error: message }, 'this node is no longer the home of the queues');
+    // If the queues did not even open, let the other nodes try first.
+    if (this.role === 'opening') this.failure = { message, until: this.now() + cluster.lease };
+    await this.close(hosted);
+  }
+
+  private async close(hosted: HostedQueues): Promise<void> {
+    if (this.hosted !== hosted) return;
+    this.hosted = undefined;
+    const closed = hosted.close();
+    this.move('closing');
+    await closed;
+    this.move('standby');
+  }
+
+  /** Hands the queues over if this node is their home. Afterwards, this node never takes them over. */
+  async leave(): Promise<void> {
+    const { hosted, role } = this;
+    const { host, cluster } = this.parts;
+    this.isLeaving = true;
+    this.announce();
+    if (hosted === undefined) return;
+    if (role === 'home') {
+      await hosted.handOver(cluster.lease);
+      if (this.hosted === hosted) host.core.log.info({}, 'handed over the queues');
+    } else this.abandon('this node is stopping');
+    await this.close(hosted);
+    await hosted.close();
+  }
+
+  stop(): void {
+    this.parts.host.core.context.timers.stop(this.timer);
+  }
+}

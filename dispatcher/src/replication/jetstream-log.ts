@@ -1,0 +1,260 @@
+import type { StreamConfig, StreamInfo } from '@nats-io/jetstream';
+import { errors, headers, type Msg, type MsgHdrs } from '@nats-io/transport-node';
+import type { Log } from '@trunkline/proto';
+import type { NatsConnection } from '../cluster/nats/connection.js';
+import type { ClusterDefinition } from '../table/configuration.js';
+import {
+  type LogState,
+  LogUnavailable,
+  type ReplicationLog,
+  type StoredEntry,
+  type Topic,
+  type TopicFilter,
+} from './log.js';
+import { streamWarnings } from './stream-warnings.js';
+
+const MIB = 1024 * 1024;
+/** Room for the headers, which count towards the server's `max_payload`, in bytes. */
+const HEADER_ROOM = 1024;
+/** Limit of the log if `cluster.maxLogBytes` is not set. It is halved until NATS can reserve it. */
+const DEFAULT_MAX_BYTES = 4096 * MIB;
+const MIN_MAX_BYTES = 64 * MIB;
+/** Timeouts of a request, as fractions of the lease. Each timeout doubles the next one, to allow for a slow link. */
+const FIRST_TIMEOUT = 1 / 10;
+const LAST_TIMEOUT = 1 / 2;
+/** Time for which reads go to the stream's leader after a replica has not answered, in leases. */
+const LEADER_ONLY = 6;
+
+/** Error codes of the JetStream API. */
+const NO_MESSAGE = 10037;
+const NO_STREAM = 10059;
+const STREAM_EXISTS = 10058;
+const WRONG_LAST_SEQUENCE = [10071, 10164];
+/** The account or the servers cannot reserve the storage. */
+const NO_STORAGE = [10002, 10005, 10023, 10047];
+
+interface ApiReply {
+  readonly error?: { readonly err_code: number; readonly description: string };
+}
+
+type Query = { readonly seq: number; readonly next_by_subj: string } | { readonly last_by_subj: string };
+
+/** The log as a JetStream stream. It uses only requests, and nothing that NATS 2.9 lacks. */
+export class JetStreamLog implements ReplicationLog {
+  private readonly stream: string;
+  private readonly subject: string;
+  private readonly api: string;
+  private maxPayload = MIB;
+  /** The highest sequence that the stream is known to have reached. */
+  private knownLast = 0;
+  private leaderOnlyUntil = 0;
+  private timeout = FIRST_TIMEOUT;
+  /** Time since which the stream's leader has not answered through the current server, in ms. */
+  private failingSince: number | undefined = undefined;
+  /** The time of the next attempt to apply the configured size and replicas to the stream, and the last failure. */
+  private nextUpdate = 0;
+  private updateFailure = '';
+
+  constructor(
+    private readonly connection: NatsConnection,
+    private readonly cluster: ClusterDefinition,
+    private readonly logger: Log,
+  ) {
+    this.stream = `trunkline_${cluster.name}_log`;
+    this.subject = `trunkline.${cluster.name}.$log`;
+    this.api = cluster.domain === undefined ? '$JS.API' : `$JS.${cluster.domain}.API`;
+  }
+
+  get maxEntry(): number {
+    // The client has no server information while it reconnects.
+    this.maxPayload = Math.min(this.maxPayload, this.connection.client?.info?.max_payload ?? MIB);
+    return this.maxPayload - HEADER_ROOM;
+  }
+
+  // ---- Requests ----
+
+  private async request(subject: string, data: Uint8Array | string, more?: MsgHdrs): Promise<Msg> {
+    const { client } = this.connection;
+    if (client === undefined) throw new LogUnavailable('no connection to NATS');
+    const { timeout } = this;
+    const { lease } = this.cluster;
+    const sentAt = performance.now();
+    try {
+      const reply = await client.request(subject, data, { timeout: lease * timeout, ...(more && { headers: more }) });
+      if (performance.now() - sentAt < (lease * FIRST_TIMEOUT) / 2) this.timeout = FIRST_TIMEOUT;
+      return reply;
+    } catch (error) {
+      if (!(error instanceof errors.TimeoutError)) throw new LogUnavailable((error as Error).message);
+      this.timeout = Math.min(LAST_TIMEOUT, 2 * timeout);
+      throw Object.assign(new LogUnavailable('NATS did not answer in time'), { cause: error });
+    }
+  }
+
+  /** Sends a request that only the stream's leader answers. Rejects for any error code that is not `expected`. */
+  private async askLeader<T>(
+    subject: string,
+    data: Uint8Array | string,
+    expected: readonly number[],
+    more?: MsgHdrs,
+  ): Promise<T & ApiReply> {
+    try {
+      const reply = parse<T & ApiReply>(await this.request(subject, data, more));
+      const { error } = reply;
+      if (error !== undefined && !expected.includes(error.err_code)) throw new LogUnavailable(error.description);
+      this.failingSince = undefined;
+      return reply;
+    } catch (error) {
+      this.failingSince ??= performance.now();
+      if (performance.now() - this.failingSince > this.cluster.lease) {
+        this.failingSince = undefined;
+        this.connection.changeServer('the log is unavailable on this NATS server');
+      }
+      throw error;
+    }
+  }
+
+  private call<T>(verb: string, body: object | undefined, expected: readonly number[] = []): Promise<T & ApiReply> {
+    return this.askLeader(`${this.api}.STREAM.${verb}.${this.stream}`, body ? JSON.stringify(body) : '', expected);
+  }
+
+  // ---- The stream ----
+
+  async create(): Promise<void> {
+    if ((await this.state()) !== undefined) return;
+    const { name, replicas, maxLogBytes } = this.cluster;
+    for (let bytes = maxLogBytes ?? DEFAULT_MAX_BYTES; ; bytes /= 2) {
+      const config = {
+        name: this.stream,
+        description: `Replicated queues of the Trunkline cluster ${name}`,
+        subjects: [`${this.subject}.>`],
+        storage: 'file',
+        num_replicas: replicas,
+        max_bytes: bytes,
+        // The server must never delete an entry by itself.
+        discard: 'new',
+        deny_delete: true,
+        allow_direct: true,
+      };
+      const { error } = await this.call('CREATE', config, [STREAM_EXISTS, ...NO_STORAGE]);
+      if (error === undefined) this.logger.info({ stream: this.stream, replicas, maxBytes: bytes }, 'created the log');
+      if (error === undefined || error.err_code === STREAM_EXISTS) return;
+      // The code for a lack of suitable servers also means that some of them are down, which a smaller size cannot fix.
+      if (maxLogBytes !== undefined || bytes <= MIN_MAX_BYTES || /offline|peer not/.test(error.description))
+        throw new LogUnavailable(
+          `NATS cannot create a stream of ${bytes} bytes on ${replicas} servers: ${error.description}`,
+        );
+    }
+  }
+
+  async state(): Promise<LogState | undefined> {
+    const info = await this.call<StreamInfo>('INFO', undefined, [NO_STREAM]);
+    if (info.error !== undefined) return undefined;
+    const { config, state, cluster } = info;
+    if (cluster !== undefined && config.num_replicas > 1 && !cluster.leader)
+      throw new LogUnavailable('the stream has no leader');
+    this.knownLast = Math.max(this.knownLast, state.last_seq);
+    void this.update(config);
+    const warnings = streamWarnings(info, this.connection.client?.info?.version);
+    return {
+      first: state.first_seq,
+      last: state.last_seq,
+      entries: state.messages,
+      bytes: state.bytes,
+      maxBytes: config.max_bytes > 0 ? config.max_bytes : Number.MAX_SAFE_INTEGER,
+      warnings: this.updateFailure === '' ? warnings : [...warnings, this.updateFailure],
+    };
+  }
+
+  /** Raises the stream's size limit and replica count to the configured values. Neither is ever lowered. */
+  private async update(config: StreamConfig): Promise<void> {
+    const { replicas, maxLogBytes = 0, lease } = this.cluster;
+    const wanted = {
+      num_replicas: Math.max(config.num_replicas, replicas),
+      max_bytes: config.max_bytes > 0 ? Math.max(config.max_bytes, maxLogBytes) : config.max_bytes,
+    };
+    if (wanted.num_replicas === config.num_replicas && wanted.max_bytes === config.max_bytes) {
+      this.updateFailure = '';
+      return;
+    }
+    if (performance.now() < this.nextUpdate) return;
+    this.nextUpdate = performance.now() + lease;
+    // NATS changes only one of the two at a time.
+    const change = wanted.max_bytes === config.max_bytes ? wanted : { max_bytes: wanted.max_bytes };
+    try {
+      await this.request(`${this.api}.STREAM.UPDATE.${this.stream}`, JSON.stringify({ ...config, ...change })).then(
+        (reply) => {
+          const { error } = parse<ApiReply>(reply);
+          if (error !== undefined) throw new Error(error.description);
+        },
+      );
+      this.logger.info({ stream: this.stream, ...change }, 'updated the log');
+    } catch (error) {
+      const target = `${wanted.max_bytes} bytes on ${wanted.num_replicas} servers`;
+      this.updateFailure = `the log cannot be raised to ${target}: ${(error as Error).message}`;
+    }
+  }
+
+  // ---- Entries ----
+
+  private subjectOf(topic: Topic | TopicFilter): string {
+    if (topic === 'all') return `${this.subject}.>`;
+    if (topic === 'chain') return `${this.subject}.chain.*`;
+    return topic === 'entry' || topic === 'seal' ? `${this.subject}.chain.${topic}` : `${this.subject}.${topic}`;
+  }
+
+  async append(after: number, topic: Topic, bytes: Uint8Array): Promise<boolean> {
+    const condition = headers();
+    condition.set('Nats-Expected-Last-Sequence', String(after));
+    const subject = this.subjectOf(topic);
+    const { error, seq } = await this.askLeader<{ seq: number }>(subject, bytes, WRONG_LAST_SEQUENCE, condition);
+    // After a conflict, make the next read ask the leader if a replica does not have the entry in the way.
+    this.knownLast = Math.max(this.knownLast, after + 1);
+    return error === undefined && seq === after + 1;
+  }
+
+  from(sequence: number, filter: TopicFilter): Promise<StoredEntry | undefined> {
+    return this.get({ seq: sequence, next_by_subj: this.subjectOf(filter) }, sequence <= this.knownLast);
+  }
+
+  newestSeal(): Promise<StoredEntry | undefined> {
+    return this.getFromLeader({ last_by_subj: this.subjectOf('seal') });
+  }
+
+  /** Reads from any replica, which avoids Base64. Asks the leader if the replica lacks an entry that may exist. */
+  private async get(query: Query, mayExist: boolean): Promise<StoredEntry | undefined> {
+    if (performance.now() < this.leaderOnlyUntil) return this.getFromLeader(query);
+    try {
+      const reply = await this.request(`${this.api}.DIRECT.GET.${this.stream}`, JSON.stringify(query));
+      const sequence = Number(reply.headers?.get('Nats-Sequence'));
+      if (sequence > 0) return { sequence, bytes: reply.data };
+      if (reply.headers?.code === 404 && !mayExist) return undefined;
+    } catch (error) {
+      // A silent server keeps receiving its share of the direct reads until the other servers give it up.
+      if ((error as Error).cause !== undefined)
+        this.leaderOnlyUntil = performance.now() + LEADER_ONLY * this.cluster.lease;
+    }
+    return this.getFromLeader(query);
+  }
+
+  private async getFromLeader(query: Query): Promise<StoredEntry | undefined> {
+    type Reply = { readonly message?: { readonly seq: number; readonly data?: string } };
+    const { message } = await this.call<Reply>('MSG.GET', query, [NO_MESSAGE, NO_STREAM]);
+    return message && { sequence: message.seq, bytes: Buffer.from(message.data ?? '', 'base64') };
+  }
+
+  async purgeBefore(sequence: number): Promise<void> {
+    await this.call('PURGE', { seq: sequence });
+  }
+
+  async purgeBase(begin: number): Promise<void> {
+    await this.call('PURGE', { filter: this.subjectOf(`base.${begin}`) });
+  }
+}
+
+function parse<T>(reply: Msg): T {
+  try {
+    return reply.json<T>();
+  } catch {
+    throw new LogUnavailable('the reply is not from JetStream');
+  }
+}

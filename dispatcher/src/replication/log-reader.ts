@@ -1,0 +1,45 @@
+import { crc32 } from 'node:zlib';
+import { decodeEntry, type Entry, type SealPayload } from './entry.js';
+import { LogUnavailable, type ReplicationLog, type TopicFilter } from './log.js';
+
+/** Maximum number of concurrent reads, and the bytes that they should return together. */
+const MAX_READS = 64;
+const READ_BYTES = 4 * 1024 * 1024;
+/** Maximum number of concurrent reads unless the preceding entries were small. */
+const MIN_READS = 4;
+
+/** Yields the matching entries from `sequence` on, in order, until a read finds none. */
+export async function* readEntries(log: ReplicationLog, sequence: number, filter: TopicFilter): AsyncGenerator<Entry> {
+  let next = sequence;
+  for (let reads = 1; ; ) {
+    const start = next;
+    const found = await Promise.all(Array.from({ length: reads }, (_, index) => log.from(start + index, filter)));
+    let [count, bytes] = [0, 0];
+    for (const [index, entry] of found.entries()) {
+      // After a hole in the selected sequences, several reads return the same entry.
+      if (start + index < next) continue;
+      if (entry === undefined) return;
+      next = entry.sequence + 1;
+      count++;
+      bytes += entry.bytes.length;
+      yield decodeEntry(entry);
+    }
+    const fitting = Math.max(MIN_READS, Math.floor((READ_BYTES * count) / bytes));
+    reads = count < reads ? count : Math.min(MAX_READS, 2 * reads, fitting);
+  }
+}
+
+/**
+ * Yields the database file of a sealed base.
+ * @throws LogUnavailable at the end if the file is incomplete, as when a newer base has replaced it meanwhile.
+ */
+export async function* readBase(log: ReplicationLog, seal: SealPayload): AsyncGenerator<Uint8Array> {
+  let [bytes, sum] = [0, 0];
+  for await (const { payload } of readEntries(log, seal.begin + 1, `base.${seal.begin}`)) {
+    bytes += payload.length;
+    sum = crc32(payload, sum);
+    yield payload;
+  }
+  if (bytes !== seal.bytes || sum !== seal.sum)
+    throw new LogUnavailable(`the base at entry ${seal.begin} is incomplete or does not match its checksum`);
+}

@@ -1,0 +1,326 @@
+import type { Log } from '@trunkline/proto';
+import { TrunklineError } from '@trunkline/proto/errors';
+import type { HomeStore } from '../cluster/queues/replica.js';
+import {
+  type Chunk,
+  type Commit,
+  type StoreContents,
+  StoreDamage,
+  type StoreSnapshot,
+} from '../queues/storage/store.js';
+import { type BaseHost, purgeUnsealed, writeBase } from './base-writer.js';
+import { decodeCommit, EMPTY_COMMIT, encodeCommit } from './commit-codec.js';
+import type { Copy } from './copy.js';
+import { HEADER_BYTES, Kind, type Position } from './entry.js';
+import { type LogState, LogUnavailable, type Pause, type ReplicationLog } from './log.js';
+import { LogSpace } from './log-space.js';
+import type { LogWriter } from './log-writer.js';
+import { QueueEnds } from './queue-ends.js';
+import { Turns } from './turns.js';
+
+/** Delay before another base is attempted after a failure, in ms. */
+const BASE_RETRY_MS = 5000;
+/** Size of the messages that must fit for the store to count as writable. */
+const PROBE_BYTES = 256 * 1024;
+/** Fraction of an entry that a commit's messages may fill. The rest is left for its records. */
+const MESSAGE_SHARE = 15 / 16;
+
+export interface LogStoreOptions {
+  readonly log: ReplicationLog;
+  /** The writer that has appended this node's claim. */
+  readonly writer: LogWriter;
+  readonly copy: Copy;
+  readonly pause: Pause;
+  readonly logger: Log;
+  readonly slack: number | undefined;
+  /** Reports damage in the copy. Returns true if the copy will be rebuilt from the log. */
+  onDamage(): boolean;
+
+  onClosed(): void;
+}
+
+interface PendingCommit {
+  readonly bytes: Uint8Array;
+  readonly hasMessages: boolean;
+  resolve(applied: Promise<void>): void;
+  reject(error: unknown): void;
+}
+
+/**
+ * The store of the home node. Appends each commit to the log, then applies it to the local copy, and resolves when both
+ * have it. The next entry is sent while the copy is being written.
+ */
+export class LogStore implements HomeStore, BaseHost {
+  onLost: (error: TrunklineError) => void = () => {};
+  readonly log: ReplicationLog;
+  readonly copy: Copy;
+  readonly space: LogSpace;
+  readonly turns = new Turns();
+  readonly claim: number;
+  private readonly queueEnds: QueueEnds;
+  private contents: StoreContents | undefined = undefined;
+  private state: 'new' | 'open' | 'closed' = 'new';
+  private lost: TrunklineError | undefined = undefined;
+  private readonly pending: PendingCommit[] = [];
+  private writing: Promise<void> | undefined = undefined;
+  /** Settles when the copy has every commit that was appended so far. */
+  private applied: Promise<unknown> = Promise.resolve();
+  private basing: Promise<void> | undefined = undefined;
+  private mayWriteBase = true;
+  private backups = 0;
+  private closing: Promise<void> | undefined = undefined;
+
+  constructor(
+    private readonly options: LogStoreOptions,
+    contents: StoreContents,
+  ) {
+    this.log = options.log;
+    this.copy = options.copy;
+    this.contents = contents;
+    this.space = new LogSpace(options.slack);
+    this.queueEnds = new QueueEnds(contents.queues);
+    this.claim = options.writer.position.claim!.sequence;
+  }
+
+  get commitBytes(): number {
+    return Math.floor(this.log.maxEntry * MESSAGE_SHARE);
+  }
+
+  get ends(): ReadonlyMap<number, number> {
+    return this.queueEnds.ends;
+  }
+
+  /** Why a commit is waiting for the log. Empty if none is. */
+  get delay(): string {
+    return this.options.writer.delay;
+  }
+
+  position(): Position {
+    return this.options.writer.position;
+  }
+
+  async open(): Promise<StoreContents> {
+    const { contents, lost } = this;
+    if (lost !== undefined) throw lost;
+    if (contents === undefined || this.state !== 'new')
+      throw new TrunklineError('STORE_FAILED', 'the store has already been opened');
+    this.contents = undefined;
+    this.state = 'open';
+    try {
+      await this.savePosition();
+      // A store that is being moved in serves no client until the log has all of it.
+      if (this.position().importing) await writeBase(this).finally(() => this.space.baseEnded());
+      else await purgeUnsealed(this);
+      await this.measure();
+    } catch (error) {
+      throw this.abandon(error);
+    }
+    return contents;
+  }
+
+  // ---- Commits ----
+
+  commit(commit: Commit): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.checkOpen();
+      this.pending.push({ bytes: encodeCommit(commit), hasMessages: commit.append.length > 0, resolve, reject });
+      this.writing ??= this.writePending();
+    });
+  }
+
+  private async writePending(): Promise<void> {
+    for (let next = this.pending[0]; next !== undefined; next = this.pending[0]) {
+      try {
+        await this.makeRoom(next.bytes.length, next.hasMessages);
+        await this.turns.run(() => this.write(next));
+      } catch (error) {
+        // Report the outcomes in order. The later commits may depend on the failed one, so they fail too.
+        await this.applied;
+        for (const { reject } of this.pending.splice(0)) reject(error);
+      }
+    }
+    this.writing = undefined;
+  }
+
+  private async write({ bytes, resolve }: PendingCommit): Promise<void> {
+    const commit = decodeCommit(bytes);
+    this.queueEnds.accept(commit);
+    const size = this.log.maxEntry - HEADER_BYTES;
+    for (let at = 0; at < bytes.length; at += size)
+      await this.append(at + size < bytes.length ? Kind.PART : Kind.COMMIT, bytes.subarray(at, at + size));
+    this.pending.shift();
+    for (const chunk of commit.append) this.space.stored(chunk.bytes.length);
+    resolve(this.apply(commit));
+    this.startBase(0);
+  }
+
+  async append(kind: Kind, payload: Uint8Array): Promise<void> {
+    try {
+      if (!(await this.options.writer.append(kind, payload)))
+        throw new TrunklineError('STORE_FAILED', 'another node has taken over the queues');
+    } catch (error) {
+      throw this.abandon(error);
+    }
+    this.space.appended(payload.length);
+  }
+
+  /** The log already has the commit, so it cannot be rejected any more. If the copy fails, another node must serve. */
+  private apply(commit: Commit): Promise<void> {
+    const applying = this.copy.apply(commit, this.position()).catch((error) => Promise.reject(this.abandon(error)));
+    this.applied = applying.catch(() => undefined);
+    return applying;
+  }
+
+  savePosition(): Promise<void> {
+    return this.apply(EMPTY_COMMIT);
+  }
+
+  // ---- Space ----
+
+  /** @throws TrunklineError STORE_FULL if new messages do not fit, even after trimming the log. */
+  private async makeRoom(bytes: number, hasMessages: boolean): Promise<void> {
+    const { space } = this;
+    if (!hasMessages) {
+      if (space.crowdsBase(bytes)) await this.basing;
+      return;
+    }
+    // The first base may have started too early to free enough, so allow for a second one.
+    for (let bases = 0; bytes > Math.min(space.logRoom, space.diskRoom); bases++) {
+      await space.measureCopy(() => this.copy.store.usage()).catch((error) => Promise.reject(this.abandon(error)));
+      if (bytes > space.diskRoom) throw new TrunklineError('STORE_FULL', 'storing: the disk is full');
+      if (bytes <= space.logRoom) return;
+      this.startBase(bytes);
+      if (this.basing === undefined || bases === 2) throw this.fullError();
+      await this.basing;
+    }
+  }
+
+  private fullError(): TrunklineError {
+    const remedy = 'consume messages or raise "cluster.maxLogBytes"';
+    return new TrunklineError(
+      'STORE_FULL',
+      `storing: the log in NATS (${this.space.maxBytes} bytes) is full: ${remedy}`,
+    );
+  }
+
+  /** Measures the log and the copy, and trims the log if that is due. Call it periodically. */
+  async maintain(): Promise<LogState | undefined> {
+    if (this.state !== 'open' || this.position().importing) return this.log.state();
+    const state = await this.measure();
+    this.startBase(0);
+    return state;
+  }
+
+  private async measure(): Promise<LogState | undefined> {
+    const { log, space } = this;
+    const { sealed } = this.position();
+    await space.measureCopy(() => this.copy.store.usage());
+    const state = await space.measureLog(() => log.state());
+    if (state === undefined || state.first >= sealed || state.last < sealed) return state;
+    await log.purgeBefore(sealed);
+    return space.measureLog(() => log.state());
+  }
+
+  private startBase(wanted: number): void {
+    if (this.basing !== undefined || !this.mayWriteBase || this.backups > 0 || this.state !== 'open') return;
+    if (this.lost === undefined && this.space.isBaseDue(wanted)) this.basing = this.trim();
+  }
+
+  private async trim(): Promise<void> {
+    try {
+      await writeBase(this);
+      await this.measure();
+    } catch (error) {
+      if (this.lost === undefined && this.state === 'open')
+        this.options.logger.warn({ error: (error as Error).message }, 'failed to trim the log');
+      // Pieces that stay in the log would take the room that the next base needs.
+      await purgeUnsealed(this).catch(() => undefined);
+      this.mayWriteBase = false;
+      void this.options.pause(BASE_RETRY_MS).then(() => {
+        this.mayWriteBase = true;
+      });
+    }
+    this.space.baseEnded();
+    this.basing = undefined;
+  }
+
+  async usage(): Promise<{ readonly bytes: number; readonly free: number | undefined }> {
+    this.checkOpen();
+    const { space } = this;
+    const bytes = await space.measureCopy(() => this.copy.store.usage());
+    return { bytes, free: Math.max(0, Math.floor(Math.min(space.logRoom, space.diskRoom))) };
+  }
+
+  async probe(): Promise<void> {
+    this.checkOpen();
+    if (this.space.diskRoom < PROBE_BYTES) throw new TrunklineError('STORE_FULL', 'storing: the disk is full');
+    if (this.space.logRoom < PROBE_BYTES && this.basing === undefined) throw this.fullError();
+  }
+
+  // ---- Reading ----
+
+  async read(queue: number, from: number, maxBytes: number): Promise<readonly Chunk[]> {
+    this.checkOpen();
+    try {
+      return await this.copy.store.read(queue, from, maxBytes);
+    } catch (error) {
+      if (!(error instanceof StoreDamage) || !this.options.onDamage()) throw error;
+      // Hide the damage from the queue, which would skip the messages although the log still has them.
+      throw this.abandon(new TrunklineError('STORE_FAILED', `this node's copy is damaged: ${error.message}`));
+    }
+  }
+
+  async snapshot(): Promise<StoreSnapshot> {
+    this.checkOpen();
+    if (this.basing !== undefined)
+      throw new TrunklineError('STORE_LOCKED', 'the log is being trimmed: back up a standby instead', {
+        retryable: true,
+      });
+    this.backups++;
+    try {
+      const snapshot = await this.turns
+        .run(() => ({ pinning: this.copy.store.snapshot() }))
+        .then(({ pinning }) => pinning);
+      const release = () => {
+        snapshot.release();
+        this.backups--;
+      };
+      return { ...snapshot, release };
+    } catch (error) {
+      this.backups--;
+      throw error;
+    }
+  }
+
+  // ---- Ending ----
+
+  private checkOpen(): void {
+    if (this.lost !== undefined) throw this.lost;
+    if (this.state !== 'open') throw new TrunklineError('STORE_FAILED', 'the store is not open');
+  }
+
+  abandon(cause: unknown): TrunklineError {
+    if (this.lost !== undefined) return this.lost;
+    const isKnown = cause instanceof TrunklineError && !(cause instanceof LogUnavailable);
+    this.lost = isKnown ? cause : new TrunklineError('STORE_FAILED', (cause as Error).message, { cause });
+    this.options.writer.stop();
+    this.onLost(this.lost);
+    return this.lost;
+  }
+
+  close(): Promise<void> {
+    this.closing ??= this.shutDown();
+    return this.closing;
+  }
+
+  private async shutDown(): Promise<void> {
+    this.state = 'closed';
+    await this.writing;
+    await this.applied;
+    this.onLost = () => {};
+    this.options.writer.stop();
+    await this.basing;
+    await this.copy.store.close();
+    this.options.onClosed();
+  }
+}

@@ -1,0 +1,74 @@
+// The log is stored data: every later version must read test/fixtures/log-1.
+
+import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { gunzipSync } from 'node:zlib';
+import { CopyDirectory } from '../../../dispatcher/dist/replication/copy-directory.js';
+import type { Topic } from '../../../dispatcher/dist/replication/log.js';
+import { assertChunks, chunk, readAll, record } from '../dispatcher/stores/helpers.js';
+import { MemoryLog } from '../sim/replication/memory-log.js';
+import { temporaryFolder } from '../support/cli-daemon.js';
+import { until } from '../support/wait.js';
+import { claim, startReplica } from './local-replica.js';
+
+const fixture = (name: string) => gunzipSync(readFileSync(new URL(`../../fixtures/log-1/${name}.gz`, import.meta.url)));
+
+function storedLog(): MemoryLog {
+  const log = new MemoryLog(16 * 1024, 2 ** 30);
+  const entries: [number, Topic, string][] = JSON.parse(String(fixture('entries.json')));
+  log.entries = entries.map(([sequence, topic, bytes]) => ({ sequence, topic, bytes: Buffer.from(bytes, 'base64') }));
+  return Object.assign(log, { exists: true, last: entries.at(-1)![0] });
+}
+
+function follow(context: TestContext, log: MemoryLog, hasCopy: boolean) {
+  const directory = temporaryFolder(context);
+  if (hasCopy) writeFileSync(join(directory, 'queues.db'), fixture('queues.db'));
+  return startReplica(log.client(), new CopyDirectory(directory));
+}
+
+for (const [who, hasCopy] of [
+  ['an empty node', false],
+  ['an outdated copy', true],
+] as const) {
+  test(`${who} reads a log of format 1`, async (t) => {
+    const log = storedLog();
+    assert.deepEqual(new Set(log.entries.map(({ bytes }) => bytes[1])), new Set([1, 2, 3, 4, 5, 6]));
+    const replica = follow(t, log, hasCopy);
+    try {
+      const store = await claim(replica);
+      const { records, queues, damages } = await store.open();
+      assert.deepEqual(Object.fromEntries([...records].map(([key, value]) => [key, record(value)])), {
+        kept: 'in the base',
+        'größe/€': '',
+      });
+      assert.deepEqual([queues.map(({ queue }) => queue).sort(), damages], [[1, 2], []]);
+      assertChunks(await readAll(store, 1), [chunk(1, 4), chunk(1, 6)]);
+      assertChunks(await readAll(store, 2), [chunk(2, 2 ** 40, 2 ** 40 + 999)]);
+    } finally {
+      await replica.close();
+    }
+  });
+}
+
+const changes: readonly (readonly [what: string, offset: number, value: number, error: RegExp])[] = [
+  ['a newer format', 0, 2, /has format 2, but this version supports formats up to 1/],
+  ['an unknown kind', 1, 7, /is malformed/],
+  ['a changed byte', 20, 0xff, /does not continue this node's copy/],
+];
+for (const [what, offset, value, error] of changes) {
+  test(`a node stops following at an entry with ${what}, and does not take over`, async (t) => {
+    const log = storedLog();
+    const { last } = log;
+    log.entries.at(-1)!.bytes[offset] = value;
+    const replica = follow(t, log, true);
+    try {
+      await until(() => replica.status.state === 'failed', 'the copy has failed', 60_000);
+      assert.match(replica.status.error, error);
+      assert.deepEqual([await replica.takeOver(Number.POSITIVE_INFINITY, 0), log.last], [undefined, last]);
+    } finally {
+      await replica.close();
+    }
+  });
+}

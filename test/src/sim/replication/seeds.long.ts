@@ -1,0 +1,8 @@
+import { test } from 'node:test';
+import { simulate } from './simulation.js';
+
+const [first = 100, last = first === 100 ? 599 : first] = process.env.REPLICATION_SEEDS?.split('-').map(Number) ?? [];
+
+test(`every copy equals the model with the seeds ${first} to ${last}`, async (t) => {
+  t.diagnostic(JSON.stringify(await simulate(first, last)));
+});
