@@ -180,13 +180,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
       this.authenticator.principals.add(principal, new SessionAccess(peer)),
     );
     this.peers = this.peerTable.present;
-    this.subscriptions = new Subscriptions(
-      this.core,
-      this.registry,
-      this.peerTable.former,
-      configuration.session,
-      (peer) => this.relays.isDownstream(peer),
-    );
+    this.subscriptions = new Subscriptions(this.core, this.registry, this.peerTable.former, configuration.session);
     this.application = new ApplicationMessages(this.core, this.registry, handlers.application);
     this.offers = new OfferMessages(
       this.core,

@@ -49,7 +49,7 @@ export interface RoleDefinition {
 const MAX_CODE = 0xffff_ffff;
 const ALL_CODES: readonly AllowedCodes[] = [{ from: 1, to: MAX_CODE }];
 
-const NO_CODES = { subscribe: [], provide: [], publish: [], consume: [] };
+export const NO_CODES = { subscribe: [], provide: [], publish: [], consume: [] };
 
 /**
  * The permissions of one role, or the union of several roles. They are checked once per request or per batch of

@@ -5,6 +5,7 @@ import type { RemoteApi } from '../http/management-api.js';
 import { HANDSHAKE_MS } from './connection/connection.js';
 import type { AmqpListener } from './connection/listener.js';
 import { AmqpPorts, CLOSE_MS } from './connection/server-sockets.js';
+import { EntryAccess, EntryLogin } from './entry-access.js';
 import { forwardingManagementApi } from './management/forwarding.js';
 import type { ManagementContext } from './management/operation.js';
 import { TunnelSocket } from './tunnel-socket.js';
@@ -15,6 +16,8 @@ import { TunnelSocket } from './tunnel-socket.js';
 interface ClientOrigin {
   readonly peer: string;
   readonly certificateName: string;
+  /** Whether the forwarding node checks logins against its own access rules. Older nodes do not. */
+  readonly checksAccess?: boolean;
   readonly socket: Pick<Socket, 'localAddress' | 'localPort'> & { readonly encrypted?: true };
 }
 
@@ -67,7 +70,7 @@ export class AmqpGateway {
     socket.once('data', (first) => {
       socket.setTimeout(0).pause().unshift(first);
       const listener = this.local();
-      if (listener === undefined) this.forward(socket, { peer, certificateName, socket: local });
+      if (listener === undefined) this.forward(socket, { peer, certificateName, checksAccess: true, socket: local });
       else {
         this.clients.delete(socket);
         listener.accept(socket, peer, certificateName);
@@ -83,6 +86,8 @@ export class AmqpGateway {
         this.reject(socket);
         return;
       }
+      const login = new EntryLogin(tunnel, this.subject.authenticator);
+      socket.once('close', () => login.close());
       const home = new TunnelSocket(tunnel);
       this.clients.set(socket, home);
       // Once the broker's node closes the tunnel, start a timeout, so that a client that has stopped reading cannot
@@ -134,8 +139,8 @@ export class AmqpGateway {
 /** Makes the local broker accept AMQP connections that other cluster nodes forward to it. */
 export function acceptTunnels({ tunnels }: NodeServices, listener: AmqpListener): void {
   tunnels.accept = (tunnel, about) => {
-    const { peer, certificateName, socket: local } = JSON.parse(about) as ClientOrigin;
-    const socket = Object.assign(new TunnelSocket(tunnel), local);
+    const { peer, certificateName, checksAccess, socket: local } = JSON.parse(about) as ClientOrigin;
+    const socket = Object.assign(new TunnelSocket(tunnel), local, checksAccess && { entry: new EntryAccess(tunnel) });
     const connection = listener.accept(socket, peer, certificateName);
     socket.once('stop', () => connection.shutDown());
   };

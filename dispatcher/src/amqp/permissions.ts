@@ -6,13 +6,21 @@ import { AmqpError } from './codec/reply.js';
 
 /** Checks the virtual host permissions of an AMQP client, and writes denials to the audit log. */
 export class AmqpPermissions {
-  /** @param login Provides the client's principal at the time of each check. */
+  /**
+   * @param login Provides the client's principal at the time of each check.
+   * @param entry Provides the client's role at the cluster node that accepted the connection, if that is another node.
+   */
   constructor(
     readonly user: string,
     private readonly login: { readonly current: Principal },
     private readonly address: string,
     private readonly audit: AuditTrail,
+    private readonly entry?: Pick<Principal, 'role'>,
   ) {}
+
+  mayEnter(vhost: string): boolean {
+    return this.login.current.role.mayEnter(vhost) && this.entry?.role.mayEnter(vhost) !== false;
+  }
 
   /** Writes a denied operation to the audit log. */
   denied(action: string, target: string, result = 'FORBIDDEN'): void {
@@ -25,12 +33,16 @@ export class AmqpPermissions {
    * @throws AmqpError NOT_ALLOWED if the client has no access to the virtual host.
    */
   enter(vhost: string): PermissionCheck {
-    if (!this.login.current.role.mayEnter(vhost)) {
+    if (!this.mayEnter(vhost)) {
       this.denied('open', `vhost '${vhost}'`);
       throw new AmqpError('NOT_ALLOWED', `access to vhost '${vhost}' refused for user '${this.user}'`);
     }
     return (right, name, kind) => {
-      if (this.login.current.role.allowsIn(vhost, right, name)) return true;
+      if (
+        this.login.current.role.allowsIn(vhost, right, name) &&
+        this.entry?.role.allowsIn(vhost, right, name) !== false
+      )
+        return true;
       this.denied(right, describeResource(kind, name, vhost));
       return false;
     };

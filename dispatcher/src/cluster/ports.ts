@@ -37,10 +37,22 @@ export interface Lease {
   readonly key: string;
   /** Fingerprint of the forwarding table, which should be the same on all nodes. */
   readonly table: string;
+  /** Fingerprint of the access rules, which should be the same on all nodes. Older nodes omit it. */
+  readonly access?: string;
   readonly version: string;
   /** The state of the node's copy of the replicated queues, if it keeps one. */
   readonly replica?: ReplicaStatus | undefined;
+  /** Revision of the protocol between nodes that the node implements. Nodes of revision 1 omit it. */
+  readonly protocol?: number;
+  /**
+   * Hashes of the requests that the node has lost but is completing, as ascending pairs of first and last hash. The new
+   * owner of such a request does not subscribe at a provider.
+   */
+  readonly finishing?: readonly number[];
 }
+
+/** The current value of `Lease.protocol`. Revision 2 adds `finishing` and overflow policy changes between nodes. */
+export const NODE_PROTOCOL = 2;
 
 /** Receives events from the lease store. All callbacks are synchronous. */
 export interface LeaseEvents {
@@ -81,7 +93,7 @@ export interface LeaseStore {
    * Called when another process takes this node's name, and again when the name is free. A displaced process must not
    * receive the messages that are addressed to the name.
    */
-  setDisplaced(isDisplaced: boolean): void;
+  setDisplaced?(isDisplaced: boolean): void;
   close(): Promise<void>;
 }
 
@@ -134,7 +146,7 @@ export interface NodeState {
   readonly upstreams: number;
   /** Whether the node is still handing over streams that the latest membership change assigned to other nodes. */
   readonly behind: boolean;
-  /** Whether the node's forwarding table differs from the local table. */
+  /** Whether the node's forwarding table or access rules differ from the local ones. */
   readonly differs: boolean;
   /** The state of the node's copy of the replicated queues, as of its latest lease renewal. */
   readonly replica?: ReplicaStatus | undefined;

@@ -67,6 +67,10 @@ export class Peer implements TimerOwner {
   readonly consumers = new Map<number, QueueReader>();
   /** Set if the session has sent OFFER or belongs to a static provider. */
   provider: Provider | undefined = undefined;
+  /** Whether the peer is another dispatcher that relays streams from this one. */
+  isDownstream = false;
+  /** Whether the session has ended without a BYE message. */
+  isLost = false;
   /** Number of responses dropped for this session, across all its subscriptions. */
   lost = 0;
   /** Time of the session's last dropped response, in ms. */
@@ -328,6 +332,7 @@ export class Peer implements TimerOwner {
    * @param returns True if the client is expected to reconnect, in which case its losses are tracked.
    */
   close(lost: boolean, returns: boolean): void {
+    this.isLost = lost;
     this.login?.release();
     this.setQuotas(NO_QUOTAS);
     this.outbox.close();

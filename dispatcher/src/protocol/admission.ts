@@ -18,6 +18,8 @@ export interface SubscriptionLimits {
 export interface Admission {
   /** The class that represents the subscription of an admitted peer. */
   readonly Member: typeof StreamMember;
+  /** Returns the error for a request whose code has no service on this dispatcher. */
+  unknownService(code: number, fields: payload.KeyedRequest): TrunklineError;
   /**
    * Returns the params that identify the request's stream, with one character per byte.
    * @throws TrunklineError to refuse the request.
@@ -32,8 +34,11 @@ export interface Admission {
   laneOptions(peer: Peer, service: Service, fields: payload.KeyedRequest, code: number): LaneOptions;
 }
 
+export const unknownService = (code: number): TrunklineError =>
+  new TrunklineError('UNKNOWN_SERVICE', `no service has the code ${code}`);
+
 /** @throws TrunklineError LIMIT_EXCEEDED if the params exceed the service's `maxParams`. */
-export function checkParams({ definition: { limits } }: Service, { key }: payload.KeyedRequest): void {
+function checkParams({ definition: { limits } }: Service, { key }: payload.KeyedRequest): void {
   if (key.length <= limits.maxParams) return;
   throw new TrunklineError(
     'LIMIT_EXCEEDED',
@@ -42,7 +47,7 @@ export function checkParams({ definition: { limits } }: Service, { key }: payloa
 }
 
 /** Returns the requested overflow policy, or the service's default. @throws TrunklineError OVERFLOW_NOT_ALLOWED */
-export function allowedOverflow({ definition: { overflow } }: Service, fields: payload.KeyedRequest): Overflow {
+function allowedOverflow({ definition: { overflow } }: Service, fields: payload.KeyedRequest): Overflow {
   const wanted = fields.overflow === '' ? overflow[0]! : (fields.overflow as Overflow);
   if (overflow.includes(wanted)) return wanted;
   throw new TrunklineError('OVERFLOW_NOT_ALLOWED', `overflow must be one of ${overflow.join(', ')}`);
@@ -54,6 +59,7 @@ export function allowedOverflow({ definition: { overflow } }: Service, fields: p
  */
 export class ClientAdmission implements Admission {
   readonly Member = StreamMember;
+  readonly unknownService = unknownService;
 
   constructor(
     private readonly core: Core,

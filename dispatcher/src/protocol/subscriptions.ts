@@ -27,8 +27,6 @@ export class Subscriptions {
     private readonly registry: Registry,
     private readonly formerPeers: FormerPeers,
     limits: SubscriptionLimits,
-    /** Whether a peer is a downstream dispatcher. */
-    private readonly isRelay: (peer: Peer) => boolean,
   ) {
     this.clients = new ClientAdmission(core, limits);
   }
@@ -73,7 +71,7 @@ export class Subscriptions {
     }
     peer.authorize('subscribe', code);
     const service = this.registry.service(code);
-    if (service === undefined) throw new TrunklineError('UNKNOWN_SERVICE', `no service has the code ${code}`);
+    if (service === undefined) throw admission.unknownService(code, fields);
     // Reject a queue consumer, which would otherwise wait forever for deliveries from a live service.
     if (fields.window > 0 && peer.session.peerFeatures.includes('verbs')) {
       throw new TrunklineError(
@@ -131,7 +129,7 @@ export class Subscriptions {
     const isSlow = other !== undefined && !isGroup && peer.slow?.get(other) !== undefined;
     // Filling in default params can make two different requests of a relay identical, but the relay still needs a
     // separate subscription for each.
-    const isSeparate = isSlow || (other !== undefined && !isGroup && admission === this.clients && this.isRelay(peer));
+    const isSeparate = isSlow || (other !== undefined && !isGroup && admission === this.clients && peer.isDownstream);
     const variant = isSeparate ? dedicatedVariant(request) : clash ? overflow : '';
     const lane = this.lane(stream, variant === '' ? options : { ...options, variant });
     const waits = stream.status === 'pending';

@@ -157,6 +157,17 @@ export abstract class History {
   outdated(_generation: number, _forget: boolean): number {
     return 0;
   }
+
+  /** Sequence number of the oldest retained key, Infinity if there is none, or undefined if keys are not retained. */
+  get firstKey(): number | undefined {
+    return undefined;
+  }
+
+  /** Deletes the retained keys up to a sequence number, as the stream's owner node has done. */
+  forgetKeys(_upTo: number): void {}
+
+  /** Records that the stream's owner node lacked some keys at the given sequence number. */
+  markIncomplete(_sequence: number): void {}
 }
 
 /**
@@ -260,6 +271,22 @@ class LastPerKeyHistory extends History {
   private forget(response: RetainedResponse): void {
     this.byKey.delete(messageKey(response.message, 0));
     this.drop(response);
+  }
+
+  override get firstKey(): number {
+    let first = Number.POSITIVE_INFINITY;
+    for (const { isRemoval, sequence } of this.byKey.values()) if (!isRemoval && sequence < first) first = sequence;
+    return first;
+  }
+
+  override forgetKeys(upTo: number): void {
+    for (const response of this.byKey.values())
+      if (response.sequence <= upTo && !response.isRemoval) this.forget(response);
+    if (this.evictedAt <= upTo) this.evictedAt = 0;
+  }
+
+  override markIncomplete(sequence: number): void {
+    this.evictedAt = Math.max(1, sequence);
   }
 
   override outdated(generation: number, forget: boolean): number {

@@ -42,7 +42,7 @@ export class StreamMember implements LaneMember, Subscriber {
   constructor(
     readonly peer: Peer,
     readonly lane: Lane,
-    readonly overflow: Overflow,
+    public overflow: Overflow,
     request: number,
     start: payload.Start | undefined,
   ) {

@@ -21,13 +21,21 @@ export class OutdatedKeys implements TimerOwner {
    */
   loaded(generation: number): void {
     this.generation = generation;
-    this.left = this.count(false);
+    this.left = this.count();
     if (this.left > 0) this.start();
-    else this.count(true);
+    else this.forget();
   }
 
-  private count(forget: boolean): number {
-    return this.stream.history?.outdated(this.generation, forget) ?? 0;
+  private count(): number {
+    return this.stream.history?.outdated(this.generation, false) ?? 0;
+  }
+
+  private forget(): void {
+    const { history, cluster, sequence } = this.stream;
+    history?.outdated(this.generation, true);
+    const first = cluster && history?.firstKey;
+    // If keys were evicted, other nodes keep theirs, because some of them may be current.
+    if (first !== undefined && !history!.hasEvictedKeys) cluster!.keysForgotten(Math.min(first - 1, sequence));
   }
 
   private start(): void {
@@ -42,10 +50,10 @@ export class OutdatedKeys implements TimerOwner {
     // Do not delete retained keys after a failover, because the new provider has not finished sending its initial
     // state.
     if (this.stream.generation !== this.generation) return;
-    const left = this.count(false);
+    const left = this.count();
     if (left < this.left) {
       this.left = left;
       this.start();
-    } else this.count(true);
+    } else this.forget();
   }
 }

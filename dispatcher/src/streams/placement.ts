@@ -1,3 +1,4 @@
+import type { payload } from '@trunkline/proto';
 import type { Provider } from '../providers/provider.js';
 import type { StreamMember } from './member.js';
 import type { Stream } from './stream.js';
@@ -8,6 +9,8 @@ export interface Placement {
   ownerOf(code: number, params: string): string | undefined;
   /** Whether this node owns the request. */
   isHere(code: number, params: string): boolean;
+  /** Whether this node owns the request and would not have to forward it to a previous owner. */
+  servesNodes(code: number, params: string): boolean;
   /** Whether the provider is the link to another node. */
   isRemote(provider: Provider | undefined): boolean;
   /**
@@ -28,6 +31,15 @@ export interface StreamClusterState {
   readonly nodes: readonly StreamMember[];
   /** Number of sequence numbers that the stream has skipped, for example when it moved to another owner node. */
   readonly skipped: number;
+  /**
+   * Sequence number at which the stream's current upstream subscription began. An unknown number of responses is
+   * missing before it.
+   */
+  readonly continuousSince: number;
+  /** Called after a subscriber's request has been accepted and its snapshot has been queued. */
+  accepted(member: StreamMember, start: payload.Start): void;
+  /** Tells the other nodes that the retained keys up to a sequence number are outdated. */
+  keysForgotten(upTo: number): void;
   /** Records that a subscriber joined (1) or left (-1). Returns true if the subscriber is another cluster node. */
   countMember(member: StreamMember, change: 1 | -1): boolean;
 }
@@ -37,11 +49,6 @@ export interface SharedHistory {
   /** Returns the stream's epoch. The bytes are valid until the next call. */
   epochOf(stream: Pick<Stream, 'code' | 'params'>): Uint8Array;
   isEpochOf(stream: Pick<Stream, 'code' | 'params'>, epoch: Uint8Array): boolean;
-  /**
-   * Whether two sequence numbers were assigned by different owner nodes. If so, their difference is not a message
-   * count.
-   */
-  isOtherTerm(one: number, other: number): boolean;
   closed(stream: Stream): void;
   /** Records that a subscriber resumes at `sequence`, which may be ahead of this node. */
   reached(stream: Stream, sequence: number): void;

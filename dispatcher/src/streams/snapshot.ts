@@ -24,10 +24,20 @@ export function sendSnapshot(stream: Stream, member: StreamMember, request: numb
   const resuming = known && (start.from === payload.StartFrom.AFTER || (live && exact));
   const after = resuming ? start.sequence : 0;
   // The highest sequence number that can no longer be replayed to a resuming subscriber.
-  const last = history === undefined ? sequence : history.dropped;
+  let last = history === undefined ? sequence : history.dropped;
   let lost = resuming && last > after ? last - after - (history?.countRetained(after, last) ?? 0) : 0;
   if (lost > 0 && exact) lost = countLost(member, start, history, shared, lost);
-  if (lost > 0 && stream.service.placement?.history.isOtherTerm(after, last)) lost = UNKNOWN;
+  let first = after + 1;
+  const { cluster } = stream;
+  const continuousSince = cluster?.continuousSince ?? 0;
+  const isNode = cluster?.nodes.includes(member) === true;
+  // In a cluster, sequence numbers continue across owner changes and reopened streams, but do not count what was missed.
+  if (resuming && after < continuousSince && (after > 0 || lost > 0 || isNode)) {
+    lost = UNKNOWN;
+    last = Math.max(last, continuousSince);
+    // Another node reads from `first` where the current upstream subscription began.
+    if (isNode) first = continuousSince;
+  }
   const resumed = resuming && lost === 0;
 
   if (counter !== undefined && counter.joinedAt < 0) counter.joinedAt = lane.delaysResponses ? sequence : 0;
@@ -42,14 +52,16 @@ export function sendSnapshot(stream: Stream, member: StreamMember, request: numb
   member.sendAnswer({ type: Type.ACCEPTED, code, line: lane.line, generation, sequence }, accepted);
   const named = exact ? request : 0;
   if (lost > 0) {
-    sendHistoryGap(member, { count: lost === UNKNOWN ? 0 : lost, first: after + 1, last, request: named });
+    sendHistoryGap(member, { count: lost === UNKNOWN ? 0 : lost, first, last, request: named });
     if (lost !== UNKNOWN) {
       stream.service.totals.forgotten += lost - member.peer.takeUnreported(member, lost);
       member.peer.lose(member, lost);
     }
-  } else if (!resuming && history?.hasEvictedKeys) {
-    sendHistoryGap(member, { ...NOWHERE, request: named });
   }
+  const isIncomplete = resuming
+    ? isNode && after === 0 && history?.hasEvictedKeys
+    : history?.hasEvictedKeys || spansInterruption(history, continuousSince);
+  if (isIncomplete) sendHistoryGap(member, { ...NOWHERE, request: named });
   if (history === undefined) return;
   // With conflation, a resuming subscriber may already have received responses beyond its resume position. Replay only
   // the newest response per key, so that the subscriber never gets an older value after a newer one.
@@ -60,7 +72,14 @@ export function sendSnapshot(stream: Stream, member: StreamMember, request: numb
 /** Marks a loss of an unknown number of responses. */
 const UNKNOWN = Number.POSITIVE_INFINITY;
 /** GAP fields for a loss whose size and position are both unknown, such as evicted keys. */
-const NOWHERE = { count: 0, first: 0, last: 0 };
+export const NOWHERE = { count: 0, first: 0, last: 0 };
+
+/** Whether a ring retains responses from before the stream last moved to another cluster node. */
+function spansInterruption(history: History | undefined, continuousSince: number): boolean {
+  return (
+    history?.keep.mode === 'ring' && (history.firstAbove(0)?.sequence ?? Number.POSITIVE_INFINITY) <= continuousSince
+  );
+}
 
 function sendHistoryGap(member: StreamMember, gap: Omit<payload.Gap, 'reason'>): void {
   const bytes = payload.gap.encode({ ...gap, reason: 'history' });

@@ -17,10 +17,12 @@ export type Missing = '' | 'NOT_PROVIDED' | 'TIMEOUT';
 export type StreamStatus = 'pending' | 'live' | 'stale';
 
 /**
- * How long a stream stays open after the last other cluster node unsubscribes, in ms. The delay avoids resubscribing at
- * the provider after a brief link failure.
+ * How long a stream stays open after the session of another cluster node has ended, in ms. The node, or its clients on
+ * other nodes, can then resume without a new subscription at the provider.
  */
 const NODE_LINGER = 10_000;
+/** How long a stream with a ring stays open after the session of a relay was lost, so that the relay can resume, in ms. */
+const RELAY_LINGER = 60_000;
 
 /** Rarely used stream state, allocated lazily to keep typical streams small. */
 class StreamExtras {
@@ -30,7 +32,7 @@ class StreamExtras {
   pinned = false;
   special: SpecialLanes | undefined = undefined;
   lingerTimer: Timer | undefined = undefined;
-  /** Time until which the stream stays open for HTTP clients that have left and may reconnect, in ms. */
+  /** Time until which the stream stays open for subscribers that have left and may reconnect, in ms. */
   heldUntil = 0;
   outdatedKeys: OutdatedKeys | undefined = undefined;
   /**
@@ -198,12 +200,16 @@ export class Stream implements TimerOwner, UpstreamOwner {
    */
   left(member: StreamMember): void {
     const remote = this.count(member, -1);
-    const { http } = member.peer.session.link;
+    const { definition, placement } = this.service;
+    const { session, isDownstream, isLost } = member.peer;
+    const { http } = session.link;
     if (http !== undefined) this.hold(http.linger);
+    if (isDownstream && isLost && definition.keep.mode === 'ring') this.hold(RELAY_LINGER);
+    // Another node cancels only after the stream has lingered there, so only local subscribers add the linger time.
+    if (placement !== undefined && !remote && this.members > 0) this.hold(definition.linger);
     if (this.members > 0 || this.pinned) return;
-    // Keep the stream open longer after a cluster node unsubscribes, because that node's clients may be reconnecting
-    // through another node.
-    const linger = Math.max(this.service.definition.linger, remote && this.served ? NODE_LINGER : 0, this.heldFor);
+    const afterNode = member.left || !this.served ? 0 : Math.max(definition.linger, NODE_LINGER);
+    const linger = Math.max(remote ? afterNode : definition.linger, this.heldFor);
     if (linger === 0 || this.status === 'pending') {
       this.close();
     } else {
@@ -251,6 +257,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.core.counters.accepted++;
     if (this.extras !== undefined) this.extras.statusAt = -1;
     sendSnapshot(this, member, request, start);
+    this.extras?.cluster?.accepted(member, start);
   }
 
   // ---- Upstream subscriptions ----
@@ -553,16 +560,21 @@ export class Stream implements TimerOwner, UpstreamOwner {
    * @param last Sequence number of the last lost response.
    */
   upstreamMissed(count: number, last = this.sequence + Math.max(1, count), reason = 'history'): void {
-    const { code } = this;
     const first = this.sequence + 1;
     this.sequence = last;
     if (this.history !== undefined) this.history.dropped = last;
     this.service.totals.forgotten += count;
+    this.reportGap({ count, first, last, reason });
+  }
+
+  /** Sends GAP to all subscribers. */
+  reportGap(missed: Omit<payload.Gap, 'request'>): void {
+    const { code } = this;
     for (const lane of this.allLanes()) {
       lane.flush();
       // For subscribers with a filter, report the count as unknown (0), because the lost responses might not have
       // matched.
-      const gap = { count: lane.consecutive ? count : 0, first, last, reason };
+      const gap = { ...missed, count: lane.consecutive ? missed.count : 0 };
       const message = singleMessage({ type: Type.GAP, code, line: lane.line }, payload.gap.encode(gap));
       for (const member of lane.members) {
         if (member.counter?.disconnected) member.counter.count++;

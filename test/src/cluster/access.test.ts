@@ -1,13 +1,15 @@
-// A role's restrictions follow an admin request to the node that runs it.
+// Access rules apply to requests and connections that one node forwards to another.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ConfigurationInput } from '@trunkline/dispatcher';
 import { connect } from '@trunkline/publisher';
+import amqplib from 'amqplib';
 import { namedToken } from '../dispatcher/access/secured-daemon.js';
 import { quiet } from '../support/in-process-daemon.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { requires } from '../support/requirements.js';
+import { until } from '../support/wait.js';
 
 test('virtual host permissions and role filters apply through another node', requires('nats-server'), async (t) => {
   const all = { subscribe: 'all', provide: 'all', publish: 'all', consume: 'all', amqp: 'all' } as const;
@@ -45,3 +47,39 @@ test('virtual host permissions and role filters apply through another node', req
     ['eu'],
   );
 });
+
+test(
+  'AMQP clients must satisfy the access rules of the node that they connect to',
+  requires('nats-server'),
+  async () => {
+    const tokens = [namedToken('stays', 'user'), namedToken('goes', 'user')];
+    const roles = { root: { admin: ['view' as const], subscribe: 'all' as const }, user: { amqp: 'all' as const } };
+    const more = {
+      amqp: { address: '127.0.0.1:0' },
+      dataDirectory: 'data',
+      access: { roles, tokens, anonymous: 'root' },
+    };
+    await using system = await ProcessCluster.start({ nodes: ['a', 'b'], cluster: { home: 'a' }, more });
+    const open = async (node: string, name: string) => {
+      const [url] = system.node(node).logs('AMQP port open')[0]!.amqp as string[];
+      return (await amqplib.connect(url!.replace('//', `//${name}:${name}@`))).on('error', () => {});
+    };
+    const [stays, goes] = [await open('b', 'stays'), await open('b', 'goes')];
+    const closed = new Promise((resolve) => goes.once('close', resolve));
+
+    const entry = system.node('b');
+    const user = { amqp: { '/': { configure: '^own', write: '.*', read: '.*' } } };
+    const access = { roles: { ...roles, user }, tokens: tokens.slice(0, 1), anonymous: 'root' };
+    entry.write({ ...entry.configuration, access });
+    entry.dispatcher.signal('SIGHUP');
+    assert.match(String(await closed), /access was revoked/);
+    await entry.logged('reload: applied');
+    await assert.rejects(open('b', 'goes'), /ACCESS.REFUSED/);
+    const channel = (await stays.createChannel()).on('error', () => {});
+    await channel.assertQueue('own');
+    await assert.rejects(channel.assertQueue('other'), /ACCESS.REFUSED/);
+    await (await open('a', 'goes')).close();
+    await stays.close();
+    await until(async () => (await system.view('a')).some(({ differs }) => differs), 'the difference is shown');
+  },
+);

@@ -34,14 +34,16 @@ export class TestMember implements LeaseEvents, AsyncDisposable {
   complete = 0;
   resets = 0;
   isConnected = false;
+  hasLostLeases = false;
 
   constructor(
     server: NatsServer | string,
     readonly node: string,
+    { replicas = 1, ...more }: { replicas?: number; domain?: string; lease?: number } = {},
   ) {
     const url = typeof server === 'string' ? server : server.url;
-    this.connection = new NatsConnection({ servers: [url] }, 'test', node, silentLog);
-    this.members = new NatsLeaseStore(this.connection, 1, silentLog);
+    this.connection = new NatsConnection({ servers: [url], ...more }, 'test', node, silentLog);
+    this.members = new NatsLeaseStore(this.connection, replicas, silentLog);
     this.members.open(this);
   }
 
@@ -51,7 +53,8 @@ export class TestMember implements LeaseEvents, AsyncDisposable {
     else this.leases.set(node, { revision, lease });
   }
 
-  onComplete(): void {
+  onComplete(hasLostLeases = false): void {
+    this.hasLostLeases = hasLostLeases;
     this.complete++;
     this.events.push('complete');
   }

@@ -166,3 +166,24 @@ test('validates that a NATS address names a node', requires('nats-server'), asyn
   await listener.close();
   await (await a.transport.listen(listener.address, a)).close();
 });
+
+test('a large batch does not hold up the batches of another link', requires('nats-server'), async () => {
+  await using server = await NatsServer.start();
+  await using a = new Node(server, 'a');
+  await using b = new Node(server, 'b');
+  const link = await linked(server, a, b);
+  link.send(Uint8Array.of(1));
+  await until(() => b.batches.length === 1, 'the first batch has arrived');
+  b.batches[0]!.link.send(Uint8Array.of(2));
+  await until(() => a.batches.length === 1, 'the reply has arrived');
+  const other = a.transport.dial('nats:b', a);
+  await until(() => a.events.length === 2, 'the second link is up');
+  link.send(new Uint8Array(8_000_000));
+  link.send(new Uint8Array(3));
+  other.send(new Uint8Array(2));
+  await until(() => b.batches.length === 4, 'all batches have arrived');
+  assert.deepEqual(
+    b.batches.map(({ batch }) => batch.length),
+    [1, 2, 8_000_000, 3],
+  );
+});

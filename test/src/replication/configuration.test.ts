@@ -22,7 +22,10 @@ test('a list in cluster.home enables replication, and a single name does not', (
   assert.equal(parse({ home: 'a' }).homes, undefined);
   assert.equal(parse({ nats: [nats[0]], replicas: 1 }).replicas, 1);
   assert.equal(
-    parse({ node: 'c' }, { dataDirectory: undefined, services: [{ code: 1, kind: 'queue', storage: 'memory', home: 'd' }] }).node,
+    parse(
+      { node: 'c' },
+      { dataDirectory: undefined, services: [{ code: 1, kind: 'queue', storage: 'memory', home: 'd' }] },
+    ).node,
     'c',
   );
 });

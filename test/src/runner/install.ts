@@ -1,7 +1,8 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { findPrograms, type Requirement, requirements } from '../support/requirements.js';
+import { CURRENT_NATS, findPrograms, type Requirement, requirements } from '../support/requirements.js';
+import { unpackFromUnstable } from './debian-unstable.js';
 import { aptCommand } from './report.js';
 
 /** Returns the Debian packages of the requirements that are not met. */
@@ -43,6 +44,11 @@ export function withoutServices(root: string, install: () => void): void {
 function run([program = '', ...args]: readonly string[]): boolean {
   const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive' };
   return spawnSync(program, args, { env, stdio: 'inherit' }).status === 0;
+}
+
+/** Downloads a current NATS server. Stable Debian releases have only an old one. */
+export function installCurrentNats(): void {
+  if (!requirements['nats-server-current'].isMet()) unpackFromUnstable('nats-server', CURRENT_NATS);
 }
 
 /** @throws Error if packages are missing and this process cannot install them. */

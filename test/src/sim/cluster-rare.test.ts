@@ -10,6 +10,7 @@ import { Stream } from '../../../dispatcher/dist/streams/stream.js';
 import { SubscriptionEntry } from '../../../subscriber-sdk/dist/subscriptions/subscription-entry.js';
 import { ClusterSimulation, type ClusterTerms } from './cluster.js';
 import { patch } from './patch.js';
+import { ScriptedCluster, SETTLED } from './scripted-cluster.js';
 
 interface RareCase {
   readonly what: string;
@@ -26,43 +27,29 @@ const ignore = () => undefined;
 
 const cases: RareCase[] = [
   {
-    what: 'a new owner receives a request before the stream has moved',
-    break: () =>
-      patch(Subscriptions, 'stream', (_self, original, args) => {
-        const restore = patch(StreamRouter, 'follow', ignore);
-        try {
-          return original(...args);
-        } finally {
-          restore();
-        }
-      }),
-    finds: /order|sequences/,
-    from: 46,
-  },
-  {
     what: 'a subscriber resumes on a node that lags behind',
     break: () => patch(SubscriptionEntry, 'take', (_self, original, args) => original(...args) || true),
     finds: /order|sequences/,
-    from: 17,
+    from: 1,
   },
   {
     what: 'a node without a lease must release many streams',
     break: () => patch(BulkTaskQueue, 'runUntil', ignore),
     finds: /one upstream/,
-    from: 13,
+    from: 34,
   },
   {
     what: 'two partitions have assigned the same sequence numbers',
     terms: { slow: true, alone: 'keep' },
     break: () => patch(ClusterHistory, 'reached', ignore),
     finds: /sequences|convergence/,
-    from: 89,
+    from: 35,
   },
   {
     what: 'the owner changes while a node keeps its upstream subscription',
-    break: () => patch(Stream, 'markBoundary', ignore),
-    finds: /without a gap or status event/,
-    from: 4,
+    break: () => patch(Stream, 'reportGap', ignore),
+    finds: /no gap|without a gap/,
+    from: 1,
   },
 ];
 
@@ -80,6 +67,63 @@ for (const { what, terms = { slow: true }, break: breakIt, finds, from } of case
 }
 
 /**
+ * Moves a stream to a node that lags behind the previous owner and is too busy to move its streams. Returns the number
+ * of responses that a subscriber at the third node receives twice.
+ */
+async function moveToBusyNode(): Promise<number> {
+  const system = new ScriptedCluster([{ code: 1 }]);
+  const { world, network, nodes } = system;
+  for (const node of ['a', 'b', 'c']) await system.start(node);
+  await system.wait(SETTLED);
+  let sent = 0;
+  const provide = (node: string) =>
+    system.provide([node], 1, function tick(subscription) {
+      if (subscription.respond(++sent)) world.later(20, () => tick(subscription));
+    });
+  const first = provide('a');
+  provide('b');
+  await system.wait(1000);
+  const { process, dispatcher } = nodes.get('b')!;
+  let params = 0;
+  while (dispatcher.cluster!.ownerOf(1, `${params}`) !== 'a') params++;
+  const received: unknown[] = [];
+  system.client('b').client.subscribe(1, { params }, () => {});
+  system.client('c').client.subscribe(1, { params }, (message) => void received.push(message.json()));
+  await system.wait(1000);
+  for (const wire of network.wires) {
+    if (wire.dialler === process && wire.acceptor.name === 'a') wire.toDialler.spike = 1500;
+  }
+  await system.wait(300);
+  const { bulkTasks } = dispatcher.core;
+  const until = world.now + 2000;
+  const resume = bulkTasks.resume.bind(bulkTasks);
+  bulkTasks.resume = (...args) => world.now >= until && resume(...args);
+  for (const wire of [...network.wires]) if (wire.dialler === first) network.break(wire, 1);
+  first.kill();
+  await system.wait(1900);
+  assert.ok(received.length > 0);
+  return received.length - new Set(received).size;
+}
+
+test('a new owner that receives a request before the stream has moved sends no response twice', async () => {
+  assert.equal(await moveToBusyNode(), 0);
+});
+
+test('canary: detects a new owner that serves a request before the stream has moved', async (t) => {
+  t.after(
+    patch(Subscriptions, 'stream', (_self, original, args) => {
+      const restore = patch(StreamRouter, 'follow', ignore);
+      try {
+        return original(...args);
+      } finally {
+        restore();
+      }
+    }),
+  );
+  assert.ok((await moveToBusyNode()) > 0);
+});
+
+/**
  * Isolates two nodes while the third restarts and begins a new history, then reconnects the two nodes one at a time.
  */
 async function startNewHistory(): Promise<void> {
@@ -91,7 +135,7 @@ async function startNewHistory(): Promise<void> {
     () => log.cut('b'),
     () => sim.stop(sim.nodes.get('a')!),
     () => {
-      for (const watcher of sim.watchers) watcher.gaps = 0;
+      for (const watcher of sim.watchers) watcher.restarts = 0;
       log.restore('b');
     },
     () => log.restore('c'),
@@ -103,7 +147,7 @@ async function startNewHistory(): Promise<void> {
   await sim.converge();
   await sim.flows();
   assert.ok(
-    sim.watchers.every(({ gaps }) => gaps > 0),
+    sim.watchers.every(({ restarts }) => restarts > 0),
     'every subscriber is notified that its history is lost',
   );
 }

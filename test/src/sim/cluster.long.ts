@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { ClusterSimulation, type ClusterTerms } from './cluster.js';
 
 const SEEDS = Number(process.env.CLUSTER_SEEDS ?? 300);
-const kinds: ClusterTerms[] = [{}, { slow: true }, { alone: 'keep' }, { slow: true, alone: 'keep' }];
+const kinds: ClusterTerms[] = [{}, { wipes: true }, { slow: true }, { alone: 'keep' }, { slow: true, alone: 'keep' }];
 
 for (const terms of kinds) {
   test(`a cluster with ${JSON.stringify(terms)} passes ${SEEDS} seeds`, async () => {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Type } from '@trunkline/proto';
 import { Fence } from '../../../dispatcher/dist/cluster/membership/fence.js';
+import { Membership } from '../../../dispatcher/dist/cluster/membership/membership.js';
 import { OwnLease } from '../../../dispatcher/dist/cluster/membership/own-lease.js';
 import { PastOwners } from '../../../dispatcher/dist/cluster/membership/past-owners.js';
 import { ClusterHistory } from '../../../dispatcher/dist/cluster/streams/cluster-history.js';
@@ -28,6 +29,15 @@ async function firstFailure(seeds = SEEDS, terms: ClusterTerms = {}): Promise<un
 
 test('each stream has one upstream subscription while nodes stop, pause or lose the lease store', async () => {
   assert.equal(await firstFailure(), undefined);
+});
+
+test('each stream has one upstream subscription while the lease store loses all leases', async () => {
+  assert.equal(await firstFailure(4, { wipes: true }), undefined);
+});
+
+test('canary: detects a node that does not wait for vanished leases to expire', async (t) => {
+  t.after(patch(Membership, 'outwaitLostLeases', () => undefined));
+  assert.match(String(await firstFailure(60, { wipes: true })), /one upstream/);
 });
 
 test('canary: detects an owner that does not wait for the previous owner', async (t) => {
@@ -84,14 +94,15 @@ const reported = ({ watchers }: ClusterSimulation) =>
     stale: 0,
   });
 
-test('a rolling restart causes no gap and no stale stream', async () => {
+test('a rolling restart reports each handover as a gap and causes no stale stream', async () => {
   const sim = await calm({ keep: { ring: 1000 } });
   for (const node of [...sim.nodes.values()]) {
     sim.stop(node);
     await sim.world.run(sim.world.now + 10_000);
     await sim.converge();
   }
-  assert.deepEqual(reported(sim), { gaps: 0, stale: 0 });
+  assert.equal(reported(sim).stale, 0);
+  assert.ok(sim.watchers.every(({ gaps }) => gaps > 0));
 });
 
 test('a subscriber of a killed node resumes on another node without loss or a new upstream subscription', async () => {

@@ -2,6 +2,7 @@ import { Dispatcher } from '@trunkline/dispatcher';
 import { Connection, silentLog } from '@trunkline/proto';
 import { Provider } from '@trunkline/publisher/core';
 import { Client, type Subscription } from '@trunkline/subscriber/core';
+import { isOtherTerm } from '../../../dispatcher/dist/cluster/streams/clustered-stream.js';
 import { joinCluster } from '../../../dispatcher/dist/join-cluster.js';
 import { configure } from '../support/memory-dispatcher.js';
 import { SimProcess, SimulatedRuntime, Violation } from '../support/simulated-runtime.js';
@@ -53,10 +54,14 @@ class Watcher {
   private marked = false;
   /** Sequence number at the latest acceptance. The retained responses may end before this number. */
   private joined = 0;
+  /** Sequence number at which the latest gap ends. A gap precedes a snapshot that it lies within. */
+  private gapEnd = 0;
   count = 0;
   /** Number of gap events. `stale` counts the stale events. */
   gaps = 0;
   stale = 0;
+  /** Number of gap events that report a new history. */
+  restarts = 0;
 
   constructor(
     readonly subscription: Subscription,
@@ -71,13 +76,17 @@ class Watcher {
     });
     subscription.on('accepted', ({ sequence }) => {
       this.joined = sequence;
+      // A retained last value may come from a previous owner, and nothing that follows it is owed to a new subscriber.
+      if (!keepsAll && this.count === 0) this.gapEnd = sequence;
     });
     subscription.on('end', ({ code }) => fail('ends', `${params} ended: ${code}`));
-    subscription.on('gap', ({ count }) => {
+    subscription.on('gap', ({ last, reason }) => {
       this.reported = true;
       this.gaps++;
-      // A gap with count 0 means that all nodes were down and a new history has begun.
-      if (count === 0) this.sequence = 0;
+      if (reason === 'history lost') this.restarts++;
+      this.gapEnd = last || this.joined;
+      // A gap without a position means that all nodes were down and a new history has begun.
+      if (last === 0) this.sequence = 0;
     });
     subscription.on('message', (message) => {
       const body = message.json() as Body;
@@ -90,6 +99,8 @@ class Watcher {
         fail('losses', `${what}, and no gap`);
       if (message.sequence > Math.max(this.sequence, this.joined) + 1 && !this.reported && !this.marked)
         fail('sequences', `${message.sequence} after ${this.sequence} without a gap or status event, ${what}`);
+      if (this.sequence > 0 && isOtherTerm(this.sequence, message.sequence) && this.gapEnd <= this.sequence)
+        fail('handover', `the owner has changed without a gap, ${what}`);
       this.marked = false;
       this.last = body;
       this.sequence = message.sequence;
@@ -109,6 +120,8 @@ export interface ClusterTerms {
    * machine.
    */
   readonly slow?: boolean;
+  /** Whether the faults include the loss of all leases. */
+  readonly wipes?: boolean;
   /** Further services, which the simulation itself does not use. */
   readonly services?: readonly object[];
 }
@@ -268,7 +281,16 @@ export class ClusterSimulation {
     const { world, log, network } = this;
     const { dice } = world;
     const node = this.nodes.get(dice.pick(NODES))!;
-    const kind = dice.pick(['kill', 'power', 'freeze', 'cut', 'cut', 'break', 'stop']);
+    const kind = dice.pick([
+      'kill',
+      'power',
+      'freeze',
+      'cut',
+      'cut',
+      'break',
+      'stop',
+      ...(this.terms.wipes ? ['wipe'] : []),
+    ]);
     // An isolated node releases its streams within `grace`, which a paused node cannot do, so the two faults are never
     // combined.
     if ((kind === 'freeze' && log.isCut(node.name)) || (kind === 'cut' && node.process.paused)) return;
@@ -285,6 +307,7 @@ export class ClusterSimulation {
         if (wire.dialler.name === node.process.name && wire.acceptor.name !== 'provider') network.break(wire, 1);
       }
     } else if (kind === 'stop') this.stop(node);
+    else if (kind === 'wipe') log.wipe();
     else if (node.process.alive) {
       if (kind === 'power') log.vanish(node.name);
       else {

@@ -15,6 +15,8 @@ interface Entry {
 /** A simulated lease store: one ordered log of changes that reaches each node with a delay. */
 export class LeaseLog {
   readonly entries: Entry[] = [];
+  /** Number of times that the store was wiped. */
+  wipes = 0;
   private readonly readers = new Map<string, SimLeaseStore>();
 
   constructor(
@@ -36,6 +38,17 @@ export class LeaseLog {
 
   restore(node: string): void {
     this.readers.get(node)?.restore();
+  }
+
+  /** Deletes all leases without notice. A node finds out when it next writes or reconnects. */
+  wipe(): void {
+    this.entries.length = 0;
+    this.wipes++;
+  }
+
+  /** Whether a node that has held a lease is connected. */
+  get hasMembers(): boolean {
+    return [...this.readers.values()].some(({ isConnected, hasWritten }) => isConnected && hasWritten);
   }
 
   wait(): number {
@@ -78,6 +91,9 @@ export class SimLeaseStore implements LeaseStore {
   vanished = false;
   private events: LeaseEvents | undefined = undefined;
   isCut = false;
+  hasWritten = false;
+  /** Number of wipes of the store that the node knows of. */
+  private wipes = 0;
   private closed = false;
   /** Index of the next log entry to deliver to the node. */
   private next = 0;
@@ -97,15 +113,27 @@ export class SimLeaseStore implements LeaseStore {
     this.events = events;
     this.arrive(() => {
       events.onConnected();
-      const leases = new Map<string, Entry>();
-      for (const entry of this.log.entries) leases.set(entry.node, entry);
-      this.next = this.log.entries.length;
-      const newest = [...leases.values()].sort((a, b) => a.revision - b.revision);
-      for (const { node, revision, lease } of newest) if (lease !== undefined) events.onLease(node, revision, lease);
-      events.onComplete();
-      this.pump();
+      this.load(events);
       this.reportAbsent();
     });
+  }
+
+  private load(events: LeaseEvents): void {
+    const { entries, wipes, hasMembers } = this.log;
+    const leases = new Map<string, Entry>();
+    for (const entry of entries) leases.set(entry.node, entry);
+    this.next = entries.length;
+    this.wipes = wipes;
+    const newest = [...leases.values()].sort((a, b) => a.revision - b.revision);
+    for (const { node, revision, lease } of newest) if (lease !== undefined) events.onLease(node, revision, lease);
+    events.onComplete(entries.length === 0 && hasMembers && !this.hasWritten);
+    this.pump();
+  }
+
+  private reloadIfWiped(): void {
+    if (this.wipes === this.log.wipes) return;
+    this.events!.onReset();
+    this.load(this.events!);
   }
 
   /** Schedules a callback on the node, after all events that are already in flight. */
@@ -120,7 +148,7 @@ export class SimLeaseStore implements LeaseStore {
     if (this.events === undefined || !this.isConnected) return;
     this.arrive(() => {
       const entry = this.log.entries[this.next];
-      if (entry === undefined) return;
+      if (entry === undefined || this.wipes !== this.log.wipes) return;
       this.next++;
       this.events!.onLease(entry.node, entry.revision, entry.lease);
       this.pump();
@@ -147,13 +175,17 @@ export class SimLeaseStore implements LeaseStore {
   restore(): void {
     if (!this.isCut) return;
     this.isCut = false;
-    this.arrive(() => this.events?.onConnected());
+    this.arrive(() => {
+      this.events?.onConnected();
+      if (this.events !== undefined) this.reloadIfWiped();
+    });
     this.pump();
   }
 
   write(lease: Lease, previous: number): Promise<number> {
     return this.change(lease, previous).then((revision) => {
       if (revision === 0) throw new Error('the revision is outdated');
+      this.hasWritten = true;
       return revision;
     });
   }
@@ -164,20 +196,22 @@ export class SimLeaseStore implements LeaseStore {
 
   /** Simulates a write as a request and a reply, either of which can be lost. */
   private change(what: Lease | { readonly node: string }, previous: number): Promise<number> {
-    const { log, process } = this;
+    const { log, process, wipes } = this;
     const { world } = log;
     return new Promise((resolve, reject) => {
       world.later(WRITE_TIMEOUT, () => reject(new Error('the lease write timed out')), process);
       if (!this.isConnected) return;
       world.later(log.wait(), () => {
         if (!this.isConnected) return;
+        if (wipes !== log.wipes) {
+          this.arrive(() => this.reloadIfWiped());
+          return;
+        }
         const revision = log.append(what.node, 'incarnation' in what ? what : undefined, previous);
         world.later(log.wait(), () => this.isConnected && resolve(revision), process);
       });
     });
   }
-
-  setDisplaced(): void {}
 
   async close(): Promise<void> {
     this.closed = true;

@@ -1,12 +1,18 @@
 import { spawn } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { RunningCommand } from './command.js';
 import { freePort } from './process-system.js';
-import { SERVER_PATH } from './requirements.js';
+import { CURRENT_NATS, SERVER_PATH } from './requirements.js';
 
-const HERE = { ip: '127.0.0.1', program: 'nats-server' };
+const HERE = { ip: '127.0.0.1', program: process.env.NATS_SERVER ?? 'nats-server' };
+
+/** The NATS releases to test with. Pass `requirement` to `requires`, and `host` to `NatsServer.start`. */
+export const NATS_RELEASES = [
+  { name: 'installed NATS', requirement: 'nats-server', host: HERE },
+  { name: 'current NATS', requirement: 'nats-server-current', host: { ...HERE, program: CURRENT_NATS } },
+] as const;
 
 /** A nats-server process with JetStream, on a free port and with a temporary store folder. */
 export class NatsServer implements AsyncDisposable {
@@ -19,10 +25,13 @@ export class NatsServer implements AsyncDisposable {
     private readonly host: typeof HERE,
   ) {}
 
-  /** @param more Additional lines for the server's configuration file. */
-  static async start(more = '', port?: number, host = HERE): Promise<NatsServer> {
+  /**
+   * @param more Additional lines for the server's configuration file.
+   * @param domain The server's JetStream domain.
+   */
+  static async start(more = '', port?: number, host = HERE, domain?: string): Promise<NatsServer> {
     const server = new NatsServer(port ?? (await freePort()), host);
-    const store = `jetstream { store_dir: "${join(server.folder, 'store')}", max_file_store: 100MB }`;
+    const store = `jetstream { store_dir: "${join(server.folder, 'store')}", max_file_store: 100MB${domain === undefined ? '' : `, domain: ${domain}`} }`;
     writeFileSync(server.file, `listen: "${host.ip}:${server.port}"\n${store}\n${more}\n`);
     try {
       await server.start();
@@ -51,6 +60,23 @@ export class NatsServer implements AsyncDisposable {
   async kill(): Promise<void> {
     await this.running?.kill('SIGKILL');
     this.running = undefined;
+  }
+
+  /** The log of the running server process. */
+  get log(): string {
+    return this.running?.err ?? '';
+  }
+
+  /** Copies the store. Returns a function that kills the server and starts it again with the copy. */
+  saveStore(): () => Promise<void> {
+    const [store, copy] = [join(this.folder, 'store'), join(this.folder, 'copy')];
+    cpSync(store, copy, { recursive: true });
+    return async () => {
+      await this.kill();
+      rmSync(store, { recursive: true });
+      cpSync(copy, store, { recursive: true });
+      await this.start();
+    };
   }
 
   /** Pauses or resumes the server. A paused server keeps its connections open but does not respond. */

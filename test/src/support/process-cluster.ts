@@ -29,6 +29,8 @@ interface ProcessClusterOptions {
   readonly direct?: boolean;
   /** An existing NATS server to use. By default, the cluster starts a server. */
   readonly nats?: NatsServer;
+  /** `USER:PASSWORD` for the NATS server. */
+  readonly login?: string;
 }
 
 /** Timeout for cluster tests, in milliseconds. Several dispatchers on a busy machine are slow. */
@@ -48,7 +50,12 @@ export class ProcessCluster implements AsyncDisposable {
     private readonly bind: string,
     private readonly options: ProcessClusterOptions,
   ) {
-    this.observer = new TestMember(nats, 'observer');
+    this.observer = new TestMember(this.natsUrl, 'observer');
+  }
+
+  private get natsUrl(): string {
+    const { login } = this.options;
+    return login === undefined ? this.nats.url : this.nats.url.replace('//', `//${login}@`);
   }
 
   static async start(options: ProcessClusterOptions = {}): Promise<ProcessCluster> {
@@ -83,7 +90,7 @@ export class ProcessCluster implements AsyncDisposable {
       cluster: {
         name: 'test',
         node,
-        nats: [this.nats.url],
+        nats: [this.natsUrl],
         ...(direct === true && { address }),
         ...cluster,
         ...more,
@@ -161,7 +168,7 @@ export class ProcessCluster implements AsyncDisposable {
 }
 
 /** Waits until every subscription has received another message. */
-export async function flowing(seen: readonly Seen[], what: string): Promise<void> {
+export async function flowing(seen: readonly Pick<Seen, 'count'>[], what: string): Promise<void> {
   const before = seen.map(({ count }) => count);
   await until(() => seen.every(({ count }, index) => count > before[index]!), what, LIMIT);
 }

@@ -25,6 +25,8 @@ export const postgresPath = (): string =>
     .map((version) => join(POSTGRES_VERSIONS, version, 'bin'))
     .concat(SERVER_PATH)
     .join(delimiter);
+/** Path of a current NATS release, with which the tests that depend on the behavior of NATS run a second time. */
+export const CURRENT_NATS = process.env.NATS_SERVER_CURRENT ?? join(repository, 'node_modules/.cache/nats-server');
 /** Environment variable that turns a missing requirement into an error. The runner sets it for `--require-all`. */
 export const REQUIRE_ALL_VARIABLE = 'TRUNKLINE_TEST_REQUIRE_ALL';
 /** Start of the skip reason of a test with missing requirements. Their comma-separated names follow. */
@@ -113,6 +115,10 @@ export const requirements = {
   protoc: programs(['protoc'], ['protobuf-compiler']),
   'amqp-tools': programs(['amqp-publish'], ['amqp-tools']),
   'nats-server': programs(['nats-server'], ['nats-server'], SERVER_PATH),
+  'nats-server-current': {
+    isMet: () => isExecutable(CURRENT_NATS),
+    remedy: 'set NATS_SERVER_CURRENT to the path of nats-server 2.15 or later, or run the tests with --install',
+  },
   'redis-server': programs(['redis-server'], ['redis-server'], SERVER_PATH),
   nginx: programs(['nginx'], ['nginx'], SERVER_PATH),
   haproxy: programs(['haproxy'], ['haproxy'], SERVER_PATH),

@@ -7,7 +7,17 @@ import type { LivePrincipals } from '../../access/live-principals.js';
 import type { BrokerPort } from '../broker/ports.js';
 
 /** A client's socket, or a tunnel from the cluster node that the client is connected to. */
-export type ClientSocket = Duplex & Pick<Socket, 'localAddress' | 'localPort'>;
+export type ClientSocket = Duplex & Pick<Socket, 'localAddress' | 'localPort'> & { readonly entry?: EntryNode };
+
+/** The cluster node that accepted a tunneled connection. Its access rules apply in addition to the local ones. */
+export interface EntryNode {
+  readonly role: Principal['role'];
+  /** Resolves with whether the node accepts the login. `holder` is then notified of later changes. */
+  logIn(
+    login: AmqpLogin,
+    holder: { permissionsChanged(): void; accessRevoked(reason: string): void },
+  ): Promise<boolean>;
+}
 
 /** An authenticated AMQP user. */
 export interface AmqpUser {

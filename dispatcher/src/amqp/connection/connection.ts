@@ -8,7 +8,7 @@ import { EMPTY_TABLE, type FieldTable } from '../codec/table.js';
 import { AmqpPermissions } from '../permissions.js';
 import { methodIn, replyText } from './channel.js';
 import { type ChannelHost, Channels } from './channels.js';
-import type { AmqpSettings, ClientSocket } from './connection-settings.js';
+import type { AmqpLogin, AmqpSettings, AmqpUser, ClientSocket } from './connection-settings.js';
 import { FRAME_EXTRA, FRAME_HEAD, FRAME_TYPE, FrameDecoder, type FrameSink } from './frames.js';
 import {
   capabilitiesOf,
@@ -272,16 +272,22 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, P
 
   private async logIn(user: string, password: string): Promise<void> {
     const { mechanism, peer } = this;
-    const found = await this.settings.logIn({ mechanism, user, password, peer });
+    const found = await this.authenticate({ mechanism, user, password, peer });
     if (this.phase !== 'login' || this.output.closed) return;
     if (found === undefined) {
       this.refuse();
       return;
     }
     this.login = this.settings.principals.add(found.principal, this);
-    this.permissions = new AmqpPermissions(found.name, this.login, peer, this.settings.audit);
+    this.permissions = new AmqpPermissions(found.name, this.login, peer, this.settings.audit, this.socket.entry);
     this.transition('tune');
     this.output.method(0, 'connection.tune', TUNE);
+  }
+
+  private async authenticate(login: AmqpLogin): Promise<AmqpUser | undefined> {
+    const found = await this.settings.logIn(login);
+    const { entry } = this.socket;
+    return found === undefined || entry === undefined || (await entry.logIn(login, this)) ? found : undefined;
   }
 
   private refuse(): void {
@@ -336,7 +342,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, P
     if (previous !== undefined) await previous;
     if (this.phase === 'running' && this.login!.current.by === 'signature') {
       const password = typeof secret === 'string' ? secret : '';
-      const found = await this.settings.logIn({ mechanism, user: this.permissions!.user, password, peer });
+      const found = await this.authenticate({ mechanism, user: this.permissions!.user, password, peer });
       if (found === undefined) throw new AmqpError('NOT_ALLOWED', 'the new secret was rejected');
       if (!this.login!.renew(found.principal)) {
         this.permissions!.denied('renew', found.name);
@@ -348,13 +354,13 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, P
 
   permissionsChanged(): void {
     if (this.phase !== 'running') return;
-    if (!this.login!.current.role.mayEnter(this.vhost)) this.accessRevoked('the role has changed');
+    if (!this.permissions!.mayEnter(this.vhost)) this.accessRevoked('the role has changed');
     else for (const channel of this.channels) this.guard(() => channel.permissionsChanged());
   }
 
   accessRevoked(reason: string): void {
     if (this.phase === 'closing' || this.phase === 'closed') return;
-    this.permissions!.denied('revoke', reason, 'UNAUTHENTICATED');
+    this.permissions?.denied('revoke', reason, 'UNAUTHENTICATED');
     this.close(new AmqpError('CONNECTION_FORCED', `access was revoked: ${reason}`), 0);
   }
 

@@ -19,6 +19,11 @@ export class FormerNodes {
     if (this.gone.size > MAX_SHOWN) this.gone.delete(oldest!);
   }
 
+  /** Whether the node has left after a handover and has not returned. */
+  hasLeft(node: string): boolean {
+    return this.gone.get(node)?.state === 'left';
+  }
+
   all(now: number): NodeState[] {
     return [...this.gone.values()].filter(({ since }) => now - since < SHOWN_FOR);
   }

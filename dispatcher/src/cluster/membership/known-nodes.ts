@@ -1,4 +1,5 @@
 import type { ClusterOptions, Lease } from '../ports.js';
+import { requestHash, spans } from './owner-table.js';
 
 /** A cluster node that holds a lease. */
 export interface KnownNode {
@@ -39,6 +40,16 @@ export class KnownNodes {
   /** Yields the leases of all other nodes. */
   *others(): Generator<Lease> {
     for (const { lease } of this.nodes.values()) if (lease.node !== this.cluster.node) yield lease;
+  }
+
+  /** Whether another node is completing the request although it no longer owns it. */
+  isFinishing(code: number, params: string): boolean {
+    for (const { lease } of this.nodes.values()) {
+      const { finishing, node } = lease;
+      if (finishing === undefined || finishing.length === 0 || node === this.cluster.node) continue;
+      if (spans(finishing, requestHash(code, params))) return true;
+    }
+    return false;
   }
 
   clear(): void {

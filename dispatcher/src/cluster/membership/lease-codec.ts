@@ -15,9 +15,17 @@ const fields: Readonly<Record<keyof Lease, (value: unknown) => boolean>> = {
   addresses: (value) => Array.isArray(value) && value.every(isText),
   key: isText,
   table: isText,
+  access: optional(isText),
   version: isText,
-  replica: (value) => value === undefined || isReplicaStatus(value),
+  replica: optional(isReplicaStatus),
+  protocol: optional(isCount),
+  finishing: optional(isRanges),
 };
+
+/** Returns a validator for a field that older nodes do not write. */
+function optional(isValid: (value: unknown) => boolean): (value: unknown) => boolean {
+  return (value) => value === undefined || isValid(value);
+}
 
 function isText(value: unknown): boolean {
   return typeof value === 'string';

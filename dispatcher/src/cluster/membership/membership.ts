@@ -35,8 +35,8 @@ export interface MembershipOptions {
    */
   readonly onOwners: (change: number) => void;
   /**
-   * Called when other nodes have unsubscribed from the providers of reassigned streams. This node can then subscribe as
-   * the new owner.
+   * Called when waiting streams should be retried, because other nodes have unsubscribed from the providers of
+   * reassigned streams or have reloaded their configuration.
    */
   readonly onReleased: () => void;
   /** Called when another process has taken this node's name. */
@@ -143,7 +143,7 @@ export class Membership implements LeaseEvents, TimerOwner {
 
   /** Whether the stream's previous owner node may still be subscribed at a provider. */
   mayBeHeld(code: number, params: string): boolean {
-    return this.past.waiting && this.past.mayBeHeld(code, params);
+    return (this.past.waiting && this.past.mayBeHeld(code, params)) || this.nodes.isFinishing(code, params);
   }
 
   /** Whether a node is still handing over streams that the latest membership change assigned to other nodes. */
@@ -203,8 +203,11 @@ export class Membership implements LeaseEvents, TimerOwner {
     else {
       if (!this.pending) this.acted = revision;
       if (before?.acted !== lease?.acted) this.released();
+      const mayUnblock = before?.table !== lease?.table || before?.finishing?.join() !== lease?.finishing?.join();
+      if (mayUnblock && !isOwn) this.options.onReleased();
     }
-    if (isOwn && lease !== undefined && lease.acted >= this.leavingSince) this.finishLeaving();
+    if (isOwn && lease !== undefined && lease.acted >= this.leavingSince && !lease.finishing?.length)
+      this.finishLeaving();
   }
 
   /** @param isNew True if this node has just joined and does not know the previous owners of streams. */
@@ -264,7 +267,7 @@ export class Membership implements LeaseEvents, TimerOwner {
     this.displaced = displaced;
     const { log, cluster, onDisplaced } = this.options;
     const { node, members } = cluster;
-    members.setDisplaced(displaced);
+    members.setDisplaced?.(displaced);
     if (!displaced) {
       log.info({ node }, 'the name of this node is free again: rejoining');
       return;
@@ -377,8 +380,11 @@ export class Membership implements LeaseEvents, TimerOwner {
 
   // ---- Leaving ----
 
-  /** Hands over this node's streams. Resolves when the handover is published, or after one lease duration. */
-  leave(): Promise<void> {
+  /**
+   * Hands over this node's streams. Resolves when the handover is published, or after a timeout.
+   * @param finishing Time allowed for requests in progress, in ms, in addition to one lease duration.
+   */
+  leave(finishing = 0): Promise<void> {
     return new Promise((resolve) => {
       this.onLeft = resolve;
       if (this.state !== 'member' || !this.connected) {
@@ -386,7 +392,7 @@ export class Membership implements LeaseEvents, TimerOwner {
         return;
       }
       this.move('leaving');
-      this.leavesUntil = this.now() + this.options.cluster.lease;
+      this.leavesUntil = this.now() + this.options.cluster.lease + finishing;
       this.own.leave();
     });
   }

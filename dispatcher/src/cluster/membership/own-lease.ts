@@ -10,7 +10,10 @@ const RETRY_FRACTION = 1 / 5;
 const SHARE_STEP_MS = 500;
 
 /** The lease fields that describe this dispatcher. */
-export type SelfDescription = Pick<Lease, 'codes' | 'silent' | 'table' | 'version' | 'key' | 'replica'>;
+export type SelfDescription = Pick<
+  Lease,
+  'codes' | 'silent' | 'table' | 'access' | 'version' | 'key' | 'protocol' | 'finishing' | 'replica'
+>;
 
 /** The lease fields that report which membership changes this node has processed. */
 export type NodeProgress = Pick<Lease, 'acted' | 'term' | 'history'>;

@@ -20,6 +20,9 @@ export function hashOf(text: string): number {
   return hash >>> 0;
 }
 
+/** Returns the hash that identifies a request on all nodes. */
+export const requestHash = (code: number, params: string): number => hashOf(`${code} ${params}`);
+
 /** The MurmurHash3 finalizer, which spreads small input differences over all 32 bits. */
 function mix(hash: number): number {
   let mixed = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);

@@ -2,8 +2,8 @@ import type { Log } from '@trunkline/proto';
 import type { Lease } from '../ports.js';
 import { spans } from './owner-table.js';
 
-/** Maximum number of service code ranges that a node advertises in its lease. */
-const MAX_RANGES = 1000;
+/** Maximum number of ranges in one field of a lease. */
+export const MAX_RANGES = 1000;
 
 export interface ServedRange {
   readonly from: number;
@@ -80,7 +80,7 @@ export class ServedCodes {
 }
 
 /** Sorts ranges and merges overlapping or adjacent ranges. */
-function joinedRanges(ranges: readonly ServedRange[]): number[] {
+export function joinedRanges(ranges: readonly ServedRange[]): number[] {
   const joined: number[] = [];
   for (const { from, to } of [...ranges].sort((a, b) => a.from - b.from)) {
     const last = joined.length - 1;

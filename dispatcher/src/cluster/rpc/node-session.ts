@@ -25,7 +25,7 @@ const NO_ROUTE_TIMEOUT_MS = 1000;
 const NO_SESSION_TIMEOUT_MS = 5000;
 
 /** Message types between nodes. They reuse the range of application-defined types (PROTOCOL.md §23.2). */
-export const NodeType = { CALL: 128, ANSWER: 129, FAILED: 130, OPEN: 131, BYTES: 132, STOP: 133 } as const;
+export const NodeType = { CALL: 128, ANSWER: 129, FAILED: 130, OPEN: 131, BYTES: 132, STOP: 133, ACCESS: 134 } as const;
 
 /** Dependencies for connecting to other nodes. */
 export interface NodeNetwork {

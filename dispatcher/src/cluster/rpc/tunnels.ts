@@ -22,6 +22,8 @@ export interface TunnelEvents {
 /** A bidirectional byte stream between two nodes. Each tunnel has a dedicated session and closes with that session. */
 export class Tunnel {
   events: TunnelEvents | undefined = undefined;
+  /** Receives the text that the other node has passed to `sendAccess`. */
+  onAccess: (text: string) => void = () => {};
   private readonly waiting = new SendQueue();
   /** Bytes received under backpressure, for which credit has not been returned yet. */
   private owed = 0;
@@ -42,6 +44,13 @@ export class Tunnel {
     }
   }
 
+  /** Sends a message about the client's access, in order with the bytes. Older nodes do not understand it. */
+  sendAccess(text: string): void {
+    if (this.session.state !== 'open') return;
+    const bytes = singleMessage({ type: NodeType.ACCESS }, new TextEncoder().encode(text));
+    this.waiting.send(this.session, { bytes, count: 1 });
+  }
+
   stop(): void {
     this.session.sendEncoded(singleMessage({ type: NodeType.STOP }));
   }
@@ -58,6 +67,11 @@ export class Tunnel {
   // ---- Session events ----
 
   receive(message: Uint8Array): void {
+    if (message[OFFSET.type] === NodeType.ACCESS) {
+      this.session.consume(message.length);
+      this.onAccess(new TextDecoder().decode(message.subarray(bodyStart(message, 0))));
+      return;
+    }
     this.owed += message.length;
     if (message[OFFSET.type] === NodeType.STOP) this.events?.onStop();
     else if (this.events?.onBytes(message.subarray(bodyStart(message, 0))) !== false) this.resume();
@@ -112,7 +126,7 @@ export class Tunnels {
     return () => (tunnel ?? link).close();
   }
 
-  /** Handles OPEN, BYTES and STOP from another node. */
+  /** Handles the tunnel messages from another node. */
   receive(session: Session, message: Uint8Array): void {
     const known = this.accepted.get(session);
     if (known !== undefined) known.receive(message);

@@ -4,8 +4,8 @@ import type { SharedHistory } from '../../streams/placement.js';
 import type { Registry } from '../../streams/registry.js';
 import type { Stream } from '../../streams/stream.js';
 import { bytesOf, type Membership } from '../membership/membership.js';
-import { hashOf } from '../membership/owner-table.js';
-import { clustered, isOtherTerm, TERM } from './clustered-stream.js';
+import { requestHash } from '../membership/owner-table.js';
+import { clustered, TERM } from './clustered-stream.js';
 import { NodeRelay } from './node-relay.js';
 
 /**
@@ -19,7 +19,6 @@ const MAX_TERMS_AHEAD = 10_000;
  * decrease (PROTOCOL.md M-134).
  */
 export class ClusterHistory implements SharedHistory {
-  readonly isOtherTerm = isOtherTerm;
   /** Streams that this node owns and requests from providers. */
   private readonly taken = new WeakSet<Stream>();
   private readonly ahead = new WeakMap<Stream, number>();
@@ -38,7 +37,7 @@ export class ClusterHistory implements SharedHistory {
 
   epochOf({ code, params }: Pick<Stream, 'code' | 'params'>): Uint8Array {
     const { epoch } = this;
-    const request = hashOf(`${code} ${params}`);
+    const request = requestHash(code, params);
     for (let index = 0; index < 4; index++) epoch[8 + index] = request >>> (8 * index);
     return epoch;
   }
@@ -52,7 +51,8 @@ export class ClusterHistory implements SharedHistory {
     if (this.taken.has(stream)) return;
     this.taken.add(stream);
     clustered(stream).ownerChanged();
-    clustered(stream).skipTo(Math.max(this.membership.term * TERM, this.highest));
+    // Skip at least one number, so that every earlier position lies before the new upstream subscription.
+    clustered(stream).restartAt(Math.max(this.membership.term * TERM, this.highest + 1, stream.sequence + 1));
     this.reached(stream, this.furthest(stream));
   }
 

@@ -1,11 +1,14 @@
-import { OFFSET, readU32, readU53 } from '@trunkline/proto';
+import { Flag, OFFSET, type payload, readU32, readU53, singleMessage, Type } from '@trunkline/proto';
 import type { Upstream } from '../../providers/upstream.js';
 import type { SpecialLane } from '../../streams/lane.js';
 import type { StreamMember } from '../../streams/member.js';
 import type { StreamClusterState } from '../../streams/placement.js';
+import type { Recorder } from '../../streams/recorder.js';
 import type { Stream } from '../../streams/stream.js';
 import { isNode } from '../node-credentials.js';
 import { GroupShares } from './group-shares.js';
+import { NodeProvider } from './node-provider.js';
+import type { NodeRelay } from './node-relay.js';
 
 /**
  * Size of a block of sequence numbers. Each new owner node of a stream starts a higher block, so sequence numbers never
@@ -28,9 +31,17 @@ const NO_NODES: readonly StreamMember[] = [];
 export class ClusteredStream implements StreamClusterState {
   nodes = NO_NODES;
   skipped = 0;
+  continuousSince = 0;
+  /** Number of local subscribers with the overflow policy `block`. */
+  blocking = 0;
+  /** Sequence number up to which the retained keys were deleted after a provider restart, or 0. */
+  private forgottenUpTo = 0;
   private groupShares: GroupShares | undefined = undefined;
 
-  constructor(private readonly stream: Stream) {}
+  constructor(
+    private readonly stream: Stream,
+    private readonly recorder: Recorder,
+  ) {}
 
   get shares(): GroupShares {
     this.groupShares ??= new GroupShares(this.stream, this);
@@ -40,11 +51,37 @@ export class ClusteredStream implements StreamClusterState {
   countMember(member: StreamMember, change: 1 | -1): boolean {
     if (!isNode(member.peer)) {
       if (member.lane.isGroup) this.shares.membersChanged(member.lane as SpecialLane);
+      if (member.overflow === 'block') this.countBlocking(change);
       return false;
     }
     this.nodes = change === 1 ? [...this.nodes, member] : this.nodes.filter((node) => node !== member);
     this.groupShares?.nodesChanged();
     return true;
+  }
+
+  /** Tells the owner node when the first subscriber with the policy `block` joins and when the last one leaves. */
+  private countBlocking(change: 1 | -1): void {
+    this.blocking += change;
+    if (this.blocking !== (change === 1 ? 1 : 0)) return;
+    for (const upstream of this.stream.upstreams) {
+      const { provider } = upstream;
+      if (provider instanceof NodeProvider) (provider.relay as NodeRelay).sendBlocking(upstream, this.blocking);
+    }
+  }
+
+  accepted(member: StreamMember, { sequence }: payload.Start): void {
+    if (sequence > 0 && this.forgottenUpTo > 0 && isNode(member.peer)) this.sendForgotten(member);
+  }
+
+  keysForgotten(upTo: number): void {
+    this.forgottenUpTo = upTo;
+    for (const node of this.nodes) if (node.answered) this.sendForgotten(node);
+  }
+
+  private sendForgotten(node: StreamMember): void {
+    const { code, lane } = node;
+    const sequence = this.forgottenUpTo;
+    node.sendControl(singleMessage({ type: Type.POSITION, flags: Flag.REMOVED, code, line: lane.line, sequence }));
   }
 
   /**
@@ -61,10 +98,30 @@ export class ClusteredStream implements StreamClusterState {
    */
   reach(sequence: number, count = 0): void {
     const { stream } = this;
-    if (sequence > stream.sequence && isOtherTerm(stream.sequence, sequence)) stream.markBoundary();
+    if (sequence > stream.sequence && isOtherTerm(stream.sequence, sequence))
+      this.interrupt(sequence - (sequence % TERM));
     const distance = Math.max(0, sequence - stream.sequence);
     this.skipped += distance - count;
     stream.sequence += distance;
+  }
+
+  /** Continues the stream after `sequence` with a new upstream subscription. */
+  restartAt(sequence: number): void {
+    this.interrupt(sequence);
+    if (this.stream.history !== undefined) this.stream.history.dropped = sequence;
+  }
+
+  /** Skips to `sequence`, and reports that an unknown number of responses was missed before it. */
+  private interrupt(sequence: number): void {
+    const { stream } = this;
+    if (stream.status !== 'pending') {
+      stream.reportGap({ count: 0, first: stream.sequence + 1, last: sequence, reason: 'history' });
+      stream.markBoundary();
+      this.recorder.interrupted(stream);
+    }
+    this.skipped += sequence - stream.sequence;
+    stream.sequence = sequence;
+    this.continuousSince = Math.max(this.continuousSince, sequence);
   }
 
   /**

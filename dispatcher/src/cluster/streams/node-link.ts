@@ -48,6 +48,7 @@ export class NodeLink {
     };
     this.provider = new NodeProvider(core, name, name, lease.addresses[0]);
     this.relay = new NodeRelay(core, messages, routing, name, name);
+    this.relay.isOlder = lease.protocol === undefined;
     this.provider.relay = this.relay;
     this.provider.pacer.unlimited = true;
     this.connection = this.connect();
@@ -56,6 +57,11 @@ export class NodeLink {
   /** The address and token of the current session, or undefined while disconnected. */
   get route(): NodeRoute | undefined {
     return this.provider.up ? { address: this.connection.address, token: this.lease.key } : undefined;
+  }
+
+  /** Whether any stream is subscribed through this link. */
+  get isInUse(): boolean {
+    return this.provider.up && this.provider.upstreams.size > 0;
   }
 
   private connect(): Connection {

@@ -1,14 +1,20 @@
-import { payload, type Session, Type } from '@trunkline/proto';
+import { Flag, OFFSET, payload, readU32, readU53, type Session, Type } from '@trunkline/proto';
 import { Relay } from '../../protocol/relay/relay.js';
 import { RelayRequest } from '../../protocol/relay/relay-request.js';
 import type { Upstream } from '../../providers/upstream.js';
+import { NOWHERE } from '../../streams/snapshot.js';
 import type { Stream } from '../../streams/stream.js';
 import { type ClusteredStream, clustered, isOtherTerm } from './clustered-stream.js';
+
+/** The `lane` of a SHARE message that counts subscribers with the overflow policy `block` instead of group members. */
+export const BLOCKING_LANE = 'block';
 
 /** Relays streams from the node that owns them. Epochs and sequence numbers are passed through unchanged. */
 export class NodeRelay extends Relay {
   /** Bytes of responses that are waiting for subscribers with the overflow policy `block`. */
   held = 0;
+  /** Whether the other node implements only revision 1 of the protocol between nodes. */
+  isOlder = false;
 
   protected override newRequest(upstream: Upstream): RelayRequest {
     return new NodeRequest(upstream, upstream.stream as Stream, this);
@@ -16,10 +22,24 @@ export class NodeRelay extends Relay {
 
   /**
    * Chooses the overflow policy for this node's subscription at the stream's owner node. The policy must not conflate
-   * responses or disconnect, because this node applies each subscriber's own policy.
+   * responses or disconnect, because this node applies each subscriber's own policy. It is `block` only while a local
+   * subscriber asks for that, or if a subscriber may ask later and the owner cannot change the policy then.
    */
-  protected override overflowOf(allowed: readonly string[]): string {
-    return allowed.includes('block') ? 'block' : 'dropOldest';
+  protected override overflowOf({ stream }: Upstream): string {
+    const blocks = this.isOlder
+      ? stream.service.definition.overflow.includes('block')
+      : clustered(stream as Stream).blocking > 0;
+    return blocks ? 'block' : 'dropOldest';
+  }
+
+  /** An older node passes its own configuration's refusals on as final, even while it has yet to be reloaded. */
+  protected override isUnserved(code: string): boolean {
+    return super.isUnserved(code) || (this.isOlder && (code === 'UNKNOWN_SERVICE' || code === 'OVERFLOW_NOT_ALLOWED'));
+  }
+
+  /** Whether the request with this ID has been sent, and has been neither refused nor ended. */
+  has(request: number): boolean {
+    return this.requests.has(request);
   }
 
   /**
@@ -52,12 +72,21 @@ export class NodeRelay extends Relay {
     this.send(upstream, Type.SHARE, payload.share.encode({ request: upstream.generation, lane, members }));
   }
 
+  sendBlocking(upstream: Upstream, subscribers: number): void {
+    if (!this.isOlder) this.sendMemberCount(upstream, BLOCKING_LANE, subscribers);
+  }
+
   /** Sends a control message about an upstream subscription, unless the subscription has ended. */
   send({ generation, stream }: Upstream, type: number, bytes: Uint8Array): void {
     if (this.requests.has(generation)) this.peer?.session.send({ type, code: stream.code }, bytes);
   }
 
   override control(session: Session, type: number, batch: Uint8Array, at: number): void {
+    if (type === Type.POSITION && (batch[at + OFFSET.flags]! & Flag.REMOVED) !== 0) {
+      const request = this.lines.get(readU32(batch, at + OFFSET.line)) as NodeRequest | undefined;
+      request?.stream.history?.forgetKeys(readU53(batch, at + OFFSET.sequence));
+      return;
+    }
     const share = type === Type.SHARE ? session.decode(payload.share, batch, at) : undefined;
     if (share === undefined) super.control(session, type, batch, at);
     else (this.requests.get(share.request) as NodeRequest | undefined)?.state.shares.take(share.lane, share);
@@ -91,6 +120,8 @@ class NodeRequest extends RelayRequest {
   readonly state: ClusteredStream;
   private held = 0;
   private paused = false;
+  /** Sequence number after which the request asked to resume. */
+  private requestedAfter = 0;
 
   constructor(
     upstream: Upstream,
@@ -122,6 +153,7 @@ class NodeRequest extends RelayRequest {
 
   override startFrom(): payload.Start {
     const { sequence, epoch } = this.stream;
+    this.requestedAfter = sequence;
     return { from: payload.StartFrom.AFTER, sequence, epoch, count: 0 };
   }
 
@@ -138,17 +170,29 @@ class NodeRequest extends RelayRequest {
 
   override received(): void {}
 
-  override missed({ count, last, reason }: payload.Gap): void {
-    const { stream } = this;
+  override missed({ count, first, last, reason }: payload.Gap): void {
+    const { stream, state } = this;
+    if (last === 0) {
+      stream.history?.markIncomplete(stream.sequence);
+      stream.reportGap({ ...NOWHERE, reason: 'history' });
+      return;
+    }
     if (last <= stream.sequence) return;
-    if (reason === 'source') stream.upstreamMissed(0, last, reason);
-    else if (count > 0 && !isOtherTerm(stream.sequence, last)) stream.upstreamMissed(count, last);
-    // If the stream moved to another owner node, the number of lost responses is unknown. Subscribers are then notified
-    // of the owner change instead of a count.
-    else if (!this.reading) this.state.skipTo(last);
-    // Do not advance the stream's sequence number, because the snapshot that follows may contain responses with lower
-    // numbers.
-    else if (stream.history !== undefined) stream.history.dropped = last;
+    const isSameOwner = !isOtherTerm(stream.sequence, last);
+    if (reason === 'source') {
+      if (!isSameOwner) state.reach(last - 1);
+      stream.upstreamMissed(0, last, reason);
+    } else if (isSameOwner && (count > 0 || !this.reading)) stream.upstreamMissed(count, last);
+    // The change of owner is reported as a gap of unknown size when the sequence number passes it.
+    else if (!this.reading) state.skipTo(last);
+    else {
+      // Do not advance the stream's sequence number, because the snapshot that follows may contain responses with lower
+      // numbers.
+      if (stream.history !== undefined) stream.history.dropped = last;
+      if (isSameOwner) stream.reportGap({ ...NOWHERE, reason: 'history' });
+    }
+    if (count === 0 && reason === 'history' && first > this.requestedAfter + 1)
+      state.continuousSince = Math.max(state.continuousSince, first);
   }
 
   override complete(sequence: number): void {

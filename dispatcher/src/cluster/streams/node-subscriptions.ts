@@ -1,9 +1,10 @@
 import { OFFSET, payload, readU32, readU53, TrunklineError } from '@trunkline/proto';
 import type { Peer } from '../../peers/peer.js';
-import { type Admission, allowedOverflow, checkParams } from '../../protocol/admission.js';
+import { type Admission, unknownService } from '../../protocol/admission.js';
 import { PLAIN } from '../../streams/lane.js';
 import { StreamMember } from '../../streams/member.js';
 import { clustered } from './clustered-stream.js';
+import { BLOCKING_LANE } from './node-relay.js';
 import { NOT_OWNER } from './owner-change.js';
 
 /** Another node's subscription to a stream that this node owns. */
@@ -15,9 +16,18 @@ class NodeMember extends StreamMember {
   override countSent(): void {}
 }
 
-/** Admission rules for a REQUEST from another node, which has already applied limits and filters to its clients. */
+/**
+ * Admission rules for a REQUEST from another node, which has already applied limits and filters to its clients. This
+ * node's configuration must not refuse what the other node allows, because the two differ during a rolling reload.
+ */
 export const nodeAdmission: Admission = {
   Member: NodeMember,
+
+  // A request without an epoch comes from a queue consumer, which is told the truth.
+  unknownService: (code, { start }) =>
+    start.epoch.length === 0
+      ? unknownService(code)
+      : new TrunklineError('NOT_PROVIDED', `the owner node has no service ${code} yet`, { retryable: true }),
 
   // The forwarding node has already validated the params and filled in their defaults.
   streamParams: (_service, { key }) => key,
@@ -26,24 +36,25 @@ export const nodeAdmission: Admission = {
     const { placement } = service;
     // Only a stream's owner node accepts requests from other nodes, and it never forwards them to a third node.
     // Requests therefore cannot loop.
-    if (placement?.isHere(code, fields.key) !== true) {
+    if (placement?.servesNodes(code, fields.key) !== true) {
       throw new TrunklineError(NOT_OWNER.code, NOT_OWNER.message, { retryable: true });
     }
     if (!placement.history.isEpochOf({ code, params: fields.key }, fields.start.epoch)) {
       throw new TrunklineError('NOT_PROVIDED', 'the cluster has restarted with a new epoch', { retryable: true });
     }
-    checkParams(service, fields);
-    return fields.overflow === 'dropOldest' ? 'dropOldest' : allowedOverflow(service, fields);
+    return fields.overflow === 'block' ? 'block' : 'dropOldest';
   },
 
   laneOptions: () => PLAIN,
 };
 
-/** Handles SHARE: another node reports how many members of a subscriber group it serves. */
+/** Handles SHARE: another node reports how many members of a subscriber group it serves, or how many subscribers block. */
 export function receiveShare({ session, requests }: Peer, batch: Uint8Array, at: number): void {
   const { request = 0, lane = '', members = 0 } = session.decode(payload.share, batch, at) ?? {};
   const node = requests.get(request);
-  if (node instanceof NodeMember) clustered(node.lane.stream).shares.count(node, lane, members);
+  if (!(node instanceof NodeMember)) return;
+  if (lane === BLOCKING_LANE) node.peer.outboxOf(node).changePolicy(node, members > 0 ? 'block' : 'dropOldest');
+  else clustered(node.lane.stream).shares.count(node, lane, members);
 }
 
 /** Handles POSITION: another node reports the highest sequence number that one of its subscribers has seen. */

@@ -2,9 +2,21 @@ import type { Ending } from '../../providers/upstream.js';
 import type { Placement } from '../../streams/placement.js';
 import type { Stream } from '../../streams/stream.js';
 import { clustered } from './clustered-stream.js';
+import { NodeRelay } from './node-relay.js';
 
 /** Error returned to a node that requests a stream from the wrong owner node. */
 export const NOT_OWNER: Ending = { code: 'NOT_PROVIDED', message: 'another node owns the request', retryable: true };
+
+/**
+ * Whether another node has this node's request for the stream and has sent no response yet. The request stays there
+ * even if the owner changes, because that node either completes the request or ends it with `NOT_OWNER`.
+ */
+export function awaitsFirstResponse(stream: Stream): boolean {
+  if (!stream.served || stream.messagesIn > 0) return false;
+  return stream.upstreams.some(
+    ({ provider: { relay }, generation }) => relay instanceof NodeRelay && relay.has(generation),
+  );
+}
 
 /** Moves a stream to its current owner node: closes outdated upstream subscriptions and subscribes at the new owner. */
 export function followOwner(stream: Stream, placement: Placement): void {
@@ -17,7 +29,7 @@ export function followOwner(stream: Stream, placement: Placement): void {
   // If this node no longer owns the stream, end the subscriptions of other nodes. They must subscribe at the new owner
   // directly, because a request is never forwarded twice.
   if (!isHere) for (const node of clustered(stream).nodes) stream.endFor(node, NOT_OWNER);
-  if (!isHere && stream.members === 0 && !stream.pinned) stream.close();
+  if (!isHere && stream.members === 0 && !stream.pinned && !stream.served) stream.close();
   else if (!stream.served) stream.assign();
 }
 

@@ -6,19 +6,23 @@ import type { RelayRouting } from '../../protocol/relay/relay.js';
 import type { Provider } from '../../providers/provider.js';
 import type { Upstream } from '../../providers/upstream.js';
 import type { Placement } from '../../streams/placement.js';
+import type { Recorder } from '../../streams/recorder.js';
 import type { Registry } from '../../streams/registry.js';
 import { Stream } from '../../streams/stream.js';
+import type { Configuration } from '../../table/configuration.js';
 import type { ClusterHost } from '../cluster-node.js';
 import type { KnownNode } from '../membership/known-nodes.js';
 import { Membership } from '../membership/membership.js';
 import { hashOf, WHOLE_SHARE } from '../membership/owner-table.js';
 import { ServedCodes } from '../membership/served-codes.js';
-import type { ClusterOptions, Lease, NodeRoute, NodeState } from '../ports.js';
+import { type ClusterOptions, type Lease, NODE_PROTOCOL, type NodeRoute, type NodeState } from '../ports.js';
 import { ClusterHistory } from './cluster-history.js';
 import { ClusteredStream, clustered } from './clustered-stream.js';
-import { NodeLink } from './node-link.js';
+import { FinishingRequests } from './finishing-requests.js';
+import type { NodeLinkContext } from './node-link.js';
+import { NodeLinks } from './node-links.js';
 import { NodeProvider } from './node-provider.js';
-import { followOwner, markStaleIfUnserved } from './owner-change.js';
+import { awaitsFirstResponse, followOwner, markStaleIfUnserved } from './owner-change.js';
 import { PendingCancels } from './pending-cancels.js';
 
 /** After an owner change, a stream becomes stale unless the new owner accepts it within this time, in ms. */
@@ -35,7 +39,13 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   private readonly registry: Registry;
   private readonly messages: ProviderMessages;
   private readonly sessions: ProviderSessions;
-  private readonly links = new Map<string, NodeLink>();
+  private readonly recorder: Recorder;
+  private readonly links: NodeLinks;
+  private readonly finishing: FinishingRequests;
+  /** The finishing requests as published in the lease. */
+  private finishingHashes: readonly number[] = [];
+  /** Number of the latest reassignment of streams. */
+  private change = 0;
   /** Live streams that their new owner has not accepted yet, with the time of the owner change, oldest first. */
   private readonly unanswered = new Map<Stream, number>();
   /** Timer that marks streams as stale if their new owner node has not accepted them in time. */
@@ -45,18 +55,20 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   private readonly pollTimer = new Timer(this);
   private readonly served: ServedCodes;
   private table = '';
+  private access = '';
   /** Returns the state of this node's copy of the replicated queues. */
   replicaStatus: () => Lease['replica'] = () => undefined;
 
   /** @param key The token that other nodes present to this node. */
   constructor(
-    { core, registry, providerMessages, providerSessions }: ClusterHost,
+    { core, registry, recorder, providerMessages, providerSessions }: ClusterHost,
     private readonly cluster: ClusterOptions,
     key: string,
     onDisplaced: () => void,
   ) {
     this.core = core;
     this.registry = registry;
+    this.recorder = recorder;
     this.messages = providerMessages;
     this.sessions = providerSessions;
     const { context, log } = core;
@@ -70,14 +82,23 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
         codes: this.served.ranges,
         silent: this.served.silent,
         table: this.table,
+        access: this.access,
         replica: this.replicaStatus(),
         version: cluster.version,
         key,
+        protocol: NODE_PROTOCOL,
+        finishing: this.finishingHashes,
       }),
       onOwners: (change) => this.ownersChanged(change),
       onReleased: () => this.released(),
       onDisplaced,
     });
+    this.links = new NodeLinks(this.membership, () => this.linkContext());
+    this.finishing = new FinishingRequests(
+      core,
+      () => this.configuration.drain,
+      (streams) => this.handOver(streams.values()),
+    );
     this.history = new ClusterHistory(core, registry, this.membership);
     registry.placement = this;
     registry.notices.obstacle = () =>
@@ -85,6 +106,10 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
         ? 'this node has not joined its cluster; check its connection to NATS'
         : undefined;
     registry.offers.onChange = () => context.flusher.add(this);
+  }
+
+  private get configuration(): Configuration {
+    return this.sessions.connectContext.configuration();
   }
 
   open(homes: string): void {
@@ -95,15 +120,16 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
 
   /** Hands this node's streams over to other nodes. The node keeps serving during the handover. */
   leave(): Promise<void> {
-    return this.membership.leave();
+    this.finishing.limit();
+    return this.membership.leave(this.configuration.drain);
   }
 
   async close(): Promise<void> {
     this.core.context.timers.stop(this.staleTimer);
     this.cancels.stop();
     this.core.context.timers.stop(this.pollTimer);
-    for (const link of this.links.values()) link.close();
-    this.links.clear();
+    this.finishing.stop();
+    this.links.close();
     await this.membership.close();
   }
 
@@ -113,6 +139,8 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   tableChanged(homes: string): void {
     const services = [...this.registry.allServices()].map(({ definition }) => definition);
     this.table = hashOf(writeJson([services, homes])!).toString(16);
+    const { access, tokens } = this.configuration;
+    this.access = hashOf(writeJson([access ?? null, tokens])!).toString(16);
     this.updateServedCodes();
     this.membership.rewriteLease();
   }
@@ -142,16 +170,22 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     return this.membership.ownerOf(code, params) === this.cluster.node && this.membership.mayOwn;
   }
 
+  servesNodes(code: number, params: string): boolean {
+    const stream = this.registry.find(code, params);
+    return this.isHere(code, params) && (stream === undefined || !awaitsFirstResponse(stream));
+  }
+
   isRemote(provider: Provider | undefined): boolean {
     return provider instanceof NodeProvider;
   }
 
   createState(stream: Stream): ClusteredStream {
-    return new ClusteredStream(stream);
+    return new ClusteredStream(stream, this.recorder);
   }
 
   remoteProviders(stream: Stream): readonly Provider[] | undefined {
     const { code, params } = stream;
+    if (this.finishing.has(stream) || awaitsFirstResponse(stream)) return NO_PROVIDERS;
     const owner = this.membership.ownerOf(code, params);
     if (owner === this.cluster.node) {
       if (!this.membership.mayOwn || this.membership.mayBeHeld(code, params)) return NO_PROVIDERS;
@@ -168,21 +202,48 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
 
   follow(stream: Stream): void {
     if (stream.service.placement === undefined) return;
-    if (!this.isHere(stream.code, stream.params)) this.history.giveUp(stream);
+    if (awaitsFirstResponse(stream)) return;
+    if (!this.isHere(stream.code, stream.params)) {
+      if (this.mayFinish && this.finishing.keep(stream)) return;
+      this.history.giveUp(stream);
+    }
     const wasAnswered = stream.hasLiveUpstream;
     followOwner(stream, this);
     if (wasAnswered && !stream.hasLiveUpstream) this.watch(stream);
   }
 
   private ownersChanged(change: number): void {
-    this.updateLinks();
+    this.change = change;
+    this.links.update();
     this.flush();
-    const { bulkTasks } = this.core;
-    bulkTasks.each(this.registry.allStreams(), (stream) => this.follow(stream));
-    bulkTasks.after(() => this.cancels.wait(this.sessions.providers, () => this.membership.confirmRelease(change)));
+    this.handOver(this.registry.allStreams());
     // Without a valid lease, stop serving all streams synchronously, because other nodes take them over without
     // waiting.
-    if (!this.membership.mayOwn) bulkTasks.runUntil(() => false);
+    if (!this.membership.mayOwn) this.core.bulkTasks.runUntil(() => false);
+  }
+
+  /** Moves the streams to their owners, and announces the release once the providers have confirmed it. */
+  private handOver(streams: IterableIterator<Stream>): void {
+    const { core, change, membership } = this;
+    core.bulkTasks.each(streams, (stream) => {
+      if (core.lines.get(stream.line) === stream) this.follow(stream);
+    });
+    core.bulkTasks.after(() => {
+      const hashes = this.finishing.hashes();
+      this.cancels.wait(this.sessions.providers, () => {
+        const hasChanged = hashes.join() !== this.finishingHashes.join();
+        this.finishingHashes = hashes;
+        membership.confirmRelease(change);
+        if (hasChanged) membership.rewriteLease();
+      });
+    });
+  }
+
+  /** Whether this node may complete requests that it no longer owns. Older nodes would not wait for them. */
+  private get mayFinish(): boolean {
+    if (!this.membership.mayOwn) return false;
+    for (const { lease } of this.links.values()) if (lease.protocol === undefined) return false;
+    return true;
   }
 
   /** Starts the timeout after which a stream without an accepted upstream subscription becomes stale. */
@@ -210,7 +271,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   onTimer(timer: Timer): void {
     if (timer === this.pollTimer) {
       this.core.context.timers.start(this.pollTimer, POLL_MS);
-      if (!this.core.stopping) for (const link of this.links.values()) link.tick();
+      if (!this.core.stopping) this.links.tick();
       this.flush();
       return;
     }
@@ -240,31 +301,10 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     return this.links.get(node)?.route;
   }
 
-  /** Opens links to new nodes and closes the links to departed nodes. */
-  private updateLinks(): void {
-    const { nodes, displaced } = this.membership;
-    for (const [node, link] of this.links) {
-      if (!displaced && nodes.get(node)?.lease.incarnation === link.lease.incarnation) continue;
-      this.links.delete(node);
-      link.close();
-    }
-    for (const lease of displaced ? [] : nodes.others()) {
-      if (!this.links.has(lease.node) && lease.addresses.length > 0) this.links.set(lease.node, this.connect(lease));
-    }
-  }
-
-  private connect(lease: Lease): NodeLink {
+  private linkContext(): NodeLinkContext {
     const { core, messages, sessions, self } = this;
     const { transport } = sessions.connectContext;
-    return new NodeLink(lease, {
-      core,
-      messages,
-      sessions,
-      transport,
-      self,
-      routing: this,
-      onUp: () => this.assignWaiting(),
-    });
+    return { core, messages, sessions, transport, self, routing: this, onUp: () => this.assignWaiting() };
   }
 
   /**
@@ -283,6 +323,10 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
       stream.assign();
       this.watch(stream);
     }
+  }
+
+  refused({ stream }: Upstream): void {
+    if (stream instanceof Stream) this.follow(stream);
   }
 
   // ---- Admin views ----
@@ -319,7 +363,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   }
 
   private stateOf({ lease, since }: KnownNode): NodeState {
-    const { node, version, share, table } = lease;
+    const { node, version, share, table, access = this.access } = lease;
     const link = this.links.get(node);
     const isUp = link?.provider.up === true;
     return {
@@ -332,7 +376,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
       address: link?.route?.address ?? '',
       upstreams: link?.provider.upstreams.size ?? 0,
       behind: this.membership.isBehind(lease),
-      differs: table !== this.table,
+      differs: table !== this.table || access !== this.access,
       replica: lease.replica,
     };
   }

@@ -171,6 +171,13 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     if (!entry.discarded) snapshot.hold();
   }
 
+  /** Switches a subscriber between the policies `block` and `dropOldest`. Its buffered responses stay in place. */
+  changePolicy(member: Recipient, overflow: 'block' | 'dropOldest'): void {
+    for (let entry = member.newestEntry; entry !== undefined; entry = entry.older) this.account(entry, -entry.bytes);
+    member.overflow = overflow;
+    for (let entry = member.newestEntry; entry !== undefined; entry = entry.older) this.account(entry, entry.bytes);
+  }
+
   private queue(member: Recipient, buffer: Uint8Array, start: number, end: number, count: number): void {
     switch (member.overflow) {
       case 'block':

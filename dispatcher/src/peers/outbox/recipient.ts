@@ -12,7 +12,7 @@ export interface Missed {
 /** A subscriber as seen by the outbox. */
 export interface Recipient {
   /** The overflow policy, which applies to this subscriber's responses while the session has no credit. */
-  readonly overflow: Overflow;
+  overflow: Overflow;
   /** Whether the subscriber receives every response of its stream, so that its sequence numbers are consecutive. */
   readonly consecutive: boolean;
   /** True once the client has cancelled the subscription. No further messages are sent. */

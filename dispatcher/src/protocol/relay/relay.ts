@@ -29,6 +29,8 @@ export interface RelayRouting {
   refusalOf(relay: Relay, code: number): Ending | undefined;
   /** Called when the other cluster node no longer owns the stream. Used only between nodes. */
   moved?(upstream: Upstream): void;
+  /** Called when the other cluster node cannot serve the request now. Used only between nodes. */
+  refused?(upstream: Upstream): void;
 }
 
 /**
@@ -43,7 +45,7 @@ export class Relay implements RelayPort {
    */
   protected readonly requests = new IdMap<RelayRequest>();
   /** Active requests, keyed by the ID that the upstream dispatcher puts in their message headers. */
-  private readonly lines = new IdMap<RelayRequest>();
+  protected readonly lines = new IdMap<RelayRequest>();
   /**
    * True if the other cluster node refused a request with NOT_PROVIDED. Such requests are retried after streams have
    * been handed over.
@@ -99,14 +101,19 @@ export class Relay implements RelayPort {
     const request = this.newRequest(upstream);
     const start = request.startFrom(this.takePosition(upstream), streamOf(upstream)?.status === 'pending');
     this.requests.set(request.id, request);
-    const terms = { ...TERMS, overflow: this.overflowOf(stream.service.definition.overflow) };
+    const terms = { ...TERMS, overflow: this.overflowOf(upstream) };
     const written = payload.writeRequest(request.id, keyBytes(stream.params), terms, start);
     session.sendWritten({ type: Type.REQUEST, code: stream.code }, written);
   }
 
-  /** Returns the overflow policy to request upstream, given the service's allowed policies with the default first. */
-  protected overflowOf([allowed]: readonly string[]): string {
-    return allowed === 'block' ? allowed : '';
+  /** Returns the overflow policy to request upstream, which is `block` if that is the service's default. */
+  protected overflowOf({ stream }: Upstream): string {
+    return stream.service.definition.overflow[0] === 'block' ? 'block' : '';
+  }
+
+  /** Whether a refusal with this code means that the request must wait, like a request that has no provider. */
+  protected isUnserved(code: string): boolean {
+    return code === 'NOT_PROVIDED';
   }
 
   /** Whether a stale stream stays stale after the upstream dispatcher accepts the request. */
@@ -245,12 +252,13 @@ export class Relay implements RelayPort {
     const { upstream } = request;
     const { code, message, retryable } = answer;
     this.forget(request);
-    if (code === 'NOT_PROVIDED') this.hasRefused = true;
-    if (code === 'NOT_PROVIDED' || (retryable && streamOf(upstream)?.status !== 'pending')) {
+    if (this.isUnserved(code)) this.hasRefused = true;
+    if (this.isUnserved(code) || (retryable && streamOf(upstream)?.status !== 'pending')) {
       // If the upstream dispatcher refuses a request temporarily, retry the request instead of ending an established
       // stream. Such refusals are common in the burst of requests after a restart.
       this.savePosition(request);
       upstream.notProvided();
+      this.routing.refused?.(upstream);
     } else upstream.stream.upstreamEnded(upstream, { code: knownCode(code, 'REFUSED'), message, retryable });
   }
 

@@ -60,12 +60,9 @@ export class Relays implements RelayRouting {
     if (this.relays.size > 0) this.update();
   }
 
-  isDownstream(peer: Peer): boolean {
-    return this.downstream.has(peer);
-  }
-
   /** Handles ROUTES from a downstream dispatcher, which subscribes to route updates. */
   addDownstream(peer: Peer): void {
+    peer.isDownstream = true;
     this.downstream.set(peer, '');
     this.announceRoutes();
   }

@@ -38,6 +38,7 @@ test('reports invalid cluster settings at their JSON paths', () => {
     { code: 1, kind: 'queue', storage: 'memory' },
   ];
   const cases: [object, RegExp][] = [
+    [{ cluster: { ...least, nats: ['nats://u:100%sure@n1:4222'] } }, /nats\[0\]: write "%" as "%25"/],
     [{ cluster: { ...least, lease: '7s' } }, /\$\.cluster\.lease: .*at least 4 times session\.heartbeat \(2s\)/],
     [{ cluster: least, session: { heartbeat: '3s' } }, /\$\.cluster\.name: the lease \(10s\) must be at least/],
     [

@@ -1,0 +1,92 @@
+import { Timer, type TimerOwner } from '@trunkline/proto';
+import type { Core } from '../../core/core.js';
+import type { Upstream } from '../../providers/upstream.js';
+import type { Stream } from '../../streams/stream.js';
+import { requestHash } from '../membership/owner-table.js';
+import { joinedRanges, MAX_RANGES } from '../membership/served-codes.js';
+import { NodeProvider } from './node-provider.js';
+
+/** Interval for checking whether the requests have finished, in ms. */
+const POLL_MS = 100;
+
+/**
+ * The requests that this node no longer owns but completes, because a provider is already working on them. Handing them
+ * over would run them twice. The lease lists these requests, so their new owners wait while all other streams move.
+ */
+export class FinishingRequests implements TimerOwner {
+  /** Maps each stream to whether its request was still in progress at the last check. */
+  private readonly streams = new Map<Stream, boolean>();
+  private readonly timer = new Timer(this);
+  /** Time after which a node that is shutting down no longer waits for providers, in ms. */
+  private deadline = Number.POSITIVE_INFINITY;
+
+  /**
+   * @param patience Returns how long a provider that has accepted a request may take for its first response, in ms.
+   * @param onFinished Called with the streams that can be handed over now, or have closed.
+   */
+  constructor(
+    private readonly core: Core,
+    private readonly patience: () => number,
+    private readonly onFinished: (streams: readonly Stream[]) => void,
+  ) {}
+
+  /** Whether this node is completing the stream's request. */
+  has(stream: Stream): boolean {
+    return this.streams.size > 0 && this.streams.has(stream) && stream.served;
+  }
+
+  /** Keeps the stream on this node if its request is in progress. Returns true if the stream stays. */
+  keep(stream: Stream): boolean {
+    if (this.has(stream)) return true;
+    if (!this.isInProgress(stream)) return false;
+    this.streams.set(stream, true);
+    if (!this.timer.active) this.core.context.timers.start(this.timer, POLL_MS);
+    return true;
+  }
+
+  private isInProgress(stream: Stream): boolean {
+    const now = this.core.now();
+    if (stream.messagesIn > 0 || stream.members === 0 || now >= this.deadline) return false;
+    // An accepted request without a response may be a quiet subscription instead, so the wait for it is limited.
+    const isRecent = now - stream.since < this.patience();
+    const isWorking = ({ state, provider }: Upstream) =>
+      !(provider instanceof NodeProvider) && (state === 'requested' || (state === 'live' && isRecent));
+    return stream.upstreams.some(isWorking);
+  }
+
+  /** Limits the wait for all requests, because the node is shutting down. */
+  limit(): void {
+    this.deadline = this.core.now() + this.patience();
+  }
+
+  onTimer(): void {
+    const finished: Stream[] = [];
+    for (const [stream, wasInProgress] of this.streams) {
+      const isInProgress = this.isInProgress(stream);
+      // Wait for one more check after the first response, because the end of the stream often follows at once.
+      if (isInProgress || (wasInProgress && stream.served)) this.streams.set(stream, isInProgress);
+      else {
+        this.streams.delete(stream);
+        finished.push(stream);
+      }
+    }
+    if (this.streams.size > 0) this.core.context.timers.start(this.timer, POLL_MS);
+    if (finished.length > 0) this.onFinished(finished);
+  }
+
+  /**
+   * Returns the hashes of the requests, as ascending pairs of first and last hash. If there are too many requests for a
+   * lease, the ranges are widened, which only delays the handover of some other streams.
+   */
+  hashes(): readonly number[] {
+    const hashes = [...this.streams.keys()].map(({ code, params }) => requestHash(code, params));
+    for (let width = 1; ; width *= 4) {
+      const starts = new Set(hashes.map((hash) => hash - (hash % width)));
+      if (starts.size <= MAX_RANGES) return joinedRanges([...starts].map((from) => ({ from, to: from + width - 1 })));
+    }
+  }
+
+  stop(): void {
+    this.core.context.timers.stop(this.timer);
+  }
+}
