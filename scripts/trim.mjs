@@ -1,10 +1,10 @@
 // Reduces the compiled workspace packages to what their users need, which makes the tarball a quarter smaller:
 //
-// - JavaScript files lose their comments. Editors read doc comments from the declaration files.
-// - Declaration files lose the comments of private members, and of the dispatcher's classes that no entry point exports.
+// - JavaScript files lose their comments and indentation. Editors read doc comments from the declaration files.
+// - Declaration files lose private members and the comments of internal declarations.
 // - Declaration files that no entry point imports are listed in `dist/.npmignore`. They stay on disk for the tests.
 //
-// All code keeps its line and column, so stack traces and source maps remain valid.
+// JavaScript code keeps its line, so the line numbers in stack traces and source maps remain valid.
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, sep } from 'node:path';
 import { parse } from 'acorn';
@@ -30,14 +30,32 @@ function withoutComments(source) {
   return result + source.slice(position);
 }
 
-const withoutPrivateComments = (source) =>
-  source.replaceAll(/^ +\/\*\*(?:[^*]|\*(?!\/))*\*\/(?=\n +private )/gm, blank);
+/** Removes the indentation of every line that does not start inside a template string. */
+function withoutIndentation(source) {
+  if (!/\{\n {4}/.test(source)) return source;
+  const templates = [];
+  const onToken = (token) => token.type.label === 'template' && templates.push(token);
+  if (source.includes('`')) parse(source, { ecmaVersion: 'latest', sourceType: 'module', onToken });
+  const isText = (at) => templates.some(({ start, end }) => start < at && at <= end);
+  return source.replaceAll(/^ +/gm, (spaces, at) => (isText(at) ? spaces : ''));
+}
 
-/** Removes the comments of class members, except those with a tag such as `@deprecated`, which tools read. */
-const withoutMemberComments = (source) =>
-  source.replaceAll(/^(?:export )?declare (?:abstract )?class .*\{\n(?: .*\n|\n)*?\}/gm, (declaration) =>
-    declaration.replaceAll(/^ +\/\*\*(?:[^*@]|\*(?!\/))*\*\/$/gm, blank),
-  );
+const PRIVATE = /^(?: +\/\*\*(?:[^*]|\*(?!\/))*\*\/\n)? +private (?!constructor).*;\n/gm;
+/** Keeps only the first private member of each class, which is enough to make the class a nominal type. */
+const withoutPrivateMembers = (source) =>
+  source.replaceAll(/^\S.*\bclass .*\{\n(?: .*\n|\n)*?\}/gm, (declaration) => {
+    let count = 0;
+    return declaration.replaceAll(PRIVATE, (member) => (count++ === 0 ? withoutDocComments(member) : ''));
+  });
+
+/** Removes doc comments, except those with a tag such as `@deprecated`, which tools read. */
+const withoutDocComments = (source) => source.replaceAll(/^ *\/\*\*(?:[^*@]|\*(?!\/))*\*\/$/gm, blank);
+
+const INTERNAL = /^\/\*\*(?:[^*]|\*(?!\/))*?@internal(?:[^*]|\*(?!\/))*\*\/\n.*(?:\{\n(?: .*\n|\n)*?\})?/gm;
+
+/** Reduces the comments of a declaration that is marked as internal to their tags. */
+const withoutInternalComments = (source) =>
+  source.replaceAll(INTERNAL, (declaration) => withoutDocComments(declaration).replaceAll(/^ \* [^@].*$/gm, ' *'));
 
 const IMPORT = /\b(?:from |import |import\()['"](\.[^'"\n]+)['"]/g;
 const REEXPORT = /^export [^;]*? from ['"](\.[^'"\n]+)['"]/gm;
@@ -70,10 +88,12 @@ for (const folder of packages) {
     // `web` holds bundles, which other scripts build.
     if (entry.startsWith(`web${sep}`)) continue;
     const file = join(dist, entry);
-    if (entry.endsWith('.js')) rewriteFile(file, withoutComments);
+    if (entry.endsWith('.js')) rewriteFile(file, (source) => withoutIndentation(withoutComments(source)));
     else if (published.has(file)) {
       const isInternal = basename(folder) === 'dispatcher' && !exported.has(file);
-      rewriteFile(file, (source) => withoutPrivateComments(isInternal ? withoutMemberComments(source) : source));
+      rewriteFile(file, (source) =>
+        withoutInternalComments(withoutPrivateMembers(isInternal ? withoutDocComments(source) : source)),
+      );
     } else if (entry.endsWith('.d.ts')) ignored.push(`/${entry.replaceAll(sep, '/')}\n`);
   }
   writeFileSync(join(dist, '.npmignore'), ignored.join(''));

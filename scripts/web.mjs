@@ -104,9 +104,7 @@ const reexportAll = (module, from) =>
     .join('\n');
 
 const start = load(join(root, 'entry.d.ts'), entry);
-const spaces = [...modules.values()].map(
-  ({ name, body }) => `declare namespace ${name} {\n${body.map((line) => `  ${line}`).join('\n')}\n}`,
-);
+const spaces = [...modules.values()].map(({ name, body }) => `declare namespace ${name} {\n${body.join('\n')}\n}`);
 const exported = [...start.exports].map((name) => `export import ${name} = ${start.name}.${name};`);
 mkdirSync(output, { recursive: true });
 const types = [...globals, ...spaces, ...exported].join('\n').replaceAll(/[ \t]+$/gm, '');
