@@ -11,10 +11,14 @@ const outdir = join(root, 'dispatcher', 'dist', 'web', 'console');
 const common = { outdir, bundle: true, minify: true, format: 'esm', target: 'es2022', logLevel: 'warning' };
 
 /** URLs of the modules that are not bundled, relative to `console/main.js`. */
-const served = { '@trunkline/subscriber': '../trunkline.js', uplot: './uplot.js' };
+const served = {
+  '@trunkline/subscriber': '../trunkline.js',
+  'trunkline/browser': '../trunkline.js',
+  uplot: './uplot.js',
+};
 
 function importServedModules(bundler) {
-  bundler.onResolve({ filter: /^(@trunkline\/subscriber|uplot)$/ }, ({ path }) => ({
+  bundler.onResolve({ filter: /^(@trunkline\/subscriber|trunkline\/browser|uplot)$/ }, ({ path }) => ({
     path: served[path],
     external: true,
   }));

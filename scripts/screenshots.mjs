@@ -2,6 +2,7 @@
 // instead captures every console page at three widths and in both themes, for an empty, a healthy and a failing
 // dispatcher.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -15,11 +16,16 @@ import { Browser } from '../test/dist/support/browser.js';
 
 const images = fileURLToPath(new URL('../docs/images/', import.meta.url));
 /** Time to let the charts fill before the first screenshot, in seconds. */
-const FILL = 75;
+const FILL = Number(process.env.FILL ?? 300);
 
 const silent = { level: 'silent', debug() {}, info() {}, warn() {}, error() {} };
+const quoteParams = {
+  properties: { symbol: { type: 'string', description: 'Ticker symbol, such as ACME.' } },
+  required: ['symbol'],
+};
 const services = [
-  { code: 1001, name: 'quotes', keep: 'last', probeAfter: '1s', probeMisses: 1 },
+  { code: 1020, name: 'exchange rates', source: { name: 'rates-api', path: '/latest', every: '1s' } },
+  { code: 1001, name: 'quotes', params: quoteParams, keep: 'last', probeAfter: '1s', probeMisses: 1 },
   { code: 1002, name: 'trades', keep: { ring: 100 } },
   { code: 1010, name: 'news' },
   { code: 2001, name: 'plant telemetry', keep: 'lastPerKey' },
@@ -29,16 +35,29 @@ const services = [
   { code: 4002, name: 'failed orders', kind: 'queue', storage: 'memory' },
 ];
 
+const failures = { on: false };
 const cleanups = [];
 const cleanUp = { after: (end) => void cleanups.unshift(end) };
 
-async function startDispatcher() {
+/** Starts the HTTP API that the configured source polls. */
+async function startApi() {
+  const api = createServer((_request, response) => response.end(JSON.stringify({ EUR: Math.random() })));
+  await new Promise((listening) => api.listen(0, '127.0.0.1', listening));
+  cleanUp.after(() => api.close());
+  return api;
+}
+
+async function startDispatcher(api) {
+  const sources = { 'rates-api': { http: `http://127.0.0.1:${api.address().port}`, budget: '120/1m' } };
   const folder = mkdtempSync(join(tmpdir(), 'trunkline-'));
   cleanUp.after(() => rmSync(folder, { recursive: true, force: true }));
   const file = join(folder, 'trunkline.json');
   const session = { outbox: '64KiB' };
   const ports = { listen: ['tcp://127.0.0.1:0'], http: '127.0.0.1:0', amqp: { address: '127.0.0.1:0' } };
-  writeFileSync(file, JSON.stringify({ ...ports, session, services }));
+  writeFileSync(
+    file,
+    JSON.stringify({ name: 'production', ...ports, dataDirectory: 'data', session, sources, services }),
+  );
   const daemon = await Daemon.start({ file, log: silent });
   cleanUp.after(() => daemon.stop());
   const { addresses, httpAddress, amqpAddresses } = daemon.dispatcher;
@@ -93,12 +112,18 @@ async function work(address) {
     client.subscribe(1001, { params: { symbol: 'SHARED' }, ...filter }, () => {});
     if (desk === 'risk')
       client.subscribe(1001, { params: { symbol: 'SHARED' }, filter: 'body.price > 95.0' }, () => {});
+    client.subscribe(1020, {}, () => {});
     client.subscribe(2001, { params: { line: 4 } }, () => {});
     client.subscribe(1010, { params: { topic: 'rates', userId: desk } }, () => {});
     client.subscribe(3001, { params: { file: '/var/log/app.log' } }, () => {});
   }
   const worker = await subscriber(address, 'order-worker');
-  worker.consume(4001, { group: 'billing' }, () => pause(50));
+  worker
+    .consume(4001, { group: 'billing' }, async () => {
+      await pause(50);
+      if (failures.on && Math.random() < 0.02) throw new Error('card declined');
+    })
+    .on('error', () => {});
   const publisher = await connectProvider(address, { name: 'shop', log: silent });
   cleanUp.after(() => publisher.close());
   const timer = setInterval(
@@ -144,15 +169,17 @@ async function causeMinorProblems(address) {
 }
 
 /** Causes more severe problems: a slow subscriber and a lost provider. */
-async function causeMajorProblems(address, { quotes }) {
+async function causeMajorProblems(address, { quotes }, api) {
+  failures.on = true;
   const slow = await subscriber(address, 'reporting-job');
   // The handler never finishes its first message.
   slow.subscribe(1002, { params: { symbol: 'ACME' }, overflow: 'dropOldest' }, () => new Promise(() => {}));
   await causeMinorProblems(address);
   // Wait until the slow subscriber's outbox overflows.
-  await pause(FILL * 1000);
+  await pause(45_000);
+  api.close().closeAllConnections();
   await quotes.close();
-  await pause(6000);
+  await pause(15_000);
 }
 
 const views = {
@@ -164,6 +191,10 @@ const views = {
   sessions: '#/sessions',
   session: '#/session?id=4',
   providers: '#/providers',
+  sources: '#/sources',
+  try: '#/try?code=1001',
+  events: '#/events',
+  'dead-letters': '#/queue?code=4002',
   queues: '#/queues',
   queue: '#/queue?code=4001',
   amqp: '#/amqp',
@@ -174,12 +205,12 @@ const views = {
 };
 
 async function takeAll(page, folder, state) {
-  for (const width of [360, 1280, 2560]) {
+  for (const width of [390, 1400, 2560]) {
     for (const dark of [false, true]) {
-      await page.size(width, width === 360 ? 740 : width === 1280 ? 800 : 1300, dark);
+      await page.size(width, width === 390 ? 1600 : 1300, dark);
       for (const [name, address] of Object.entries(views)) {
         await page.go(address);
-        await pause(1200);
+        await pause(900);
         writeFileSync(join(folder, `${state}-${name}-${width}-${dark ? 'dark' : 'light'}.png`), await page.picture());
       }
     }
@@ -188,8 +219,8 @@ async function takeAll(page, folder, state) {
 
 async function takeForDocuments(page) {
   mkdirSync(images, { recursive: true });
-  await page.size(1280, 460);
-  for (const name of ['overview', 'stream']) {
+  for (const [name, height] of Object.entries({ overview: 860, queue: 900, stream: 460 })) {
+    await page.size(1400, height);
     await page.go(views[name]);
     await pause(2500);
     writeFileSync(join(images, `${name}.png`), await page.picture());
@@ -198,7 +229,8 @@ async function takeForDocuments(page) {
 
 const [folder] = process.argv.slice(2);
 try {
-  const { address, origin, amqp } = await startDispatcher();
+  const api = await startApi();
+  const { address, origin, amqp } = await startDispatcher(api);
   const browser = await Browser.start(cleanUp);
   const page = await ConsolePage.open(browser, origin);
   await page.size(1280, 760);
@@ -214,7 +246,7 @@ try {
     await takeForDocuments(page);
   } else {
     await takeAll(page, folder, 'normal');
-    await causeMajorProblems(address, feeds);
+    await causeMajorProblems(address, feeds, api);
     await takeAll(page, folder, 'sick');
   }
 } finally {

@@ -1,5 +1,5 @@
 /* The table columns of the list commands and of `top`. Each command selects its columns by name. */
-import { bytesText, compactText, durationText, factorText } from '@trunkline/dispatcher/words';
+import { bytesText, compactText, durationText, sharingText, virtualHostText } from '@trunkline/dispatcher/words';
 import { toJson } from './json.js';
 
 /** A row of an admin view. */
@@ -113,9 +113,16 @@ const definitions: Readonly<Record<string, Partial<Column>>> = {
     sortBy: 'from',
     width: 9,
   },
+  queue: {
+    title: 'code',
+    value: ({ code, declaredBy, vhost }) =>
+      declaredBy === 'amqp' && vhost !== '' ? virtualHostText(String(vhost)) : code,
+    sortBy: 'code',
+    width: 10,
+  },
   sharing: {
     ...count(7),
-    shortValue: ({ subscribers, upstreams }) => factorText(Number(subscribers), Number(upstreams)).replaceAll(' ', ''),
+    shortValue: (row) => sharingText(row as Parameters<typeof sharingText>[0]).replaceAll(' ', ''),
     sortBy: 'subscribers',
   },
   upstreamStates: {

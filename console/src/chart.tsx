@@ -1,86 +1,207 @@
-import { compactText, exactText } from '@trunkline/dispatcher/words';
-import { useEffect, useRef } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import type uPlot from 'uplot';
-import { moment } from './format.js';
-import { useSeries } from './history.js';
+import { moment, tick, type Unit, units } from './format.js';
+import { latest, type Recording, rangeOf, ranges } from './history.js';
 import { onResize } from './resize.js';
+import { adjust, type Route } from './route.js';
+import type { EventRow, Metric, Points } from './rows.js';
 
-/** The chart library, loaded on first use. */
-let library: Promise<typeof uPlot> | undefined;
-const load = () => {
-  library ??= import('uplot').then((module) => module.default);
-  return library;
+export interface ChartDefinition {
+  readonly title: string;
+  readonly unit: Unit;
+  /** The lines of the chart. `color` names a CSS variable, and is also the class of the line's legend entry. */
+  readonly lines: readonly (readonly [
+    metric: Metric,
+    label: string,
+    color: 'first' | 'second' | 'third' | 'critical',
+  ])[];
+}
+
+/** Resolves with the chart library when it is a chart's turn to draw. One chart per frame keeps frames short. */
+let turn: Promise<typeof uPlot> | undefined;
+function nextTurn(): Promise<typeof uPlot> {
+  turn = (turn ?? import('uplot').then((module) => module.default)).then(
+    (library) => new Promise((resolve) => requestAnimationFrame(() => resolve(library))),
+  );
+  return turn;
+}
+
+const themes = matchMedia('(prefers-color-scheme: dark)');
+const powers = (base: number, steps: readonly number[]) =>
+  [0, 1, 2, 3, 4].flatMap((power) => steps.map((step) => step * base ** power));
+/** Tick intervals that give round labels, for the units whose labels are not decimal. */
+const increments: Partial<Record<Unit, number[]>> = {
+  bytes: powers(1024, [1, 2, 5, 10, 20, 50, 100, 200, 500]),
+  ms: [
+    ...powers(10, [1, 2, 5]).slice(0, -1),
+    ...[2, 5, 10, 30, 60, 360, 1440, 14_400].map((minutes) => minutes * 60_000),
+  ],
+  count: [...powers(10, [1, 2, 5]), ...powers(10, [1e5, 2e5, 5e5])],
 };
 
-const colour = (name: string) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
-const themes = matchMedia('(prefers-color-scheme: dark)');
+interface PlotInputs {
+  readonly definition: ChartDefinition;
+  readonly events: () => readonly EventRow[];
+  readonly onHover: (index: number | undefined) => void;
+}
 
-function optionsOf(width: number, height: number, small: boolean): uPlot.Options {
-  const axis = {
-    stroke: colour('--muted'),
-    grid: { stroke: colour('--line'), width: 1 },
-    ticks: { show: false },
-    font: '11px system-ui',
+function optionsOf(element: HTMLElement, { definition: { unit, lines }, events, onHover }: PlotInputs): uPlot.Options {
+  const style = getComputedStyle(element);
+  const color = (name: string) => style.getPropertyValue(`--${name}`).trim();
+  const axis = { stroke: color('muted'), ticks: { show: false }, font: `11px ${style.fontFamily}` };
+  const incrs = increments[unit];
+  const markEvents = (plot: uPlot) => {
+    const { ctx, bbox } = plot;
+    ctx.save();
+    ctx.setLineDash([4, 4]);
+    ctx.lineWidth = devicePixelRatio;
+    for (const { time, severity } of events()) {
+      const x = plot.valToPos(time / 1000, 'x', true);
+      if (severity === 'info' || !(x >= bbox.left && x <= bbox.left + bbox.width)) continue;
+      ctx.strokeStyle = color(severity);
+      ctx.stroke(new Path2D(`M${x} ${bbox.top}v${bbox.height}`));
+    }
+    ctx.restore();
   };
   return {
-    width,
-    height,
+    width: element.clientWidth,
+    height: element.clientHeight,
     legend: { show: false },
-    cursor: { show: false },
-    select: { show: false, left: 0, top: 0, width: 0, height: 0 },
-    padding: small ? [2, 0, 2, 0] : [8, 8, 0, 0],
+    cursor: { y: false, drag: { x: false, y: false }, points: { size: 6 } },
+    padding: [10, 26, 0, 0],
     scales: {
-      x: { range: (_, min, max) => [Math.max(max - 600, Math.min(min, max - 60)), max] },
-      y: { range: (_, __, max) => [0, Math.max(1, max * 1.1)] },
+      x: { range: (_, min, max) => (max === null ? [null, null] : [Math.min(min, max - 30), max]) },
+      y: { range: (_, __, max) => [0, Math.max(unit === 'ms' ? 10 : 2, max * 1.1)] },
     },
-    axes: small
-      ? [{ show: false }, { show: false }]
-      : [
-          { ...axis, size: 28, space: 90, values: (_, times) => times.map((time) => moment(time * 1000)) },
-          { ...axis, size: 52, values: (_, values) => values.map((value) => compactText(value)) },
-        ],
-    series: [
-      {},
-      { stroke: colour('--muted'), width: 1, points: { show: false } },
-      { stroke: colour('--text'), width: small ? 1 : 1.5, points: { show: false } },
+    axes: [
+      {
+        ...axis,
+        size: 30,
+        gap: 9,
+        space: 80,
+        grid: { show: false },
+        values: (_, times, __, ___, apart) => times.map((time) => tick(time * 1000, apart * 1000)),
+      },
+      {
+        ...axis,
+        size: 64,
+        space: 28,
+        grid: { stroke: color('line'), width: 1 },
+        values: (_, values) => values.map(units[unit]),
+        ...(incrs && { incrs }),
+      },
     ],
+    series: [{}, ...lines.map(([, , name]) => ({ stroke: color(name), width: 1.5, points: { show: false } }))],
+    hooks: { draw: [markEvents], setCursor: [({ cursor }) => onHover(cursor.idx ?? undefined)] },
   };
 }
 
-/** Chart of a service's incoming (light) and outgoing (dark) responses per second over the last ten minutes. */
-export function ServiceChart({ service, small = false }: { readonly service: string; readonly small?: boolean }) {
-  const place = useRef<HTMLElement>(null);
-  const chart = useRef<uPlot | undefined>(undefined);
-  const series = useSeries(service);
-  const data = useRef(series);
-  data.current = series;
+interface ChartProps {
+  readonly definition: ChartDefinition;
+  readonly recording: Recording | undefined;
+  /** Warnings and critical events are marked with vertical lines. */
+  readonly events: readonly EventRow[] | undefined;
+}
+
+/** A time chart. Its legend shows the latest values, or the values under the pointer. */
+function Chart(props: ChartProps) {
+  const { definition, recording } = props;
+  const { title, unit, lines } = definition;
+  const place = useRef<HTMLDivElement>(null);
+  const plot = useRef<uPlot | undefined>(undefined);
+  const [hovered, setHovered] = useState<number | undefined>(undefined);
+  const current = useRef(props);
+  current.current = props;
+  const data = () => {
+    const { times = [], metrics = {} } = current.current.recording ?? {};
+    return [times, ...lines.map(([metric]) => metrics[metric] ?? [])] as uPlot.AlignedData;
+  };
   useEffect(() => {
-    let gone = false;
+    const element = place.current!;
     const draw = async () => {
-      const Plot = await load();
-      const element = place.current;
-      if (gone || element === null) return;
-      chart.current?.destroy();
-      const current = data.current;
-      const values: uPlot.AlignedData = current ? [current.times, current.in, current.out] : [[], [], []];
-      chart.current = new Plot(optionsOf(element.clientWidth, element.clientHeight, small), values, element);
+      const Plot = await nextTurn();
+      if (!element.isConnected) return;
+      plot.current?.destroy();
+      const inputs = { definition, events: () => current.current.events ?? [], onHover: setHovered };
+      plot.current = new Plot(optionsOf(element, inputs), data(), element);
     };
-    void draw();
     const redraw = () => void draw();
-    const end = onResize(place.current!, redraw);
+    // The observer also fires once at the start, which draws the chart for the first time.
+    const end = onResize(element, redraw);
     themes.addEventListener('change', redraw);
     return () => {
-      gone = true;
       end();
       themes.removeEventListener('change', redraw);
-      chart.current?.destroy();
+      plot.current?.destroy();
     };
-  }, [small]);
-  useEffect(() => {
-    if (series !== undefined) chart.current?.setData([series.times, series.in, series.out]);
-  }, [series]);
-  const last = series?.out.at(-1) ?? 0;
-  const most = series?.out.reduce((a, b) => Math.max(a, b), 0) ?? 0;
-  const text = `${exactText(last)} responses per second to subscribers, peak ${exactText(most)} in the last ten minutes`;
-  return <figure class={small ? 'spark' : 'chart'} ref={place} aria-label={text} title={text} />;
+  }, [definition]);
+  useEffect(() => plot.current?.setData(data()), [recording]);
+  const time = hovered === undefined ? undefined : recording?.times[hovered];
+  const shown = (metric: Metric) => {
+    const value = time === undefined ? latest(recording, metric) : recording?.metrics[metric]?.[hovered!];
+    return value === undefined || value === null ? '–' : units[unit](value);
+  };
+  return (
+    <figure class="card">
+      <figcaption>
+        <h3>
+          {title} {time !== undefined && <span class="quiet">at {moment(time * 1000)}</span>}
+        </h3>
+        <ul class="legend">
+          {lines.map(([metric, label, color]) => (
+            <li key={metric} class={color}>
+              {label} <b>{shown(metric)}</b>
+            </li>
+          ))}
+        </ul>
+      </figcaption>
+      <div class="chart" ref={place} role="img" aria-label={`chart of ${title.toLowerCase()}`} />
+      {recording !== undefined && recording.times.length < 2 && <p class="collecting">Collecting data …</p>}
+    </figure>
+  );
+}
+
+/** A group of charts with buttons that select the time range. */
+export function Charts({
+  route,
+  definitions,
+  ...data
+}: Omit<ChartProps, 'definition'> & { readonly route: Route; readonly definitions: readonly ChartDefinition[] }) {
+  return (
+    <section aria-labelledby="history">
+      <div class="bar">
+        <h2 id="history">History</h2>
+        <div class="segments">
+          {ranges.map((range) => (
+            <button
+              type="button"
+              key={range}
+              aria-pressed={range === rangeOf(route)}
+              onClick={() => adjust(route, { range })}
+            >
+              {range.replace('m', ' min').replace('h', ' h')}
+            </button>
+          ))}
+        </div>
+      </div>
+      <div class="charts">
+        {definitions.map((definition) => (
+          <Chart key={definition.title} definition={definition} {...data} />
+        ))}
+      </div>
+    </section>
+  );
+}
+
+/** A small line without axes, for a table cell. */
+export function Sparkline({ points = [], label }: { readonly points: Points | undefined; readonly label: string }) {
+  const values = points.filter((value) => value !== null);
+  const peak = Math.max(0, ...values);
+  const line = values.map((value, index) => `${index},${(19 - (18 * value) / (peak || 1)).toFixed(1)}`).join(' ');
+  return (
+    <svg class="spark" viewBox={`0 0 ${Math.max(1, values.length - 1)} 20`} preserveAspectRatio="none" role="img">
+      <title>{`${label}, peak ${units.rate(peak)}`}</title>
+      <polyline points={line} />
+    </svg>
+  );
 }

@@ -1,29 +1,32 @@
-import { bytesText, compactText, durationText, factorText } from '@trunkline/dispatcher/words';
+import { bytesText, compactText, durationText, sharingText, virtualHostText } from '@trunkline/dispatcher/words';
 import { Age } from './age.js';
-import { moment } from './format.js';
+import { moment, units } from './format.js';
 import type { GridColumn, Row } from './grid.js';
 import { addressOf } from './route.js';
 import type {
   AuditRow,
   ChannelRow,
   ConnectionRow,
+  EventRow,
   GroupRow,
   NodeRow,
   ProviderRow,
   QueueRow,
   ServiceRow,
   SessionRow,
+  SourceRow,
   StreamRow,
   SubscriberRow,
 } from './rows.js';
+import { Badge, Icon, Meter, type Tone } from './status.js';
 
 /*
- * Column definitions of the console's lists. Values that need attention use the accent colour, and zeros are dimmed.
+ * Column definitions of the console's lists. Values that need attention are colored, and zeros are dimmed.
  */
 
 /** Shows a count that is normally 0, highlighted if it is not. */
-export const Bad = ({ count }: { readonly count: number }) =>
-  count === 0 ? <span class="quiet">0</span> : <b class="alarm">{compactText(count)}</b>;
+export const Bad = ({ count, tone = 'warning' }: { readonly count: number; readonly tone?: Tone }) =>
+  count === 0 ? <span class="quiet">0</span> : <b class={tone}>{compactText(count)}</b>;
 
 export const Count = ({ count }: { readonly count: number }) =>
   count === 0 ? <span class="quiet">0</span> : <span>{compactText(count)}</span>;
@@ -48,7 +51,10 @@ const count = <R extends Row>(title: string, member: Member<R>, more: More<R> = 
 });
 /** Defines a column of counts that are normally 0. */
 const bad = <R extends Row>(title: string, member: Member<R>, more: More<R> = {}): GridColumn<R> =>
-  count(title, member, { value: ({ [member]: value }) => <Bad count={value as number} />, ...more });
+  count(title, member, {
+    value: ({ [member]: value }) => <Bad count={value as number} tone={member === 'lost' ? 'critical' : 'warning'} />,
+    ...more,
+  });
 
 /** Defines a column with a node name, shown only in a cluster. */
 const place = <R extends Row>(title: string, member: Member<R>, from = 760): GridColumn<R> =>
@@ -56,6 +62,17 @@ const place = <R extends Row>(title: string, member: Member<R>, from = 760): Gri
 
 export const codesOf = ({ from, to }: Pick<ServiceRow, 'from' | 'to'>): string =>
   from === to ? String(from) : `${from}–${to}`;
+
+/** Returns the name by which the history knows a service or queue. */
+export const serviceKey = ({ from, to }: Pick<ServiceRow, 'from' | 'to'>): string =>
+  from === to ? String(from) : `${from}-${to}`;
+
+export const serviceAddress = ({ kind, from, to }: ServiceRow): string =>
+  kind === 'queue' ? addressOf('queue', { code: from }) : addressOf('service', { from, to });
+
+/** AMQP clients know a queue by its virtual host and name. Its code is only an internal number. */
+export const queuePlace = ({ code, declaredBy, vhost }: QueueRow): string =>
+  declaredBy === 'amqp' ? (vhost === '' ? 'AMQP' : virtualHostText(vhost)) : String(code);
 
 /** Shows the params of a stream, or a placeholder if the stream has none. */
 export const Params = ({ text: params }: { readonly text: string }) =>
@@ -89,10 +106,12 @@ export function streamAddress({
 
 export const Status = ({ row }: { readonly row: Pick<StreamRow, 'status' | 'reason' | 'since'> }) =>
   row.status === 'live' ? (
-    <span>live</span>
+    <Badge tone="ok">live</Badge>
   ) : (
-    <span class="alarm" title={row.reason}>
-      {row.status} <Age since={row.since} />
+    <span title={row.reason}>
+      <Badge tone={row.status === 'stale' ? 'critical' : 'warning'}>
+        {row.status} <Age since={row.since} />
+      </Badge>
     </span>
   );
 
@@ -153,7 +172,10 @@ export const providerColumns: readonly GridColumn<ProviderRow>[] = [
   text('name', 'name', { value: ({ name }) => name || '(no name)' }),
   place('node', 'node'),
   text('kind', 'kind', { width: '6rem', from: 500 }),
-  text('state', 'up', { width: '6rem', value: ({ up }) => (up ? 'up' : <b class="alarm">down</b>) }),
+  text('state', 'up', {
+    width: '6rem',
+    value: ({ up }) => <Badge tone={up ? 'ok' : 'critical'}>{up ? 'up' : 'down'}</Badge>,
+  }),
   count('streams', 'streams', { width: '6.75rem' }),
   count('in/s', 'messagesIn', { from: 420 }),
   count('probes', 'probes', { from: 800, hint: 'liveness probes sent while the provider was idle' }),
@@ -167,6 +189,10 @@ export const providerColumns: readonly GridColumn<ProviderRow>[] = [
   count('connects', 'starts', { width: '6.5rem', from: 640 }),
 ];
 
+const nodeTones: Readonly<Record<string, Tone>> = { up: 'ok', joining: 'warning', leaving: 'info', left: 'neutral' };
+
+const replicaTones: Readonly<Record<string, Tone>> = { home: 'ok', standby: 'info', failed: 'critical' };
+
 export const nodeColumns: readonly GridColumn<NodeRow>[] = [
   text('node', 'node', {
     value: ({ node, self }) => (
@@ -178,10 +204,22 @@ export const nodeColumns: readonly GridColumn<NodeRow>[] = [
   }),
   text('state', 'state', {
     width: '8rem',
-    value: ({ state }) => (['up', 'leaving', 'left'].includes(state) ? state : <b class="alarm">{state}</b>),
+    value: ({ state }) => <Badge tone={nodeTones[state] ?? 'critical'}>{state}</Badge>,
   }),
   text('since', 'since', { width: '6.5rem', value: ({ since }) => moment(since) }),
-  text('address', 'address', { from: 800 }),
+  text('queues', 'queues', {
+    width: '7.5rem',
+    from: 560,
+    hint: 'role of the node for replicated queues',
+    value: ({ queues }) => queues !== '' && <Badge tone={replicaTones[queues] ?? 'warning'}>{queues}</Badge>,
+  }),
+  bad('lag', 'lag', { from: 640, hint: "log entries that the node's copy of the replicated queues lacks" }),
+  count('log', 'logBytes', {
+    width: '6.5rem',
+    from: 1000,
+    value: ({ queues, logBytes }) => queues !== '' && bytesText(logBytes),
+  }),
+  text('address', 'address', { from: 1100 }),
   text('queues', 'queues', {
     width: '6rem',
     from: 720,
@@ -189,12 +227,12 @@ export const nodeColumns: readonly GridColumn<NodeRow>[] = [
   }),
   text('services', 'differs', {
     width: '7rem',
-    from: 640,
+    from: 900,
     value: ({ differs }) => differs && <b class="alarm">differ</b>,
   }),
   text('version', 'version', { width: '6rem', from: 900 }),
   count('share', 'share', {
-    from: 560,
+    from: 800,
     hint: 'percentage of its share of streams that the node has taken over',
     value: ({ share }) => `${share} %`,
   }),
@@ -210,18 +248,18 @@ const GroupSummary = ({ group }: { readonly group: GroupRow }) => {
   return (
     <span class="group">
       {name} {compactText(waiting)}
-      {paused ? <b class="alarm"> paused</b> : !online && waiting > 0 && <b class="alarm"> no consumers</b>}
+      {paused ? <b class="info"> paused</b> : !online && waiting > 0 && <b class="info"> no consumers</b>}
     </span>
   );
 };
 
 export const queueColumns: readonly GridColumn<QueueRow>[] = [
-  text('code', 'code', { width: '8rem', from: 420 }),
   {
     title: 'name',
     member: 'name',
     value: ({ code, name }) => <a href={addressOf('queue', { code })}>{name}</a>,
   },
+  text('code or vhost', 'code', { width: '9rem', from: 560, value: queuePlace }),
   place('home', 'node'),
   count('messages', 'messages', { width: '7.5rem' }),
   count('size', 'bytes', { width: '6.5rem', from: 640, value: ({ bytes }) => bytesText(bytes) }),
@@ -230,6 +268,7 @@ export const queueColumns: readonly GridColumn<QueueRow>[] = [
     value: ({ messages, oldestAgeMs }) => (messages === 0 ? '' : durationText(oldestAgeMs)),
   }),
   count('in/s', 'published', { from: 800 }),
+  count('acks/s', 'acknowledged', { from: 900 }),
   {
     title: 'groups and backlog',
     value: ({ groups }) => groups.map((group) => <GroupSummary key={group.name} group={group} />),
@@ -249,7 +288,7 @@ export const connectionColumns: readonly GridColumn<ConnectionRow>[] = [
   text('since', 'since', { width: '6.5rem', from: 1000, value: ({ since }) => moment(since) }),
   text('state', 'state', {
     width: '6.5rem',
-    value: ({ state }) => (state === 'running' ? state : <b class="alarm">{state}</b>),
+    value: ({ state }) => <Badge tone={state === 'running' ? 'ok' : 'warning'}>{state}</Badge>,
   }),
   count('channels', 'channels', { from: 420 }),
   count('consumers', 'consumers', { width: '6.5rem', from: 560 }),
@@ -294,8 +333,56 @@ export const auditColumns: readonly GridColumn<AuditRow>[] = [
   place('node', 'node'),
   text('action', 'action'),
   text('target', 'target', { from: 420 }),
-  text('result', 'result', { value: ({ result }) => (result === 'ok' ? 'ok' : <span class="alarm">{result}</span>) }),
+  text('result', 'result', {
+    value: ({ result }) => <Badge tone={result === 'ok' ? 'ok' : 'warning'}>{result}</Badge>,
+  }),
   count('count', 'count', { from: 640 }),
+];
+
+export const eventColumns: readonly GridColumn<EventRow>[] = [
+  text('time', 'time', { width: '8rem', value: ({ time }) => moment(time) }),
+  text('severity', 'severity', {
+    width: '8rem',
+    from: 560,
+    value: ({ severity }) => (
+      <Badge tone={severity as Tone}>
+        <Icon tone={severity as Tone} /> {severity}
+      </Badge>
+    ),
+  }),
+  place('node', 'node'),
+  text('event', 'text', { value: ({ text: event }) => <span title={event}>{event}</span> }),
+  count('count', 'count', { from: 640 }),
+];
+
+export const sourceColumns: readonly GridColumn<SourceRow>[] = [
+  text('name', 'name'),
+  place('node', 'node'),
+  text('kind', 'kind', { width: '7rem', from: 800 }),
+  count('streams', 'streams', { width: '6.5rem', from: 560 }),
+  bad('stale', 'stale', { width: '5rem' }),
+  text('budget used', 'budgetUsed', {
+    width: '11rem',
+    hint: 'request rate of about the last 30 seconds, relative to the budget',
+    value: ({ kind, name, budgetUsed }) =>
+      kind === 'http' ? (
+        <>
+          <Meter share={budgetUsed / 100} label={`budget of ${name}`} /> {units.percent(budgetUsed)}
+        </>
+      ) : (
+        '–'
+      ),
+  }),
+  count('interval', 'intervalMs', {
+    width: '6.5rem',
+    from: 560,
+    hint: 'achieved time between two polls of a URL',
+    value: ({ intervalMs }) => (intervalMs === 0 ? '–' : units.ms(intervalMs)),
+  }),
+  count('requests', 'requests', { width: '7rem', from: 900 }),
+  count('connections', 'connections', { width: '8rem', from: 1000 }),
+  bad('errors', 'errors', { from: 900 }),
+  text('last error', 'lastError', { from: 640, value: ({ lastError }) => <span title={lastError}>{lastError}</span> }),
 ];
 
 export const subscriptionColumns: readonly GridColumn<SubscriberRow>[] = [
@@ -311,8 +398,8 @@ export const subscriptionColumns: readonly GridColumn<SubscriberRow>[] = [
   },
   text('filter', 'filter', { from: 500, value: ({ filter }) => <FilterText text={filter} /> }),
   text('status', 'status', {
-    width: '5rem',
-    value: ({ status }) => (status === 'live' ? 'live' : <span class="alarm">{status}</span>),
+    width: '6.5rem',
+    value: ({ status }) => <Badge tone={status === 'live' ? 'ok' : 'warning'}>{status}</Badge>,
   }),
   text('overflow', 'overflow', { width: '8rem', from: 900, hint: 'policy applied when the subscriber is too slow' }),
   count('out/s', 'messages', { from: 640 }),
@@ -324,11 +411,15 @@ export const Delivered = ({ row }: { readonly row: ServiceRow }) =>
   row.kind === 'queue' ? <span class="quiet">–</span> : <Count count={row.messagesOut} />;
 
 export const serviceColumns: readonly GridColumn<ServiceRow>[] = [
-  text('code', 'from', { width: '8rem', value: codesOf }),
+  text('code', 'from', {
+    width: '8rem',
+    from: 420,
+    value: (row) => (row.kind === 'queue' ? <span class="quiet">queue</span> : codesOf(row)),
+  }),
   {
     title: 'name',
     member: 'name',
-    value: ({ from, to, name }) => <a href={addressOf('service', { from, to })}>{name}</a>,
+    value: (row) => <a href={serviceAddress(row)}>{row.name}</a>,
   },
   count('subscribers', 'subscribers', { width: '8rem', from: 420 }),
   count('upstream', 'upstreams', { width: '6.5rem', from: 640, hint: 'upstream subscriptions to providers' }),
@@ -337,7 +428,7 @@ export const serviceColumns: readonly GridColumn<ServiceRow>[] = [
     width: '6.5rem',
     numeric: true,
     hint: 'subscribers per upstream subscription',
-    value: ({ subscribers, upstreams }) => factorText(subscribers, upstreams),
+    value: sharingText,
   },
   count('in/s', 'messagesIn', { from: 640 }),
   count('out/s', 'messagesOut', { from: 500, value: (row) => <Delivered row={row} /> }),

@@ -16,7 +16,7 @@ export type LinkState =
   | { readonly kind: 'refused'; readonly reason: string };
 
 /** The root URL of the dispatcher's HTTP port, which a reverse proxy may serve under any path. */
-const root = new URL('..', import.meta.url);
+export const root = new URL('..', import.meta.url);
 /** Storage key of the token. The key includes the path, because one site can serve several dispatchers. */
 const TOKEN = `trunkline-token${root.pathname.slice(0, -1)}`;
 
@@ -71,6 +71,8 @@ function refused({ message, code }: Error & { readonly code?: string }): void {
   sessionStorage.removeItem(TOKEN);
   setLink(asks ? { kind: 'login', reason: wrong } : { kind: 'refused', reason: message });
 }
+
+export const hasToken = (): boolean => (sessionStorage.getItem(TOKEN) ?? '') !== '';
 
 /** Calls `run` whenever the connection state changes. Returns a function that removes the listener. */
 export function onLink(run: () => void): () => void {

@@ -32,7 +32,7 @@ export interface GridAnswer<R> {
 }
 
 /** Row height in pixels. Must match style.css. */
-const ROW = 28;
+const ROW = 32;
 /** Rows are fetched in blocks of this size, so that scrolling a short distance needs no request. */
 const BLOCK = 20;
 /** Minimum time between two requests while scrolling, in milliseconds. */
@@ -93,7 +93,7 @@ export function Grid<R extends Row>(props: GridProps<R>) {
   return (
     <>
       <div
-        class="scroller"
+        class="scroller card"
         ref={scroller}
         onPointerEnter={() => setHeld(true)}
         onPointerLeave={() => setHeld(false)}

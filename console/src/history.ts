@@ -1,64 +1,46 @@
-import { useEffect, useState } from 'preact/hooks';
-import type { ServiceRow } from './rows.js';
-import { watchView } from './view.js';
+import type { GridAnswer } from './grid.js';
+import type { Route } from './route.js';
+import type { EventRow, HistoryAnswer, Metric, Points } from './rows.js';
+import { useView } from './view.js';
 
-/**
- * Charts cover ten minutes, with one point every two seconds. The dispatcher stores no history, so charts start when
- * the page loads.
- */
-const EVERY = '2s';
-const POINTS = 300;
-/** Maximum number of services for which chart data is recorded. The busiest services are chosen. */
-const MAX_SERVICES = 200;
+export const ranges = ['10m', '1h', '6h', '24h'] as const;
+const MAX_EVENTS = 50;
 
-export interface Series {
-  /** Unix time in seconds. */
-  readonly times: number[];
-  readonly in: number[];
-  readonly out: number[];
+/** The recorded metrics of one object. `times` are Unix times in seconds. */
+export interface Recording {
+  readonly times: readonly number[];
+  readonly metrics: Partial<Record<Metric, Points>>;
 }
 
-const all = new Map<string, Series>();
-const watchers = new Set<() => void>();
-export const serviceKey = ({ from, to }: Pick<ServiceRow, 'from' | 'to'>): string => `${from}-${to}`;
+export const rangeOf = ({ query }: Route): string => ranges.find((range) => range === query.get('range')) ?? '1h';
 
-function add(row: ServiceRow, time: number): void {
-  const key = serviceKey(row);
-  const series = all.get(key) ?? { times: [], in: [], out: [] };
-  series.times.push(time);
-  series.in.push(row.messagesIn);
-  series.out.push(row.messagesOut);
-  if (series.times.length > POINTS) for (const values of Object.values(series)) values.shift();
-  // Store a copy, because the chart redraws only when it gets a new object.
-  all.set(key, { ...series });
+/** Returns the history of "total", a service or a queue. It starts at the first recorded point, so that charts are full. */
+export function useRecording(of: string, range: string): Recording | undefined {
+  const { answer } = useView<HistoryAnswer>({ show: 'history', of, range }, '5s');
+  const all = answer?.items[of];
+  if (answer === undefined || all === undefined) return undefined;
+  let recording = recordings.get(answer);
+  if (recording === undefined) {
+    const [points = []] = Object.values(all);
+    const found = points.findIndex((value) => value !== null);
+    const first = found < 0 ? points.length : found;
+    recording = {
+      times: points.slice(first).map((_, index) => (answer.start + (first + index) * answer.step) / 1000),
+      metrics: Object.fromEntries(Object.entries(all).map(([name, values]) => [name, values.slice(first)])),
+    };
+    recordings.set(answer, recording);
+  }
+  return recording;
 }
 
-/** Records the message rates of services for as long as the page is open. */
-export function recordHistory(): void {
-  const question = { show: 'services', sort: '-messagesOut', limit: MAX_SERVICES, rates: true };
-  let first = true;
-  const onAnswer = ({ value }: { readonly value: unknown }) => {
-    // Skip the first sample, whose rates are averages since the dispatcher started.
-    if (first) {
-      first = false;
-      return;
-    }
-    const time = Date.now() / 1000;
-    for (const row of (value as { items: ServiceRow[] }).items) add(row, time);
-    for (const [key, { times }] of all) if (time - times.at(-1)! > 2 * POINTS) all.delete(key);
-    for (const watcher of watchers) watcher();
-  };
-  watchView(question, EVERY, { onAnswer });
+/** Each answer is converted once, because a chart redraws whenever it gets a new object. */
+const recordings = new WeakMap<HistoryAnswer, Recording>();
+
+/** Returns the most recent value of a metric. */
+export function latest(recording: Recording | undefined, metric: Metric): number | undefined {
+  return recording?.metrics[metric]?.findLast((value) => value !== null) ?? undefined;
 }
 
-/** Returns the message rates of a service over the last ten minutes. */
-export function useSeries(key: string): Series | undefined {
-  const [series, setSeries] = useState(all.get(key));
-  useEffect(() => {
-    const watcher = () => setSeries(all.get(key));
-    watchers.add(watcher);
-    watcher();
-    return () => void watchers.delete(watcher);
-  }, [key]);
-  return series;
+export function useEvents(): readonly EventRow[] | undefined {
+  return useView<GridAnswer<EventRow>>({ show: 'events', sort: '-time', limit: MAX_EVENTS }, '2s').answer?.items;
 }

@@ -1,23 +1,23 @@
-import type { Overview } from '@trunkline/dispatcher';
 import { type ComponentChildren, render } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { ActionDialog } from './action.js';
-import { type LinkState, logIn, useLink } from './dispatcher.js';
-import { moment } from './format.js';
-import { recordHistory } from './history.js';
+import { logIn, useLink } from './dispatcher.js';
+import { Header, Logo } from './header.js';
 import { addressOf, type Route, useRoute } from './route.js';
-import { type Me, useMe, useView } from './view.js';
+import { type Me, useMe } from './view.js';
 import { AmqpPage } from './views/amqp.js';
 import { ConfigurationPage } from './views/configuration.js';
 import { ConnectionPage } from './views/connection.js';
 import {
   AuditPage,
   ConnectionsPage,
+  EventsPage,
   NodesPage,
   ProvidersPage,
   QueuesPage,
   ServicesPage,
   SessionsPage,
+  SourcesPage,
   StreamsPage,
 } from './views/lists.js';
 import { OverviewPage } from './views/overview.js';
@@ -25,6 +25,7 @@ import { QueuePage } from './views/queue.js';
 import { ServicePage } from './views/service.js';
 import { SessionPage } from './views/session.js';
 import { StreamPage } from './views/stream.js';
+import { TryPage } from './views/try.js';
 
 interface PageProps {
   readonly route: Route;
@@ -41,7 +42,7 @@ interface Page {
 }
 
 const pages: Readonly<Record<string, Page>> = {
-  overview: { title: 'Overview', show: ({ me }) => <OverviewPage me={me} /> },
+  overview: { title: 'Overview', show: ({ route, me }) => <OverviewPage route={route} me={me} /> },
   services: { title: 'Services', show: ({ route }) => <ServicesPage route={route} /> },
   service: { title: 'Service', part: 'services', show: ({ route }) => <ServicePage route={route} /> },
   streams: { title: 'Streams', show: ({ route }) => <StreamsPage route={route} /> },
@@ -49,12 +50,15 @@ const pages: Readonly<Record<string, Page>> = {
   sessions: { title: 'Sessions', show: ({ route }) => <SessionsPage route={route} /> },
   session: { title: 'Session', part: 'sessions', show: ({ route, me }) => <SessionPage route={route} me={me} /> },
   providers: { title: 'Providers', show: ({ route }) => <ProvidersPage route={route} /> },
+  sources: { title: 'Sources', show: ({ route }) => <SourcesPage route={route} /> },
   queues: { title: 'Queues', show: ({ route }) => <QueuesPage route={route} /> },
   queue: { title: 'Queue', part: 'queues', show: ({ route, me }) => <QueuePage route={route} me={me} /> },
   amqp: { title: 'AMQP', show: ({ route, me }) => <AmqpPage route={route} me={me} /> },
   connections: { title: 'Connections', part: 'amqp', show: ({ route }) => <ConnectionsPage route={route} /> },
   connection: { title: 'Connection', part: 'amqp', show: ({ route, me }) => <ConnectionPage route={route} me={me} /> },
-  nodes: { title: 'Nodes', show: ({ route }) => <NodesPage route={route} /> },
+  try: { title: 'Try a service', show: ({ route }) => <TryPage route={route} /> },
+  events: { title: 'Events', show: ({ route }) => <EventsPage route={route} /> },
+  nodes: { title: 'Cluster', show: ({ route }) => <NodesPage route={route} /> },
   audit: { title: 'Audit log', right: 'audit', show: ({ route }) => <AuditPage route={route} /> },
   configuration: {
     title: 'Configuration',
@@ -69,16 +73,17 @@ function App() {
   const link = useLink();
   const route = useRoute();
   const me = useMe();
-  const page = pages[route.view];
+  const page = Object.hasOwn(pages, route.view) ? pages[route.view] : undefined;
+  const instance = me.dispatcher?.name;
   useEffect(() => {
-    document.title = page === undefined || route.view === 'overview' ? 'Trunkline' : `${page.title} – Trunkline`;
+    document.title = [route.view === 'overview' ? '' : page?.title, instance, 'Trunkline'].filter(Boolean).join(' – ');
     // Scroll the current page's link into view, because on a phone the navigation bar is wider than the screen.
     document.querySelector('nav [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'nearest' });
-  }, [page, route.view]);
+  }, [page, route.view, instance]);
   if (link.kind === 'login') return <Login reason={link.reason} />;
   return (
     <>
-      <Head link={link} />
+      <Header link={link} me={me} />
       <nav aria-label="views">
         {Object.entries(pages)
           .filter(([, { part, right }]) => part === undefined && (right === undefined || me.rights.includes(right)))
@@ -93,38 +98,11 @@ function App() {
             </a>
           ))}
       </nav>
-      <main class={link.kind === 'away' ? 'old' : ''}>
+      <main class={link.kind === 'away' ? 'old' : ''} tabIndex={-1}>
         {page === undefined ? <p class="empty">Page not found.</p> : page.show({ route, me })}
       </main>
       <ActionDialog />
     </>
-  );
-}
-
-/** The header of every page: the health summary, or the connection state while disconnected. */
-function Head({ link }: { readonly link: LinkState }) {
-  const { answer: overview, error } = useView<Overview>({ show: 'overview' });
-  const words =
-    link.kind === 'away'
-      ? `Disconnected from the dispatcher at ${moment(link.since)}. Reconnecting automatically.`
-      : link.kind === 'refused' || error !== ''
-        ? `The dispatcher rejected the request: ${link.kind === 'refused' ? link.reason : error}`
-        : link.kind === 'connecting' && overview === undefined
-          ? `Connecting … ${link.reason}`
-          : undefined;
-  return (
-    <header class="head">
-      <h1 class="sentence">
-        {words !== undefined && <output class={link.kind === 'connecting' ? 'quiet' : 'alarm'}>{words}</output>}
-        {words === undefined &&
-          (overview?.parts ?? []).map(({ text, alarm }, index) => (
-            <span key={text.replace(/[\d,]+/g, '')}>
-              {index > 0 && '; '}
-              <span class={alarm ? 'alarm' : ''}>{text}</span>
-            </span>
-          ))}
-      </h1>
-    </header>
   );
 }
 
@@ -135,8 +113,10 @@ function Login({ reason }: { readonly reason: string }) {
     void logIn(String(token ?? '').trim());
   };
   return (
-    <main class="login">
-      <h1>Trunkline</h1>
+    <main class="login card">
+      <h1>
+        <Logo /> Trunkline
+      </h1>
       <form onSubmit={submit}>
         <label for="token">Token</label>
         <input id="token" name="token" type="password" autocomplete="current-password" required />
@@ -154,6 +134,6 @@ function Login({ reason }: { readonly reason: string }) {
 
 const place = document.getElementById('page')!;
 place.replaceChildren();
-render(<App />, place);
-recordHistory();
+// Log in first, which takes a token out of the URL before the page is chosen.
 void logIn();
+render(<App />, place);

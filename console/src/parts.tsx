@@ -1,24 +1,28 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 
-/** A shell command with a copy button, used to suggest a next step on empty pages. */
-export function Command({ text }: { readonly text: string }) {
+/** A button that copies text. Browsers offer the clipboard only to HTTPS and local pages. */
+export function Copy({ text }: { readonly text: string }) {
   const [copied, setCopied] = useState(false);
+  if (navigator.clipboard === undefined) return null;
   const copy = async () => {
     await navigator.clipboard.writeText(text);
     setCopied(true);
     setTimeout(() => setCopied(false), 1500);
   };
   return (
-    <span class="command">
-      <code>{text}</code>
-      {navigator.clipboard !== undefined && (
-        <button type="button" class="plain" onClick={() => void copy()} aria-label={`copy: ${text}`}>
-          {copied ? 'copied' : 'copy'}
-        </button>
-      )}
-    </span>
+    <button type="button" onClick={() => void copy()}>
+      {copied ? 'Copied' : 'Copy'}
+    </button>
   );
 }
+
+/** A shell command with a copy button, used to suggest a next step on empty pages. */
+export const Command = ({ text }: { readonly text: string }) => (
+  <span class="command">
+    <code>{text}</code>
+    <Copy text={text} />
+  </span>
+);
 
 interface FindProps {
   readonly label: string;

@@ -3,10 +3,12 @@ import type * as broker from '../../dispatcher/dist/admin/amqp/broker.js';
 import type { AmqpChannelRow, AmqpConnectionRow } from '../../dispatcher/dist/admin/amqp/clients.js';
 import type { Columns } from '../../dispatcher/dist/admin/query/list.js';
 import type { audit } from '../../dispatcher/dist/admin/views/audit.js';
+import type { events } from '../../dispatcher/dist/admin/views/history.js';
 import type { nodes } from '../../dispatcher/dist/admin/views/nodes.js';
 import type { queues } from '../../dispatcher/dist/admin/views/queues.js';
 import type { services } from '../../dispatcher/dist/admin/views/services.js';
 import type { providers, sessions } from '../../dispatcher/dist/admin/views/sessions.js';
+import type { sources } from '../../dispatcher/dist/admin/views/sources.js';
 import type { streams } from '../../dispatcher/dist/admin/views/streams.js';
 import type { subscriberColumns } from '../../dispatcher/dist/admin/views/subscribers.js';
 
@@ -24,7 +26,13 @@ export type SessionRow = ClusterRowOf<typeof sessions.columns>;
 export type ProviderRow = ClusterRowOf<typeof providers.columns>;
 export type QueueRow = ClusterRowOf<typeof queues.columns>;
 export type GroupRow = Readonly<QueueRow['groups'][number]>;
+export type SourceRow = ClusterRowOf<typeof sources.columns>;
+export type EventRow = ClusterRowOf<typeof events.columns>;
 export type AuditRow = ClusterRowOf<typeof audit.columns>;
+
+export type { Metric } from '../../dispatcher/dist/admin/history/metrics.js';
+export type { HistoryAnswer, Points } from '../../dispatcher/dist/admin/views/history.js';
+export type { ServiceDescription } from '../../dispatcher/dist/admin/views/service.js';
 
 // The AMQP admin views return the broker's rows unchanged, so the broker's types can be reused.
 export type VhostRow = Readonly<broker.VhostRow>;

@@ -95,7 +95,7 @@ class SharedView {
 const views = new Map<string, SharedView>();
 
 /** Watches a live view. Returns a function that stops watching. */
-export function watchView(question: object, every: string, watcher: ViewWatcher): () => void {
+function watchView(question: object, every: string, watcher: ViewWatcher): () => void {
   const params = { ...question, every };
   const name = JSON.stringify(params);
   let view = views.get(name);
@@ -150,6 +150,7 @@ export interface Me {
   /** The cluster node that serves the console. */
   readonly node?: string;
   readonly rights: readonly string[];
+  readonly dispatcher?: { readonly name: string; readonly version: string; readonly uptimeMs: number };
 }
 
 const anonymous: Me = { name: '', role: '', session: 0, rights: [] };

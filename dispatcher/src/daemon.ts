@@ -10,6 +10,7 @@ import { collectGarbageEarly, type LogOutput, nodeContext, proverOf } from '@tru
 import { systemUptime } from '@trunkline/proto/node';
 import { type CurveOptions, openTransport, type WebOptions } from '@trunkline/proto/transport';
 import { Credentials } from './access/credentials/index.js';
+import { History } from './admin/history/history.js';
 import type { AmqpEndpoint } from './amqp/index.js';
 import { AuditFile } from './audit-file.js';
 import type { ClusterRuntime } from './cluster/nats/index.js';
@@ -17,6 +18,7 @@ import { FileWatcher } from './config/file-watcher.js';
 import { readQueueOptions } from './config/index.js';
 import { type ConfigurationOrigin, type EmbeddedConfiguration, fileOrigin, objectOrigin } from './config/origin.js';
 import type { ConfigurationSnapshot } from './config/snapshot.js';
+import { writtenConfiguration } from './config/written.js';
 import { createLog, type DaemonLog } from './daemon-log.js';
 import { DeprecatedDaemon } from './deprecated.js';
 import { Dispatcher, type ReloadReport, type StopReport } from './dispatcher.js';
@@ -26,6 +28,7 @@ import type { HttpServer } from './http/index.js';
 import type { Scrapes } from './http/scrapes.js';
 import type { PinoLogger } from './pino-logger.js';
 import { processMemory } from './process-memory.js';
+import { processProbe } from './process-probe.js';
 import { SourcesProcess } from './sources-process.js';
 import { SqliteStore } from './stores/index.js';
 import type { Configuration, CurveDefinition } from './table/configuration.js';
@@ -75,6 +78,7 @@ export class Daemon extends DeprecatedDaemon {
     private readonly sources: SourcesProcess,
   ) {
     super();
+    dispatcher.readWritten = () => writtenConfiguration(this.snapshot.bytes);
     this.keyFileWatcher.update();
   }
 
@@ -170,6 +174,8 @@ export class Daemon extends DeprecatedDaemon {
     const queues = configuration.queues.length;
     const services = configuration.services.length + queues;
     log.info({ file, services, queues, pid: process.pid }, 'dispatcher started');
+    dispatcher.core.timeline.add('info', 'start', `dispatcher ${dispatcherVersion} started`);
+    dispatcher.history = new History(dispatcher, processProbe());
     daemon = new Daemon(
       origin,
       snapshot,
@@ -244,6 +250,7 @@ export class Daemon extends DeprecatedDaemon {
         { problems, error: (error as Error).message },
         'reload: refused, keeping the previous configuration',
       );
+      this.dispatcher.core.timeline.add('warning', 'reload', 'a configuration reload was refused');
       throw error;
     }
   }
@@ -261,6 +268,7 @@ export class Daemon extends DeprecatedDaemon {
     if (curve !== undefined) this.transport.setCurve(curve);
     const report = this.dispatcher.reload(configuration, this.handlers);
     this.snapshot = snapshot;
+    this.dispatcher.core.timeline.add('info', 'reload', 'configuration reloaded');
     this.keyFileWatcher.update();
     this.transport.setWeb(webOf(this.dispatcher));
     this.httpServer?.reload();
@@ -329,6 +337,7 @@ export class Daemon extends DeprecatedDaemon {
   private async stopNow(): Promise<StopReport> {
     this.log.info({}, 'stopping');
     this.keyFileWatcher.stop();
+    this.dispatcher.history?.close();
     if (this.httpServer !== undefined) this.httpServer.otherListenersOpen = false;
     await this.amqp?.close();
     // Keep the HTTP listener open during the drain, so that readiness checks report the shutdown.

@@ -21,6 +21,7 @@ import { Authenticator } from './access/authenticator.js';
 import type { OperatedBroker } from './admin/amqp/broker.js';
 import { answerAdmin } from './admin/code-zero.js';
 import type { AdminContext, ReloadReport } from './admin/context.js';
+import type { History } from './admin/history/history.js';
 import { Admin } from './admin/index.js';
 import { toNative } from './amqp/broker/format/native-form.js';
 import type { Cluster } from './cluster/cluster.js';
@@ -29,6 +30,7 @@ import type { ClusterOptions } from './cluster/ports.js';
 import type { MovingBroker, QueuesHost } from './cluster/queues/hosted-queues.js';
 import type { StreamRouter } from './cluster/streams/stream-router.js';
 import { Core } from './core/core.js';
+import { Timeline } from './core/timeline.js';
 import { DeprecatedDispatcher } from './deprecated.js';
 import type { Handlers } from './handlers/handlers.js';
 import type { joinCluster } from './join-cluster.js';
@@ -47,6 +49,7 @@ import { Relays } from './protocol/relay/relays.js';
 import { SessionAccess } from './protocol/session-access.js';
 import { Subscriptions } from './protocol/subscriptions.js';
 import { TokenRenewals } from './protocol/token-renewals.js';
+import type { Provider } from './providers/provider.js';
 import { StaticProviders } from './providers/static-providers.js';
 import { type QueueOptions, Queues } from './queues/index.js';
 import type { Store } from './queues/storage/store.js';
@@ -140,6 +143,10 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
   broker: OperatedBroker | undefined = undefined;
   /** @internal Starts and stops the AMQP broker in a cluster with replicated queues. */
   movingBroker: MovingBroker | undefined = undefined;
+  /** @internal */
+  history: History | undefined = undefined;
+  /** @internal */
+  readWritten: (() => unknown) | undefined = undefined;
   /** Addresses of the AMQP listeners. */
   amqpAddresses: readonly string[] = [];
   private stopped: Promise<StopReport> | undefined = undefined;
@@ -152,7 +159,14 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     this.startedAt = context.clock.now();
     const { store, date = () => 0, readQueueOptions = noOptions, credentials, writeAudit } = options;
     const audit = new AuditTrail(date, writeAudit);
-    this.core = new Core(context, log, configuration.session.outboxBytes, audit, options.memoryProbe);
+    this.core = new Core(
+      context,
+      log,
+      configuration.session.outboxBytes,
+      audit,
+      options.memoryProbe,
+      new Timeline(date),
+    );
     const { memory } = this.core;
     memory.setLimit(configuration.memoryLimit);
     const { bulkTasks } = this.core;
@@ -343,6 +357,11 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
   /** The listen addresses, with the ports that were actually bound. */
   get addresses(): string[] {
     return this.listeners.map((listener) => listener.address);
+  }
+
+  /** @internal */
+  get lostProviders(): readonly Provider[] {
+    return this.providerSessions.lost.list(this.registry.allServices());
   }
 
   get tokens(): readonly string[] {

@@ -7,6 +7,8 @@ const MARGIN = 0.95;
 const FIRST_PAUSE = 60_000;
 const MAX_GUESSED_PAUSE = 3_600_000;
 const MIN_PAUSE = 1000;
+/** Time constant of the moving average of the request rate, in ms. */
+const AVERAGED = 30_000;
 
 type Limit = HttpSourceDefinition['budget'];
 
@@ -16,6 +18,8 @@ export class Budget {
   private filledAt: number;
   private pausedUntil = Number.NEGATIVE_INFINITY;
   private guessedPauses = 0;
+  /** Moving average of the requests per ms. */
+  private recentRate = 0;
 
   /** @param isSpent Whether to start without a burst, because an earlier process may just have used it. */
   constructor(
@@ -36,6 +40,7 @@ export class Budget {
   private refill(): number {
     const now = this.clock.now();
     this.tokens = Math.min(this.limit.burst, this.tokens + (now - this.filledAt) * this.rate);
+    this.recentRate *= Math.exp((this.filledAt - now) / AVERAGED);
     this.filledAt = now;
     return this.tokens;
   }
@@ -50,11 +55,19 @@ export class Budget {
     return this.pause > 0 ? 0 : Math.floor(this.refill());
   }
 
+  /** The recent request rate, as a percentage of the rate that the budget allows. */
+  get used(): number {
+    this.refill();
+    return Math.min(100, Math.round((100 * this.recentRate * this.limit.per) / this.limit.requests));
+  }
+
   /** Spends one request and returns 0, or returns the time until a request may be sent, in ms. */
   take(): number {
     const wait = Math.max(this.pause, (1 - this.refill()) / this.rate);
-    if (wait === 0) this.tokens--;
-    return wait;
+    if (wait > 0) return wait;
+    this.tokens--;
+    this.recentRate += 1 / AVERAGED;
+    return 0;
   }
 
   /** Pauses all requests for a time in ms, or with `unknown`, for a time that doubles until `succeeded` is called. */

@@ -81,6 +81,7 @@ export class HttpSource {
   figures(): Partial<payload.SourceFigures> {
     return {
       budgetLeft: this.parts.budget.left,
+      budgetUsed: this.parts.budget.used,
       intervalMs: Math.round(this.averageInterval),
       connections: this.running,
     };

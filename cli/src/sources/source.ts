@@ -81,7 +81,7 @@ export class SourceStatistics {
 
   figures(kind: string, gauges: Partial<payload.SourceFigures>): payload.SourceFigures {
     const { name, requests, notModified, errors, messages, unmatched, lastError } = this;
-    const none = { streams: 0, stale: 0, budgetLeft: 0, intervalMs: 0, connections: 0 };
+    const none = { streams: 0, stale: 0, budgetLeft: 0, budgetUsed: 0, intervalMs: 0, connections: 0 };
     return { name, kind, requests, notModified, errors, messages, unmatched, lastError, ...none, ...gauges };
   }
 }

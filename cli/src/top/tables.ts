@@ -55,7 +55,7 @@ export const tables: readonly TopTable[] = [
     view: 'queues',
     sort: '-messages',
     key: ({ code }) => String(code),
-    columns: columnsNamed(['code', 'name', 'messages', 'bytes', 'oldest', 'published', 'groups']),
+    columns: columnsNamed(['queue', 'name', 'messages', 'bytes', 'oldest', 'published', 'groups']),
   },
 ];
 

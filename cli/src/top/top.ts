@@ -21,8 +21,11 @@ const style = {
   reverse: (text: string) => `\x1b[7m${text}\x1b[0m`,
   bold: (text: string) => `\x1b[1m${text}\x1b[0m`,
   dim: (text: string) => `\x1b[2m${text}\x1b[0m`,
-  alarm: (text: string) => (process.env.NO_COLOR ? text : `\x1b[33m${text}\x1b[0m`),
+  alarm: (text: string) => colored(33, text),
 };
+const colored = (color: number, text: string) => (process.env.NO_COLOR ? text : `\x1b[${color}m${text}\x1b[0m`);
+/** Red, yellow and blue, as in the console. */
+const severityColors = { critical: 31, warning: 33, info: 94 };
 
 export interface TopOptions {
   readonly table: TopTable;
@@ -271,10 +274,10 @@ export class Top {
     const lines = wrap(sentence, columns, 2).map((line) => style.bold(fit(line, columns)));
     const height = Math.max(0, Math.min(MAX_PROBLEMS, this.screen.rows - 10));
     const shown = items.slice(0, height);
-    shown.forEach(({ text, subscribers }, index) => {
+    shown.forEach(({ text, subscribers, severity = 'warning' }, index) => {
       const hits = subscribers > 1 ? `, affects ${subscribers} subscribers` : '';
       const more = index === shown.length - 1 && total > shown.length ? `  (and ${total - shown.length} more)` : '';
-      lines.push(style.alarm(`! ${fit(text + hits, columns - 2 - more.length)}${more}`));
+      lines.push(colored(severityColors[severity], fit(`! ${severity}: ${text}${hits}`, columns - more.length) + more));
     });
     return lines;
   }

@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import { Action } from '../action.js';
 import { act } from '../dispatcher.js';
 import type { GridAnswer } from '../grid.js';
-import { Json } from '../parts.js';
+import { Copy } from '../parts.js';
 import { addressOf } from '../route.js';
 import type { NodeRow } from '../rows.js';
 import { useView } from '../view.js';
@@ -75,9 +75,40 @@ export function ConfigurationPage({ node }: { readonly node: string | undefined 
         </p>
       )}
       {preview !== undefined && <Changes changes={preview} />}
-      {answer !== undefined &&
-        Object.entries(answer).map(([name, value]) => <Json key={name} name={name} value={value} />)}
+      {answer?.written !== undefined && <Written sections={answer.written as object} />}
     </section>
+  );
+}
+
+/** Maximum number of entries shown of a list, such as the services. */
+const MAX_ENTRIES = 500;
+
+/** Formats JSON with one line for each value that fits, as people write configuration files. */
+function formatted(value: unknown, indent = ''): string {
+  if (typeof value !== 'object' || value === null)
+    return typeof value === 'bigint' ? String(value) : JSON.stringify(value);
+  const isList = Array.isArray(value);
+  const entries = Object.entries(value);
+  const parts = entries
+    .slice(0, MAX_ENTRIES)
+    .map(([key, item]) => (isList ? '' : `${JSON.stringify(key)}: `) + formatted(item, `${indent}  `));
+  if (entries.length > MAX_ENTRIES) parts.push(`… ${entries.length - MAX_ENTRIES} more`);
+  const [open, close] = isList ? ['[', ']'] : ['{ ', ' }'];
+  const line = open + parts.join(', ') + close;
+  if (indent.length + line.length <= 100 && !line.includes('\n')) return line;
+  return `${open.trim()}\n${parts.map((part) => `${indent}  ${part}`).join(',\n')}\n${indent}${close.trim()}`;
+}
+
+function Written({ sections }: { readonly sections: object }) {
+  const text = formatted(sections);
+  return (
+    <div class="card form">
+      <div class="bar">
+        <p class="quiet">The file as it was last loaded, without comments and secrets.</p>
+        <Copy text={text} />
+      </div>
+      <pre>{text}</pre>
+    </div>
   );
 }
 

@@ -4,16 +4,18 @@ import { useCallback, useState } from 'preact/hooks';
 import {
   auditColumns,
   connectionColumns,
+  eventColumns,
   nodeColumns,
   providerColumns,
   queueColumns,
   serviceColumns,
   sessionColumns,
+  sourceColumns,
   streamColumns,
 } from '../columns.js';
 import { Grid, type GridAnswer, type GridColumn, type Row } from '../grid.js';
 import { Command, Find } from '../parts.js';
-import { adjust, type Route } from '../route.js';
+import { addressOf, adjust, type Route } from '../route.js';
 
 interface ListPageProps<R extends Row> {
   readonly route: Route;
@@ -72,10 +74,9 @@ function ListPage<R extends Row>({ route, view, title, columns, rowKey, sort, em
 }
 
 const tryIt = (
-  <>
-    <p>There are no streams yet. To subscribe to a service, run:</p>
-    <Command text={`npx trunkline sub 2001 --params '{"intervalMs":1000}'`} />
-  </>
+  <p>
+    There are no streams yet. <a href={addressOf('try')}>Try a service</a> to open one.
+  </p>
 );
 
 export const ServicesPage = ({ route }: { readonly route: Route }) => (
@@ -135,11 +136,41 @@ export const ProvidersPage = ({ route }: { readonly route: Route }) => (
   />
 );
 
+export const SourcesPage = ({ route }: { readonly route: Route }) => (
+  <ListPage
+    route={route}
+    view="sources"
+    title="Sources"
+    columns={sourceColumns}
+    rowKey={({ kind, name }) => `${kind} ${name}`}
+    sort="name"
+    filters={[['with stale streams', 'stale > 0']]}
+    empty={
+      <p>
+        No sources are running. Add <code>sources</code> to the configuration to poll an API or read a WebSocket feed.
+      </p>
+    }
+  />
+);
+
+export const EventsPage = ({ route }: { readonly route: Route }) => (
+  <ListPage
+    route={route}
+    view="events"
+    title="Events"
+    columns={eventColumns}
+    rowKey={({ time, text }) => `${time} ${text}`}
+    sort="-time"
+    filters={[['incidents', 'severity != "info"']]}
+    empty={<p>No events have been recorded.</p>}
+  />
+);
+
 export const NodesPage = ({ route }: { readonly route: Route }) => (
   <ListPage
     route={route}
     view="nodes"
-    title="Nodes"
+    title="Cluster nodes"
     columns={nodeColumns}
     rowKey={({ node }) => node}
     sort="node"

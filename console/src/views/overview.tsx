@@ -1,40 +1,135 @@
-import type { Overview, Trouble } from '@trunkline/dispatcher';
-import { compactText, counted, durationText, factorText } from '@trunkline/dispatcher/words';
-import { Action } from '../action.js';
-import { ServiceChart } from '../chart.js';
-import { Bad, codesOf, Delivered } from '../columns.js';
-import { act } from '../dispatcher.js';
-import { serviceKey } from '../history.js';
-import { Command } from '../parts.js';
-import { addressOf } from '../route.js';
-import type { ServiceRow } from '../rows.js';
+import type { Overview } from '@trunkline/dispatcher';
+import { bytesText, compactText, counted, sharingText } from '@trunkline/dispatcher/words';
+import { type ChartDefinition, Charts, Sparkline } from '../chart.js';
+import { Bad, codesOf, Delivered, serviceAddress, serviceKey } from '../columns.js';
+import { moment, type Unit, units } from '../format.js';
+import type { GridAnswer } from '../grid.js';
+import { latest, type Recording, rangeOf, useEvents, useRecording } from '../history.js';
+import { addressOf, type Route } from '../route.js';
+import type { EventRow, HistoryAnswer, Metric, ServiceRow } from '../rows.js';
+import { Icon, Tile, type Tone } from '../status.js';
 import { type Me, useView } from '../view.js';
+import { Problems } from './problems.js';
 
 /** Number of services on the overview page, the busiest first. */
-const SHOWN = 24;
+const SERVICES_SHOWN = 12;
+const EVENTS_SHOWN = 10;
 
-export function OverviewPage({ me }: { readonly me: Me }) {
+export const responsesChart: ChartDefinition = {
+  title: 'Responses',
+  unit: 'rate',
+  lines: [
+    ['messagesIn', 'from providers', 'second'],
+    ['messagesOut', 'to subscribers', 'first'],
+    ['lost', 'lost', 'critical'],
+  ],
+};
+export const subscriptionsChart: ChartDefinition = {
+  title: 'Subscriptions',
+  unit: 'count',
+  lines: [
+    ['subscribers', 'subscribers', 'first'],
+    ['upstreams', 'upstream', 'second'],
+    ['stale', 'stale streams', 'critical'],
+  ],
+};
+const charts: readonly ChartDefinition[] = [
+  responsesChart,
+  subscriptionsChart,
+  {
+    title: 'Queue messages',
+    unit: 'rate',
+    lines: [
+      ['published', 'published', 'second'],
+      ['acknowledged', 'acknowledged', 'first'],
+    ],
+  },
+  { title: 'Queue backlog', unit: 'count', lines: [['backlog', 'waiting', 'third']] },
+  { title: 'CPU', unit: 'percent', lines: [['cpu', 'of one core', 'first']] },
+  { title: 'Memory', unit: 'bytes', lines: [['memoryBytes', 'used', 'first']] },
+];
+
+export function OverviewPage({ route, me }: { readonly route: Route; readonly me: Me }) {
   const { answer: overview } = useView<Overview>({ show: 'overview' });
-  const { answer } = useView<{ items: ServiceRow[]; total: number }>(
-    {
-      show: 'services',
-      sort: '-messagesOut',
-      where: 'subscribers > 0 || streams > 0 || messagesIn > 0',
-      rates: true,
-      limit: SHOWN,
-    },
-    '2s',
-  );
+  const recording = useRecording('total', rangeOf(route));
+  const events = useEvents();
+  if (overview === undefined) return null;
   return (
     <>
       <Problems overview={overview} me={me} />
-      <section aria-labelledby="services">
-        <h2 id="services">Services</h2>
-        {answer !== undefined && answer.items.length === 0 && (
-          <div class="empty">
-            <p>There are no subscribers yet. To subscribe to a service, run:</p>
-            <Command text="npx trunkline sub 2001 --params '{&quot;intervalMs&quot;:1000}'" />
-          </div>
+      <Figures overview={overview} inCluster={me.node !== undefined} />
+      <Charts route={route} definitions={charts} recording={recording} events={events} />
+      <div class="split">
+        <BusiestServices />
+        <RecentEvents events={events} />
+      </div>
+    </>
+  );
+}
+
+function Figures({ overview, inCluster }: { readonly overview: Overview; readonly inCluster: boolean }) {
+  // The tiles have their own short range, so that they stay current while the charts show a whole day.
+  const now: Recording | undefined = useRecording('total', '1m');
+  const value = (metric: Metric, unit: Unit) => {
+    const found = latest(now, metric);
+    return found === undefined ? undefined : units[unit](found);
+  };
+  const [used, limit, stored, free] = (['memoryBytes', 'memoryLimit', 'storeBytes', 'diskFree'] as const).map((name) =>
+    latest(now, name),
+  );
+  const worst = inCluster ? 'busiest node' : undefined;
+  const isSlow = (latest(now, 'loopDelayMs') ?? 0) > 250;
+  return (
+    <dl class="tiles">
+      <Tile
+        label="Subscribers"
+        value={compactText(overview.subscribers)}
+        note={`on ${counted(overview.streams, 'stream')}`}
+      />
+      <Tile label="Sharing" value={sharingText(overview)} note={`${compactText(overview.upstreams)} upstream`} />
+      <Tile label="Calls saved" value={compactText(overview.saved ?? 0)} note="upstream, in total" />
+      <Tile label="Connections" value={value('connections', 'count')} note="native and AMQP" />
+      <Tile label="CPU" value={value('cpu', 'percent')} note={worst ?? 'of one core'} />
+      <Tile
+        label="Event-loop delay"
+        value={value('loopDelayMs', 'ms')}
+        note={worst ?? 'longest in 5 s'}
+        tone={isSlow ? 'warning' : undefined}
+      />
+      <Tile
+        label="Memory"
+        value={value('memoryBytes', 'bytes')}
+        note={limit === undefined ? '' : `of ${bytesText(limit)}`}
+        share={limit === undefined ? undefined : (used ?? 0) / limit}
+      />
+      <Tile
+        label="Disk"
+        value={value('storeBytes', 'bytes')}
+        note={free === undefined ? 'no data directory' : `${bytesText(free)} free`}
+        share={free === undefined ? undefined : (stored ?? 0) / ((stored ?? 0) + free || 1)}
+      />
+    </dl>
+  );
+}
+
+function BusiestServices() {
+  const where = 'subscribers > 0 || streams > 0 || messagesIn > 0';
+  const query = { show: 'services', sort: '-messagesOut', where, rates: true, limit: SERVICES_SHOWN };
+  const { answer } = useView<GridAnswer<ServiceRow>>(query, '2s');
+  const of = answer?.items.map(serviceKey).sort().join() ?? '';
+  const trends = { show: 'history', of, range: '10m', metrics: 'messagesOut,published' };
+  const { answer: history } = useView<HistoryAnswer>(of === '' ? undefined : trends, '5s');
+  return (
+    <section aria-labelledby="services">
+      <div class="bar">
+        <h2 id="services">Busiest services</h2>
+        <a href={addressOf('services')}>All services</a>
+      </div>
+      <div class="card">
+        {answer?.items.length === 0 && (
+          <p class="empty">
+            There are no subscribers yet. <a href={addressOf('try')}>Try a service</a> to see it here.
+          </p>
         )}
         {answer !== undefined && answer.items.length > 0 && (
           <table class="services">
@@ -42,12 +137,12 @@ export function OverviewPage({ me }: { readonly me: Me }) {
               <tr>
                 <th scope="col">name</th>
                 <th scope="col" class="trend">
-                  rate (10 min)
+                  last 10 min
                 </th>
                 <th scope="col" class="number wide-only">
                   subscribers
                 </th>
-                <th scope="col" class="number">
+                <th scope="col" class="number wide-only">
                   sharing
                 </th>
                 <th scope="col" class="number wide-only">
@@ -66,37 +161,31 @@ export function OverviewPage({ me }: { readonly me: Me }) {
             </thead>
             <tbody>
               {answer.items.map((row) => (
-                <Service key={serviceKey(row)} row={row} />
+                <Service key={serviceKey(row)} row={row} trend={history?.items[serviceKey(row)]} />
               ))}
             </tbody>
           </table>
         )}
-        {answer !== undefined && answer.total > SHOWN && (
-          <a href={addressOf('services')}>all {answer.total} active services</a>
-        )}
-      </section>
-    </>
+      </div>
+    </section>
   );
 }
 
-function Service({ row }: { readonly row: ServiceRow }) {
-  const { name, subscribers, upstreams, messagesIn, stale, lost, from, to, kind } = row;
-  const address = kind === 'queue' ? addressOf('queue', { code: from }) : addressOf('service', { from, to });
+function Service({ row, trend }: { readonly row: ServiceRow; readonly trend: Recording['metrics'] | undefined }) {
+  const { name, subscribers, messagesIn, stale, lost, kind } = row;
   return (
     <tr>
       <td>
-        <a href={address}>{name}</a> <span class="quiet">{codesOf(row)}</span>
+        <a href={serviceAddress(row)}>{name}</a> <span class="quiet">{kind === 'queue' ? 'queue' : codesOf(row)}</span>
       </td>
       <td class="trend">
-        <ServiceChart service={serviceKey(row)} small />
+        <Sparkline
+          points={trend?.messagesOut ?? trend?.published}
+          label={kind === 'queue' ? 'published' : 'delivered'}
+        />
       </td>
       <td class="number wide-only">{compactText(subscribers)}</td>
-      <td
-        class="number"
-        title={`${counted(subscribers, 'subscriber')}, ${counted(upstreams, 'upstream subscription')}`}
-      >
-        {kind === 'queue' ? <span class="quiet">queue</span> : factorText(subscribers, upstreams)}
-      </td>
+      <td class="number wide-only">{sharingText(row)}</td>
       <td class="number wide-only">{compactText(messagesIn)}</td>
       <td class="number">
         <Delivered row={row} />
@@ -105,119 +194,34 @@ function Service({ row }: { readonly row: ServiceRow }) {
         <Bad count={stale} />
       </td>
       <td class="number wide-only">
-        <Bad count={lost} />
+        <Bad count={lost} tone="critical" />
       </td>
     </tr>
   );
 }
 
-function Problems({ overview, me }: { readonly overview: Overview | undefined; readonly me: Me }) {
-  if (overview === undefined) return null;
-  const { items, total } = overview;
+function RecentEvents({ events = [] }: { readonly events: readonly EventRow[] | undefined }) {
   return (
-    <section aria-labelledby="problems">
-      <h2 id="problems">Problems</h2>
-      {items.length === 0 ? (
-        <p class="quiet">No problems.</p>
-      ) : (
-        <ul class="problems">
-          {items.map((problem) => (
-            <li
-              key={`${problem.node} ${problem.kind} ${problem.code} ${problem.session} ${problem.group} ${problem.code ?? problem.session ?? problem.text}`}
-            >
-              <ProblemText problem={problem} date={overview.date} />
-              <ProblemActions problem={problem} me={me} />
-            </li>
-          ))}
-        </ul>
-      )}
-      {total > items.length && <p class="quiet">and {total - items.length} more</p>}
+    <section aria-labelledby="timeline">
+      <div class="bar">
+        <h2 id="timeline">Timeline</h2>
+        <a href={addressOf('events')}>All events</a>
+      </div>
+      <ol class="timeline card">
+        {events.slice(0, EVENTS_SHOWN).map(({ time, severity, text, count, node }) => (
+          <li key={`${node} ${time} ${text}`}>
+            <Icon tone={severity as Tone} />
+            <span class="quiet">{moment(time)}</span>
+            <span>
+              {text}{' '}
+              <span class="quiet">
+                {count > 1 && `${count} times `}
+                {node !== undefined && `on ${node}`}
+              </span>
+            </span>
+          </li>
+        ))}
+      </ol>
     </section>
-  );
-}
-
-function ProblemText({ problem: trouble, date }: { readonly problem: Trouble; readonly date: number }) {
-  const { text, since, subscribers, advice, kind } = trouble;
-  const facts = [
-    ...(since === 0 ? [] : [`for ${durationText(date - since)}`]),
-    ...(subscribers > 0 && kind !== 'behind' ? [`affects ${counted(subscribers, 'subscriber')}`] : []),
-  ];
-  return (
-    <div>
-      <p>
-        <b>{text}</b> {facts.join(', ')}
-      </p>
-      <p class="quiet">{advice}</p>
-    </div>
-  );
-}
-
-/** The list page that shows details for each kind of problem. */
-const lists: Partial<Record<Trouble['kind'], string>> = { store: 'queues', away: 'providers', node: 'nodes' };
-
-/** Buttons for a problem, limited to the actions that the user is permitted to run. */
-function ProblemActions({ problem: trouble, me }: { readonly problem: Trouble; readonly me: Me }) {
-  const { kind, code, session, node } = trouble;
-  if (kind === 'behind') {
-    return (
-      <div class="buttons">
-        <a class="button" href={addressOf('session', { id: session, node })}>
-          Details
-        </a>
-        {me.rights.includes('kick') && <Kick session={session!} node={node} what={trouble.text} />}
-      </div>
-    );
-  }
-  if (kind === 'failing' || kind === 'unread' || kind === 'dead') {
-    return (
-      <div class="buttons">
-        <a class="button" href={addressOf('queue', { code })}>
-          Details
-        </a>
-      </div>
-    );
-  }
-  const list = lists[kind];
-  const streams =
-    trouble.line === undefined
-      ? addressOf('streams', { find: trouble.where })
-      : addressOf('stream', { line: trouble.line, node });
-  const address = list === undefined ? streams : addressOf(list);
-  return (
-    <div class="buttons">
-      <a class="button" href={address}>
-        {kind === 'stale' || kind === 'unserved' ? 'Affected streams' : 'Details'}
-      </a>
-    </div>
-  );
-}
-
-/** A button that closes a session permanently. */
-export function Kick({
-  session,
-  node,
-  what,
-}: {
-  readonly session: number;
-  readonly node: string | undefined;
-  readonly what: string;
-}) {
-  return (
-    <Action
-      name="Close session"
-      question={
-        <>
-          <p>
-            Close session {session} permanently? The client receives no more messages and does not reconnect
-            automatically.
-          </p>
-          <p class="quiet">{what}</p>
-        </>
-      }
-      run={async () => {
-        const { kicked } = await act<{ kicked: boolean }>({ do: 'kick', session, node });
-        return kicked ? 'Session closed.' : 'The session was already closed.';
-      }}
-    />
   );
 }

@@ -1,16 +1,17 @@
-import { counted, exactText, factorText } from '@trunkline/dispatcher/words';
-import { ServiceChart } from '../chart.js';
-import { codesOf } from '../columns.js';
+import { compactText, counted, exactText, sharingText } from '@trunkline/dispatcher/words';
+import { Charts } from '../chart.js';
+import { codesOf, serviceKey } from '../columns.js';
 import type { GridAnswer } from '../grid.js';
-import { serviceKey } from '../history.js';
+import { rangeOf, useEvents, useRecording } from '../history.js';
 import { addressOf, type Route } from '../route.js';
 import type { ServiceRow, StreamRow } from '../rows.js';
+import { Tile } from '../status.js';
 import { useView } from '../view.js';
+import { responsesChart, subscriptionsChart } from './overview.js';
 
-/**
- * The page of one service. Shows its traffic over the last ten minutes, and how well its subscribers share upstream
- * subscriptions.
- */
+const charts = [responsesChart, subscriptionsChart];
+
+/** The page of one service: its traffic, and how well its subscribers share upstream subscriptions. */
 export function ServicePage({ route }: { readonly route: Route }) {
   const from = Number(route.query.get('from'));
   const to = Number(route.query.get('to') ?? from);
@@ -20,26 +21,43 @@ export function ServicePage({ route }: { readonly route: Route }) {
     limit: 1,
   });
   const row = answer?.items[0];
+  const recording = useRecording(serviceKey({ from, to }), rangeOf(route));
+  const events = useEvents();
   if (answer === undefined) return null;
   if (row === undefined) return <p class="empty">Service not found. The configuration may have changed.</p>;
-  const { name, subscribers, upstreams, requestsShared, requestsOpened } = row;
+  const { name, subscribers, upstreams, streams, stale, lost, requestsShared, requestsOpened } = row;
   return (
     <>
       <section aria-labelledby="title">
-        <h2 id="title">
-          {name} <span class="quiet">{codesOf(row)}</span>
-        </h2>
-        <p>
-          {counted(subscribers, 'subscriber')}, {counted(upstreams, 'upstream subscription')}
-          {upstreams > 0 && `: ${factorText(subscribers, upstreams)}`}. {exactText(requestsShared)} of{' '}
-          {counted(requestsShared + requestsOpened, 'request')} since startup joined an existing stream.{' '}
-          <a href={addressOf('streams', { find: `code >= ${from} && code <= ${to}` })}>Show streams</a>
-        </p>
-        <ServiceChart service={serviceKey(row)} />
-        <p class="quiet">
-          Responses per second from providers (light) and to subscribers (dark), recorded since the console was opened.
-        </p>
+        <div class="bar">
+          <h2 id="title">
+            {name} <span class="quiet">{codesOf(row)}</span>
+          </h2>
+          <a class="button" href={addressOf('streams', { find: `code >= ${from} && code <= ${to}` })}>
+            Show streams
+          </a>
+          <a class="button" href={addressOf('try', { code: from })}>
+            Try it
+          </a>
+        </div>
+        <dl class="tiles">
+          <Tile label="Subscribers" value={compactText(subscribers)} note={`on ${counted(streams, 'stream')}`} />
+          <Tile label="Sharing" value={sharingText(row)} note={`${compactText(upstreams)} upstream`} />
+          <Tile
+            label="Upstream calls saved"
+            value={compactText(requestsShared)}
+            note={`of ${counted(requestsShared + requestsOpened, 'request')}`}
+          />
+          <Tile label="Stale streams" value={compactText(stale)} tone={stale > 0 ? 'warning' : undefined} />
+          <Tile
+            label="Lost responses"
+            value={compactText(lost)}
+            note="since startup"
+            tone={lost > 0 ? 'critical' : undefined}
+          />
+        </dl>
       </section>
+      <Charts route={route} definitions={charts} recording={recording} events={events} />
       <Sharing from={from} to={to} />
     </>
   );
@@ -109,7 +127,7 @@ function SharingSummary({ sharing }: { readonly sharing: SharingAnswer }) {
         <p>Streams that differ only in notation, such as 1 and "1": {exactText(writtenDifferently)}.</p>
       )}
       {members.length > 0 && (
-        <table class="members">
+        <table class="members card">
           <thead>
             <tr>
               <th scope="col">params field</th>

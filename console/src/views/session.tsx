@@ -5,7 +5,7 @@ import { Grid } from '../grid.js';
 import { adjust, type Route } from '../route.js';
 import type { SessionRow } from '../rows.js';
 import { type Me, useView } from '../view.js';
-import { Kick } from './overview.js';
+import { Kick } from './problems.js';
 
 /** The page of one session, with its subscriptions, backlog and lost messages. */
 export function SessionPage({ route, me }: { readonly route: Route; readonly me: Me }) {

@@ -1,10 +1,11 @@
-import { exactText } from '@trunkline/dispatcher/words';
+import { counted, exactText } from '@trunkline/dispatcher/words';
 import type { Message } from '@trunkline/subscriber';
 import { useEffect, useState } from 'preact/hooks';
 import { currentClient } from '../dispatcher.js';
 import { hex, moment } from '../format.js';
 import { Json } from '../parts.js';
 import type { StreamRow } from '../rows.js';
+import { Badge, type Tone } from '../status.js';
 
 /** Number of recent messages shown. */
 const SHOWN = 50;
@@ -41,43 +42,88 @@ function bodyOf(message: Message): unknown {
   }
 }
 
-/** Shows the live messages of a stream, with an optional filter. The console subscribes like any other client. */
-export function Watch({ stream }: { readonly stream: StreamRow }) {
-  const [filter, setFilter] = useState('');
-  const [on, setOn] = useState(false);
+interface LiveOutputProps {
+  readonly code: number;
+  /** The params as JSON or hexadecimal text, as the admin views show them. */
+  readonly params: string;
+  readonly filter: string;
+  /** Whether to be subscribed. The messages received so far stay visible afterwards. */
+  readonly on: boolean;
+  readonly onEnd: () => void;
+}
+
+/** Shows the latest messages of a stream. The console subscribes like any other client. */
+export function LiveOutput({ code, params, filter, on, onEnd }: LiveOutputProps) {
   const [messages, setMessages] = useState<readonly WatchedMessage[]>([]);
   const [count, setCount] = useState(0);
-  const [error, setError] = useState('');
-  const { code, params } = stream;
+  const [status, setStatus] = useState<readonly [tone: Tone, state: string, reason: string] | undefined>(undefined);
   useEffect(() => {
     const client = currentClient();
     if (!on || client === undefined) return undefined;
-    setError('');
+    setStatus(['neutral', 'pending', '']);
     setMessages([]);
     setCount(0);
     let waiting: WatchedMessage[] = [];
     let came = 0;
+    let isActive = true;
     const subscription = client.subscribe(code, { params: paramsOf(params), filter }, (message) => {
       came++;
       waiting.push(watched(message));
       if (waiting.length > SHOWN) waiting.shift();
     });
-    subscription.on('error', ({ message }) => {
-      setError(message);
-      setOn(false);
-    });
-    const timer = setInterval(() => {
+    const draw = () => {
       if (waiting.length === 0) return;
       const news = waiting.reverse();
       waiting = [];
       setMessages((before) => [...news, ...before].slice(0, SHOWN));
       setCount(came);
-    }, REDRAW);
+    };
+    subscription.on('error', () => {});
+    subscription.on('waiting', ({ message }) => setStatus(['warning', 'pending', message]));
+    subscription.on('status', ({ state, reason }) => setStatus([state === 'live' ? 'ok' : 'warning', state, reason]));
+    subscription.on('end', ({ code: reason, message }) => {
+      if (!isActive) return;
+      isActive = false;
+      draw();
+      setStatus(reason === 'COMPLETED' ? ['neutral', 'completed', ''] : ['critical', reason, message]);
+      onEnd();
+    });
+    const timer = setInterval(draw, REDRAW);
     return () => {
+      if (isActive) setStatus(['neutral', 'stopped', '']);
+      isActive = false;
       clearInterval(timer);
       void subscription.unsubscribe();
     };
   }, [on, code, params, filter]);
+  if (status === undefined) return null;
+  const [tone, state, reason] = status;
+  return (
+    <>
+      <p role="status">
+        <Badge tone={tone}>{state}</Badge> {reason}
+      </p>
+      <p class="quiet">{on && count === 0 ? 'Waiting for the next message …' : counted(count, 'message')}</p>
+      <ol class="messages card">
+        {messages.map(({ id, time, sequence, tag, key, json, body }) => (
+          <li key={id}>
+            <span class="quiet">
+              {moment(time)} #{sequence}
+              {tag !== '' && ` tag ${tag}`}
+            </span>
+            {key !== '' && <b>{key}</b>}
+            <div class="body">{json ? <Json value={body} /> : <code>{String(body)}</code>}</div>
+          </li>
+        ))}
+      </ol>
+    </>
+  );
+}
+
+/** Shows the live messages of a stream on request, with an optional filter. */
+export function Watch({ stream }: { readonly stream: StreamRow }) {
+  const [filter, setFilter] = useState('');
+  const [on, setOn] = useState(false);
   const start = (event: Event) => {
     event.preventDefault();
     const typed = new FormData(event.currentTarget as HTMLFormElement).get('filter');
@@ -87,9 +133,7 @@ export function Watch({ stream }: { readonly stream: StreamRow }) {
   return (
     <section aria-labelledby="watch">
       <form class="bar" onSubmit={start}>
-        <h2 id="watch">
-          Messages <span class="quiet">{on || count > 0 ? exactText(count) : ''}</span>
-        </h2>
+        <h2 id="watch">Messages</h2>
         <input
           class="find"
           type="text"
@@ -107,24 +151,7 @@ export function Watch({ stream }: { readonly stream: StreamRow }) {
           </button>
         )}
       </form>
-      {error !== '' && (
-        <p class="alarm" role="alert">
-          {error}
-        </p>
-      )}
-      {on && messages.length === 0 && <p class="quiet">Waiting for the next message …</p>}
-      <ol class="messages">
-        {messages.map(({ id, time, sequence, tag, key, json, body }) => (
-          <li key={id}>
-            <span class="quiet">
-              {moment(time)} {sequence}
-              {tag !== '' && ` tag ${tag}`}
-            </span>
-            {key !== '' && <b>{key}</b>}
-            {json ? <Json value={body} /> : <code class="body">{String(body)}</code>}
-          </li>
-        ))}
-      </ol>
+      <LiveOutput code={stream.code} params={stream.params} filter={filter} on={on} onEnd={() => setOn(false)} />
     </section>
   );
 }

@@ -4,6 +4,7 @@ import type { NodeServices } from '../cluster/node-services.js';
 import type { NodeState } from '../cluster/ports.js';
 import type { Core } from '../core/core.js';
 import type { Peer } from '../peers/peer.js';
+import type { Provider } from '../providers/provider.js';
 import type { StaticProviders } from '../providers/static-providers.js';
 import type { QueueOptions, Queues } from '../queues/index.js';
 import type { AppliedChange, Registry } from '../streams/registry.js';
@@ -12,6 +13,7 @@ import type { Configuration } from '../table/configuration.js';
 import type { ConfigurationDiff } from '../table/configuration-diff.js';
 import type { QueueHomes } from '../table/queue-homes.js';
 import type { OperatedBroker } from './amqp/broker.js';
+import type { History } from './history/history.js';
 
 export interface ReloadReport extends AppliedChange {
   readonly diff: ConfigurationDiff;
@@ -33,6 +35,12 @@ export interface AdminContext {
   readonly host: SessionHost;
   readonly peers: ReadonlyMap<number, Peer>;
   readonly statics: StaticProviders;
+  /** Dynamic providers that have recently disconnected and have not come back. */
+  readonly lostProviders?: readonly Provider[];
+  /** The recorded metrics. Undefined for a dispatcher that is not run by a daemon. */
+  readonly history?: History | undefined;
+  /** Returns the configuration file of the last start or reload, without secrets. */
+  readonly readWritten?: (() => unknown) | undefined;
   readonly queues: Queues;
   readonly owners: CodeOwners;
   /** The AMQP broker. Undefined if AMQP is not configured. */

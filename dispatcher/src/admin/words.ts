@@ -75,6 +75,21 @@ export function factorText(subscribers: number, upstreams: number): string {
   return `${factor >= 10 ? whole.format(factor) : Number(factor.toFixed(1))} : 1`;
 }
 
+/**
+ * Formats the sharing ratio of a service or dispatcher. A stream that has lost its provider still counts as one upstream
+ * subscription, so that an outage does not improve the ratio.
+ * @internal
+ */
+export function sharingText(row: Readonly<Record<'subscribers' | 'upstreams' | 'streams', number>>): string {
+  return factorText(row.subscribers, row.upstreams === 0 ? 0 : Math.max(row.upstreams, row.streams));
+}
+
+/**
+ * Formats the virtual host that is shown in place of an AMQP queue's code.
+ * @internal
+ */
+export const virtualHostText = (vhost: string): string => `vhost ${shortName(vhost)}`;
+
 /** Maximum length of a name within a message, in characters. */
 const MAX_NAME = 60;
 

@@ -103,6 +103,7 @@ export function buildConfiguration(
     curve,
     relayTokens: relayTokensOf(providers),
     serverKeys: serverKeysOf(providers),
+    ...(input.name !== undefined && { name: input.name }),
     drain: milliseconds(input.drain ?? drainDefault),
     ...(input.memory?.limit === undefined ? {} : { memoryLimit: bytes(input.memory.limit) }),
     log: { level: input.log?.level ?? logLevelDefault },

@@ -22,6 +22,7 @@ export interface ConfigurationInput {
   token?: string;
   curve?: CurveInput;
   drain?: string;
+  name?: string;
   memory?: { limit?: SizeInput };
   log?: { level?: LogLevel };
 }

@@ -216,6 +216,13 @@ export const configurationSchema: Schema = {
         },
         { required: ['publicKeyFile', 'secretKeyFile'] },
       ),
+      name: {
+        ...text(
+          'a string of 1 to 64 characters',
+          'Name of this installation, such as "production", which the console shows.',
+        ),
+        maxLength: 64,
+      },
       drain: duration('Maximum duration of a graceful shutdown.', { default: drainDefault }),
       log: object('Logging options.', {
         level: {

@@ -29,7 +29,7 @@ export class ConfigurationSnapshot {
   /** @throws ConfigurationError */
   private constructor(
     private readonly file: string,
-    private readonly bytes: Uint8Array,
+    readonly bytes: Uint8Array,
     known: Contents,
   ) {
     this.loaded = parseFile(file, bytes, (path) => {

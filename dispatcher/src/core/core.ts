@@ -7,6 +7,7 @@ import { Background } from './background.js';
 import { BulkTaskQueue } from './bulk-task-queue.js';
 import { Limits } from './limits.js';
 import { LineTable } from './lines.js';
+import { Timeline } from './timeline.js';
 
 /** Minimum interval between log messages about failures of the same kind of handler, in ms. */
 const HANDLER_LOG_PAUSE = 1000;
@@ -81,6 +82,7 @@ export class Core implements Flushable {
     readonly outboxBytes: number,
     readonly audit = new AuditTrail(() => 0),
     probe?: MemoryProbe,
+    readonly timeline = new Timeline(() => 0),
   ) {
     this.memory = new MemoryBudget(context, log, probe);
     this.bulkTasks = new BulkTaskQueue(context);

@@ -24,6 +24,7 @@ const metrics: readonly Metric<payload.SourceFigures>[] = [
     'WebSocket messages for topics that no stream has requested.',
     ({ unmatched }) => unmatched,
   ],
+  ['source_budget_used_ratio', 'gauge', '', 'Recent request rate relative to the budget.', (s) => s.budgetUsed / 100],
   ['source_budget_left', 'gauge', '', 'Number of HTTP requests that may be sent at once.', (s) => s.budgetLeft],
   [
     'source_poll_interval_seconds',

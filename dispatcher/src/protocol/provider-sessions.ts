@@ -7,7 +7,9 @@ import {
   type TrunklineError,
 } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
+import type { Severity } from '../core/timeline.js';
 import type { Peer } from '../peers/peer.js';
+import { LostProviders } from '../providers/lost-providers.js';
 import type { Provider } from '../providers/provider.js';
 import type { Registry } from '../streams/registry.js';
 import type { Configuration } from '../table/configuration.js';
@@ -48,13 +50,16 @@ export interface OutgoingPeer {
 export class ProviderSessions {
   /** The connected providers. */
   readonly providers = new Set<Provider>();
+  readonly lost: LostProviders;
 
   constructor(
     private readonly core: Core,
     private readonly registry: Registry,
     private readonly relays: Relays,
     readonly connectContext: ConnectContext,
-  ) {}
+  ) {
+    this.lost = new LostProviders(core.context.clock);
+  }
 
   /** Connects to a static provider or relay. The peer counts as a provider without sending OFFER. */
   dial(provider: Provider): Connection {
@@ -135,6 +140,8 @@ export class ProviderSessions {
     provider.starts++;
     provider.pacer.paused = this.core.stopping;
     this.core.log.info({ provider: provider.label }, 'provider up');
+    this.lost.returned(provider);
+    this.note(provider, 'info', 'connected');
   }
 
   /**
@@ -143,6 +150,7 @@ export class ProviderSessions {
    */
   busyChanged(provider: Provider, busy: boolean): void {
     provider.pacer.paused = busy;
+    this.note(provider, busy ? 'warning' : 'info', busy ? 'is not responding' : 'responds again');
     // Iterate over a copy and recheck the state, because both can change between time slices.
     this.core.bulkTasks.each([...provider.upstreams].values(), (upstream) => {
       if (provider.busy !== busy) return;
@@ -150,6 +158,10 @@ export class ProviderSessions {
       else upstream.providerRecovered();
     });
     if (!busy) provider.pacer.providerResumed();
+  }
+
+  private note(provider: Provider, severity: Severity, what: string): void {
+    if (!provider.isNode) this.core.timeline.add(severity, 'provider', `provider ${provider.label} ${what}`);
   }
 
   down(provider: Provider, reason: string): void {
@@ -162,6 +174,12 @@ export class ProviderSessions {
     // During shutdown, skip closing this provider's streams, because all streams are closed together later.
     if (this.core.stopping) return;
     this.core.log.warn({ provider: provider.label, streams: provider.upstreams.size, reason }, 'provider down');
+    const hasLeft = reason === 'provider left';
+    const { size } = provider.upstreams;
+    if (provider.address === undefined && provider.relay === undefined) this.lost.add(provider, hasLeft);
+    const severity = hasLeft ? (size > 0 ? 'warning' : 'info') : size > 0 ? 'critical' : 'warning';
+    const affected = size === 0 ? '' : `, serving ${size} ${size === 1 ? 'stream' : 'streams'}`;
+    this.note(provider, severity, `${hasLeft ? 'disconnected' : 'lost'}${affected}`);
     this.core.bulkTasks.each(provider.upstreams.untilEmpty(), (upstream) => {
       try {
         upstream.stream.upstreamLost(upstream, reason);

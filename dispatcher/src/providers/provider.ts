@@ -51,6 +51,11 @@ export class Provider implements ProviderView {
     this.prober = new Prober(core);
   }
 
+  /** Whether the provider is another node of the cluster. */
+  get isNode(): boolean {
+    return false;
+  }
+
   get up(): boolean {
     return this.session !== undefined;
   }

@@ -4,6 +4,8 @@ export class QueueCounters {
   /** Publishes that were not stored because the queue already had their message ID. */
   duplicates = 0;
   dropped = 0;
+  /** Deliveries to consumers, including redeliveries. */
+  delivered = 0;
   acknowledged = 0;
   redelivered = 0;
   deadLettered = 0;
@@ -14,6 +16,7 @@ export class QueueCounters {
     this.published += other.published;
     this.duplicates += other.duplicates;
     this.dropped += other.dropped;
+    this.delivered += other.delivered;
     this.acknowledged += other.acknowledged;
     this.redelivered += other.redelivered;
     this.deadLettered += other.deadLettered;

@@ -95,6 +95,7 @@ export function diffConfigurations(before: Configuration, after: Configuration):
   if (before.token !== after.token || !sameValue(before.relayTokens ?? {}, after.relayTokens ?? {})) live.push('token');
   if (!sameValue(before.serverKeys, after.serverKeys)) live.push('serverKey');
   live.push(...changedListening(before, after));
+  if (before.name !== after.name) live.push('name');
   if (before.drain !== after.drain) live.push('drain');
   if (before.memoryLimit !== after.memoryLimit) live.push('memory.limit');
   if (before.log.level !== after.log.level) live.push('log.level');

@@ -202,6 +202,8 @@ export interface Configuration {
   readonly serverKeys: Readonly<Record<string, string>>;
   /** Timeout for graceful shutdown, in ms. */
   readonly drain: number;
+  /** Name of the installation, for the console. */
+  readonly name?: string;
   /** Values that came from the environment or from files, each with its placeholder. Views show the placeholder. */
   readonly placeholders?: ReadonlyMap<string, string>;
   /** Memory limit of the process, in bytes. Undefined selects a share of the container's or the machine's memory. */

@@ -122,6 +122,7 @@ const noFigures = {
   messages: 0,
   unmatched: 0,
   budgetLeft: 0,
+  budgetUsed: 0,
   intervalMs: 0,
   connections: 0,
   lastError: '',

@@ -59,6 +59,8 @@ const views = [
   '#/providers',
   '#/queues',
   '#/queue?code=4001',
+  '#/events',
+  '#/try',
   '#/audit',
   '#/configuration',
   '#/',
@@ -84,7 +86,7 @@ export async function assertSteadyPage(t: TestContext, seconds: number): Promise
       await page.run(`after(${LOOK}).then(() => {})`);
     }
   };
-  // Warm up for one round, so that the charts already hold their full ten minutes of history.
+  // Warm up for one round, so that every page has been loaded once.
   await round();
   const before = await page.held();
   for (const end = (await now()) + seconds; (await now()) < end; ) await round();

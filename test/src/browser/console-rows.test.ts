@@ -32,6 +32,7 @@ globalThis.tellAll = (first, last, value) => {
   for (let line = first; line <= last; line++) news.set(line, value);
   for (const view of open) tell(view);
 };
+export const connectProvider = undefined;
 export const connect = async () => ({
   state: 'connected',
   on: () => {},
@@ -76,13 +77,13 @@ test(
     // Scrolling a few rows needs no request, and scrolling far does not increase the number of rendered rows.
     const questions = async () => Number(await page.run('questions.length'));
     const before = await questions();
-    await page.run(`document.querySelector('.scroller').scrollTo(0, 28 * 10)`);
-    await until(async () => /"line":40\b/.test(await page.text()), 'the next rows are visible');
+    await page.run(`document.querySelector('.scroller').scrollTo(0, 32 * 10)`);
+    await until(async () => /"line":36\b/.test(await page.text()), 'the next rows are visible');
     assert.equal(await questions(), before);
-    for (const place of [1_000_000, 28 * STREAMS]) {
+    for (const place of [1_000_000, 32 * STREAMS]) {
       await page.run(`document.querySelector('.scroller').scrollTo(0, ${place})`);
       await until(
-        async () => (await page.text()).includes(`"line":${Math.min(STREAMS, place / 28 + 10) | 0}`),
+        async () => (await page.text()).includes(`"line":${Math.min(STREAMS, place / 32 + 10) | 0}`),
         'the target row is visible',
       );
       assert.ok((await rows()) <= 50, report);

@@ -15,7 +15,7 @@ test('the console', requires('chromium', 'axe-core'), async (t) => {
   const page = await ConsolePage.open(browser, origin);
 
   await t.test('shows the health summary and the problems on the overview page', async () => {
-    await page.shows(/^\d+ subscribers share \d+ upstream subscriptions/);
+    await page.shows(/\d+ subscribers share \d+ upstream subscriptions/);
     await page.shows(/1 stream without a provider/);
     await page.shows(/<img src=x onerror="faults.push\(1\)"> \(1002\)/);
     await page.shows(/quotes/);
@@ -38,12 +38,15 @@ test('the console', requires('chromium', 'axe-core'), async (t) => {
       ['#/providers', /feed/],
       ['#/queues', /jobs[\s\S]*workers/],
       ['#/queue?code=4001', /Consumer groups[\s\S]*workers/],
+      ['#/sources', /No sources are running/],
+      ['#/events', /provider feed connected/],
+      ['#/try', /Subscribe[\s\S]*curl -N/],
       ['#/audit', /Audit log/],
-      ['#/configuration', /services/],
+      ['#/configuration', /"probeAfter": "300ms"/],
     ];
     for (const [address, pattern] of views) {
-      for (const width of [360, 1280]) {
-        await page.size(width, 800, width === 360);
+      for (const width of [390, 1400]) {
+        await page.size(width, 800, width === 390);
         await page.go(address);
         await page.shows(pattern);
         await page.checkAccess(`${address} at ${width}`);
@@ -103,7 +106,6 @@ test('the console', requires('chromium', 'axe-core'), async (t) => {
     await group.close();
     for (let n = 0; n < 5; n++) await provider.publish(4001, { left: n });
     await page.go('#/queue?code=4001');
-    await page.press('Browse messages');
     await page.shows(/left: 0/);
     const { depth } = queue;
     await page.confirm('Remove');
@@ -148,6 +150,9 @@ test('the console', requires('chromium', 'axe-core'), async (t) => {
     await provider.close();
     await page.shows(/streams stale/);
     await page.shows(/streams of quotes \(1001\) are stale, provider \w+: feed/);
+    await page.go('#/providers');
+    await page.shows(/feed\s+dynamic\s+down/);
+    await page.go('#/');
     const again = await connectProvider(local.address, { ...quiet, name: 'feed' });
     t.after(() => again.close());
     again.provide(1001, () => () => {});
@@ -160,7 +165,7 @@ test('the console', requires('chromium', 'axe-core'), async (t) => {
     await page.shows(/Disconnected from the dispatcher at/);
     local.write({ listen: ['tcp://127.0.0.1:0'], http: `127.0.0.1:${port}`, services });
     await local.run();
-    await page.shows(/^No subscribers|^\d+ subscriber/);
+    await page.shows(/No subscribers|\d+ subscribers? (share|ha|without)/);
   });
 
   await page.checkFaults();
@@ -190,7 +195,8 @@ test(
     await page.go('#/queue?code=4001');
     await page.shows(/Consumer groups/);
     const text = await page.text();
-    for (const hidden of ['Purge', 'Audit log', 'Configuration']) assert.equal(text.includes(hidden), false, hidden);
+    for (const hidden of ['Purge', 'Publish a test', 'Audit log', 'Configuration'])
+      assert.equal(text.includes(hidden), false, hidden);
     // A link can carry the token, which is then removed from the URL.
     const linked = await ConsolePage.open(browser, origin, '#token=secret');
     await linked.shows(/No subscribers/);

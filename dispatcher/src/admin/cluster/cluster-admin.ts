@@ -6,6 +6,7 @@ import { type Fields, invalid } from '../input.js';
 import type { Action, View } from '../operation.js';
 import type { ListPart, Lists } from '../query/list.js';
 import type { SharedRates } from '../query/rates.js';
+import { type HistoryAnswer, mergedHistory } from '../views/history.js';
 import { type OverviewPart, overviewOf } from '../views/overview.js';
 import { summedServices } from '../views/services.js';
 import { type SharingPart, sharingOfParts } from '../views/sharing.js';
@@ -140,6 +141,10 @@ export class ClusterAdmin {
     const parts = <Part>() => askNodes(dispatcher, nodes, missing, (node) => this.part<Part>(node, question, fields));
     if (name === 'overview') {
       return writeJson(overviewOf(dispatcher, [...(await parts<OverviewPart>()).values()], missing))!.slice(1, -1);
+    }
+    if (name === 'history') {
+      const found = await parts<HistoryAnswer>();
+      return writeJson(mergedHistory([...found.values()]))!.slice(1, -1);
     }
     if (name === 'sharing') {
       const found = [...(await parts<SharingPart>()).values()];

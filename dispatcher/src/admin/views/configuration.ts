@@ -3,11 +3,11 @@ import type { Configuration } from '../../table/configuration.js';
 /** Placeholder for redacted secrets. */
 const HIDDEN = '(hidden)';
 
-/** Returns the active configuration, with defaults applied and secrets redacted. */
-export function configurationOf(configuration: Configuration): object {
-  const { placeholders } = configuration;
-  const sections = sectionsOf(configuration);
-  return placeholders === undefined ? sections : (withPlaceholders(sections, placeholders) as object);
+/** Returns the active configuration with defaults applied, and in `written` the file. Secrets are redacted in both. */
+export function configurationOf(configuration: Configuration, written?: unknown): object {
+  const { placeholders = new Map<string, string>() } = configuration;
+  const sections = withPlaceholders(sectionsOf(configuration), placeholders) as object;
+  return { ...sections, written: withPlaceholders(written, placeholders) };
 }
 
 /** Returns a copy in which values from the environment or from files are replaced by their placeholders. */
@@ -30,7 +30,7 @@ function sourcesOf({ sources }: NonNullable<Configuration['sources']>): object {
   );
 }
 
-function sectionsOf({ access, curve, http, modules, ...rest }: Configuration): object {
+function sectionsOf({ access, amqp, curve, http, modules, ...rest }: Configuration): object {
   const withoutOptions = (list: Configuration['modules']['sendHandlers']) =>
     list.map(({ name, path }) => ({ name, path }));
   return {
@@ -40,6 +40,9 @@ function sectionsOf({ access, curve, http, modules, ...rest }: Configuration): o
       ...(tls === undefined ? {} : { tls: HIDDEN }),
     })),
     http: http === undefined ? null : { ...http, ...(http.tls && { tls: HIDDEN }) },
+    amqp: amqp === undefined ? null : { ...amqp, definitions: undefined, ...(amqp.tls && { tls: HIDDEN }) },
+    limits: rest.limits ?? null,
+    memoryLimit: rest.memoryLimit ?? null,
     trustedProxies: rest.trustedProxies ?? [],
     services: rest.services,
     queues: rest.queues,

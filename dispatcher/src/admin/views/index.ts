@@ -12,12 +12,15 @@ import { atBroker, type View } from '../operation.js';
 import { type List, type Lists, listInputs } from '../query/list.js';
 import { audit } from './audit.js';
 import { configurationOf } from './configuration.js';
+import { events, history } from './history.js';
 import { nodes } from './nodes.js';
 import { overviewOf, overviewPart } from './overview.js';
 import { queues } from './queues.js';
+import { service } from './service.js';
 import { services } from './services.js';
 import { providers, sessions } from './sessions.js';
 import { sharingOf, sharingPart } from './sharing.js';
+import { sources } from './sources.js';
 import { streams } from './streams.js';
 import { findStream, streamFor, streamInputs, subscribersOfStream, subscriptionsOfSession } from './subscribers.js';
 
@@ -36,6 +39,13 @@ export const views: Readonly<Record<string, View>> = {
     show: async (dispatcher) => writeJson(overviewOf(dispatcher, [await overviewPart(dispatcher)]))!,
     part: overviewPart,
   },
+  history,
+  events: clusterListView(
+    'events',
+    'Timeline of recent events, such as a lost provider, a reload or an alarm.',
+    events,
+  ),
+  service,
   services: clusterListView('services', 'Services and queues, with their counters since startup.', services),
   streams: clusterListView('streams', 'Streams, one per distinct combination of service code and params.', streams),
   sessions: clusterListView('sessions', 'Sessions, with their backlog and lost messages.', sessions),
@@ -56,6 +66,11 @@ export const views: Readonly<Record<string, View>> = {
     route,
   }),
   providers: clusterListView('providers', 'Providers, with their connection state and pending requests.', providers),
+  sources: clusterListView(
+    'sources',
+    'Built-in sources, with their budget, achieved interval and last error.',
+    sources,
+  ),
   nodes: listView('nodes', 'Nodes of the cluster.', nodes),
   audit: clusterListView('audit', 'Audit log of denied requests and admin actions, newest first.', audit, 'audit'),
   stream: {
@@ -91,13 +106,13 @@ export const views: Readonly<Record<string, View>> = {
   },
   configuration: {
     right: 'reload',
-    summary: 'The active configuration, with defaults applied and secrets redacted.',
+    summary: 'The active configuration, with defaults applied and as it was written. Secrets are redacted.',
     inputs: {},
-    show: async ({ configuration }) => writeJson(configurationOf(configuration))!,
+    show: async ({ configuration, readWritten }) => writeJson(configurationOf(configuration, readWritten?.()))!,
   },
   me: {
     right: 'view',
-    summary: 'The identity and permissions of the caller.',
+    summary: 'The identity and permissions of the caller, and the name and version of the dispatcher.',
     inputs: {},
     personal: true,
     show: async (dispatcher, _fields, _lists, _live, by) => writeJson(callerView(dispatcher, by!.caller!))!,
@@ -115,7 +130,8 @@ export const views: Readonly<Record<string, View>> = {
 };
 
 /** Returns the caller's identity and permissions. The console uses the permissions to hide unavailable actions. */
-function callerView({ tokens, cluster }: AdminContext, caller: Caller): object {
+function callerView(dispatcher: AdminContext, caller: Caller): object {
+  const { tokens, cluster, configuration, version, core, startedAt } = dispatcher;
   const { name = '', role } = caller.principal ?? {};
   return {
     name,
@@ -123,6 +139,7 @@ function callerView({ tokens, cluster }: AdminContext, caller: Caller): object {
     session: caller.session ?? 0,
     node: cluster?.self,
     rights: rights.filter((right) => may(caller, right, tokens)),
+    dispatcher: { name: configuration.name ?? '', version, uptimeMs: Math.round(core.now() - startedAt) },
   };
 }
 

@@ -1,6 +1,7 @@
+import type { Severity } from '../../core/timeline.js';
 import type { AdminContext } from '../context.js';
 import type { Moment } from '../query/list.js';
-import { counted, durationText, factorText } from '../words.js';
+import { counted, durationText, sharingText } from '../words.js';
 import { nodeProblems } from './node-problems.js';
 import { type Findings, findProblems, ProblemList, type Trouble } from './problems.js';
 
@@ -28,6 +29,10 @@ export interface Overview {
   /** Number of streams that are waiting for a provider. */
   readonly unserved: number;
   readonly sessions: number;
+  /** Number of requests since startup that were served without a new upstream subscription. */
+  readonly saved?: number;
+  /** Severity of the worst problem, or `ok` if there is none. */
+  readonly state?: Severity | 'ok';
   /** Number of sessions with a backlog. */
   readonly behind: number;
   /** Time since any subscriber last lost a message, in milliseconds. */
@@ -37,7 +42,7 @@ export interface Overview {
   readonly total: number;
 }
 
-const summed = ['subscribers', 'streams', 'upstreams', 'stale', 'unserved', 'behind', 'sessions'] as const;
+const summed = ['subscribers', 'streams', 'upstreams', 'stale', 'unserved', 'behind', 'sessions', 'saved'] as const;
 type Sums = Pick<Overview, (typeof summed)[number]>;
 
 /** One node's figures for the health overview. `lost` is true if any subscriber has lost messages since startup. */
@@ -48,16 +53,19 @@ export async function overviewPart(dispatcher: AdminContext): Promise<OverviewPa
   const { problems: troubles, ...found } = await findProblems(dispatcher, { now: core.now(), date: dispatcher.date() });
   let subscribers = 0;
   let upstreams = 0;
+  let saved = 0;
   let streams = registry.streamCount;
   for (const service of registry.allServices()) {
     subscribers += service.subscribers;
     upstreams += service.totals.upstreamCount;
+    saved += service.totals.shared;
     streams -= service.totals.fromNodes;
   }
   return {
     subscribers,
     streams,
     upstreams,
+    saved,
     ...found,
     sessions: dispatcher.peers.size,
     noLossMs: Math.round(core.now() - (core.lostAt ?? startedAt)),
@@ -87,7 +95,7 @@ export function overviewOf(
   silent: ReadonlySet<string> = new Set(),
 ): Overview {
   const at: Moment = { now: dispatcher.core.now(), date: dispatcher.date() };
-  const sum = (name: keyof Sums | 'total') => found.reduce((all, part) => all + part[name], 0);
+  const sum = (name: keyof Sums | 'total') => found.reduce((all, part) => all + (part[name] ?? 0), 0);
   const losses = found.filter(({ lost }) => lost).map(({ noLossMs }) => noLossMs);
   const noLossMs = losses.length > 0 ? Math.min(...losses) : Math.max(0, ...found.map((part) => part.noLossMs));
   const numbers = { ...(Object.fromEntries(summed.map((name) => [name, sum(name)])) as Sums), noLossMs };
@@ -100,21 +108,28 @@ export function overviewOf(
   if (dispatcher.cluster !== undefined) parts.push({ text: `on ${counted(found.length, 'node')}`, alarm: false });
   if (ofNodes.length > 0) parts.push({ text: `${counted(ofNodes.length, 'node')} with problems`, alarm: true });
   const sentence = parts.map(({ text }) => text).join('; ');
-  return { sentence, parts, date: at.date, ...numbers, items: problemList.items, total: sum('total') + ofNodes.length };
+  const { items } = problemList;
+  return {
+    sentence,
+    parts,
+    state: items[0]?.severity ?? 'ok',
+    date: at.date,
+    ...numbers,
+    items,
+    total: sum('total') + ofNodes.length,
+  };
 }
 
-type Numbers = Pick<Overview, 'subscribers' | 'upstreams' | 'stale' | 'noLossMs'> &
+type Numbers = Pick<Overview, 'subscribers' | 'streams' | 'upstreams' | 'stale' | 'noLossMs'> &
   Pick<Findings, 'unserved' | 'behind'>;
 
 /**
  * Builds the clauses of the one-line health summary.
  * @param lost Whether any subscriber has lost messages since startup.
  */
-function partsOf(
-  { subscribers, upstreams, stale, unserved, behind, noLossMs }: Numbers,
-  lost: boolean,
-): SentencePart[] {
-  const parts = [{ text: sharingText(subscribers, upstreams), alarm: false }];
+function partsOf(numbers: Numbers, lost: boolean): SentencePart[] {
+  const { stale, unserved, behind, noLossMs } = numbers;
+  const parts = [{ text: subscribersText(numbers), alarm: false }];
   if (stale > 0) parts.push({ text: `${counted(stale, 'stream')} stale`, alarm: true });
   if (unserved > 0) parts.push({ text: `${counted(unserved, 'stream')} without a provider`, alarm: true });
   if (behind > 0) parts.push({ text: `${counted(behind, 'subscriber')} behind`, alarm: true });
@@ -124,10 +139,12 @@ function partsOf(
   return parts;
 }
 
-function sharingText(subscribers: number, upstreams: number): string {
+function subscribersText(numbers: Numbers): string {
+  const { subscribers, upstreams, streams } = numbers;
   if (subscribers === 0) return 'No subscribers';
   const who = counted(subscribers, 'subscriber');
   if (upstreams === 0) return `${who} without an upstream subscription`;
   const verb = subscribers === 1 ? 'has' : 'share';
-  return `${who} ${verb} ${counted(upstreams, 'upstream subscription')}, ${factorText(subscribers, upstreams)}`;
+  const wanted = streams > upstreams ? ` for ${counted(streams, 'stream')}` : '';
+  return `${who} ${verb} ${counted(upstreams, 'upstream subscription')}${wanted}, ${sharingText(numbers)}`;
 }

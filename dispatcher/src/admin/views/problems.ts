@@ -1,3 +1,4 @@
+import { type Severity, severities } from '../../core/timeline.js';
 import type { MemoryBudget } from '../../memory/budget.js';
 import type { Peer } from '../../peers/peer.js';
 import type { StoreStatus } from '../../queues/index.js';
@@ -16,7 +17,7 @@ const UNANSWERED_AFTER = 5000;
 /** Time for which message loss is still reported after the subscriber has caught up, in milliseconds. */
 const LOSS_SHOWN = 60_000;
 
-/** Problem kinds, most severe first. */
+/** Problem kinds, in the order in which problems of the same severity are listed. */
 const kinds = [
   'store',
   'memory',
@@ -32,12 +33,23 @@ const kinds = [
 ] as const;
 export type TroubleKind = (typeof kinds)[number];
 
+/** Critical means that data is lost or an operation is unavailable. A kind that is not listed here is a warning. */
+const usualSeverities: Partial<Record<TroubleKind, Severity>> = {
+  store: 'critical',
+  memory: 'critical',
+  node: 'critical',
+  stale: 'critical',
+  unread: 'info',
+};
+
 /**
  * A problem listed in the overview, with its impact and a suggested remedy.
  * @internal
  */
 export interface Trouble {
   readonly kind: TroubleKind;
+  /** Always set in the overview. Where a problem is created, an omitted severity is the usual one of its kind. */
+  readonly severity?: Severity;
   readonly text: string;
   /** Start of the problem, as Unix time in milliseconds, or 0 if unknown. */
   readonly since: number;
@@ -66,13 +78,14 @@ export class ProblemList {
 
   add(problem: Trouble): void {
     this.total++;
-    this.kept.push(problem);
+    this.kept.push({ ...problem, severity: problem.severity ?? usualSeverities[problem.kind] ?? 'warning' });
     if (this.kept.length >= 2 * MAX_PROBLEMS) this.cut();
   }
 
   private cut(): void {
     this.kept.sort(
       (a, b) =>
+        severities.indexOf(a.severity!) - severities.indexOf(b.severity!) ||
         kinds.indexOf(a.kind) - kinds.indexOf(b.kind) ||
         b.subscribers - a.subscribers ||
         b.messages - a.messages ||
@@ -201,7 +214,7 @@ class AffectedStreams {
     const advice = first.isSourceStale
       ? 'The provider is connected, but its source is unavailable. The streams become live when the source recovers.'
       : 'Subscribers see stale data until a provider is available. The dispatcher then resubscribes automatically.';
-    return { ...common, text, command, advice };
+    return { ...common, text, command, advice, ...(first.isSourceStale && { severity: 'warning' }) };
   }
 }
 
@@ -284,6 +297,7 @@ function slowSession(peer: Peer, waitingBytes: number, at: Moment): Trouble {
   const waits = waitingBytes > 0 ? `: ${bytesText(waitingBytes)} backlog` : ' was behind';
   return {
     kind: 'behind',
+    severity: lostAt !== undefined && at.now - lostAt < LOSS_SHOWN ? 'critical' : 'warning',
     text: `${shortName(peer.name)}${waitingBytes > 0 ? ' is behind' : ''}${waits}${lost > 0 ? `, ${counted(lost, 'response')} lost` : ''}`,
     since: dateOf(behindSince ?? lostAt ?? at.now, at),
     subscribers: 1,

@@ -2,7 +2,7 @@ import type { Group, QueueEntry } from '../../queues/index.js';
 import type { AdminContext } from '../context.js';
 import { deadLetterQueues } from '../dead-letter-queues.js';
 import type { Moment } from '../query/list.js';
-import { counted, shortName } from '../words.js';
+import { counted, shortName, virtualHostText } from '../words.js';
 import type { ProblemList, Trouble } from './problems.js';
 
 type GroupProblem = Pick<Trouble, 'kind' | 'text' | 'messages' | 'advice' | 'command'>;
@@ -32,7 +32,7 @@ export async function addQueueProblems(
     const { code } = declaration;
     const oldest = await queue.chunks.oldest().catch(() => undefined);
     const since = oldest === undefined ? 0 : Math.round(at.date - Math.max(0, queue.time() - oldest));
-    const name = `${shortName(declaration.name)} (${code})`;
+    const name = queueTitle(declaration);
     const common = { since, subscribers: 0, code };
     if (deadLetters.has(code) && queue.depth > 0) {
       problemList.add({
@@ -51,6 +51,11 @@ export async function addQueueProblems(
       }
     }
   }
+}
+
+/** AMQP clients know a queue by its virtual host and name. Its code is only an internal number. */
+function queueTitle({ name, code, by, amqp }: QueueEntry['declaration']): string {
+  return `${shortName(name)} (${by === 'amqp' && amqp !== undefined ? virtualHostText(amqp.vhost) : code})`;
 }
 
 function failingProblem({ name, states }: Group, code: number): GroupProblem | undefined {

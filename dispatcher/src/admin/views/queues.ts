@@ -39,6 +39,8 @@ export const queues = {
       oldest === undefined ? 0 : Math.max(0, entry.queue.time() - oldest),
     ),
     published: counter('Messages stored since startup.', ({ entry }) => entry.queue.counters.published),
+    delivered: counter('Deliveries to consumers since startup.', ({ entry }) => entry.queue.counters.delivered),
+    acknowledged: counter('Messages acknowledged since startup.', ({ entry }) => entry.queue.counters.acknowledged),
     dropped: counter('Messages dropped since startup.', ({ entry }) => entry.queue.counters.dropped),
     groups: array('Consumer groups, each with its position, backlog and unacknowledged messages.', ({ entry }) =>
       [...entry.queue.groups.values()].map(groupView),

@@ -61,7 +61,7 @@ export function* allProviders({ peers, statics }: AdminContext): Generator<Provi
   }
 }
 
-/** All connected providers, plus static providers that are disconnected. */
+/** All connected providers, plus static providers that are disconnected and dynamic providers that were recently lost. */
 export const providers = {
   columns: {
     name: text('Name that the provider reported, or its address.', ({ label }) => label),
@@ -90,7 +90,10 @@ export const providers = {
       ({ sources }) => sources.map((figures) => ({ ...figures })),
     ),
   },
-  all: allProviders,
+  *all(dispatcher) {
+    yield* allProviders(dispatcher);
+    yield* dispatcher.lostProviders ?? [];
+  },
   key: (provider) => provider,
   find: (_, key) => key as Provider,
 } satisfies List<Provider>;

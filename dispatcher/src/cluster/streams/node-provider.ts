@@ -9,4 +9,8 @@ export class NodeProvider extends Provider {
   override countsIn<Counts>(totals: { readonly atNodes: Counts }): Counts {
     return totals.atNodes;
   }
+
+  override get isNode(): boolean {
+    return true;
+  }
 }

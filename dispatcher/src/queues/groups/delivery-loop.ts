@@ -331,6 +331,7 @@ export class DeliveryLoop {
     const deadline = group.queue.deadline();
     if (!member.noAck) member.inFlight.add(first, last, deadline);
     member.delivered += count;
+    group.queue.counters.delivered += count;
     group.arm(deadline);
     // Schedule a write of the consumer group's state, because the stored state lists the messages that handlers have
     // started.

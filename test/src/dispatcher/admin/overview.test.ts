@@ -8,6 +8,7 @@ import { type Answer, acceptAll, ask, type Row } from './operator.js';
 const CODE = 100;
 
 interface Overview {
+  readonly state: string;
   readonly sentence: string;
   readonly parts: readonly { readonly text: string }[];
   readonly subscribers: number;
@@ -47,7 +48,7 @@ test('the overview summarizes sharing and reports a lost provider with the affec
   assert.deepEqual((await overview(made)).items, [], 'the problem disappears when a provider connects');
 });
 
-test('problems are ordered by severity: streams before slow subscribers', async () => {
+test('problems are ordered by severity: lost responses before a stream that waits', async () => {
   const queue = { code: 200, name: 'jobs', kind: 'queue', storage: 'memory' };
   const made = await MemoryDispatcher.start(
     [{ code: CODE, name: 'x'.repeat(100), probeAfter: '0s' }, { code: 101 }, queue],
@@ -70,9 +71,10 @@ test('problems are ordered by severity: streams before slow subscribers', async 
   await made.settle();
   await made.advance(2000);
   const found = await overview(made);
-  assert.deepEqual(kinds(found), ['unserved', 'behind']);
-  assert.equal(found.items[0]!.text, '101 (101) "<img src=x onerror=alert(1)>": no provider');
-  assert.match(String(found.items[1]!.text), / is behind: \d.* backlog, \d+ responses lost$/);
+  assert.deepEqual(kinds(found), ['behind', 'unserved']);
+  assert.deepEqual([found.state, ...found.items.map(({ severity }) => severity)], ['critical', 'critical', 'warning']);
+  assert.equal(found.items[1]!.text, '101 (101) "<img src=x onerror=alert(1)>": no provider');
+  assert.match(String(found.items[0]!.text), / is behind: \d.* backlog, \d+ responses lost$/);
   assert.match(found.sentence, /; 1 stream without a provider; 1 subscriber behind; last gap 2 s ago$/);
   slow.resume();
   await made.advance(70_000);

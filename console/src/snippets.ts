@@ -1,0 +1,60 @@
+/** A subscription as the user has entered it. `params` is canonical JSON, or empty. */
+export interface Attempt {
+  readonly code: number;
+  readonly params: string;
+  readonly filter: string;
+  /** The root URL of the HTTP port, ending with a slash. */
+  readonly root: string;
+  readonly needsToken: boolean;
+}
+
+/** Quotes a word for a POSIX shell. */
+const quoted = (word: string) => `'${word.replaceAll("'", `'\\''`)}'`;
+const socketOf = (root: string) => `${root.replace(/^http/, 'ws')}trunkline`;
+
+function curl({ code, params, filter, root, needsToken }: Attempt): string {
+  const options = Object.entries({ params, filter }).filter(([, value]) => value !== '');
+  return [
+    `curl -N${options.length > 0 ? 'G' : ''} ${quoted(`${root}services/${code}/stream`)}`,
+    ...(needsToken ? ['-H "Authorization: Bearer $TRUNKLINE_TOKEN"'] : []),
+    ...options.map(([name, value]) => `--data-urlencode ${quoted(`${name}=${value}`)}`),
+  ].join(' \\\n  ');
+}
+
+function commandLine({ code, params, filter, root }: Attempt): string {
+  const options = Object.entries({ dispatcher: socketOf(root), params, filter }).filter(([, value]) => value !== '');
+  return [`npx trunkline sub ${code}`, ...options.map(([name, value]) => `--${name} ${quoted(value)}`)].join(' \\\n  ');
+}
+
+function typeScript({ code, params, filter, root, needsToken }: Attempt): string {
+  // Write large integers as bigint literals. The first alternative skips over strings.
+  const literal = params.replace(/"(?:[^"\\]|\\.)*"|(?<![\d.eE+-])(-?\d{16,})(?![\d.eE])/g, (text, integer) =>
+    integer ? `${text}n` : text,
+  );
+  const options = [params && `params: ${literal}`, filter && `filter: ${JSON.stringify(filter)}`].filter(Boolean);
+  return `import { connect } from 'trunkline/subscriber';
+
+const client = await connect(${JSON.stringify(socketOf(root))}${needsToken ? ', { token: process.env.TRUNKLINE_TOKEN! }' : ''});
+for await (const message of client.subscribe(${code}${options.length > 0 ? `, { ${options.join(', ')} }` : ''})) {
+  console.log(message.text());
+}`;
+}
+
+function python({ code, params, filter, root, needsToken }: Attempt): string {
+  // A JSON string is also a valid Python string.
+  const options = [params && `json.loads(${JSON.stringify(params)})`, filter && `filter=${JSON.stringify(filter)}`];
+  return `${params === '' ? '' : 'import json\n'}${needsToken ? 'import os\n' : ''}import trunkline.sync
+
+with trunkline.sync.connect(${JSON.stringify(socketOf(root))}${needsToken ? ', token=os.environ["TRUNKLINE_TOKEN"]' : ''}) as client:
+    with client.subscribe(${[code, ...options.filter(Boolean)].join(', ')}) as messages:
+        for message in messages:
+            print(message.text())`;
+}
+
+/** Programs that make the same subscription, by the label of their tab. */
+export const snippets: Readonly<Record<string, (attempt: Attempt) => string>> = {
+  curl,
+  TypeScript: typeScript,
+  Python: python,
+  CLI: commandLine,
+};

@@ -1,0 +1,129 @@
+import type { Overview, Trouble } from '@trunkline/dispatcher';
+import { counted, durationText } from '@trunkline/dispatcher/words';
+import { Action } from '../action.js';
+import { act } from '../dispatcher.js';
+import { addressOf } from '../route.js';
+import { Badge, Icon } from '../status.js';
+import type { Me } from '../view.js';
+
+/** The health summary and the current problems, most severe first. */
+export function Problems({ overview, me }: { readonly overview: Overview; readonly me: Me }) {
+  const { items, total, state, parts } = overview;
+  const isHealthy = state === 'ok' || state === 'info';
+  return (
+    <section aria-labelledby="problems">
+      <div class="summary">
+        <Icon tone={isHealthy ? 'ok' : (state ?? 'warning')} />
+        <h2 id="problems">{isHealthy ? 'Everything is healthy' : 'Problems'}</h2>
+        <p class="quiet">{parts.map(({ text }) => text).join('; ')}</p>
+      </div>
+      {items.length > 0 && (
+        <ul class="problems card">
+          {items.map((problem) => (
+            <li
+              key={`${problem.node} ${problem.kind} ${problem.code} ${problem.session} ${problem.group} ${problem.code ?? problem.session ?? problem.text}`}
+            >
+              <Badge tone={problem.severity!}>
+                <Icon tone={problem.severity!} /> {problem.severity}
+              </Badge>
+              <ProblemText problem={problem} date={overview.date} />
+              <ProblemActions problem={problem} me={me} />
+            </li>
+          ))}
+        </ul>
+      )}
+      {total > items.length && <p class="quiet">and {total - items.length} more</p>}
+    </section>
+  );
+}
+
+function ProblemText({ problem: trouble, date }: { readonly problem: Trouble; readonly date: number }) {
+  const { text, since, subscribers, advice, kind } = trouble;
+  const facts = [
+    ...(since === 0 ? [] : [`for ${durationText(date - since)}`]),
+    ...(subscribers > 0 && kind !== 'behind' ? [`affects ${counted(subscribers, 'subscriber')}`] : []),
+  ];
+  return (
+    <div class="text">
+      <p>
+        <b>{text}</b> {facts.join(', ')}
+      </p>
+      <p class="quiet">{advice}</p>
+    </div>
+  );
+}
+
+/** The list page that shows details for each kind of problem. */
+const lists: Partial<Record<Trouble['kind'], string>> = {
+  store: 'queues',
+  memory: 'queues',
+  away: 'providers',
+  node: 'nodes',
+};
+
+/** Buttons for a problem, limited to the actions that the user is permitted to run. */
+function ProblemActions({ problem: trouble, me }: { readonly problem: Trouble; readonly me: Me }) {
+  const { kind, code, session, node } = trouble;
+  if (kind === 'behind') {
+    return (
+      <div class="buttons">
+        <a class="button" href={addressOf('session', { id: session, node })}>
+          Details
+        </a>
+        {me.rights.includes('kick') && <Kick session={session!} node={node} what={trouble.text} />}
+      </div>
+    );
+  }
+  if (kind === 'failing' || kind === 'unread' || kind === 'dead') {
+    return (
+      <div class="buttons">
+        <a class="button" href={addressOf('queue', { code })}>
+          Details
+        </a>
+      </div>
+    );
+  }
+  const list = lists[kind];
+  const streams =
+    trouble.line === undefined
+      ? addressOf('streams', { find: trouble.where })
+      : addressOf('stream', { line: trouble.line, node });
+  const address = list === undefined ? streams : addressOf(list);
+  return (
+    <div class="buttons">
+      <a class="button" href={address}>
+        {kind === 'stale' || kind === 'unserved' ? 'Affected streams' : 'Details'}
+      </a>
+    </div>
+  );
+}
+
+/** A button that closes a session permanently. */
+export function Kick({
+  session,
+  node,
+  what,
+}: {
+  readonly session: number;
+  readonly node: string | undefined;
+  readonly what: string;
+}) {
+  return (
+    <Action
+      name="Close session"
+      question={
+        <>
+          <p>
+            Close session {session} permanently? The client receives no more messages and does not reconnect
+            automatically.
+          </p>
+          <p class="quiet">{what}</p>
+        </>
+      }
+      run={async () => {
+        const { kicked } = await act<{ kicked: boolean }>({ do: 'kick', session, node });
+        return kicked ? 'Session closed.' : 'The session was already closed.';
+      }}
+    />
+  );
+}

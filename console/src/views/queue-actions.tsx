@@ -1,0 +1,119 @@
+import { counted } from '@trunkline/dispatcher/words';
+import { useState } from 'preact/hooks';
+import { connectProvider } from 'trunkline/browser';
+import { Action } from '../action.js';
+import { act, currentClient } from '../dispatcher.js';
+import type { QueueRow } from '../rows.js';
+
+export function Purge({ queue: { code, name, messages, groups } }: { readonly queue: QueueRow }) {
+  return (
+    <Action
+      name="Purge"
+      question={
+        <p>
+          Permanently delete {counted(messages, 'message')} from {name}? This affects {counted(groups.length, 'group')}.
+        </p>
+      }
+      run={async () => `${counted((await act<{ purged: number }>({ do: 'purge', code })).purged, 'message')} deleted.`}
+    />
+  );
+}
+
+export function DeleteQueue({ queue: { code, name, messages, groups } }: { readonly queue: QueueRow }) {
+  return (
+    <Action
+      name="Delete queue"
+      question={
+        <p>
+          Permanently delete {name} with {counted(messages, 'message')} and {counted(groups.length, 'group')}?
+        </p>
+      }
+      run={async () => {
+        const { deleted } = await act<{ deleted: boolean }>({ do: 'deleteQueue', code });
+        return deleted ? 'Queue deleted.' : 'The queue was already deleted.';
+      }}
+    />
+  );
+}
+
+export function Redrive({ queue: { code, name, messages } }: { readonly queue: QueueRow }) {
+  const [filter, setFilter] = useState('');
+  return (
+    <Action
+      name="Redrive"
+      question={
+        <>
+          <p>
+            Move dead letters back to the consumer groups that failed them? {name} holds {counted(messages, 'message')}.
+          </p>
+          <label class="field">
+            Only those that match this filter (optional)
+            <input
+              name="redrive-filter"
+              value={filter}
+              spellcheck={false}
+              placeholder={'attrs.deadGroup == "billing"'}
+              onInput={(event) => setFilter(event.currentTarget.value)}
+            />
+          </label>
+        </>
+      }
+      run={async () => {
+        const { redriven, skipped, reasons } = await currentClient()!.queues.redrive(code, { filter });
+        const why = reasons.map(({ reason }) => reason).join('; ');
+        return `${counted(redriven, 'message')} moved back.${skipped > 0 ? ` ${counted(skipped, 'message')} skipped: ${why}.` : ''}`;
+      }}
+    />
+  );
+}
+
+/** Publishes a message like any other client, so the user's role needs the `publish` permission for the queue. */
+export function PublishTest({ queue: { code, name } }: { readonly queue: QueueRow }) {
+  const [body, setBody] = useState('{"test": true}');
+  const [key, setKey] = useState('');
+  return (
+    <Action
+      name="Publish a test message"
+      question={
+        <>
+          <p>The consumers of {name} receive this message like any other.</p>
+          <label class="field">
+            Key (optional)
+            <input name="key" value={key} spellcheck={false} onInput={(event) => setKey(event.currentTarget.value)} />
+          </label>
+          <label class="field">
+            Body, as JSON or text
+            <textarea
+              name="body"
+              rows={4}
+              value={body}
+              spellcheck={false}
+              onInput={(event) => setBody(event.currentTarget.value)}
+            />
+          </label>
+        </>
+      }
+      run={async () => `Stored as message ${await publish(code, body, key)}.`}
+    />
+  );
+}
+
+async function publish(code: number, text: string, key: string): Promise<number> {
+  const publisher = await connectProvider(currentClient()!.connection);
+  try {
+    // Send the bytes as typed, because parsing would round large integers.
+    const contentType = isJson(text) ? 'application/json' : 'text/plain';
+    return await publisher.publish(code, new TextEncoder().encode(text), { key, contentType, timeoutMs: 10_000 });
+  } finally {
+    await publisher.close();
+  }
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,153 @@
+import { counted, exactText } from '@trunkline/dispatcher/words';
+import { Action } from '../action.js';
+import { Bad, Count } from '../columns.js';
+import { act } from '../dispatcher.js';
+import { Command } from '../parts.js';
+import type { GroupRow } from '../rows.js';
+import { Badge } from '../status.js';
+
+/** The group that all AMQP consumers of a queue share. It cannot be deleted. */
+const AMQP_GROUP = 'amqp';
+
+export function Groups({
+  code,
+  groups,
+  may,
+}: {
+  readonly code: number;
+  readonly groups: readonly GroupRow[];
+  readonly may: boolean;
+}) {
+  return (
+    <section aria-labelledby="groups">
+      <div class="bar">
+        <h2 id="groups">Consumer groups</h2>
+      </div>
+      {groups.length === 0 ? (
+        <div class="empty card">
+          <p>This queue has no consumer groups. To consume as a member of a group, run:</p>
+          <Command text={`npx trunkline consume ${code} --group workers`} />
+        </div>
+      ) : (
+        <div class="wide card">
+          <table>
+            <thead>
+              <tr>
+                <th scope="col">name</th>
+                <th scope="col">state</th>
+                <th scope="col" class="number">
+                  consumers
+                </th>
+                <th scope="col" class="number">
+                  backlog
+                </th>
+                <th scope="col" class="number">
+                  in flight
+                </th>
+                <th scope="col" class="number" title="messages that wait for a retry or for their delay">
+                  delayed
+                </th>
+                <th scope="col" class="number">
+                  redelivered
+                </th>
+                <th scope="col" class="number">
+                  dead-lettered
+                </th>
+                <th scope="col">filter</th>
+                {may && <th scope="col">actions</th>}
+              </tr>
+            </thead>
+            <tbody>
+              {groups.map((group) => (
+                <tr key={group.name}>
+                  <td>{group.name}</td>
+                  <td>
+                    <GroupState group={group} />
+                  </td>
+                  <td class="number">{group.members.length}</td>
+                  <td class="number">{exactText(group.waiting)}</td>
+                  <td class="number">{exactText(group.outstanding)}</td>
+                  <td class="number">
+                    <Count count={group.delayed} />
+                  </td>
+                  <td class="number">{exactText(group.redelivered)}</td>
+                  <td class="number">
+                    <Bad count={group.deadLettered} />
+                  </td>
+                  <td>{group.filter === '' ? <span class="quiet">no filter</span> : <code>{group.filter}</code>}</td>
+                  {may && (
+                    <td>
+                      <GroupActions code={code} group={group} />
+                    </td>
+                  )}
+                </tr>
+              ))}
+            </tbody>
+          </table>
+        </div>
+      )}
+    </section>
+  );
+}
+
+function GroupState({ group: { paused, online, failing } }: { readonly group: GroupRow }) {
+  if (paused) return <Badge tone="info">paused</Badge>;
+  if (failing > 0) return <Badge tone="warning">{exactText(failing)} failing</Badge>;
+  return online ? <Badge tone="ok">active</Badge> : <Badge tone="info">no consumers</Badge>;
+}
+
+function GroupActions({ code, group }: { readonly code: number; readonly group: GroupRow }) {
+  const { name, outstanding, waiting, online, paused } = group;
+  return (
+    <div class="buttons">
+      <Action
+        name={paused ? 'Resume' : 'Pause'}
+        question={
+          paused ? (
+            <p>
+              Resume delivery to {name}? {counted(waiting, 'message is', 'messages are')} waiting.
+            </p>
+          ) : (
+            <p>
+              Pause delivery to {name}? The group stays paused across restarts. Its{' '}
+              {counted(group.members.length, 'consumer')} will receive nothing until it is resumed, and new messages
+              stay in the queue.
+            </p>
+          )
+        }
+        run={async () => {
+          await act({ do: paused ? 'resumeGroup' : 'pauseGroup', code, group: name });
+          return paused ? 'Delivery resumed.' : 'Delivery paused.';
+        }}
+      />
+      <Action
+        name="Redeliver"
+        question={
+          <p>
+            Redeliver the messages that {name} has in flight ({exactText(outstanding)}) or has delayed? Messages that
+            are being processed may be processed twice.
+          </p>
+        }
+        run={async () => {
+          const { redelivered } = await act<{ redelivered: number }>({ do: 'redeliver', code, group: name });
+          return `${counted(redelivered, 'message')} will be redelivered.`;
+        }}
+      />
+      {!online && name !== AMQP_GROUP && (
+        <Action
+          name="Delete group"
+          question={
+            <p>
+              Delete the group {name} and its position? Its backlog of {counted(waiting, 'message')} will no longer be
+              retained for the group.
+            </p>
+          }
+          run={async () => {
+            const { deleted } = await act<{ deleted: boolean }>({ do: 'deleteGroup', code, group: name });
+            return deleted ? 'Group deleted.' : 'The group was already deleted.';
+          }}
+        />
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,146 @@
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { test } from 'node:test';
+import { connect as connectProvider } from '@trunkline/publisher';
+import { connect } from '@trunkline/subscriber';
+import { Browser } from '../support/browser.js';
+import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
+import { requires } from '../support/requirements.js';
+import { until } from '../support/wait.js';
+import { ConsolePage } from './console-page.js';
+
+const hostile = `<img src=x onerror="faults.push(1)">'$(x)`;
+const properties = {
+  symbol: { type: 'string', description: hostile },
+  depth: { type: 'integer', default: 10 },
+  side: { enum: ['buy', 'sell'] },
+};
+const services = [
+  { code: 1001, name: 'quotes', keep: 'last', params: { properties, required: ['symbol', 'side'] } },
+  { code: 1002, name: 'rates', source: { name: 'api', path: '/', every: '1s' } },
+  { code: 4001, name: 'jobs', kind: 'queue', storage: 'memory', maxDeliveries: 1, deadLetter: 4002 },
+  { code: 4002, name: 'failed', kind: 'queue', storage: 'memory' },
+];
+
+test('the console during an incident', requires('chromium', 'axe-core', 'curl'), async (t) => {
+  const api = createServer((_request, response) => response.writeHead(500).end());
+  await new Promise<void>((listening) => api.listen(0, '127.0.0.1', listening));
+  t.after(() => void api.close().closeAllConnections());
+  const sources = { api: { http: `http://127.0.0.1:${(api.address() as AddressInfo).port}`, budget: '60/1m' } };
+  const local = await InProcessDaemon.start(t, services, { http: '127.0.0.1:0', name: hostile, sources });
+  const provider = await connectProvider(local.address, { ...quiet, name: hostile });
+  const client = await connect(local.address, quiet);
+  t.after(() => Promise.all([provider.close(), client.close()]));
+  const requested: unknown[] = [];
+  provider.provide(1001, (subscription) => {
+    requested.push(subscription.params);
+    subscription.respond({ echo: subscription.params });
+  });
+  // Fill the first half of the last hour, with a rate of 1,234 responses per second.
+  for (let ago = 3_500_000; ago > 1_800_000; ago -= 5000) {
+    local.dispatcher.history!.total.add(Date.now() - ago, { messagesIn: 1234, messagesOut: 1234 });
+  }
+  const page = await ConsolePage.open(await Browser.start(t), local.dispatcher.httpAddress!);
+  await page.size(1400, 1000);
+
+  await t.test('names the installation, and says that it is healthy', async () => {
+    await page.shows(
+      /Trunkline\s+<img src=x[\s\S]*version \d[\s\S]*up \d+ \w+[\s\S]*Healthy[\s\S]*Everything is healthy/,
+    );
+    await page.shows(/provider <img src=x.* connected/);
+  });
+
+  await t.test('charts show what was recorded before the page opened, and the values under the pointer', async () => {
+    const hover = `{
+      const plot = document.querySelector('.u-over');
+      const { left, top } = plot?.getBoundingClientRect() ?? {};
+      for (const type of ['mouseenter', 'mousemove']) plot?.dispatchEvent(new MouseEvent(type, { clientX: left + 30, clientY: top + 30 }));
+      document.body.innerText;
+    }`;
+    await until(
+      async () => /Responses at \d\d:[\s\S]*to subscribers 1,234\/s/.test(String(await page.run(hover))),
+      'the legend follows the pointer',
+    );
+    await page.press('24 h');
+    await until(async () => (await page.run('location.hash')) === '#/?range=24h', 'the URL has the range');
+  });
+
+  await t.test('charts shrink with the window', async () => {
+    await page.size(390, 800);
+    const fits = `[...document.querySelectorAll('canvas')].filter((each) => each.clientWidth < 390).length === 6`;
+    await until(async () => (await page.run(fits)) === true, 'all charts fit');
+    await page.checkAccess('overview');
+    await page.size(1400, 1000);
+  });
+
+  await t.test(
+    'tries a service with a form built from its schema, and shows a curl command for the same stream',
+    async () => {
+      await page.go('#/try?code=1001');
+      await page.shows(/symbol string[\s\S]*<img src=x[\s\S]*depth integer, optional/);
+      await page.type('[name="params.depth"]', 'ten');
+      await page.shows(/depth must be valid JSON/);
+      await page.type('[name="params.depth"]', '9007199254740993');
+      await page.type('[name="params.symbol"]', hostile);
+      await page.shows(/9007199254740993,.*img/);
+      await page.press('Subscribe');
+      await page.shows(/live[\s\S]*1 message[\s\S]*echo/);
+      await page.checkAccess('try');
+      const command = String(await page.run(`document.querySelector('pre').textContent`));
+      let output = '';
+      const curl = execFile('sh', ['-c', `exec ${command}`], () => {});
+      t.after(() => void curl.kill());
+      curl.stdout!.on('data', (text) => (output += text));
+      await until(() => output.includes('echo'), 'curl receives the message');
+      assert.deepEqual(requested, [{ depth: 9007199254740993n, side: 'buy', symbol: hostile }]);
+      await page.press('TypeScript');
+      await page.shows(/client\.subscribe\(1001, \{ params: \{"depth":9007199254740993n,/);
+      await page.press('CLI');
+      await page.shows(/npx trunkline sub 1001/);
+    },
+  );
+
+  await t.test("shows a source's budget and last error", async () => {
+    client.subscribe(1002, {}, () => {}).on('waiting', () => {});
+    await page.go('#/sources');
+    await page.shows(/api\s+http[\s\S]*[1-9]\d* %[\s\S]*500/);
+    await page.checkAccess('sources');
+  });
+
+  await t.test(
+    'publishes a test message, pages through dead letters with their reason, and redrives them',
+    async () => {
+      const handled: string[] = [];
+      const worker = client.consume(4001, { group: 'workers' }, (message) => {
+        if (handled.push(message.text()) <= 25) throw new Error('card declined');
+      });
+      worker.on('error', () => {});
+      await worker.accepted();
+      await page.go('#/queue?code=4001');
+      await page.press('Publish a test message');
+      await page.shows(/Body, as JSON or text/);
+      await page.type('[name=body]', '{"id": 9007199254740993}');
+      await page.press('Publish a test message');
+      await page.shows(/Stored as message 1\./);
+      await page.press('Close');
+      for (let count = 0; count < 24; count++) await provider.publish(4001, { count });
+      const dead = local.dispatcher.queues.find(4002)!;
+      await until(() => dead.depth === 25, 'all messages have failed');
+      assert.equal(handled[0], '{"id": 9007199254740993}');
+      await page.press('Dead letters');
+      await page.shows(/#20, .*\s+card declined in workers, 1 attempt/);
+      await page.checkAccess('dead letters');
+      await page.press('Next page');
+      await page.shows(/page 2[\s\S]*#25,/);
+      await page.press('Previous page');
+      await page.shows(/page 1[\s\S]*#1,/);
+      await page.confirm('Redrive');
+      await page.shows(/25 messages moved back/);
+      await until(() => handled.length === 50, 'the worker gets the messages again');
+    },
+  );
+
+  await page.checkFaults();
+});
