@@ -1,0 +1,3 @@
+import { Driver } from './driver.js';
+
+await new Driver().serve();
