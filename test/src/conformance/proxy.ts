@@ -73,7 +73,6 @@ export class WireProxy {
   private readonly links = new Set<Link>();
   /** The connection on which the SDK last sent HELLO. */
   private current: Link | undefined;
-  private stalled: (() => void)[] | undefined;
   private losing: Match | undefined;
   private readonly server = createServer({ noDelay: true }, (socket) => this.accept(socket));
 
@@ -118,7 +117,8 @@ export class WireProxy {
   /** Sends the SDK one batch in the dispatcher's name. */
   inject(...messages: Uint8Array[]): void {
     this.trace(`proxy -> SDK  ${messages.map((bytes) => typeName(bytes[OFFSET.type]!)).join(', ')}`);
-    this.current!.toSdk.send(Buffer.concat(messages));
+    const batch = Buffer.concat(messages);
+    this.current!.toSdk.send(batch, this.loses(batch));
   }
 
   /** Sends the SDK a CREDIT in the dispatcher's name. */
@@ -142,14 +142,10 @@ export class WireProxy {
     this.toDispatcher = forwardAll;
   }
 
-  /** Holds back all batches while the connections stay open, and returns a function that releases them. */
-  stall(): () => void {
-    const held: (() => void)[] = [];
-    this.stalled = held;
-    return () => {
-      this.stalled = undefined;
-      for (const forward of held) forward();
-    };
+  /** Stops forwarding batches while the connections stay open. */
+  stall(): void {
+    this.toSdk = () => false;
+    this.toDispatcher = () => false;
   }
 
   async close(): Promise<void> {
@@ -193,34 +189,31 @@ export class WireProxy {
     const messages = link.monitor.fromSdk(batch);
     if (messages[0]!.type === Type.HELLO) this.current = link;
     this.record('SDK -> dispatcher', messages, this.history, this.unclaimed.sent);
-    this.unlessStalled(() => {
-      const forwarded = rewritten(messages, (message) => this.toDispatcher(message));
-      if (forwarded.length > 0) link.toDispatcher.send(forwarded);
-    });
+    const forwarded = rewritten(messages, (message) => this.toDispatcher(message));
+    if (forwarded.length > 0) link.toDispatcher.send(forwarded);
   }
 
   private fromDispatcher(link: Link, batch: Buffer): void {
-    this.unlessStalled(() => {
-      const messages = messagesOf(batch);
-      const first = messages[0]!;
-      if (first.type === Type.WELCOME && nonceOf(first) !== link.welcomed) {
-        link.welcomed = nonceOf(first);
-        link.toSdk.counted = 0;
-        link.toDispatcher.counted = 0;
-      }
-      this.record('dispatcher -> SDK', messages, this.unclaimed.received);
-      const forwarded = rewritten(messages, (message) => this.toSdk(message));
-      if (forwarded.length === 0) return;
-      const lose = this.losing !== undefined && messages.some(this.losing);
-      if (lose) this.losing = undefined;
-      else for (const message of messagesOf(forwarded)) link.monitor.toSdk(message);
-      link.toSdk.send(forwarded, lose);
-    });
+    const messages = messagesOf(batch);
+    const first = messages[0]!;
+    if (first.type === Type.WELCOME && nonceOf(first) !== link.welcomed) {
+      link.welcomed = nonceOf(first);
+      link.toSdk.counted = 0;
+      link.toDispatcher.counted = 0;
+    }
+    this.record('dispatcher -> SDK', messages, this.unclaimed.received);
+    const forwarded = rewritten(messages, (message) => this.toSdk(message));
+    if (forwarded.length === 0) return;
+    const lose = this.loses(forwarded);
+    if (!lose) for (const message of messagesOf(forwarded)) link.monitor.toSdk(message);
+    link.toSdk.send(forwarded, lose);
   }
 
-  private unlessStalled(forward: () => void): void {
-    if (this.stalled === undefined) forward();
-    else this.stalled.push(forward);
+  private loses(batch: Uint8Array): boolean {
+    if (this.losing === undefined || !messagesOf(batch).some(this.losing)) return false;
+    this.losing = undefined;
+    this.trace('proxy loses the batch');
+    return true;
   }
 
   private record(direction: string, messages: readonly WireMessage[], ...lists: WireMessage[][]): void {

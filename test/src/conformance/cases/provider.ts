@@ -163,6 +163,7 @@ export const providerCases: Case[] = [
       await sent(Type.END, 1, 1);
       await call.eventually('stopped', { stream });
       send(Type.REQUEST, 1, 1);
+      send(Type.PROBE, 1, 1);
       await nothingChanged();
       proxy.cut();
       await proxy.sent(Type.OFFER);
@@ -170,13 +171,18 @@ export const providerCases: Case[] = [
     },
   },
   {
-    name: 'refuses a code without a handler',
-    rules: [66],
+    name: 'refuses a code until it has a handler',
+    rules: [66, 69],
     async run(scene) {
       await scripted(scene);
-      scene.proxy.inject(singleMessage({ type: Type.REQUEST, code: OTHER, line: 1, generation: 1 }));
+      const request = singleMessage({ type: Type.REQUEST, code: OTHER, line: 1, generation: 1 });
+      scene.proxy.inject(request);
       const { body } = await scene.proxy.sent(Type.REFUSED, ({ code, line }) => code === OTHER && line === 1);
       assert.equal(payload.refused.decode(body).code, 'NOT_PROVIDED');
+      const call = scene.driver.send('provide', { code: OTHER });
+      await scene.proxy.sent(Type.OFFER);
+      scene.proxy.inject(request);
+      await call.expect('started');
     },
   },
   {

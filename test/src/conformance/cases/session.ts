@@ -119,10 +119,10 @@ export const sessionCases: Case[] = [
   {
     name: 'sends RESET when a heartbeat reveals a lost batch',
     rules: [26],
-    dispatcher: { session: { heartbeat: '300ms' } },
     async run(scene) {
       const { proxy } = scene;
       proxy.loseBatch(({ type }) => type === Type.HEARTBEAT);
+      for (let count = 0; count < 2; count++) proxy.inject(singleMessage({ type: Type.HEARTBEAT }));
       await proxy.sent(Type.RESET);
       await reconnected(scene);
     },
