@@ -22,8 +22,12 @@ async function provided(scene: Scene) {
 /** Provides PLAIN with the SDK, and lets the case play the dispatcher's part for that service. */
 async function scripted({ driver, proxy }: Scene) {
   const call = driver.send('provide', { code: PLAIN });
-  await proxy.sent(Type.OFFER);
-  proxy.toDispatcher = ({ code }) => code === 0;
+  /** Waits for the offer of a new session. The dispatcher would cancel lines that it has not requested. */
+  const offered = async () => {
+    await proxy.sent(Type.OFFER);
+    proxy.toDispatcher = ({ code }) => code === 0;
+  };
+  await offered();
   const send = (type: number, line: number, generation: number) => {
     const params = Buffer.from(JSON.stringify({ name: `${line}/${generation}` }));
     const body = type === Type.CANCEL ? undefined : payload.upstream.encode({ params });
@@ -49,7 +53,7 @@ async function scripted({ driver, proxy }: Scene) {
     await open(99, 1);
     call.expectNo('stopped');
   };
-  return { call, send, sent, responds, open, nothingChanged };
+  return { call, offered, send, sent, responds, open, nothingChanged };
 }
 
 export const providerCases: Case[] = [
@@ -157,7 +161,7 @@ export const providerCases: Case[] = [
     rules: [18, 69],
     async run(scene) {
       const { driver, proxy } = scene;
-      const { call, send, sent, open, nothingChanged } = await scripted(scene);
+      const { call, offered, send, sent, open, nothingChanged } = await scripted(scene);
       const stream = await open(1, 1);
       driver.send('end', { stream });
       await sent(Type.END, 1, 1);
@@ -166,7 +170,7 @@ export const providerCases: Case[] = [
       send(Type.PROBE, 1, 1);
       await nothingChanged();
       proxy.cut();
-      await proxy.sent(Type.OFFER);
+      await offered();
       await open(1, 1);
     },
   },

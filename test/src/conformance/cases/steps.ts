@@ -1,10 +1,10 @@
-import { Type } from '@trunkline/proto';
+import { HEADER_BYTES, Type } from '@trunkline/proto';
 import type { Subscription as Upstream } from '@trunkline/publisher';
 import { type Scene, type Seen, WINDOW } from '../scene.js';
 
-/** Distinct bodies of 4 KiB that fill the receive window `windows` times. */
+/** Distinct bodies for messages of 4 KiB, which fill the receive window exactly `windows` times. */
 export function filling(windows: number): string[] {
-  return Array.from({ length: (windows * WINDOW) / 4096 }, (_, index) => `${index}`.padEnd(4096, '.'));
+  return Array.from({ length: (windows * WINDOW) / 4096 }, (_, index) => `${index}`.padEnd(4096 - HEADER_BYTES, '.'));
 }
 
 /** A body and meta with every kind of field. */
