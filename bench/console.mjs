@@ -1,6 +1,6 @@
 // Measures how responsive the web console is with many streams: `node bench/console.mjs`. Requires a build and
-// Chromium. Prints the longest browser tasks while the page is idle, scrolled and sorted, in wall-clock time and in CPU
-// time. CPU time is the better measure on a busy machine.
+// Chromium. Prints the cost of the history, and the longest browser tasks while the page is idle, scrolled and sorted, in
+// wall-clock time and in CPU time. CPU time is the better measure on a busy machine.
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -27,9 +27,34 @@ const options = {
 async function dispatcher(folder) {
   const file = join(folder, 'trunkline.json');
   const services = [{ code: 1001, name: 'quotes', probeAfter: '0s', limits: { maxStreams: 2_000_000 } }];
+  // More services and queues than can have a history.
+  for (let code = 2000; code < 2200; code++)
+    services.push({ code }, { code: code + 1000, kind: 'queue', storage: 'memory' });
   await writeFile(file, JSON.stringify({ listen: ['tcp://127.0.0.1:0'], http: '127.0.0.1:0', services }));
   const daemon = await Daemon.start({ file, log: silent });
   process.send({ address: daemon.dispatcher.addresses[0], origin: daemon.dispatcher.httpAddress });
+  process.once('message', async () => process.send(await fillHistory(daemon.dispatcher.history)));
+}
+
+/** Fills the history to its limits, and returns the memory that this takes and the CPU time of one round of samples. */
+async function fillHistory(history) {
+  const before = process.memoryUsage().arrayBuffers;
+  for (let code = 2000; code < 2200; code++) {
+    history.services.pin(String(code));
+    history.queues.pin(String(code + 1000));
+  }
+  const bytes = process.memoryUsage().arrayBuffers - before;
+  const rounds = 100;
+  const start = performance.eventLoopUtilization();
+  for (let round = 0; round < rounds; round++) await history.sample();
+  const { active } = performance.eventLoopUtilization(start);
+  for (let ago = 3_600_000; ago > 0; ago -= 5000) {
+    history.total.add(
+      Date.now() - ago,
+      Object.fromEntries(history.total.names.map((name) => [name, 1000 * Math.random()])),
+    );
+  }
+  return { bytes, ms: active / rounds };
 }
 
 /**
@@ -92,8 +117,14 @@ async function main() {
     return child;
   };
   try {
-    const { address, origin } = await nextMessage(start('dispatcher', folder));
+    const server = start('dispatcher', folder);
+    const { address, origin } = await nextMessage(server);
     await nextMessage(start('load', address, values.streams, values.changes));
+    server.send({});
+    const { bytes, ms } = await nextMessage(server);
+    console.log(
+      `history    ${(bytes / 2 ** 20).toFixed(1)} MiB; at most ${ms.toFixed(1)} ms every 5 s, ${(ms / 50).toFixed(2)} % of a core`,
+    );
     const browser = await Browser.start({ after: (end) => void ends.unshift(end) });
     const page = await ConsolePage.open(browser, origin, '#/streams');
     await page.size(1280, 900);
@@ -117,6 +148,7 @@ async function main() {
       seconds,
       `acting = setInterval(() => ${titles}.at(Math.random() * 9).click(), 1000)`,
     );
+    await watch(browser, page, 'overview', seconds, `location.hash = '#/'`);
   } finally {
     for (const end of ends) await end();
   }
