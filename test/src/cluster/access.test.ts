@@ -48,6 +48,21 @@ test('virtual host permissions and role filters apply through another node', req
   );
 });
 
+test('a restriction by claims applies to plain HTTP at every node', requires('nats-server'), async () => {
+  const roles = {
+    root: { admin: ['view' as const], subscribe: 'all' as const },
+    customer: { subscribe: 'all' as const, restrict: { 1: 'params.account == claims.sub' } },
+  };
+  const access = { roles, tokens: [namedToken('ada', 'customer')], anonymous: 'root' };
+  await using system = await ProcessCluster.start({ nodes: ['a', 'b'], more: { http: '127.0.0.1:0', access } });
+  for (const node of system.nodes.values()) {
+    const url = `${node.logs('HTTP port open')[0]!.http}/services/1/value?params.account=`;
+    const status = async (account: string) =>
+      (await fetch(url + account, { headers: { authorization: 'Bearer ada' } })).status;
+    assert.deepEqual([await status('ada'), await status('bob')], [200, 403]);
+  }
+});
+
 test(
   'AMQP clients must satisfy the access rules of the node that they connect to',
   requires('nats-server'),

@@ -55,6 +55,17 @@ test('cluster-wide administration', requires('nats-server', 'prometheus', 'chrom
     for (const sort of ['', 'params', '-params', '-messagesIn']) {
       const rows: Row[] = [];
       for (let after: unknown = 0; after !== undefined; ) {
+        await t.test('the history sums the nodes', async () => {
+          const latest = async () => {
+            const { items } = await b.query<{ items: { total: { subscribers: unknown[] } } }>({
+              show: 'history',
+              range: '1m',
+            });
+            return items.total.subscribers.at(-1);
+          };
+          await until(async () => (await latest()) === 36, 'all nodes have recorded their subscribers', LIMIT);
+        });
+
         const page = await [a, b, c][rows.length % 3]!.query<Page>({ show: 'streams', sort, after, limit: 5 });
         assert.equal(page.total, 36);
         rows.push(...page.items);
@@ -93,6 +104,17 @@ test('cluster-wide administration', requires('nats-server', 'prometheus', 'chrom
     assert.equal(status, 0, stderr);
   });
 
+  await t.test('the history sums the nodes', async () => {
+    const latest = async () => {
+      const { items } = await b.query<{ items: { total: { subscribers: unknown[] } } }>({
+        show: 'history',
+        range: '1m',
+      });
+      return items.total.subscribers.at(-1);
+    };
+    await until(async () => (await latest()) === 36, 'all nodes have recorded their subscribers', LIMIT);
+  });
+
   const page = await ConsolePage.open(await Browser.start(t), http);
   await page.size(1280, 800);
   await t.test('the console ends a session on another node, and the command line requires the node name', async () => {
@@ -117,7 +139,8 @@ test('cluster-wide administration', requires('nats-server', 'prometheus', 'chrom
     assert.deepEqual([missing, total], [['c'], 24]);
     await c.dispatcher.kill();
     await page.shows(/node c is down, and its queues are unavailable/);
-    await page.press('Nodes');
+    await page.shows(/Timeline[\s\S]*node c was lost/);
+    await page.press('Cluster');
     await page.shows(/c\s+lost/);
     await page.checkAccess('nodes');
     await page.checkFaults();
