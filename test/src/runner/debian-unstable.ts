@@ -3,7 +3,14 @@ import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } fr
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 
-const SOURCE = 'deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian sid main';
+/** Returns the apt source of Debian unstable, on the mirror that this machine already uses. */
+function unstableSource(): string {
+  const query = ['indextargets', '--no-release-info', '--format', '$(REPO_URI)'];
+  const sources = execFileSync('apt-get', query, { encoding: 'utf8' }).split('\n');
+  const mirror = sources.find((uri) => uri.endsWith('/debian/'));
+  if (mirror === undefined) throw new Error('apt has no Debian mirror, so the program must be installed by hand');
+  return `deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] ${mirror} sid main`;
+}
 
 /**
  * Copies one program from its package in Debian unstable to `target`. The package lists are kept in a temporary folder,
@@ -15,7 +22,7 @@ export function unpackFromUnstable(name: string, target: string): void {
   try {
     for (const folder of ['lists/partial', 'cache/archives/partial', 'none'])
       mkdirSync(join(cwd, folder), { recursive: true });
-    writeFileSync(join(cwd, 'sources.list'), `${SOURCE}\n`);
+    writeFileSync(join(cwd, 'sources.list'), `${unstableSource()}\n`);
     const places = {
       'Etc::SourceList': 'sources.list',
       'Etc::SourceParts': 'none',
