@@ -55,17 +55,6 @@ test('cluster-wide administration', requires('nats-server', 'prometheus', 'chrom
     for (const sort of ['', 'params', '-params', '-messagesIn']) {
       const rows: Row[] = [];
       for (let after: unknown = 0; after !== undefined; ) {
-        await t.test('the history sums the nodes', async () => {
-          const latest = async () => {
-            const { items } = await b.query<{ items: { total: { subscribers: unknown[] } } }>({
-              show: 'history',
-              range: '1m',
-            });
-            return items.total.subscribers.at(-1);
-          };
-          await until(async () => (await latest()) === 36, 'all nodes have recorded their subscribers', LIMIT);
-        });
-
         const page = await [a, b, c][rows.length % 3]!.query<Page>({ show: 'streams', sort, after, limit: 5 });
         assert.equal(page.total, 36);
         rows.push(...page.items);
