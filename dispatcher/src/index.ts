@@ -51,7 +51,7 @@ export {
 } from './config/index.js';
 export type { EmbeddedConfiguration } from './config/origin.js';
 export { accessFromDefinitions } from './config/rabbitmq-users.js';
-export { Daemon, type DaemonOptions, type EmbeddedOptions, runDaemon } from './daemon.js';
+export { Daemon, type DaemonOptions, type EmbeddedOptions } from './daemon.js';
 export { createLog, type DaemonLog } from './daemon-log.js';
 export { PUBLISHER_RANGES } from './deprecated.js';
 export { Dispatcher, type DispatcherOptions, type ReloadReport, type StopReport } from './dispatcher.js';
@@ -123,6 +123,7 @@ export {
   type Run,
   SharedConfirm,
 } from './queues/index.js';
+export { runDaemon } from './run-daemon.js';
 export type { FromSourcesProcess, ToSourcesProcess } from './sources-process.js';
 export type {
   AmqpDefinition,
