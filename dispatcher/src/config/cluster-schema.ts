@@ -65,6 +65,14 @@ export const clusterSchema: Schema = {
         ),
       ],
     },
+    confirmAfter: {
+      title: '"copy" or "log"',
+      description:
+        'When a publish to a replicated queue is confirmed. With "copy", a majority of the NATS servers has it and the home node has flushed it. With "log", the home node does not wait for its own flush, which is faster but relies on "sync_interval: always" in NATS.',
+      type: 'string',
+      enum: ['copy', 'log'],
+      default: 'copy',
+    },
     maxLogBytes: size(
       'Storage that each NATS server reserves for the log of replicated queues, at least 64MiB. The queues can hold about 40% of it. The default is 4GiB, or less if NATS cannot reserve that much.',
       {},

@@ -72,8 +72,8 @@ function checkHomes(document: JsonDocument, cluster: Dictionary, root: Dictionar
 function checkReplication(document: JsonDocument, cluster: Dictionary, root: Dictionary): void {
   const { home, node, nats, replicas, maxLogBytes } = cluster;
   if (!Array.isArray(home)) {
-    if (maxLogBytes !== undefined)
-      document.report(['cluster', 'maxLogBytes'], 'applies only if "cluster.home" is a list of nodes', 'key');
+    for (const key of ['maxLogBytes', 'confirmAfter'].filter((name) => Object.hasOwn(cluster, name)))
+      document.report(['cluster', key], 'applies only if "cluster.home" is a list of nodes', 'key');
     return;
   }
   if ((parseSize(maxLogBytes) ?? MIN_LOG_BYTES) < MIN_LOG_BYTES)
@@ -193,6 +193,7 @@ export function buildCluster(input: ClusterInput | undefined, baseDirectory: str
     ...(input.domain !== undefined && { domain: input.domain }),
     home: Array.isArray(input.home) ? input.home[0] : input.home,
     ...(Array.isArray(input.home) && { homes: input.home }),
+    ...(input.confirmAfter !== undefined && { confirmAfter: input.confirmAfter }),
     ...(input.maxLogBytes !== undefined && { maxLogBytes: parseSize(input.maxLogBytes)! }),
     address,
     credentialsFile: path(credentialsFile),

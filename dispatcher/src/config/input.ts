@@ -59,6 +59,7 @@ export interface ClusterInput {
   home?: string | string[];
   replicas?: number;
   maxLogBytes?: number | string;
+  confirmAfter?: 'copy' | 'log';
   lease?: string;
   grace?: string;
   alone?: 'keep' | 'stop';

@@ -22,6 +22,8 @@ export interface BaseHost {
   position(): Position;
   /** Appends an entry. Call it only within a turn. */
   append(kind: Kind, payload: Uint8Array): Promise<void>;
+  /** Repeats an operation until the log is available, or the store has ended. */
+  persist(operation: () => Promise<unknown>): Promise<void>;
   /** Stores the current position in the copy. Call it only within a turn. */
   savePosition(): Promise<void>;
   /** Reads from the copy, and ends this node's time as the home if the copy is damaged and can be rebuilt. */
@@ -60,7 +62,7 @@ export async function purgeUnsealed(host: BaseHost): Promise<void> {
   if (unsealed === 0) return;
   // Make sure that the last entry is not among the deleted ones, because a claim starts by reading it.
   await host.turns.run(() => host.append(Kind.COMMIT, encodeCommit(EMPTY_COMMIT)));
-  await host.log.purgeBase(unsealed);
+  await host.persist(() => host.log.purgeBase(unsealed));
 }
 
 /** Returns the CRC-32 of the file. */

@@ -36,6 +36,7 @@ export async function openReplication(
     location: new CopyDirectory(directory),
     pause: (ms) => sleep(ms, undefined, { signal: closing.signal }).catch(() => undefined),
     logger,
+    confirmAfter: cluster.confirmAfter,
     newId: () => randomBytes(8).toString('hex'),
   });
   const close = async () => {

@@ -14,7 +14,7 @@ import type { Copy } from './copy.js';
 import { HEADER_BYTES, Kind, type Position } from './entry.js';
 import { type LogState, LogUnavailable, type Pause, type ReplicationLog } from './log.js';
 import { LogSpace } from './log-space.js';
-import type { LogWriter } from './log-writer.js';
+import { type LogWriter, RETRY_MS } from './log-writer.js';
 import { QueueEnds } from './queue-ends.js';
 import { Turns } from './turns.js';
 
@@ -33,11 +33,15 @@ export interface LogStoreOptions {
   readonly pause: Pause;
   readonly logger: Log;
   readonly slack: number | undefined;
+  /** Whether a commit resolves only after the copy has flushed it too. */
+  readonly waitsForCopy: boolean;
   /** Reports damage in the copy. Returns true if the copy will be rebuilt from the log. */
   onDamage(): boolean;
 
   onClosed(): void;
 }
+
+const deposed = () => new TrunklineError('STORE_FAILED', 'another node has taken over the queues');
 
 interface PendingCommit {
   readonly bytes: Uint8Array;
@@ -111,7 +115,7 @@ export class LogStore implements HomeStore, BaseHost {
       // A store that is being moved in serves no client until the log has all of it.
       if (this.position().importing) await writeBase(this).finally(() => this.space.baseEnded());
       else await purgeUnsealed(this);
-      await this.measure();
+      await this.persist(() => this.measure());
     } catch (error) {
       throw this.abandon(error);
     }
@@ -150,14 +154,16 @@ export class LogStore implements HomeStore, BaseHost {
       await this.append(at + size < bytes.length ? Kind.PART : Kind.COMMIT, bytes.subarray(at, at + size));
     this.pending.shift();
     for (const chunk of commit.append) this.space.stored(chunk.bytes.length);
-    resolve(this.apply(commit));
+    const earlier = this.applied;
+    const applying = this.apply(commit);
+    // Even without waiting for this commit, wait for the one before, so that a slow disk still causes backpressure.
+    resolve(this.options.waitsForCopy ? applying : earlier.then(() => undefined));
     this.startBase(0);
   }
 
   async append(kind: Kind, payload: Uint8Array): Promise<void> {
     try {
-      if (!(await this.options.writer.append(kind, payload)))
-        throw new TrunklineError('STORE_FAILED', 'another node has taken over the queues');
+      if (!(await this.options.writer.append(kind, payload))) throw deposed();
     } catch (error) {
       throw this.abandon(error);
     }
@@ -169,6 +175,18 @@ export class LogStore implements HomeStore, BaseHost {
     const applying = this.copy.apply(commit, this.position()).catch((error) => Promise.reject(this.abandon(error)));
     this.applied = applying.catch(() => undefined);
     return applying;
+  }
+
+  async persist(operation: () => Promise<unknown>): Promise<void> {
+    for (; ; await this.options.pause(RETRY_MS)) {
+      try {
+        await operation();
+        return;
+      } catch (error) {
+        if (!(error instanceof LogUnavailable)) throw error;
+        this.checkOpen();
+      }
+    }
   }
 
   savePosition(): Promise<void> {
@@ -216,6 +234,8 @@ export class LogStore implements HomeStore, BaseHost {
     const { sealed } = this.position();
     await space.measureCopy(() => this.copy.store.usage());
     const state = await space.measureLog(() => log.state());
+    // An idle home appends nothing, so it would not notice a claim otherwise.
+    if (this.options.writer.isOvertaken(state?.last ?? 0)) throw this.abandon(deposed());
     if (state === undefined || state.first >= sealed || state.last < sealed) return state;
     await log.purgeBefore(sealed);
     return space.measureLog(() => log.state());
@@ -229,7 +249,7 @@ export class LogStore implements HomeStore, BaseHost {
   private async trim(): Promise<void> {
     try {
       await writeBase(this);
-      await this.measure();
+      await this.persist(() => this.measure());
     } catch (error) {
       if (this.lost === undefined && this.state === 'open')
         this.options.logger.warn({ error: (error as Error).message }, 'failed to trim the log');

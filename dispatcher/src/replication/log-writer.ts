@@ -2,8 +2,8 @@ import { TrunklineError } from '@trunkline/proto/errors';
 import { advance, decodeEntry, encodeEntry, Kind, type Position } from './entry.js';
 import { LogUnavailable, type Pause, type ReplicationLog, type Topic } from './log.js';
 
-/** Delay before an append is repeated, in ms. */
-const RETRY_MS = 100;
+/** Delay before an operation on the log is repeated, in ms. */
+export const RETRY_MS = 100;
 
 /**
  * Appends entries to the log, each on the condition that the log ends with this writer's previous entry. Only one append
@@ -12,6 +12,7 @@ const RETRY_MS = 100;
 export class LogWriter {
   /** Why the current append has not succeeded yet. Empty if no attempt has failed. */
   delay = '';
+  private isAppending = false;
   private stopped = false;
 
   /** @param end Sequence of the log's last entry, which is after `position` if that entry is a piece. */
@@ -31,10 +32,12 @@ export class LogWriter {
     const bytes = encodeEntry(this.position, kind, payload);
     const topic =
       kind === Kind.PIECE ? (`base.${this.position.unsealed}` as const) : kind === Kind.SEAL ? 'seal' : 'entry';
+    this.isAppending = true;
     for (; !this.stopped; await this.pause(RETRY_MS)) {
       const isStored = await this.attempt(topic, bytes);
       if (isStored === undefined) continue;
       this.delay = '';
+      this.isAppending = false;
       if (isStored) this.position = advance(this.position, decodeEntry({ sequence: ++this.end, bytes }));
       return isStored;
     }
@@ -54,6 +57,11 @@ export class LogWriter {
       this.delay = error.message;
       return undefined;
     }
+  }
+
+  /** Whether a log that ends at `last` has an entry of another writer. */
+  isOvertaken(last: number): boolean {
+    return last > this.end + Number(this.isAppending);
   }
 
   stop(): void {

@@ -32,6 +32,7 @@ export interface ReplicaOptions {
   readonly newId: () => string;
   /** Size of the log that never needs trimming, in bytes. */
   readonly slack?: number;
+  readonly confirmAfter?: 'copy' | 'log' | undefined;
 }
 
 /** One node's copy of the replicated store. It follows the log, except while this node is the home and writes the log. */
@@ -47,8 +48,9 @@ export class Replica implements QueueReplica {
   private logState: LogState | undefined = undefined;
   private isCurrent = false;
   private lag = 0;
-  /** Why the log cannot be reached, and why the copy cannot follow it. */
+  /** Why the log cannot be measured, why it cannot be followed or claimed, and why the copy has failed. */
   private outage = '';
+  private obstacle = '';
   private failure = '';
   private shortMeasurements = 0;
   /** A damaged copy is rebuilt only once, because the log may have the same damage. */
@@ -76,7 +78,7 @@ export class Replica implements QueueReplica {
       position: position.sequence,
       importing: position.importing,
       lag: this.home === undefined ? lag : 0,
-      error: failure || this.home?.delay || this.outage,
+      error: failure || this.home?.delay || this.outage || this.obstacle,
       logBytes: logState?.bytes ?? 0,
       maxLogBytes: logState?.maxBytes ?? 0,
       warnings: logState?.warnings ?? [],
@@ -111,7 +113,7 @@ export class Replica implements QueueReplica {
 
   /** Starts following and measuring the log. */
   start(): void {
-    void this.repeat(() => this.measure().then(() => MEASURE_MS));
+    void this.repeat(() => this.measure().then(() => (this.outage === '' ? MEASURE_MS : MEASURE_MS / 4)));
     void this.repeat(() => this.turns.run(() => this.step()));
   }
 
@@ -173,13 +175,13 @@ export class Replica implements QueueReplica {
       const isRepairable = this.repair === 'due' && progress === 'end';
       if (progress === 'trimmed' || isRepairable) await this.rebuild(follower, isRepairable);
       else if (progress === 'end') {
-        [this.isCurrent, this.lag, this.failure] = [true, 0, ''];
+        [this.isCurrent, this.lag, this.failure, this.obstacle] = [true, 0, '', ''];
         return FOLLOW_MS;
       }
       return 0;
     } catch (error) {
       if (error instanceof LogUnavailable) {
-        this.outage = error.message;
+        this.noteObstacle(error);
         return FOLLOW_MS;
       }
       await this.fail(error);
@@ -204,6 +206,12 @@ export class Replica implements QueueReplica {
     logger.info({ position: position.sequence, damaged: isRepair }, 'rebuilt the copy of the queues from the log');
   }
 
+  private noteObstacle({ message }: LogUnavailable): void {
+    if (this.obstacle === '' && !this.closed)
+      this.options.logger.warn({ error: message }, 'waiting for the log of the queues');
+    this.obstacle = message;
+  }
+
   private async fail(error: unknown): Promise<void> {
     const { message } = error as Error;
     if (message !== this.failure && !this.closed) this.logFailure(error);
@@ -226,7 +234,7 @@ export class Replica implements QueueReplica {
         const writer = await this.appendClaim(known, minimum);
         return writer && (await this.openHome(writer));
       } catch (error) {
-        if (error instanceof LogUnavailable) this.outage = error.message;
+        if (error instanceof LogUnavailable) this.noteObstacle(error);
         else await this.fail(error);
         return undefined;
       } finally {
@@ -261,7 +269,8 @@ export class Replica implements QueueReplica {
   }
 
   private async openHome(writer: LogWriter): Promise<LogStore> {
-    const { log, location, pause, logger, slack } = this.options;
+    const { log, location, pause, logger, slack, confirmAfter } = this.options;
+    const waitsForCopy = confirmAfter !== 'log';
     // Reopen the copy, because a store lists its contents only when it is opened.
     await this.closeFollower();
     const { copy, contents } = await Copy.open(location);
@@ -271,8 +280,9 @@ export class Replica implements QueueReplica {
       this.home = undefined;
       this.isCurrent = false;
     };
-    const home = new LogStore({ log, writer, copy, pause, logger, slack, onDamage, onClosed }, contents);
+    const home = new LogStore({ log, writer, copy, pause, logger, slack, waitsForCopy, onDamage, onClosed }, contents);
     this.home = home;
+    this.obstacle = '';
     if (contents.damages.length > 0 && this.noteDamage())
       home.abandon(damaged(`this node's copy is damaged: ${contents.damages[0]!.message}`));
     return home;

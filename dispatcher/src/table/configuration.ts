@@ -80,6 +80,8 @@ export interface ClusterDefinition {
   readonly homes?: readonly string[];
   /** Size limit of the log of the replicated queues, in bytes. */
   readonly maxLogBytes?: number;
+  /** Whether a commit to the replicated queues also waits for the home's copy. Defaults to `copy`. */
+  readonly confirmAfter?: 'copy' | 'log';
   /** Number of NATS servers that replicate the cluster's membership records (leases). */
   readonly replicas: number;
   /** Address at which other nodes can connect to this node directly, bypassing NATS. */

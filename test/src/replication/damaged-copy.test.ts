@@ -24,7 +24,7 @@ test('a corrupt copy does not replace the log, and is rebuilt from it', async (t
   writeFileSync(file, bytes);
 
   // A negative slack makes the home trim the log at once.
-  const replica = startReplica(log.client(), new CopyDirectory(directory), -(2 ** 30));
+  const replica = startReplica(log.client(), new CopyDirectory(directory), { slack: -(2 ** 30) });
   try {
     const home = await claim(replica);
     let reason = '';

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { test } from 'node:test';
 import type { TrunklineError } from '@trunkline/proto';
 import { LIMIT } from '../support/process-cluster.js';
@@ -10,7 +11,11 @@ test(
   'a full log rejects messages until consumers have made room, and is trimmed',
   requires('nats-server'),
   async () => {
-    await using system = await ReplicatedCluster.create({ services: [queue(41)], cluster: { maxLogBytes: '64MiB' } });
+    await using system = await ReplicatedCluster.create({
+      services: [queue(41)],
+      amqp: { address: '127.0.0.1:0' },
+      cluster: { maxLogBytes: '64MiB' },
+    });
     const a = await system.start('a');
     await system.roles({ a: 'home' });
     const publisher = await a.publisher();
@@ -28,11 +33,24 @@ test(
     const b = await system.start('b');
     await system.destroy('a');
     await system.roles({ b: 'home' });
+    const { connection, channel } = await system.amqp('b');
+    let isBlocked = false;
+    const blocked = once(connection, 'blocked').then(() => {
+      isBlocked = true;
+    });
+    await channel.assertQueue('large');
+    while (!isBlocked) {
+      channel.sendToQueue('large', body, { persistent: true });
+      await Promise.race([channel.waitForConfirms(), blocked]);
+    }
     let received = 0;
     const consumer = (await b.client()).consume(41, { group: 'g' }, (message) => {
       if (body.equals(message.body)) received++;
     });
     await system.until(() => received === stored, 'all messages are consumed');
+    await channel.waitForConfirms();
+    await channel.deleteQueue('large');
+    await connection.close();
     const again = await b.publisher();
     const isStored = () => again.publish(41, body, { timeoutMs: LIMIT }).then(Boolean, () => false);
     // Together, these messages exceed the size of the log.

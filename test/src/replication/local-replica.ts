@@ -5,11 +5,11 @@ import { silentLog } from '@trunkline/proto';
 import type { HomeStore } from '../../../dispatcher/dist/cluster/queues/replica.js';
 import type { CopyLocation } from '../../../dispatcher/dist/replication/copy.js';
 import type { ReplicationLog } from '../../../dispatcher/dist/replication/log.js';
-import { Replica } from '../../../dispatcher/dist/replication/replica.js';
+import { Replica, type ReplicaOptions } from '../../../dispatcher/dist/replication/replica.js';
 import { until } from '../support/wait.js';
 
 /** Starts a replica in the test process. Its timers run a hundred times as fast as usual. */
-export function startReplica(log: ReplicationLog, location: CopyLocation, slack?: number): Replica {
+export function startReplica(log: ReplicationLog, location: CopyLocation, more: Partial<ReplicaOptions> = {}): Replica {
   const replica = new Replica({
     node: 'a',
     log,
@@ -17,7 +17,7 @@ export function startReplica(log: ReplicationLog, location: CopyLocation, slack?
     pause: (ms) => sleep(ms / 100),
     logger: silentLog,
     newId: randomUUID,
-    ...(slack !== undefined && { slack }),
+    ...more,
   });
   replica.start();
   return replica;

@@ -34,6 +34,7 @@ function publishContinuously(publisher: Provider, code: number) {
 
 test('replicated queues move to another node', requires('nats-server'), async (t) => {
   const services = [
+    { code: 1, record: { queue: 50, params: [{}] } },
     queue(41),
     queue(42, { maxDeliveries: 1, deadLetter: 43 }),
     queue(43),
@@ -198,6 +199,11 @@ test('replicated queues move to another node', requires('nats-server'), async (t
     await system.roles({ c: 'home', d: '' });
     assert.equal(await publisher.publish(49, 'third', PATIENT), 3);
     assert.equal(await publisher.publish(61, 'added', PATIENT), 1);
+    publisher.provide(1, (subscription) => {
+      subscription.respond('recorded');
+      return () => {};
+    });
+    await system.until(async () => (await system.depth('d', 50)) === 1, 'the new home records the stream');
     const { connection, channel } = await system.amqp('c');
     assert.equal((await channel.checkQueue('billing')).messageCount, 0);
     await connection.close();

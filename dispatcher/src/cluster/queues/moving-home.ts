@@ -9,6 +9,8 @@ import { type Candidacy, claimHolder, highestPosition, isClaimHeld, predecessors
 
 /** Interval at which a node reviews the leases, in ms. */
 const TICK_MS = 50;
+/** Delay after a failed attempt to take over, in ms. */
+const RETRY_MS = 200;
 /** Maximum length of an error message in a lease. */
 const MAX_ERROR = 400;
 
@@ -49,6 +51,7 @@ export class MovingHome implements TimerOwner {
   private vacantSince: number | undefined = undefined;
   /** Why this node's last time as the home ended in a failure, and when it may try again. */
   private failure = { message: '', until: Number.NEGATIVE_INFINITY };
+  private nextAttempt = Number.NEGATIVE_INFINITY;
   private announced = '';
   private readonly timer = new Timer(this);
 
@@ -103,7 +106,8 @@ export class MovingHome implements TimerOwner {
         this.abandon(`node ${holder.node} has taken over the queues`);
       else if (membership.displaced) this.abandon('another dispatcher has taken the name of this node');
       // Free the clients of a node that is cut off, so that they can reach the new home through another node.
-      else if (now - (this.aloneSince ?? now) > cluster.lease) this.abandon('this node is no longer a cluster member');
+      else if (now - (this.aloneSince ?? now) > cluster.lease && this.replica?.status.error !== '')
+        this.abandon('this node can reach neither the lease store nor the log');
     } else {
       this.follow(holder?.state === 'home' ? holder : undefined);
       if (this.role === 'standby') this.review(now);
@@ -137,7 +141,7 @@ export class MovingHome implements TimerOwner {
     this.vacantSince ??= now;
     const candidacy: Candidacy = { self: cluster.node, status, homes: homes().listed, others };
     const before = predecessors(candidacy);
-    if (before === undefined) return;
+    if (before === undefined || now < this.nextAttempt) return;
     // Each earlier node gets a limited time, in case it is a member but cannot reach the log.
     const patience = (state: ReplicaStatus['state']) =>
       state === 'standby' ? cluster.lease / 2 : state === 'loading' ? cluster.grace : 0;
@@ -152,6 +156,7 @@ export class MovingHome implements TimerOwner {
     if (store === undefined || this.isLeaving) {
       this.claim = store?.claim ?? this.claim;
       await store?.close();
+      this.nextAttempt = this.now() + RETRY_MS;
       this.move('standby');
       return;
     }

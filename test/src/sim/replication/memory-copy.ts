@@ -40,6 +40,7 @@ export class MemoryDisk {
   image = new MemoryImage();
   commitsToFail = 0;
   installs = 0;
+  free: number | undefined = undefined;
   private staged = '';
 
   /** @param delay Waits for the duration of one operation. */
@@ -81,7 +82,7 @@ export class MemoryDisk {
       open: () => inOrder(() => ({ records: new Map(this.image.records), queues: this.image.stored(), damages: [] })),
       commit: (changes) => inOrder(() => commit(changes)),
       read: (queue, from, maxBytes) => inOrder(() => this.image.queues.get(queue)?.read(from, maxBytes) ?? []),
-      usage: () => inOrder(() => ({ bytes: dump(this.image).length, free: undefined })),
+      usage: () => inOrder(() => ({ bytes: dump(this.image).length, free: this.free })),
       snapshot: () => inOrder(snapshot),
       close: () => inOrder(() => undefined),
     };

@@ -45,14 +45,15 @@ class Simulation {
   /** The last commit with messages that was confirmed after the queues were drained. */
   private final: Version | undefined = undefined;
 
-  constructor(seed: number) {
+  constructor(private readonly seed: number) {
     const random = new SeededRandom(seed);
     this.random = random;
     this.network = new FaultyNetwork(this.scheduler, random);
     this.network.rate = this.pick([0.003, 0.01, 0.03]);
     this.history = new History(random);
-    this.log = new MemoryLog(1024, this.pick([100_000, 10_000_000]));
-    this.deletes = this.pick([0.002, 0.05, 0.3]);
+    // Any six consecutive seeds combine a small and a large log with every rate of deletion.
+    this.log = new MemoryLog(1024, seed % 2 === 0 ? 100_000 : 10_000_000);
+    this.deletes = [0.3, 0.05, 0.001][seed % 3]!;
     const disks = ['a', 'b', 'c'].map((name) => ({ name, disk: new MemoryDisk() }));
     // In half of the runs, node a moves an existing store in.
     for (let version = this.history.root; random.next() < (version.id === 0 ? 0.5 : 0.95); ) {
@@ -78,6 +79,7 @@ class Simulation {
       logger: { ...silentLog, error: (fields) => this.checkFailure(fields as { error: string }) },
       newId: () => Buffer.from(random.bytes(4)).toString('hex'),
       slack: 60_000,
+      confirmAfter: this.seed % 5 === 0 ? 'log' : 'copy',
     });
     replica.start();
     return { disk, process, replica, store: undefined };
