@@ -9,11 +9,23 @@ import { evaluate, rowText, summary, systemsWithoutMessages } from './lib/report
 import { loadSystem, systemNames } from './lib/system.mjs';
 
 const live = ['throughput', 'latency', 'filters', 'storm', 'idle', 'slow', 'recovery', 'access', 'watched', 'sse'];
-const files = [...live, 'queues', 'amqp', 'many-queues', 'nodes'];
+const files = [...live, 'queues', 'amqp', 'many-queues', 'nodes', 'replicated'];
 /** Minimum share of CPU steal time that is mentioned in the report. */
 const MIN_REPORTED_STEAL = 0.002;
-const systemsOf = { live: systemNames, queues: queueSystemNames, amqp: amqpSystemNames, nodes: ['trunkline', 'nats'] };
-const loaders = { live: loadSystem, queues: loadQueueSystem, amqp: loadAmqpSystem, nodes: loadSystem };
+const systemsOf = {
+  live: systemNames,
+  queues: queueSystemNames,
+  amqp: amqpSystemNames,
+  nodes: ['trunkline', 'nats'],
+  replicated: ['trunkline', 'nats', 'rabbitmq'],
+};
+const loaders = {
+  live: loadSystem,
+  queues: loadQueueSystem,
+  amqp: loadAmqpSystem,
+  nodes: loadSystem,
+  replicated: loadSystem,
+};
 const ownClients = JSON.parse(readFileSync(new URL('package.json', import.meta.url), 'utf8')).dependencies;
 
 async function loadScenarios() {

@@ -5,6 +5,7 @@ export const usage = `Usage:
   npm run bench -- queues [options]   Durable queues
   npm run bench -- amqp [options]     AMQP clients
   npm run bench -- nodes [options]    Clusters
+  npm run bench -- replicated [options]  Replicated queues on three nodes
 
 Options:
   --quick       Measure only the main targets, with short windows (under two minutes)
@@ -14,6 +15,7 @@ Options:
                   live streams: nats, redis, mosquitto, rabbitmq, limit, views, trunkline-ws, nats-ws
                   queues: redis-stream, rabbitmq-quorum, rabbitmq-classic, jetstream, redis-raw, jetstream-raw
                   amqp: rabbitmq
+                  replicated: nats, rabbitmq
   --json FILE   Write the machine, the versions and every round to FILE
   --list        List the scenarios
 

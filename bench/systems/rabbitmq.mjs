@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -18,48 +19,39 @@ export default {
     return folder?.replace('rabbitmq_server-', '') ?? 'unknown';
   },
 
-  async start() {
-    const [port, epmdPort, distributionPort] = [await freePort(), await freePort(), await freePort()];
+  /** @param nodes Number of nodes of the cluster. The result describes the first node, and `stop` stops all of them. */
+  async start({ nodes = 1 } = {}) {
+    const epmdPort = await freePort();
     // Run a private epmd in the foreground, so that no Erlang daemon outlives the benchmark.
     const epmdArgs = ['-port', String(epmdPort), '-address', '127.0.0.1'];
     const epmd = await startServer('epmd', findProgram('epmd'), epmdArgs, { port: epmdPort });
-    const dir = mkdtempSync(join(scratch(), 'rabbitmq-'));
-    for (const folder of ['mnesia', 'log']) mkdirSync(join(dir, folder));
-    writeFileSync(join(dir, 'rabbitmq.conf'), `listeners.tcp.1 = 127.0.0.1:${port}\n`);
-    writeFileSync(join(dir, 'plugins'), '[].\n');
-    writeFileSync(join(dir, 'env.conf'), '');
-    const env = {
-      HOME: dir,
-      // This variable makes the start script exec the Erlang VM instead of forking.
-      RUNNING_UNDER_SYSTEMD: 'yes',
-      ERL_EPMD_PORT: String(epmdPort),
-      ERL_EPMD_ADDRESS: '127.0.0.1',
-      RABBITMQ_CONF_ENV_FILE: join(dir, 'env.conf'),
-      RABBITMQ_CONFIG_FILE: join(dir, 'rabbitmq.conf'),
-      RABBITMQ_ENABLED_PLUGINS_FILE: join(dir, 'plugins'),
-      RABBITMQ_NODENAME: `bench${port}@localhost`,
-      RABBITMQ_DIST_PORT: String(distributionPort),
-      RABBITMQ_MNESIA_BASE: join(dir, 'mnesia'),
-      RABBITMQ_LOG_BASE: join(dir, 'log'),
-      RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '-kernel inet_dist_use_interface {127,0,0,1}',
-    };
-    let server;
+    const port = await freePort();
+    const shared = { epmdPort, cookie: randomUUID() };
+    const joining = [
+      'cluster_formation.peer_discovery_backend = classic_config',
+      `cluster_formation.classic_config.nodes.1 = ${nodeName(port)}`,
+    ];
+    const servers = [];
+    const stop = (first) => Promise.all([first, ...servers.slice(1), epmd].map((server) => server?.stop('SIGKILL')));
     try {
-      server = await startServer('rabbitmq', findProgram(`${home}/bin/rabbitmq-server`), [], { port, env });
+      servers.push(await startNode(port, [], shared));
+      while (servers.length < nodes) {
+        const own = await freePort();
+        servers.push(
+          await startNode(own, [...joining, `cluster_formation.classic_config.nodes.2 = ${nodeName(own)}`], shared),
+        );
+      }
     } catch (error) {
-      await epmd.stop();
+      await stop(servers[0]);
       throw error;
     }
     const broker = (running) => ({
       pid: running.pid,
       url: `amqp://127.0.0.1:${port}`,
-      async stop() {
-        await running.stop('SIGKILL');
-        await epmd.stop();
-      },
+      stop: () => stop(running),
       restart: async () => broker(await running.restart()),
     });
-    return broker(server);
+    return broker(servers[0]);
   },
 
   async connect(url) {
@@ -76,6 +68,34 @@ export default {
     };
   },
 };
+
+const nodeName = (port) => `bench${port}@localhost`;
+
+/** @param settings Additional lines for the node's configuration file. */
+async function startNode(port, settings, { epmdPort, cookie }) {
+  const dir = mkdtempSync(join(scratch(), 'rabbitmq-'));
+  for (const folder of ['mnesia', 'log']) mkdirSync(join(dir, folder));
+  writeFileSync(join(dir, 'rabbitmq.conf'), [`listeners.tcp.1 = 127.0.0.1:${port}`, ...settings, ''].join('\n'));
+  writeFileSync(join(dir, 'plugins'), '[].\n');
+  writeFileSync(join(dir, 'env.conf'), '');
+  writeFileSync(join(dir, '.erlang.cookie'), cookie, { mode: 0o400 });
+  const env = {
+    HOME: dir,
+    // This variable makes the start script exec the Erlang VM instead of forking.
+    RUNNING_UNDER_SYSTEMD: 'yes',
+    ERL_EPMD_PORT: String(epmdPort),
+    ERL_EPMD_ADDRESS: '127.0.0.1',
+    RABBITMQ_CONF_ENV_FILE: join(dir, 'env.conf'),
+    RABBITMQ_CONFIG_FILE: join(dir, 'rabbitmq.conf'),
+    RABBITMQ_ENABLED_PLUGINS_FILE: join(dir, 'plugins'),
+    RABBITMQ_NODENAME: nodeName(port),
+    RABBITMQ_DIST_PORT: String(await freePort()),
+    RABBITMQ_MNESIA_BASE: join(dir, 'mnesia'),
+    RABBITMQ_LOG_BASE: join(dir, 'log'),
+    RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '-kernel inet_dist_use_interface {127,0,0,1}',
+  };
+  return startServer('rabbitmq', findProgram(`${home}/bin/rabbitmq-server`), [], { port, env });
+}
 
 class Sender {
   #channel;
