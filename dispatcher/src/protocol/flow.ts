@@ -51,13 +51,14 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
       peer.outboxOf(dedicated).sendGap(dedicated, { ...entry.missed });
       continue;
     }
-    const { buffer, start, end, count } = entry;
+    const { buffer, start, end, count, hold } = entry;
     // Do not copy buffered ACCEPTED messages to the new subscription, because they answer requests that stay in the
     // original one.
     if (count === 0 && buffer[start + OFFSET.type] === Type.ACCEPTED) continue;
     const copy = copyForLane(buffer.subarray(start, end), lane);
     if (count === 0) dedicated.sendControl(copy);
-    else dedicated.sendDirect(copy, 0, copy.length, count);
+    else if (hold === undefined) dedicated.sendDirect(copy, 0, copy.length, count);
+    else dedicated.queueHeld(copy, count, hold);
   }
 }
 

@@ -1,5 +1,6 @@
 import { type Header, OFFSET, payload, readU32, readU53, Type } from '@trunkline/proto';
 import type { LaneMember } from '../handlers/handlers.js';
+import type { CreditHold } from '../peers/outbox/credit-hold.js';
 import type { OutboxEntry } from '../peers/outbox/outbox-entry.js';
 import type { Missed, Subscriber } from '../peers/outbox/recipient.js';
 import type { Snapshot } from '../peers/outbox/snapshot-source.js';
@@ -209,6 +210,12 @@ export class StreamMember implements LaneMember, Subscriber {
   sendDirect(buffer: Uint8Array, start: number, end: number, count: number): void {
     this.countSent(count, end - start);
     this.peer.outboxOf(this).deliver(this, buffer, start, end, count);
+  }
+
+  /** Buffers a copy of another subscriber's backlog, which applies backpressure to its provider through `hold`. */
+  queueHeld(buffer: Uint8Array, count: number, hold: CreditHold): void {
+    this.countSent(count, buffer.length);
+    this.peer.outboxOf(this).queueHeld(this, buffer, count, hold);
   }
 
   /** Adds delivered responses to the statistics of the stream and its service. */

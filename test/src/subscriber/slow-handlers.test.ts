@@ -49,3 +49,28 @@ test('a handler that is stuck for 30 s affects neither the session nor other sub
   await system.advance(200_000);
   assert.deepEqual(stuck, [1, 2, 3, 4, 5]);
 });
+
+test('identical slow subscriptions with overflow block lose nothing when they move to separate lines', async () => {
+  const count = 600;
+  // The provider's window exceeds the outbox, so only backpressure on the provider bounds the backlog.
+  const session = { outbox: '64KiB', receiveWindow: '256KiB' };
+  const system = await MemorySystem.start([{ code: 100, overflow: ['block'] }], { session });
+  system.provider().provide(100, async (subscription) => {
+    await system.sleep(100);
+    for (let item = 1; item <= count; item++) {
+      while (!subscription.respond(`${item}`.padEnd(1024))) await subscription.drained();
+    }
+  });
+  const client = system.client({ receiveWindow: 32 * 1024 });
+  const stalled = system.sleep(2000);
+  const received: number[][] = [[], []];
+  for (const items of received) {
+    client.subscribe(100, {}, async (message) => {
+      await stalled;
+      items.push(Number(message.text()));
+    });
+  }
+  await system.advance(10_000);
+  const ascending = Array.from({ length: count }, (_, index) => index + 1);
+  assert.deepEqual(received, [ascending, ascending]);
+});

@@ -206,6 +206,11 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     if (this.unheldBytes > this.bound.outboxBytes) this.disconnect();
   }
 
+  /** Buffers responses whose provider is already being slowed down, so they do not count toward the size limit. */
+  queueHeld(member: Recipient, buffer: Uint8Array, count: number, hold: CreditHold): void {
+    if (!this.ending && this.session.state === 'open') this.enqueue(member, buffer, 0, buffer.length, count, hold);
+  }
+
   private disconnect(): void {
     this.ending = true;
     this.clear();
