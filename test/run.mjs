@@ -13,7 +13,7 @@ if (!existsSync(reporter)) {
   console.error('The tests are not built. Run: npm run build');
   process.exit(1);
 }
-const { installCurrentNats, installSystemPackages } = await import('./dist/runner/install.js');
+const { installCondaPackages, installCurrentNats, installSystemPackages } = await import('./dist/runner/install.js');
 const { parseOptions, usage } = await import('./dist/runner/options.js');
 const { selectFiles, writeShards } = await import('./dist/runner/selection.js');
 const { REQUIRE_ALL_VARIABLE } = await import('./dist/support/requirements.js');
@@ -63,6 +63,7 @@ function main() {
   if (files.length === 0) throw new Error(`No test file matches: ${options.words.join(' ')}`);
   if (options.install) {
     installSystemPackages();
+    installCondaPackages();
     installCurrentNats();
     for (const folder of ['tools/', '../bench/']) installOnDemand(new URL(folder, import.meta.url));
   }

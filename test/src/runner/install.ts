@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { CURRENT_NATS, findPrograms, type Requirement, requirements } from '../support/requirements.js';
+import { CURRENT_NATS, condaPrefix, findPrograms, type Requirement, requirements } from '../support/requirements.js';
 import { unpackFromUnstable } from './debian-unstable.js';
 import { aptCommand } from './report.js';
 
@@ -64,4 +64,28 @@ export function installSystemPackages(): void {
   withoutServices('/', () => {
     if (!run([...aptCommand(packages), '--yes'])) throw new Error(`apt-get could not install: ${packages.join(' ')}`);
   });
+}
+
+/** Returns the commands that create the conda environments of the requirements that are not met. */
+export function condaCommands(all: readonly Requirement[]): string[][] {
+  return all.flatMap(({ conda, isMet }) => {
+    if (conda === undefined || isMet()) return [];
+    const channel = ['--override-channels', '--channel', 'conda-forge'];
+    return [['micromamba', 'create', '--yes', '--quiet', '--prefix', condaPrefix(conda), ...channel, ...conda]];
+  });
+}
+
+/**
+ * Creates the missing conda environments. Without micromamba, their tests are skipped or fail with `--require-all`.
+ * @throws Error if micromamba fails.
+ */
+export function installCondaPackages(): void {
+  for (const command of condaCommands(Object.values(requirements))) {
+    if (findPrograms('micromamba').length === 0) {
+      console.log(`micromamba is not on the PATH, so this step is left out: ${command.join(' ')}`);
+      continue;
+    }
+    console.log(`Installing conda-forge packages for the tests: ${command.join(' ')}`);
+    if (!run(command)) throw new Error(`This command failed: ${command.join(' ')}`);
+  }
 }

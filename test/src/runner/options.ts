@@ -7,7 +7,7 @@ Runs the test files whose path contains one of the words, or all test files.
 
   --unit           Run only the in-memory tests
   --long           Run the long tests (*.long.ts) instead of the regular ones
-  --install        Install the missing Debian and npm packages first (requires root)
+  --install        Install the missing Debian, conda-forge and npm packages first (requires root)
   --require-all    Fail instead of skipping a test whose requirements are missing
   --concurrency N  Number of test processes (default: number of CPUs)
   --coverage       Measure coverage (takes 25% longer and writes 2 GB to coverage/)`;

@@ -5,7 +5,7 @@ import { dirname, join, relative } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { repository, runScript } from '../support/command.js';
-import { missingPackages, withoutServices } from './install.js';
+import { condaCommands, missingPackages, withoutServices } from './install.js';
 import { parseOptions } from './options.js';
 import { RunReport } from './report.js';
 import { selectFiles } from './selection.js';
@@ -128,6 +128,20 @@ test('installs only the packages of missing requirements', () => {
     { isMet: () => assert.fail('a requirement without packages is not probed') },
   ];
   assert.deepEqual(missingPackages(all), ['procps', 'tmux']);
+});
+
+test('creates one conda environment for each missing requirement, from conda-forge only', () => {
+  const commands = condaCommands([
+    { isMet: () => true, conda: ['ruff'] },
+    { isMet: () => false, conda: ['mypy=1'] },
+    { isMet: () => false, conda: ['mypy=2'] },
+    { isMet: () => assert.fail('a requirement without conda packages is not probed') },
+  ]);
+  assert.deepEqual(
+    commands.map((command) => command.slice(-4).join(' ')),
+    ['--override-channels --channel conda-forge mypy=1', '--override-channels --channel conda-forge mypy=2'],
+  );
+  assert.equal(new Set(commands.map((command) => command[command.indexOf('--prefix') + 1])).size, 2);
 });
 
 test('an installation starts and enables no service, even if it fails', (t) => {

@@ -1,8 +1,9 @@
 // Everything that a test can need in addition to Node.js. A test declares its needs with `requires(…)` and is skipped
 // where one is missing. The test runner reads this table to list the skipped tests and to install the packages.
 import { spawnSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { accessSync, constants, existsSync, readdirSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { homedir, tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { repository } from './command.js';
 
@@ -10,6 +11,8 @@ export interface Requirement {
   isMet(): boolean;
   /** Debian and Ubuntu packages that provide the requirement. */
   readonly packages?: readonly string[];
+  /** Packages from conda-forge that provide the requirement, for programs that Debian lacks. */
+  readonly conda?: readonly string[];
   /** Instruction for the user, if installing packages is not enough. */
   readonly remedy?: string;
 }
@@ -79,6 +82,23 @@ const pythonModules = (modules: readonly string[], packages: readonly string[]):
   packages,
 });
 
+/** Returns the folder of the conda environment with these packages. Another list or version gets another folder. */
+export function condaPrefix(packages: readonly string[]): string {
+  const name = createHash('sha256').update(packages.join(' ')).digest('hex').slice(0, 12);
+  return join(process.env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'trunkline-tests', name);
+}
+
+/** Requires programs from a separate conda environment, which `--install` creates with micromamba. */
+const condaPrograms = (names: readonly string[], packages: readonly string[]): Requirement => ({
+  isMet: () => names.every((name) => isExecutable(join(condaPrefix(packages), 'bin', name))),
+  conda: packages,
+  remedy: `install micromamba and run: micromamba create -p ${condaPrefix(packages)} -c conda-forge ${packages.join(' ')}`,
+});
+
+/** The oldest Python that the Python SDK supports, and the tools that check the SDK. New linter versions add rules. */
+const PYTHON_TOOLS = ['python=3.11', 'ruff=0.16', 'mypy=1.20', 'pytest', 'python-build', 'hatchling', 'websockets'];
+export const pythonTool = (name: string): string => join(condaPrefix(PYTHON_TOOLS), 'bin', name);
+
 const npmPackage = (folder: string, name: string): Requirement => ({
   isMet: () => existsSync(join(repository, folder, 'node_modules', name)),
   remedy: `run: npm ci --prefix ${folder} --ignore-scripts`,
@@ -112,7 +132,6 @@ export const requirements = {
   curl: programs(['curl']),
   chromium: programs(['chromium']),
   prometheus: programs(['prometheus', 'promtool'], ['prometheus']),
-  protoc: programs(['protoc'], ['protobuf-compiler']),
   'amqp-tools': programs(['amqp-publish'], ['amqp-tools']),
   'nats-server': programs(['nats-server'], ['nats-server'], SERVER_PATH),
   'nats-server-current': {
@@ -130,7 +149,8 @@ export const requirements = {
   },
   'rabbitmq-server': programs(['rabbitmq-server', 'epmd'], ['rabbitmq-server'], SERVER_PATH),
   python: pythonModules([], ['python3']),
-  pyzmq: pythonModules(['zmq', 'google.protobuf'], ['python3-zmq', 'python3-protobuf']),
+  pyzmq: pythonModules(['zmq'], ['python3-zmq']),
+  'python-tools': condaPrograms(['python', 'ruff', 'mypy', 'pytest'], PYTHON_TOOLS),
   pika: pythonModules(['pika'], ['python3-pika']),
   celery: pythonModules(['kombu', 'celery'], ['python3-kombu', 'python3-celery']),
   bunny: { isMet: () => succeeds('ruby', ['-e', 'require "bunny"']), packages: ['ruby-bunny'] },

@@ -1,0 +1,257 @@
+"""The asyncio client."""
+
+import asyncio
+import os
+from collections.abc import Callable, Generator, Iterable, Sequence
+from typing import Any, Self, TypeVar, Unpack
+
+from . import _payloads as payloads
+from ._connection import Connection, ConnectOptions
+from ._consuming import Consumer, QueueMessage, check_handler
+from ._deliveries import ConsumeOptions, Deliveries
+from ._errors import TrunklineError, check_keywords, check_timeout, log, timed_out
+from ._handlers import Handler
+from ._messages import Message, Publication
+from ._providing import Provider, code_range
+from ._publishing import DEFAULT_TIMEOUT, Publisher, PublishOptions, encode_publication
+from ._requests import RequestTable
+from ._session import Session, decode
+from ._subscribing import Stream, SubscribeOptions, Subscription
+from ._wire import Frame, Run, Type
+
+Function = TypeVar("Function", bound=Callable[..., object])
+
+DEFAULT_REQUEST_TIMEOUT = 30
+
+
+def check_process(pid: int) -> None:
+    if os.getpid() != pid:
+        raise TrunklineError("STATE_INVALID", "a client cannot be used after fork: connect in the child process")
+
+
+class Router:
+    """Passes the events of the connection to the subscriber, provider and publisher parts of a client."""
+
+    def __init__(self) -> None:
+        self.requests = RequestTable()
+        self.provider = Provider()
+        self.publisher = Publisher()
+        self.closed = asyncio.Event()
+        self.failure: TrunklineError | None = None
+
+    def on_open(self, session: Session) -> None:
+        self.provider.on_open(session)
+        self.requests.on_open(session)
+        self.publisher.on_open(session)
+
+    def on_credit(self) -> None:
+        self.provider.on_credit()
+        # Responses get the credit first, so that a backlog of publishes cannot stall live streams.
+        asyncio.get_running_loop().call_soon(self.publisher.on_credit)
+
+    def on_lost(self, reason: TrunklineError) -> None:
+        self.provider.on_lost()
+        self.publisher.on_lost()
+        self.requests.on_lost(reason.message or reason.code)
+
+    def on_failed(self, reason: TrunklineError) -> None:
+        self.close(reason)
+
+    def close(self, failure: TrunklineError | None) -> None:
+        if not self.closed.is_set():
+            self.failure = failure
+            self.closed.set()
+            self.requests.close(failure)
+            self.provider.on_lost()
+            self.publisher.close(failure or TrunklineError("CLOSED", "the client was closed"))
+
+    def on_message(self, item: Frame | Run) -> None:
+        if isinstance(item, Run):
+            self.requests.on_run(item)
+        elif item.type in (Type.REQUEST, Type.PROBE, Type.CANCEL):
+            self.provider.on_frame(item)
+        elif item.type == Type.SYNC and self.requests.session is not None:
+            self.requests.session.send(Type.SYNC, None, item.route)
+        elif item.type == Type.PUBLISHED and (published := decode(payloads.Published, item)):
+            self.publisher.on_published(item.route.code, published)
+        elif item.type == Type.AGAIN and (again := decode(payloads.Again, item)):
+            if again.request == 0:
+                self.publisher.on_again(item.route)
+            else:
+                self.requests.on_again(again.request)
+        elif item.type == Type.NOTICE and item.route.code == 0 and (notice := decode(payloads.Notice, item)):
+            if notice.code:
+                log.warning("%s: %s", notice.code, notice.message)
+            else:
+                log.info("%s", notice.message)
+        else:
+            self.requests.on_frame(item)
+
+
+class Client:
+    """A connection that subscribes, provides, publishes and consumes. Create one with `trunkline.connect`.
+
+    The client reconnects until it is closed. Use it only from the event loop in which it was created.
+    """
+
+    def __init__(self, address: str | Sequence[str], options: ConnectOptions) -> None:
+        self._router = Router()
+        self._connection = Connection(self._router, address, options)
+        self._pid = os.getpid()
+
+    @property
+    def address(self) -> str | None:
+        """The address of the current session, or `None` while the client is disconnected."""
+        return self._connection.address
+
+    def _check_open(self) -> None:
+        check_process(self._pid)
+        if self._router.closed.is_set():
+            raise self._router.failure or TrunklineError("CLOSED", "the client was closed")
+
+    def subscribe(self, code: int, params: object = None, **options: Unpack[SubscribeOptions]) -> Subscription:
+        """Subscribes to a service. Subscriptions with equal `code` and `params` share one stream at the provider."""
+        return Subscription(self._open_stream(code, params, options))
+
+    def _open_stream(self, code: int, params: object, options: SubscribeOptions) -> Stream:
+        self._check_open()
+        stream = Stream(self._router.requests, code, params, options)
+        self._router.requests.add(stream)
+        return stream
+
+    async def request(
+        self, code: int, params: object = None, *, timeout: float | None = DEFAULT_REQUEST_TIMEOUT
+    ) -> Message:
+        """Returns the final response of a service. Raises TIMEOUT after `timeout` seconds."""
+        timeout = check_timeout(timeout)
+        stream = self._open_stream(code, params, {"start": "live"})
+        try:
+            async with asyncio.timeout(timeout):
+                return await stream.final_response()
+        except TimeoutError:
+            raise timed_out(f"no final response within {timeout} s: {self._explain(stream)}") from None
+        except TrunklineError:
+            self._check_open()
+            raise
+        finally:
+            stream.close()
+
+    def _explain(self, stream: Stream) -> str:
+        if self.address is None:
+            return self._connection.problem
+        if stream.status.state == "live":
+            return f"the provider of service {stream.code} accepted the request but has not completed it"
+        return stream.status.reason or f"no provider of service {stream.code} has replied"
+
+    def provide(self, code: int | range, *, raw: bool = False) -> Callable[[Function], Function]:
+        """Returns a decorator that registers the handler of a service code, or of a range of codes.
+
+        The handler runs once for each distinct request, and is cancelled when the last subscriber leaves. A generator
+        yields a stream of responses, and any other function returns one response. The params arrive as keyword
+        arguments, or with `raw` as one `Request`. Functions and generators that are not async run in threads.
+        """
+        codes = code_range(code)
+
+        def register(function: Function) -> Function:
+            self._check_open()
+            self._router.provider.register(Handler(codes, function, raw=raw))
+            return function
+
+        return register
+
+    def withdraw(self, code: int | range) -> None:
+        """Removes the handler that was registered for `code`. Its streams move to another provider or become stale."""
+        self._check_open()
+        self._router.provider.withdraw(code_range(code))
+
+    async def publish(
+        self, code: int, body: object, *, timeout: float | None = DEFAULT_TIMEOUT, **options: Unpack[PublishOptions]
+    ) -> int:
+        """Stores a message in a queue, and returns its sequence number.
+
+        The message is resent after a reconnect and stored once. A call that times out may have stored it.
+        """
+        self._check_open()
+        check_keywords("publish", options, PublishOptions)
+        message = body if isinstance(body, Publication) and not options else Publication(body, **options)
+        return await self._router.publisher.publish(code, encode_publication(message), check_timeout(timeout))
+
+    async def publish_many(
+        self, code: int, messages: Iterable[object], *, timeout: float | None = DEFAULT_TIMEOUT
+    ) -> list[int]:
+        """Stores bodies or `Publication` objects in order, and returns their sequence numbers.
+
+        Raises `PublishManyError` if any message is not confirmed.
+        """
+        self._check_open()
+        return await self._router.publisher.publish_many(code, messages, check_timeout(timeout))
+
+    def consumer(self, code: int, **options: Unpack[ConsumeOptions]) -> Consumer:
+        """Opens a consumer of a queue, for explicit acknowledgements or a graceful shutdown."""
+        return Consumer(self._open_deliveries(code, options))
+
+    def _open_deliveries(self, code: int, options: ConsumeOptions) -> Deliveries:
+        self._check_open()
+        source = Deliveries(self._router.requests, code, options)
+        self._router.requests.add(source)
+        return source
+
+    async def consume(
+        self, code: int, handler: Callable[[QueueMessage], object], **options: Unpack[ConsumeOptions]
+    ) -> None:
+        """Calls `handler` for each message of a queue, until the call is cancelled or the client is closed.
+
+        A return acknowledges the message, and an exception rejects it. A plain function runs in a thread.
+        """
+        check_handler(handler)
+        await self.consumer(code, **options).run(handler)
+
+    async def serve_forever(self) -> None:
+        """Waits until the client is closed. Raises the error if the dispatcher ends the client for good."""
+        check_process(self._pid)
+        await self._router.closed.wait()
+        if self._router.failure is not None:
+            raise self._router.failure
+
+    async def close(self) -> None:
+        """Ends all subscriptions, consumers and handlers, and disconnects."""
+        if os.getpid() == self._pid:
+            self._router.close(None)
+            # A handler that closes its own client has just been cancelled, so the rest must not depend on this task.
+            await asyncio.shield(self._connection.close())
+            await self._router.provider.wait_for_cleanup()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+
+class Connecting:
+    """The result of `connect`. Use it in `async with`, or await it and close the client yourself."""
+
+    def __init__(self, address: str | Sequence[str], options: ConnectOptions) -> None:
+        self._client = Client(address, options)
+
+    def __await__(self) -> Generator[Any, None, Client]:
+        return self.__aenter__().__await__()
+
+    async def __aenter__(self) -> Client:
+        try:
+            await self._client._connection.open()
+        except BaseException:
+            await self._client.close()
+            raise
+        return self._client
+
+    async def __aexit__(self, *_: object) -> None:
+        await self._client.close()
+
+
+def connect(address: str | Sequence[str], **options: Unpack[ConnectOptions]) -> Connecting:
+    """Connects to a dispatcher, or to the first of several addresses that answers.
+
+    An address has the form `tcp://HOST:PORT`, `ipc://PATH`, `ws://HOST:PORT/PATH` or `wss://HOST:PORT/PATH`.
+    """
+    return Connecting(address, options)

@@ -1,0 +1,160 @@
+"""Queue consumers and their messages."""
+
+import asyncio
+import contextlib
+import functools
+import inspect
+from collections.abc import Callable
+from datetime import UTC, datetime
+from typing import Self
+
+from ._content import REDELIVERED
+from ._deliveries import Deliveries, Delivery, extend_settlement, nack_settlement
+from ._errors import TrunklineError, check_timeout, log
+from ._messages import Message
+from ._settlements import ACK
+from ._threads import Worker, call_anywhere, is_async
+
+
+class DeliveredMessage(Message):
+    """The properties that the queue messages of the asyncio and blocking APIs share."""
+
+    __slots__ = ("_delivery", "_source")
+
+    def __init__(self, source: Deliveries, delivery: Delivery) -> None:
+        message = delivery.message
+        super().__init__(message._header, message._meta, message.body)
+        self._source = source
+        self._delivery = delivery
+
+    @property
+    def id(self) -> str | None:
+        """The ID that the publisher gave the message."""
+        return self._decoded_meta().id or None
+
+    @property
+    def deliveries(self) -> int:
+        """The number of times that the message has been delivered, including this time."""
+        return self.generation
+
+    @property
+    def redelivered(self) -> bool:
+        """Whether this or another consumer may have received the message before."""
+        return self._has(REDELIVERED)
+
+    @property
+    def published_at(self) -> datetime | None:
+        """When the queue stored the message, or `None` if the dispatcher is too old to report the time."""
+        milliseconds = self._delivery.published_ms
+        return None if milliseconds is None else datetime.fromtimestamp(milliseconds / 1000, UTC)
+
+
+class QueueMessage(DeliveredMessage):
+    """A message from a queue. It is redelivered unless it is acknowledged.
+
+    The methods raise NOT_HELD if the message has returned to the queue or is already settled, and DISCONNECTED if the
+    session ends before the dispatcher has replied.
+    """
+
+    __slots__ = ()
+
+    async def ack(self) -> None:
+        """Acknowledges the message, and waits until the acknowledgement is stored."""
+        await self._source.settle(self._delivery, ACK)
+
+    async def nack(self, *, delay: float | None = None, reason: str = "") -> None:
+        """Rejects the message. It is redelivered after `delay` seconds, by default as the queue's `retry` specifies."""
+        await self._source.settle(self._delivery, nack_settlement(delay, reason))
+
+    async def extend(self, seconds: float | None = None) -> None:
+        """Restarts the acknowledgement timeout, by default with the queue's `ackTimeout`."""
+        await self._source.settle(self._delivery, extend_settlement("seconds", seconds))
+
+
+def check_handler(handler: Callable[..., object]) -> None:
+    if not callable(handler):
+        raise TrunklineError("OPTION_INVALID", f"the handler must be callable, not {type(handler).__name__}")
+    if inspect.isgeneratorfunction(handler) or inspect.isasyncgenfunction(handler):
+        # Calling a generator function runs none of its code, so every message would be acknowledged unprocessed.
+        raise TrunklineError("OPTION_INVALID", "the handler of a queue must not be a generator")
+
+
+def log_failure(source: Deliveries, delivery: Delivery, error: BaseException) -> None:
+    log.error("queue %d: the handler failed on message %d", source.code, delivery.message.sequence, exc_info=error)
+
+
+async def run_handlers(source: Deliveries, handle: Callable[[Delivery], object], *, in_loop: bool) -> None:
+    """Passes deliveries to `handle`, up to `concurrency` at a time, until the consumer ends."""
+
+    async def work() -> None:
+        task = asyncio.current_task()
+        with contextlib.closing(Worker()) as worker, contextlib.suppress(TrunklineError):
+            while (delivery := await source.take()) is not None:
+                try:
+                    await call_anywhere(functools.partial(handle, delivery), None if in_loop else worker)
+                except (Exception, asyncio.CancelledError) as error:
+                    # A CancelledError can also come from something that the handler awaited.
+                    if task is not None and task.cancelling():
+                        raise
+                    log_failure(source, delivery, error)
+                    source.conclude(delivery, error)
+                else:
+                    source.conclude(delivery, None)
+
+    try:
+        async with asyncio.TaskGroup() as group:
+            for _ in range(source.concurrency):
+                group.create_task(work())
+    finally:
+        source.close()
+    if source.failure is not None:
+        raise source.failure
+
+
+class Consumer:
+    """Reads a queue with `run` or with `async for`. Leaving `async with` returns the unsettled messages to the group.
+
+    A loop must call `ack` or `nack` on each message.
+    """
+
+    def __init__(self, source: Deliveries) -> None:
+        self._source = source
+
+    @property
+    def code(self) -> int:
+        return self._source.code
+
+    async def accepted(self, timeout: float | None = None) -> None:
+        """Waits until the dispatcher has accepted the consumer and stored its group."""
+        await self._source.wait_accepted(check_timeout(timeout))
+
+    async def run(self, handler: Callable[[QueueMessage], object]) -> None:
+        """Calls `handler` for each message until the consumer is stopped or closed.
+
+        A return acknowledges the message, and an exception rejects it. A plain function runs in a thread.
+        """
+        check_handler(handler)
+        source = self._source
+        await run_handlers(source, lambda delivery: handler(QueueMessage(source, delivery)), in_loop=is_async(handler))
+
+    def stop(self) -> None:
+        """Starts a graceful shutdown: no further message is delivered, and those in progress can still be settled."""
+        self._source.stop()
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> QueueMessage:
+        if (delivery := await self._source.take()) is None:
+            raise StopAsyncIteration
+        return QueueMessage(self._source, delivery)
+
+    async def close(self) -> None:
+        """Sends the pending acknowledgements, and returns all other messages to the group."""
+        self._source.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()

@@ -1,0 +1,251 @@
+"""The protocol state of a queue consumer (PROTOCOL.md §17.2 and §18.3)."""
+
+import asyncio
+import dataclasses
+from collections import deque
+from dataclasses import dataclass
+from time import monotonic
+from typing import Literal, TypedDict
+
+from . import _payloads as payloads
+from ._content import REDELIVERED
+from ._errors import (
+    MAX_U32,
+    TrunklineError,
+    check_choice,
+    check_integer,
+    check_keywords,
+    check_seconds,
+    check_text,
+    log,
+    shorten,
+)
+from ._messages import After, Message
+from ._requests import Reader, RequestTable, pairs
+from ._session import Session, decode
+from ._settlements import ACK, Settlement, Settlements
+from ._subscribing import start_after
+from ._wire import Frame, Route, Run, Type
+
+MAX_WINDOW = 65_536
+MAX_REASON = 1000
+
+
+class ConsumeOptions(TypedDict, total=False):
+    group: str
+    """The consumer group, whose members share the messages. Default: a private group that ends with the consumer."""
+    filter: str
+    """A CEL expression over `tag`, `key`, `attrs` and `body`. All members of a group must use the same filter."""
+    start: Literal["earliest", "latest"] | After
+    """Where a new group starts. Default: `earliest` with a group, `latest` without one."""
+    window: int
+    """Most unacknowledged messages, including the prefetched ones. Default: 256, or `concurrency` if that is higher."""
+    concurrency: int
+    """Number of messages that are processed at once. Default: 1."""
+    ack_timeout: float
+    """Seconds allowed for each message from the start of its processing. Default: the queue's `ackTimeout`."""
+
+
+@dataclass(slots=True, eq=False)
+class Delivery:
+    message: Message
+    size: int
+    # Arrival index on the line, counted from 1.
+    index: int
+    published_ms: int | None
+    is_settled: bool = False
+
+
+def nack_settlement(delay: float | None, reason: str) -> Settlement:
+    delay_ms = None if delay is None else round(check_seconds("delay", delay) * 1000)
+    return Settlement(Type.NACK, delay_ms, shorten(reason if isinstance(reason, str) else repr(reason), MAX_REASON))
+
+
+def extend_settlement(name: str, seconds: float | None) -> Settlement:
+    return Settlement(Type.EXTEND, None if seconds is None else round(check_seconds(name, seconds, 0.001) * 1000))
+
+
+class Deliveries(Reader):
+    def __init__(self, table: RequestTable, code: int, options: ConsumeOptions) -> None:
+        super().__init__(table, check_integer("code", code, 1, MAX_U32))
+        check_keywords("consume", options, ConsumeOptions)
+        if options.get("group") == "":
+            raise TrunklineError("OPTION_INVALID", "group must not be empty: omit it to consume without a group")
+        group = check_text("group", options.get("group", ""))
+        start = options.get("start", "earliest" if group else "latest")
+        if isinstance(start, After):
+            first = start_after(start)
+        else:
+            check_choice("start", start, ("earliest", "latest"))
+            first = payloads.Start(payloads.LIVE if start == "latest" else payloads.KEPT)
+        self.concurrency = check_integer("concurrency", options.get("concurrency", 1), 1, MAX_WINDOW)
+        self._request = payloads.Request(
+            filter=check_text("filter", options.get("filter", "")).strip(),
+            group=group,
+            start=first,
+            window=check_integer("window", options.get("window", max(256, self.concurrency)), 1, MAX_WINDOW),
+            concurrency=self.concurrency,
+        )
+        self._extension = extend_settlement("ack_timeout", options["ack_timeout"]) if "ack_timeout" in options else None
+        self.is_stopping = False
+        self._waiting: deque[Delivery] = deque()
+        # Deliveries that the application has taken and that this consumer still holds, by sequence number.
+        self._held: dict[int, Delivery] = {}
+        self._settlements: Settlements | None = None
+        self._published_ms: int | None = None
+        # The dispatcher stores no position for a private group, so the consumer tracks one.
+        self._is_private = group == ""
+        self._epoch: bytes | None = None
+        self._highest = 0
+        self._unacknowledged: set[int] = set()
+        self._requested_after = 0
+
+    def request(self, session: Session) -> payloads.Request:
+        request = dataclasses.replace(self._request, request=self.id)
+        if self._epoch is not None:
+            self._requested_after = min(self._unacknowledged, default=self._highest + 1) - 1
+            request.start = payloads.Start(payloads.AFTER, self._requested_after, self._epoch)
+        return request
+
+    # ---- Calls from the application ----
+
+    async def take(self) -> Delivery | None:
+        """Waits for the next delivery. Returns `None` once the consumer has been stopped or closed."""
+        if monotonic() > self.turn.ends_at:
+            await self.turn.next()
+        while not self._waiting or self._settlements is None or self.is_stopping:
+            if self.failure is not None:
+                raise self.failure
+            if self.is_ended or self.is_stopping:
+                return None
+            await self.wait_for_change()
+        delivery = self._waiting.popleft()
+        self.table.flow.release(self.backlog, delivery.size)
+        self._held[delivery.message.sequence] = delivery
+        if len(self._held) > MAX_WINDOW:
+            # The oldest deliveries have timed out, and the application has never settled them.
+            self._held = dict(list(self._held.items())[-self._request.window :])
+        self._settlements.begun = delivery.index
+        self._settlements.schedule_flush()
+        if self._extension is not None:
+            self._settlements.add(self._extension, delivery.message.sequence)
+        return delivery
+
+    def stop(self) -> None:
+        self.is_stopping = True
+        self.changed.set()
+
+    async def settle(self, delivery: Delivery, settlement: Settlement) -> None:
+        """Sends an ACK, NACK or EXTEND, and waits for the dispatcher's confirmation."""
+        waiter = asyncio.get_running_loop().create_future()
+        self._settle(delivery, settlement, waiter)
+        await waiter
+
+    def conclude(self, delivery: Delivery, error: BaseException | None) -> None:
+        """Settles a delivery whose handler has returned or raised, unless the handler has settled it."""
+        if delivery.is_settled or self.is_ended:
+            return
+        try:
+            self._settle(delivery, ACK if error is None else nack_settlement(None, str(error) or repr(error)), None)
+        except TrunklineError as failure:
+            log.warning("queue %d: %s", self.code, failure.message)
+
+    def _settle(self, delivery: Delivery, settlement: Settlement, waiter: asyncio.Future[None] | None) -> None:
+        sequence = delivery.message.sequence
+        if delivery.is_settled:
+            raise TrunklineError("NOT_HELD", f"message {sequence} has already been settled")
+        delivery.is_settled = settlement.type != Type.EXTEND
+        if self._settlements is None or self._held.get(sequence) is not delivery:
+            text = f"message {sequence} returned to the queue because its ack_timeout expired or its session ended"
+            raise TrunklineError("NOT_HELD", text)
+        if delivery.is_settled:
+            del self._held[sequence]
+        if settlement.type == Type.ACK:
+            self._unacknowledged.discard(sequence)
+        self._settlements.add(settlement, sequence, waiter)
+
+    def finish(self, failure: TrunklineError | None, *, cancel: bool = False) -> None:
+        if cancel and self._settlements is not None:
+            self._settlements.flush()
+        super().finish(failure, cancel=cancel)
+        self.discard()
+
+    def discard(self) -> None:
+        self.table.flow.release(self.backlog, sum(each.size for each in self._waiting))
+        self._waiting.clear()
+        self._held.clear()
+        if self._settlements is not None:
+            self._settlements.close()
+        self._settlements = None
+
+    # ---- Messages from the dispatcher ----
+
+    def on_lost(self, reason: str) -> None:
+        self.discard()
+
+    def on_accepted(self, route: Route, accepted: payloads.Accepted) -> None:
+        if self.table.session is not None:
+            self._settlements = Settlements(self.table.session, Route(self.code, route.line))
+        self._published_ms = None
+        if self._is_private and (self._epoch != accepted.epoch or route.sequence < self._requested_after):
+            if self._epoch is not None:
+                log.warning("queue %d: messages may have been lost, because the queue has a new history", self.code)
+            self._epoch = accepted.epoch
+            self._highest = route.sequence
+            self._unacknowledged.clear()
+
+    def on_run(self, run: Run) -> None:
+        if (settlements := self._settlements) is None:
+            return
+        size = max(1, run.size // len(run.messages))
+        before = len(self._waiting)
+        for message in run.messages:
+            settlements.received += 1
+            if message._has(REDELIVERED):
+                # The new delivery replaces one that a handler may still be processing (M-111).
+                self._held.pop(message.sequence, None)
+            if self._is_private and not self._is_new(message.sequence):
+                settlements.add(ACK, message.sequence)
+            else:
+                self._waiting.append(Delivery(message, size, settlements.received, self._published_ms))
+        self.table.flow.hold(self.backlog, size * (len(self._waiting) - before))
+        self.changed.set()
+
+    def _is_new(self, sequence: int) -> bool:
+        """Detects duplicates. After a reconnect, a private group restarts at its oldest unacknowledged message."""
+        if sequence <= self._highest and sequence not in self._unacknowledged:
+            return False
+        self._highest = max(self._highest, sequence)
+        self._unacknowledged.add(sequence)
+        return True
+
+    def on_frame(self, frame: Frame) -> None:
+        if frame.type == Type.TIMESTAMP:
+            self._published_ms = frame.route.sequence
+        elif frame.type == Type.SETTLED and (settled := decode(payloads.Settled, frame)):
+            self._on_settled(settled)
+        elif frame.type == Type.RECALL and (recall := decode(payloads.Recall, frame)):
+            self._on_recall(pairs(recall.ranges))
+        elif frame.type == Type.GAP and (gap := decode(payloads.Gap, frame)):
+            self._unacknowledged = {each for each in self._unacknowledged if not gap.first <= each <= gap.last}
+            # A range with a count of 0 lists dead letters, which are not lost (M-99).
+            if gap.count > 0 or gap.first == 0:
+                log.warning("queue %d: lost %s messages (%s)", self.code, gap.count or "some", gap.reason)
+        elif frame.type == Type.END and (end := decode(payloads.End, frame)):
+            self.finish(TrunklineError(end.code or "SERVICE_REMOVED", end.message))
+
+    def _on_settled(self, settled: payloads.Settled) -> None:
+        if self._is_private:
+            # A message whose ACK failed is delivered again, and must not be mistaken for a duplicate.
+            for first, last in pairs(settled.failed):
+                self._unacknowledged.update(range(first, min(last, self._highest, first + self._request.window) + 1))
+        if self._settlements is not None:
+            self._settlements.on_settled(settled)
+
+    def _on_recall(self, ranges: list[tuple[int, int]]) -> None:
+        def is_recalled(delivery: Delivery) -> bool:
+            return any(first <= delivery.message.sequence <= last for first, last in ranges)
+
+        self.table.flow.release(self.backlog, sum(each.size for each in self._waiting if is_recalled(each)))
+        self._waiting = deque(each for each in self._waiting if not is_recalled(each))
+        self._held = {sequence: each for sequence, each in self._held.items() if not is_recalled(each)}

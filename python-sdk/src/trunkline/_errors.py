@@ -1,0 +1,95 @@
+"""The exceptions of the SDK, and checks for arguments."""
+
+import logging
+from collections.abc import Mapping
+from typing import Any
+
+log = logging.getLogger("trunkline")
+
+MAX_U32 = 2**32 - 1
+MAX_SEQUENCE = 2**53 - 1
+MAX_SECONDS = (2**31 - 1) // 1000
+
+
+class TrunklineError(Exception):
+    """An error with a machine-readable `code`, such as `QUEUE_FULL`.
+
+    `retryable` tells whether the same call may succeed later. `position` is the 1-based offset of the error in a
+    filter, and `exit` is the exit code of a provider's command.
+    """
+
+    def __init__(
+        self,
+        code: str,
+        message: str = "",
+        *,
+        retryable: bool = False,
+        position: int | None = None,
+        exit: int | None = None,
+    ) -> None:
+        super().__init__(code, message)
+        self.code = code
+        self.message = message
+        self.retryable = retryable
+        self.position = position
+        self.exit = exit
+
+    def __str__(self) -> str:
+        return f"{self.code}: {self.message}" if self.message else self.code
+
+
+class TrunklineTimeoutError(TrunklineError, TimeoutError):
+    """The `timeout` of a call has expired. The code is `TIMEOUT`."""
+
+
+class PublishManyError(TrunklineError):
+    """Some messages of `publish_many` were not confirmed. The code is that of the first failure."""
+
+    results: list[int | TrunklineError]
+    """The sequence number or the error of each message."""
+
+
+def timed_out(message: str) -> TrunklineTimeoutError:
+    return TrunklineTimeoutError("TIMEOUT", message, retryable=True)
+
+
+def check_integer(name: str, value: object, low: int, high: int) -> int:
+    if isinstance(value, int) and not isinstance(value, bool) and low <= value <= high:
+        return int(value)
+    raise TrunklineError("OPTION_INVALID", f"{name} must be an integer from {low} to {high}, not {value!r}")
+
+
+def check_seconds(name: str, value: object, low: float = 0, high: float = MAX_SECONDS) -> float:
+    if isinstance(value, int | float) and not isinstance(value, bool) and low <= value <= high:
+        return value
+    raise TrunklineError("OPTION_INVALID", f"{name} must be a number of seconds from {low} to {high}, not {value!r}")
+
+
+def check_timeout(value: object) -> float | None:
+    return None if value is None else check_seconds("timeout", value)
+
+
+def check_text(name: str, value: object, code: str = "OPTION_INVALID") -> str:
+    if not isinstance(value, str):
+        raise TrunklineError(code, f"{name} must be a string, not {type(value).__name__}")
+    try:
+        value.encode()
+    except UnicodeEncodeError:
+        raise TrunklineError(code, f"{name} contains an unpaired surrogate") from None
+    return value
+
+
+def check_choice(name: str, value: Any, choices: tuple[str, ...]) -> None:
+    if value not in choices:
+        raise TrunklineError("OPTION_INVALID", f"{name} must be one of {', '.join(choices)}, not {value!r}")
+
+
+def shorten(text: str, length: int) -> str:
+    """Truncates a human-readable text, and replaces the characters that UTF-8 cannot encode."""
+    return text[:length].encode(errors="replace").decode()
+
+
+def check_keywords(function: str, options: Mapping[str, object], known: type) -> None:
+    """Rejects keyword arguments that the TypedDict `known` does not declare, as Python does for named parameters."""
+    if unknown := options.keys() - known.__annotations__.keys():
+        raise TypeError(f"{function}() got an unexpected keyword argument {min(unknown)!r}")

@@ -1,0 +1,200 @@
+"""The messages and events that applications receive and send."""
+
+import json
+from collections.abc import Mapping
+from dataclasses import KW_ONLY, dataclass, field
+from typing import Any, Literal, TypeAlias
+
+from ._content import FINAL, JSON, REMOVED, SNAPSHOT, Attribute, Meta, decode_meta
+from ._errors import TrunklineError
+from ._params import decode_params
+
+# Indexes in the unpacked message header.
+_FLAGS, _CODE, _SEQUENCE, _GENERATION = 3, 4, 6, 7
+
+
+class Message:
+    """A response from a provider.
+
+    The metadata is decoded on first use, so `key`, `tag`, `attrs` and `content_type` can raise META_INVALID.
+    """
+
+    __slots__ = ("_header", "_meta", "body")
+
+    def __init__(self, header: tuple[int, ...], meta: bytes | Meta, body: bytes) -> None:
+        self._header = header
+        self._meta = meta
+        self.body = body
+
+    def text(self) -> str:
+        """Returns the body as UTF-8 text, with replacement characters for invalid bytes."""
+        return self.body.decode(errors="replace")
+
+    def json(self) -> Any:
+        """Parses the body as JSON. Raises BODY_INVALID if it is not JSON."""
+        try:
+            return json.loads(self.body)
+        except (ValueError, RecursionError) as error:
+            raise TrunklineError("BODY_INVALID", f"the body is not JSON: {error}") from None
+
+    @property
+    def code(self) -> int:
+        """The service code."""
+        return self._header[_CODE]
+
+    @property
+    def sequence(self) -> int:
+        """The message's number in its stream or queue."""
+        return self._header[_SEQUENCE]
+
+    @property
+    def generation(self) -> int:
+        """A number that increases each time the dispatcher requests the stream from a provider."""
+        return self._header[_GENERATION]
+
+    @property
+    def key(self) -> str:
+        return self._decoded_meta().key
+
+    @property
+    def tag(self) -> str:
+        return self._decoded_meta().tag
+
+    @property
+    def attrs(self) -> Mapping[str, Attribute]:
+        return self._decoded_meta().attrs
+
+    @property
+    def content_type(self) -> str:
+        return self._decoded_meta().content_type
+
+    @property
+    def is_json(self) -> bool:
+        """Whether the sender encoded the body as JSON."""
+        return self._has(JSON)
+
+    @property
+    def snapshot(self) -> bool:
+        """Whether the response was retained from before the subscription started."""
+        return self._has(SNAPSHOT)
+
+    @property
+    def final(self) -> bool:
+        """Whether the response completes the stream."""
+        return self._has(FINAL)
+
+    @property
+    def removed(self) -> bool:
+        """Whether the response is a tombstone: the provider has deleted the key."""
+        return self._has(REMOVED)
+
+    def _has(self, flag: int) -> bool:
+        return self._header[_FLAGS] & flag != 0
+
+    def _decoded_meta(self) -> Meta:
+        meta = self._meta
+        if isinstance(meta, bytes):
+            meta = self._meta = decode_meta(meta)
+        return meta
+
+    def __repr__(self) -> str:
+        body = repr(self.body[:80]) + ("..." if len(self.body) > 80 else "")
+        return f"{type(self).__name__}(code={self.code}, sequence={self.sequence}, body={body})"
+
+
+State: TypeAlias = Literal["waiting", "live", "stale", "disconnected"]
+
+
+@dataclass(frozen=True, slots=True)
+class Status:
+    """The state of a subscription has changed, or its stream has moved to another provider."""
+
+    state: State
+    reason: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Gap:
+    """Messages were lost. `count` is 0 if their number is unknown. A provider yields `Gap()` to report a loss."""
+
+    count: int = 0
+    first: int = 0
+    last: int = 0
+    reason: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class SnapshotEnd:
+    """All `count` retained responses have been delivered.
+
+    A provider yields `SnapshotEnd()` after a response for every current key. The dispatcher then discards the other
+    keys that it retained from a previous provider.
+    """
+
+    count: int = 0
+    sequence: int = 0
+
+
+Event: TypeAlias = Message | Status | Gap | SnapshotEnd
+
+
+@dataclass(frozen=True, slots=True)
+class After:
+    """A start position: the `sequence` of the last processed message, and the `epoch` of its subscription."""
+
+    sequence: int
+    epoch: bytes = b""
+
+
+@dataclass(frozen=True, slots=True)
+class Stale:
+    """Yielded by a provider whose source is unavailable. The stream is stale until the next response or `Live()`."""
+
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class Live:
+    """Yielded by a provider whose source is available again."""
+
+
+@dataclass(slots=True)
+class Outgoing:
+    body: object = None
+    _: KW_ONLY
+    key: str = ""
+    tag: str = ""
+    attrs: Mapping[str, Attribute] = field(default_factory=dict)
+    content_type: str = ""
+    json: bool = False
+    """Marks a string or bytes body as already encoded JSON."""
+
+
+@dataclass(slots=True, kw_only=True)
+class Response(Outgoing):
+    """A provider's response with metadata. `final` completes the stream, and `removed` deletes the key."""
+
+    final: bool = False
+    removed: bool = False
+
+
+@dataclass(slots=True, kw_only=True)
+class Publication(Outgoing):
+    """A queue message with metadata. The queue detects duplicates by `id`. `ttl` and `delay` are in seconds."""
+
+    id: str | None = None
+    ttl: float | None = None
+    delay: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """The argument of a handler that is registered with `raw=True`."""
+
+    code: int
+    params_bytes: bytes
+
+    @property
+    def params(self) -> Any:
+        """The params parsed as JSON, or `None` if there are none. Raises PARAMS_INVALID if they are not JSON."""
+        return decode_params(self.params_bytes)

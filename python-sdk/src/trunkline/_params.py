@@ -1,0 +1,89 @@
+"""Params as canonical JSON: RFC 8785 with exact integers (PROTOCOL.md §9)."""
+
+import json
+import math
+from collections.abc import Mapping
+from typing import Any, NoReturn
+
+from ._errors import TrunklineError
+
+MAX_DEPTH = 64
+
+
+def encode_params(params: object) -> bytes:
+    """Returns the bytes that identify a request. `None` means no params, and bytes are used unchanged."""
+    if params is None:
+        return b""
+    if isinstance(params, bytes | bytearray | memoryview):
+        return bytes(params)
+    try:
+        return _canonical(params, 0).encode()
+    except UnicodeEncodeError:
+        raise TrunklineError("PARAMS_INVALID", "the params contain an unpaired surrogate") from None
+    except ValueError as error:
+        raise TrunklineError("PARAMS_INVALID", f"the params cannot be encoded: {error}") from None
+
+
+def decode_params(params: bytes) -> Any:
+    """Parses JSON params. Empty params yield `None`."""
+    if not params:
+        return None
+    try:
+        return json.loads(params.decode(), parse_constant=_reject_constant, parse_float=_finite_float)
+    except (ValueError, RecursionError) as error:
+        raise TrunklineError("PARAMS_INVALID", f"the params are not JSON: {error}") from None
+
+
+def _reject_constant(word: str) -> NoReturn:
+    raise ValueError(f"{word} is not a JSON number")
+
+
+def _finite_float(literal: str) -> float:
+    value = float(literal)
+    if math.isinf(value):
+        raise ValueError("a number is out of range")
+    return value
+
+
+def _canonical(value: object, depth: int) -> str:
+    if isinstance(value, float):
+        return _number(value)
+    if value is None or isinstance(value, str | int):
+        return json.dumps(value, ensure_ascii=False)
+    if depth == MAX_DEPTH:
+        raise ValueError(f"they are circular or nested deeper than {MAX_DEPTH} levels")
+    if isinstance(value, list | tuple):
+        return "[" + ",".join(_canonical(element, depth + 1) for element in value) + "]"
+    if isinstance(value, Mapping):
+        names = sorted(value, key=_utf16)
+        return "{" + ",".join(f"{_canonical(name, 0)}:{_canonical(value[name], depth + 1)}" for name in names) + "}"
+    raise ValueError(f"{type(value).__name__} is not a JSON type")
+
+
+def _utf16(name: object) -> bytes:
+    """Returns the sort key of a field name. RFC 8785 sorts by UTF-16 code units, and Python by code points."""
+    if not isinstance(name, str):
+        raise ValueError(f"the field name {name!r} is not a string")
+    return name.encode("utf-16-be")
+
+
+def _number(value: float) -> str:
+    """Formats a float like ECMAScript. Python's repr yields the same shortest digits in a different notation."""
+    if not math.isfinite(value):
+        raise ValueError(f"{value} is not a JSON number")
+    if value == 0:
+        return "0"
+    sign = "-" if value < 0 else ""
+    mantissa, _, exponent = float.__repr__(value).lstrip("-").partition("e")
+    whole, _, fraction = mantissa.partition(".")
+    digits = (whole + fraction).lstrip("0")
+    point = len(digits) - len(fraction) + int(exponent or 0)
+    digits = digits.rstrip("0")
+    if len(digits) <= point <= 21:
+        return sign + digits.ljust(point, "0")
+    if 0 < point <= 21:
+        return f"{sign}{digits[:point]}.{digits[point:]}"
+    if -6 < point <= 0:
+        return f"{sign}0.{'0' * -point}{digits}"
+    rest = f".{digits[1:]}" if len(digits) > 1 else ""
+    return f"{sign}{digits[0]}{rest}e{point - 1:+}"

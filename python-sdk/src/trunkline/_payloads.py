@@ -1,0 +1,208 @@
+"""The payloads of control messages, as in `proto/schemas/trunkline.proto`. The order of the fields is significant."""
+
+from dataclasses import dataclass, field
+
+from ._protobuf import Payload
+
+# Values of `Start.from_`.
+KEPT, LIVE, AFTER = range(3)
+
+
+@dataclass
+class Hello(Payload):
+    nonce: bytes = b""
+    instance: bytes = b""
+    name: str = ""
+    heartbeat_ms: int = 0
+    max_message: int = 0
+    credit: int = 0
+    token: str = ""
+    features: list[str] = field(default_factory=list)
+    previous: bytes = b""
+    key: bytes = b""
+    proof: bytes = b""
+
+
+@dataclass
+class Welcome(Payload):
+    nonce: bytes = b""
+    instance: bytes = b""
+    name: str = ""
+    heartbeat_ms: int = 0
+    max_message: int = 0
+    credit: int = 0
+    features: list[str] = field(default_factory=list)
+
+
+@dataclass
+class Heartbeat(Payload):
+    batches: int = 0
+    next_bytes: int = 0
+
+
+@dataclass
+class Bye(Payload):
+    code: str = ""
+    message: str = ""
+    retryable: bool = False
+
+
+@dataclass
+class Credit(Payload):
+    limit: int = 0
+
+
+@dataclass
+class Start(Payload):
+    from_: int = 0
+    sequence: int = 0
+    epoch: bytes = b""
+    count: int = 0
+
+
+@dataclass
+class Request(Payload):
+    request: int = 0
+    params: bytes = b""
+    filter: str = ""
+    return_handler: str = ""
+    group: str = ""
+    rate: int = 0
+    overflow: str = ""
+    start: Start | None = None
+    window: int = 0
+    concurrency: int = 0
+    selector: str = ""
+
+
+@dataclass
+class Upstream(Payload):
+    params: bytes = b""
+
+
+@dataclass
+class Cancel(Payload):
+    request: int = 0
+
+
+@dataclass
+class Flow(Payload):
+    request: int = 0
+    room: int = 0
+    held: int = 0
+    open: bool = False
+
+
+@dataclass
+class Accepted(Payload):
+    request: int = 0
+    epoch: bytes = b""
+    snapshot: bool = False
+    resumed: bool = False
+    status: str = ""
+    late: bool = False
+    count: int = 0
+    reason: str = ""
+    source: bool = False
+
+
+@dataclass
+class Refused(Payload):
+    request: int = 0
+    code: str = ""
+    message: str = ""
+    retryable: bool = False
+    position: int = 0
+
+
+@dataclass
+class End(Payload):
+    code: str = ""
+    message: str = ""
+    exit: int | None = None
+    retryable: bool = False
+
+
+@dataclass
+class Status(Payload):
+    state: str = ""
+    reason: str = ""
+    source: bool = False
+
+
+@dataclass
+class Gap(Payload):
+    count: int = 0
+    first: int = 0
+    last: int = 0
+    reason: str = ""
+    request: int = 0
+
+
+@dataclass
+class Notice(Payload):
+    ranges: list[int] = field(default_factory=list)
+    code: str = ""
+    message: str = ""
+
+
+@dataclass
+class Offer(Payload):
+    codes: list[int] = field(default_factory=list)
+    ranges: list[int] = field(default_factory=list)
+
+
+@dataclass
+class PublishRefusal(Payload):
+    first: int = 0
+    count: int = 0
+    code: str = ""
+    message: str = ""
+    retryable: bool = False
+
+
+@dataclass
+class Published(Payload):
+    stored: list[int] = field(default_factory=list)
+    refused: list[PublishRefusal] = field(default_factory=list)
+
+
+@dataclass
+class Settle(Payload):
+    call: int = 0
+    ranges: list[int] = field(default_factory=list)
+    delay_ms: int = 0
+    reason: str = ""
+    begun: int = 0
+    received: int = 0
+    immediate: bool = False
+
+
+@dataclass
+class Recall(Payload):
+    ranges: list[int] = field(default_factory=list)
+
+
+@dataclass
+class Settled(Payload):
+    call: int = 0
+    failed: list[int] = field(default_factory=list)
+    code: str = ""
+    message: str = ""
+
+
+@dataclass
+class Again(Payload):
+    request: int = 0
+
+
+@dataclass
+class Renew(Payload):
+    token: str = ""
+
+
+@dataclass
+class Expiry(Payload):
+    remaining_ms: int = 0
+    code: str = ""
+    message: str = ""

@@ -1,0 +1,258 @@
+"""Routes incoming messages to subscriptions and consumers (PROTOCOL.md §7)."""
+
+import asyncio
+import time
+from abc import ABC, abstractmethod
+from dataclasses import dataclass, field
+
+from . import _payloads as payloads
+from ._content import SNAPSHOT
+from ._errors import MAX_U32, TrunklineError, log, timed_out
+from ._flow import Backlog, FlowControl
+from ._session import Session, decode
+from ._wire import HEADER_BYTES, Frame, Route, Run, Type
+
+# Longest time for which a loop that never waits keeps the event loop from heartbeats and input, in seconds.
+LONGEST_TURN = 0.01
+
+
+class Turn:
+    """Tells a busy loop when to let the event loop run."""
+
+    def __init__(self) -> None:
+        self.ends_at = 0.0
+
+    async def next(self) -> None:
+        # The task resumes ahead of the input that the loop finds, so only the second wait lets that input through.
+        await asyncio.sleep(0)
+        await asyncio.sleep(0)
+        self.ends_at = time.monotonic() + LONGEST_TURN
+
+
+@dataclass(eq=False)
+class Line:
+    """The requests that receive the messages with one line ID (M-58)."""
+
+    id: int
+    readers: list["Reader"] = field(default_factory=list)
+    # The request that receives the snapshot in progress (M-73).
+    joining: "Reader | None" = None
+    # Number of live responses on the line, or 0 if they are not counted (M-112).
+    count: int = 0
+
+
+class Reader(ABC):
+    """The state of one REQUEST, which outlives sessions."""
+
+    def __init__(self, table: "RequestTable", code: int) -> None:
+        self.table = table
+        self.code = code
+        self.id = 0
+        self.line: Line | None = None
+        # The stream's latest sequence number when the request was accepted.
+        self.joined = 0
+        self.backlog = Backlog(code)
+        self.was_accepted = False
+        self.is_ended = False
+        self.failure: TrunklineError | None = None
+        self.changed = asyncio.Event()
+        self.turn = Turn()
+
+    @abstractmethod
+    def request(self, session: Session) -> payloads.Request: ...
+
+    @abstractmethod
+    def on_accepted(self, route: Route, accepted: payloads.Accepted) -> None: ...
+
+    @abstractmethod
+    def on_run(self, run: Run) -> None: ...
+
+    @abstractmethod
+    def on_frame(self, frame: Frame) -> None:
+        """Handles a control message on the request's line."""
+
+    @abstractmethod
+    def on_lost(self, reason: str) -> None:
+        """Called before the request is removed from the line of a lost session."""
+
+    @abstractmethod
+    def discard(self) -> None:
+        """Drops the buffered messages."""
+
+    def on_waiting(self, reason: str) -> None:
+        log.warning("the request for service %d is waiting: %s", self.code, reason)
+
+    def finish(self, failure: TrunklineError | None, *, cancel: bool = False) -> None:
+        if not self.is_ended:
+            self.is_ended = True
+            self.failure = failure
+            self.table.remove(self, cancel=cancel)
+            self.changed.set()
+
+    def close(self) -> None:
+        """Ends the request for the application. No message is delivered afterwards (M-47)."""
+        self.finish(None, cancel=True)
+        self.discard()
+
+    async def wait_for_change(self) -> None:
+        self.changed.clear()
+        await self.changed.wait()
+
+    async def wait_accepted(self, timeout: float | None) -> None:
+        try:
+            async with asyncio.timeout(timeout):
+                while not self.was_accepted:
+                    if self.is_ended:
+                        raise self.failure or TrunklineError("CLOSED", "the request ended before it was accepted")
+                    await self.wait_for_change()
+        except TimeoutError:
+            raise timed_out(f"the request for service {self.code} was not accepted within {timeout} s") from None
+
+
+class RequestTable:
+    def __init__(self) -> None:
+        self.session: Session | None = None
+        self._readers: dict[int, Reader] = {}
+        self._lines: dict[int, Line] = {}
+        self._last_id = 0
+        self.flow = FlowControl()
+
+    def add(self, reader: Reader) -> None:
+        while reader.id == 0 or reader.id in self._readers:
+            reader.id = self._last_id = self._last_id % MAX_U32 + 1
+        self._readers[reader.id] = reader
+        reader.backlog.request = reader.id
+        self._send(reader)
+
+    def _send(self, reader: Reader) -> None:
+        if self.session is None:
+            return
+        request = reader.request(self.session)
+        try:
+            self.session.check_size(HEADER_BYTES + len(request.encode()))
+        except TrunklineError as error:
+            reader.finish(error)
+            return
+        self.session.send(Type.REQUEST, request, Route(reader.code))
+        self.flow.on_requested(reader.backlog)
+
+    def remove(self, reader: Reader, *, cancel: bool) -> None:
+        del self._readers[reader.id]
+        self._leave_line(reader)
+        if cancel and self.session is not None:
+            self.session.send(Type.CANCEL, payloads.Cancel(reader.id), Route(reader.code))
+        self.flow.forget(reader.backlog)
+
+    def _leave_line(self, reader: Reader) -> None:
+        line, reader.line = reader.line, None
+        if line is None:
+            return
+        line.readers.remove(reader)
+        if line.joining is reader:
+            line.joining = None
+        if not line.readers:
+            del self._lines[line.id]
+
+    def on_open(self, session: Session) -> None:
+        self.session = self.flow.session = session
+        for reader in list(self._readers.values()):
+            self._send(reader)
+
+    def on_lost(self, reason: str) -> None:
+        self.session = self.flow.session = None
+        for reader in list(self._readers.values()):
+            self._detach(reader, reason)
+
+    def _detach(self, reader: Reader, reason: str) -> None:
+        self.flow.on_detached(reader.backlog)
+        reader.on_lost(reason)
+        self._leave_line(reader)
+
+    def close(self, failure: TrunklineError | None) -> None:
+        for reader in list(self._readers.values()):
+            if failure is None:
+                reader.close()
+            else:
+                reader.finish(failure)
+
+    # ---- Incoming messages ----
+
+    def on_run(self, run: Run) -> None:
+        if (line := self._lines.get(run.line)) is not None:
+            if line.count > 0 and not run.flags & SNAPSHOT:
+                line.count += len(run.messages)
+            for reader in list(line.readers):
+                reader.on_run(run)
+        self.flow.grant()
+
+    def on_frame(self, frame: Frame) -> None:
+        match frame.type:
+            case Type.ACCEPTED:
+                if accepted := decode(payloads.Accepted, frame):
+                    self._on_accepted(frame.route, accepted)
+            case Type.REFUSED:
+                if refused := decode(payloads.Refused, frame):
+                    self._on_refused(refused)
+            case Type.NOTICE:
+                if notice := decode(payloads.Notice, frame):
+                    self._on_notice(notice)
+            case Type.GAP | Type.END | Type.STATUS | Type.POSITION | Type.SETTLED | Type.RECALL | Type.TIMESTAMP:
+                if (line := self._lines.get(frame.route.line)) is not None:
+                    self._on_line_frame(line, frame)
+            case _:
+                # The SDK drops application-defined messages, but they use credit (M-14).
+                self.flow.grant()
+
+    def on_again(self, request: int) -> None:
+        """Repeats a consumer's request after the node that stores its queue was lost (M-136)."""
+        reader = self._readers.get(request)
+        if reader is not None and reader.line is not None:
+            self._detach(reader, "the node that stores the queue was lost")
+            self._send(reader)
+
+    def _on_accepted(self, route: Route, accepted: payloads.Accepted) -> None:
+        reader = self._readers.get(accepted.request)
+        if reader is None or (reader.line is not None and reader.line.id == route.line):
+            return
+        # A second ACCEPTED moves a throttled request from a shared line to its own (M-125).
+        is_move = reader.line is not None
+        self._leave_line(reader)
+        line = reader.line = self._lines.setdefault(route.line, Line(route.line))
+        line.readers.append(reader)
+        line.joining = reader if accepted.snapshot else None
+        if not (is_move and accepted.snapshot):
+            reader.joined = route.sequence
+        if not is_move:
+            line.count = accepted.count
+            reader.was_accepted = True
+            self.flow.on_accepted(reader.backlog)
+            reader.on_accepted(route, accepted)
+            reader.changed.set()
+
+    def _on_refused(self, refused: payloads.Refused) -> None:
+        code, position = refused.code or "REFUSED", refused.position or None
+        error = TrunklineError(code, refused.message, retryable=refused.retryable, position=position)
+        if refused.request == 0:
+            log.error("the dispatcher refused the offered service codes: %s", error)
+        elif (reader := self._readers.get(refused.request)) is not None:
+            reader.finish(error)
+
+    def _on_notice(self, notice: payloads.Notice) -> None:
+        for first, last in pairs(notice.ranges):
+            ids = range(first, last + 1) if last - first < len(self._readers) else list(self._readers)
+            for each in ids:
+                if first <= each <= last and each in self._readers:
+                    self._readers[each].on_waiting(notice.message)
+
+    def _on_line_frame(self, line: Line, frame: Frame) -> None:
+        if frame.type == Type.GAP and (gap := decode(payloads.Gap, frame)) and gap.reason != "history":
+            # Lost live responses count toward the line's total, but lost snapshot responses do not (M-112).
+            joined = 0 if line.joining is None else line.joining.joined
+            if line.count > 0 and gap.last > joined:
+                line.count = line.count + gap.count if gap.first > joined else 0
+        for reader in list(line.readers):
+            reader.on_frame(frame)
+
+
+def pairs(values: list[int]) -> list[tuple[int, int]]:
+    return list(zip(values[::2], values[1::2], strict=False))

@@ -1,0 +1,113 @@
+"""Batches a consumer's ACK, NACK and EXTEND messages, and matches their replies (PROTOCOL.md §17.3 and §18.3)."""
+
+import asyncio
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from . import _payloads as payloads
+from ._errors import MAX_U32, TrunklineError, log
+from ._requests import pairs
+from ._session import Session
+from ._wire import Route, Type
+
+MAX_RANGES = 512
+
+
+class Settlement(NamedTuple):
+    type: Type
+    # In a NACK, `None` leaves the delay to the queue's retry policy.
+    delay_ms: int | None = None
+    reason: str = ""
+
+
+ACK = Settlement(Type.ACK)
+
+
+@dataclass
+class _Call:
+    settlement: Settlement
+    ranges: list[int] = field(default_factory=list)
+    waiters: list[tuple[int, asyncio.Future[None]]] = field(default_factory=list)
+
+
+class Settlements:
+    """The settlements of one consumer on one line."""
+
+    def __init__(self, session: Session, route: Route) -> None:
+        # The number of deliveries on the line, and the arrival index of the last one that a handler has started.
+        self.received = 0
+        self.begun = 0
+        self._session = session
+        self._route = route
+        self._loop = asyncio.get_running_loop()
+        self._unsent: list[_Call] = []
+        self._unanswered: dict[int, _Call] = {}
+        self._last_call = 0
+        self._reported = 0
+        self._is_flush_due = False
+
+    def add(self, settlement: Settlement, sequence: int, waiter: asyncio.Future[None] | None = None) -> None:
+        """Queues a settlement. Without a `waiter`, a failure is only logged."""
+        call = self._unsent[-1] if self._unsent else None
+        if (
+            call is None
+            or call.settlement != settlement
+            or bool(call.waiters) != (waiter is not None)
+            or len(call.ranges) >= 2 * MAX_RANGES
+        ):
+            call = _Call(settlement)
+            self._unsent.append(call)
+        if call.ranges and call.ranges[-1] == sequence - 1:
+            call.ranges[-1] = sequence
+        else:
+            call.ranges += (sequence, sequence)
+        if waiter is not None:
+            call.waiters.append((sequence, waiter))
+        self.schedule_flush()
+
+    def schedule_flush(self) -> None:
+        if not self._is_flush_due:
+            self._is_flush_due = True
+            self._loop.call_soon(self.flush)
+
+    def flush(self) -> None:
+        self._is_flush_due = False
+        calls, self._unsent = self._unsent, []
+        if not calls and self.begun != self._reported and self._session.supports("recall"):
+            calls = [_Call(Settlement(Type.EXTEND))]
+        self._reported = self.begun
+        for call in calls:
+            kind, delay_ms, reason = call.settlement
+            settle = payloads.Settle(0, call.ranges, delay_ms or 0, reason, self.begun, self.received)
+            settle.immediate = kind == Type.NACK and delay_ms == 0
+            if call.waiters:
+                settle.call = self._last_call = self._last_call % MAX_U32 + 1
+                self._unanswered[settle.call] = call
+            self._session.send(kind, settle, self._route)
+        # The next handler may block the event loop or crash the process, so the settlements leave now.
+        self._session.flush()
+
+    def on_settled(self, settled: payloads.Settled) -> None:
+        failed = pairs(settled.failed)
+        code = settled.code or "NOT_HELD"
+        call = self._unanswered.pop(settled.call, None)
+        if call is None:
+            log.warning("queue %d: cannot settle messages %s: %s: %s", self._route.code, failed, code, settled.message)
+            return
+        for sequence, waiter in call.waiters:
+            if waiter.done():
+                continue
+            if any(first <= sequence <= last for first, last in failed) or (settled.code and not failed):
+                waiter.set_exception(TrunklineError(code, settled.message or f"message {sequence} is not held"))
+            else:
+                waiter.set_result(None)
+
+    def close(self) -> None:
+        for call in (*self._unsent, *self._unanswered.values()):
+            for _, waiter in call.waiters:
+                if not waiter.done():
+                    text = "the session or the consumer ended before the reply: the message may be redelivered"
+                    waiter.set_exception(TrunklineError("DISCONNECTED", text, retryable=True))
+        self._unsent.clear()
+        self._unanswered.clear()
+        self._reported = self.begun

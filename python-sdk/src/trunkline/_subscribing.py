@@ -1,0 +1,320 @@
+"""Subscriptions to live services (PROTOCOL.md §7.2 and §7.3)."""
+
+import asyncio
+import dataclasses
+from collections import deque
+from collections.abc import AsyncIterator, Sequence
+from time import monotonic
+from typing import Literal, Self, TypedDict
+
+from . import _payloads as payloads
+from ._content import FINAL, SNAPSHOT, SNAPSHOT_END
+from ._errors import (
+    MAX_SEQUENCE,
+    MAX_U32,
+    TrunklineError,
+    check_choice,
+    check_integer,
+    check_keywords,
+    check_seconds,
+    check_text,
+    check_timeout,
+    log,
+    timed_out,
+)
+from ._messages import After, Event, Gap, Message, SnapshotEnd, State, Status
+from ._params import encode_params
+from ._position import Position
+from ._requests import Reader, RequestTable
+from ._session import Session, decode
+from ._wire import Frame, Route, Run, Type
+
+# Events use no credit, so a longer series without a message between is merged into one gap and the latest status.
+MAX_UNREAD_EVENTS = 1024
+# Size of the messages that move to the application at a time.
+HANDOVER_BYTES = 64 * 1024
+HISTORY_LOST = Gap(reason="history lost")
+
+
+class SubscribeOptions(TypedDict, total=False):
+    filter: str
+    """A CEL expression over `tag`, `key`, `attrs` and `body`, which the dispatcher evaluates."""
+    start: Literal["kept", "live"] | After
+    """`kept` (the default) starts with the retained responses, `live` without them, and `After` resumes."""
+    overflow: Literal["dropOldest", "latest", "disconnect", "block"]
+    """What the dispatcher does when this subscription falls behind. Default: the service's first policy."""
+    return_handler: str
+    """How the dispatcher distributes responses, such as `broadcast`, `group` or `latest`."""
+    group: str
+    """The group whose members divide the responses among themselves."""
+    rate: int
+    """Responses per second and key, for the return handler `latest`."""
+
+
+def start_after(start: After) -> payloads.Start:
+    if not isinstance(start.epoch, bytes):
+        raise TrunklineError("OPTION_INVALID", "start.epoch must be bytes")
+    return payloads.Start(payloads.AFTER, check_integer("start.sequence", start.sequence, 0, MAX_SEQUENCE), start.epoch)
+
+
+def deadline_of(timeout: float | None) -> float | None:
+    return None if timeout is None else monotonic() + check_seconds("timeout", timeout)
+
+
+class Stream(Reader):
+    """The protocol state and the buffer of one subscription."""
+
+    def __init__(self, table: RequestTable, code: int, params: object, options: SubscribeOptions) -> None:
+        super().__init__(table, check_integer("code", code, 0, MAX_U32))
+        check_keywords("subscribe", options, SubscribeOptions)
+        if "overflow" in options:
+            check_choice("overflow", options["overflow"], ("dropOldest", "latest", "disconnect", "block"))
+        start = options.get("start", "kept")
+        if isinstance(start, After):
+            self.position = Position(start_after(start))
+        else:
+            check_choice("start", start, ("kept", "live"))
+            self.position = Position(payloads.Start(payloads.LIVE if start == "live" else payloads.KEPT))
+        expression = check_text("filter", options.get("filter", ""))
+        self._request = payloads.Request(
+            params=encode_params(params),
+            filter=expression if expression.strip() else "",
+            return_handler=check_text("return_handler", options.get("return_handler", "")),
+            group=check_text("group", options.get("group", "")),
+            rate=check_integer("rate", options["rate"], 1, MAX_U32) if "rate" in options else 0,
+            overflow=options.get("overflow", ""),
+        )
+        self.status = Status("waiting")
+        # The events that the application takes next. The blocking API takes them from another thread.
+        self.ready: deque[Event] = deque()
+        self._buffer: deque[tuple[Sequence[Event], int]] = deque()
+        self._trailing_events = 0
+        self._snapshot_count = 0
+
+    def request(self, session: Session) -> payloads.Request:
+        start = self.position.next_start(exact=session.supports("position"))
+        return dataclasses.replace(self._request, request=self.id, start=start)
+
+    # ---- Buffer ----
+
+    async def fill(self, deadline: float | None = None) -> bool:
+        """Waits until `ready` has an event, and returns false at the end of the stream. Cancelling loses nothing."""
+        if deadline is not None and not self.ready:
+            try:
+                async with asyncio.timeout(deadline - monotonic()):
+                    return await self.fill()
+            except TimeoutError:
+                raise timed_out(f"no message from service {self.code} arrived in time") from None
+        while not self.ready and not self._buffer:
+            if self.failure is not None:
+                raise self.failure
+            if self.is_ended:
+                return False
+            await self.wait_for_change()
+        if not self.ready:
+            total = 0
+            while self._buffer and total < HANDOVER_BYTES:
+                events, size = self._buffer.popleft()
+                self.ready.extend(events)
+                total += size
+            self._trailing_events = min(self._trailing_events, len(self._buffer))
+            self.table.flow.release(self.backlog, total)
+        return True
+
+    def discard(self) -> None:
+        self.ready.clear()
+        self._buffer.clear()
+
+    def skip(self, event: Event) -> None:
+        """Logs a gap that an application does not see because it iterates over messages only."""
+        if isinstance(event, Gap):
+            log.warning("service %d: lost %s messages (%s)", self.code, event.count or "some", event.reason)
+
+    def _emit(self, event: Status | Gap | SnapshotEnd) -> None:
+        if self._trailing_events >= MAX_UNREAD_EVENTS:
+            unread = [self._buffer.pop()[0][0] for _ in range(self._trailing_events)]
+            latest = {type(each): each for each in reversed(unread)}
+            merged = [Gap(reason=each.reason) if isinstance(each, Gap) else each for each in latest.values()]
+            self._buffer.extend(([each], 0) for each in merged)
+            self._trailing_events = len(merged)
+        self._buffer.append(([event], 0))
+        self._trailing_events += 1
+        self.changed.set()
+
+    def _set_status(self, state: State, reason: str) -> None:
+        self.status = Status(state, reason)
+        self._emit(self.status)
+
+    def _report_due_gap(self) -> None:
+        if self.position.is_gap_due:
+            self.position.is_gap_due = False
+            self._emit(HISTORY_LOST)
+
+    # ---- Messages from the dispatcher ----
+
+    def on_accepted(self, route: Route, accepted: payloads.Accepted) -> None:
+        self.joined, is_history_replaced = self.position.begin(accepted, route.sequence)
+        self._snapshot_count = 0
+        self._set_status("stale" if accepted.status == "stale" else "live", accepted.reason)
+        # In the other cases, the dispatcher follows with a GAP that has the number of lost responses (M-116).
+        if is_history_replaced or not (self.table.session and self.table.session.supports("position")):
+            self._report_due_gap()
+        if not accepted.snapshot:
+            self._emit(SnapshotEnd(0, route.sequence))
+
+    def on_run(self, run: Run) -> None:
+        if not run.flags & (SNAPSHOT | SNAPSHOT_END):
+            self._deliver(self.position.take_live(run.messages, self.joined), run)
+        elif self.line is not None and self.line.joining is self:
+            if run.flags & SNAPSHOT_END:
+                self.line.joining = None
+                self.position.end_snapshot(self.joined)
+                self._emit(SnapshotEnd(self._snapshot_count, self.joined))
+            else:
+                messages = self.position.take_snapshot(run.messages)
+                self._snapshot_count += len(messages)
+                self._deliver(messages, run)
+        if run.flags & FINAL:
+            self.finish(None)
+
+    def _deliver(self, messages: list[Message], run: Run) -> None:
+        self._report_due_gap()
+        if messages:
+            self._buffer.append((messages, run.size))
+            self._trailing_events = 0
+            self.table.flow.hold(self.backlog, run.size)
+            self.changed.set()
+
+    def on_frame(self, frame: Frame) -> None:
+        if frame.type == Type.STATUS and (status := decode(payloads.Status, frame)):
+            self._set_status("stale" if status.state == "stale" else "live", status.reason)
+        elif frame.type == Type.GAP and (gap := decode(payloads.Gap, frame)):
+            self._on_gap(gap)
+        elif frame.type == Type.POSITION and self.line is not None and self.line.joining is not self:
+            self.position.move_to(frame.route.sequence)
+        elif frame.type == Type.END and (end := decode(payloads.End, frame)):
+            self._report_due_gap()
+            is_success = end.code in ("", "COMPLETED") or (end.code == "EXITED" and end.exit == 0)
+            failure = TrunklineError(end.code, end.message, retryable=end.retryable, exit=end.exit)
+            self.finish(None if is_success else failure)
+
+    def _on_gap(self, gap: payloads.Gap) -> None:
+        if gap.request not in (0, self.id):
+            return
+        if gap.reason == "history":
+            self.position.is_gap_due = False
+        self._report_due_gap()
+        if own := self.position.own_part(gap, self.joined):
+            self._emit(own)
+
+    def on_waiting(self, reason: str) -> None:
+        super().on_waiting(reason)
+        self._set_status("waiting", reason)
+
+    def on_lost(self, reason: str) -> None:
+        if self.line is not None:
+            self.position.count = self.line.count
+        self._report_due_gap()
+        self._set_status("disconnected", reason)
+
+    async def final_response(self) -> Message:
+        """Returns the last response of the stream. A command's provider cannot mark its last line as final."""
+        last = None
+        while await self.fill():
+            while self.ready:
+                if isinstance(event := self.ready.popleft(), Message):
+                    last = event
+        if last is None:
+            raise TrunklineError("COMPLETED", f"service {self.code} ended the stream without a response")
+        return last
+
+
+class SubscriptionInfo:
+    """The properties that asyncio and blocking subscriptions share."""
+
+    def __init__(self, stream: Stream) -> None:
+        self._stream = stream
+
+    @property
+    def code(self) -> int:
+        return self._stream.code
+
+    @property
+    def status(self) -> Status:
+        """The latest status, which can be ahead of the messages that have been read."""
+        return self._stream.status
+
+    @property
+    def epoch(self) -> bytes:
+        """Identifies the stream's sequence numbering. Pass it to `After` to resume in another process."""
+        return self._stream.position.epoch
+
+
+class Subscription(SubscriptionInfo):
+    """An asynchronous iterator over the responses of a service. Leaving `async with` unsubscribes.
+
+    The iteration stops when the stream completes, and raises `TrunklineError` if the stream is refused or fails.
+    """
+
+    async def accepted(self, timeout: float | None = None) -> None:
+        """Waits until a provider has accepted the request."""
+        await self._stream.wait_accepted(check_timeout(timeout))
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Message:
+        stream = self._stream
+        while True:
+            if monotonic() > stream.turn.ends_at:
+                await stream.turn.next()
+            if not stream.ready and not await stream.fill():
+                raise StopAsyncIteration
+            # Nothing is awaited between taking a message and returning it, so a cancelled wait loses none.
+            event = stream.ready.popleft()
+            if isinstance(event, Message):
+                return event
+            stream.skip(event)
+
+    async def receive(self, timeout: float | None = None) -> Message:
+        """Returns the next message. Raises TIMEOUT, or NOT_SUBSCRIBED if the stream has completed."""
+        stream, deadline = self._stream, deadline_of(timeout)
+        if monotonic() > stream.turn.ends_at:
+            await stream.turn.next()
+        while await stream.fill(deadline):
+            if isinstance(event := stream.ready.popleft(), Message):
+                return event
+            stream.skip(event)
+        raise TrunklineError("NOT_SUBSCRIBED", "the subscription has ended")
+
+    def events(self) -> AsyncIterator[Event]:
+        """Iterates over messages, status changes, gaps and the end of the snapshot, in the order of their arrival."""
+        return _Events(self._stream)
+
+    async def close(self) -> None:
+        """Unsubscribes and discards the unread messages."""
+        self._stream.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+
+class _Events:
+    """An iterator that can be used again after a cancelled wait, unlike an asynchronous generator."""
+
+    def __init__(self, stream: Stream) -> None:
+        self._stream = stream
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Event:
+        stream = self._stream
+        if monotonic() > stream.turn.ends_at:
+            await stream.turn.next()
+        if not stream.ready and not await stream.fill():
+            raise StopAsyncIteration
+        return stream.ready.popleft()

@@ -1,0 +1,142 @@
+"""Runs blocking application code outside the event loop.
+
+These helpers use daemon threads instead of the loop's executor. The executor has only a few threads, and a handler
+that blocks in one of them would keep the process from exiting.
+"""
+
+import asyncio
+import contextlib
+import contextvars
+import inspect
+import queue
+import threading
+from collections import deque
+from collections.abc import AsyncGenerator, Callable, Generator, Iterator
+from typing import Any, TypeVar
+
+from ._errors import log
+
+T = TypeVar("T")
+
+# Number of values that a blocking generator may produce before the event loop has taken them.
+READ_AHEAD = 64
+
+
+def is_async(function: Callable[..., object]) -> bool:
+    candidates = (function, type(function).__call__)
+    return any(inspect.iscoroutinefunction(each) or inspect.isasyncgenfunction(each) for each in candidates)
+
+
+def post(loop: asyncio.AbstractEventLoop, callback: Callable[..., object], *args: object) -> None:
+    """Schedules a callback from another thread, unless the loop has been closed."""
+    with contextlib.suppress(RuntimeError):
+        loop.call_soon_threadsafe(callback, *args)
+
+
+class Worker:
+    """A thread that runs one job at a time. It starts with the first job, and ends after `close`."""
+
+    def __init__(self, on_exit: Callable[[], object] | None = None) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._jobs: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+        self._on_exit = on_exit
+        self._is_started = False
+
+    def close(self) -> None:
+        self._jobs.put(None)
+        if not self._is_started and self._on_exit is not None:
+            self._on_exit()
+
+    def _submit(self, job: Callable[[], None]) -> None:
+        if not self._is_started:
+            run = contextvars.copy_context().run
+            threading.Thread(target=run, args=(self._run,), name="trunkline-handler", daemon=True).start()
+            self._is_started = True
+        self._jobs.put(job)
+
+    def _run(self) -> None:
+        while (job := self._jobs.get()) is not None:
+            job()
+        if self._on_exit is not None:
+            post(self._loop, self._on_exit)
+
+    async def call(self, function: Callable[[], T]) -> T:
+        # An exception travels as a value, because a future rejects StopIteration.
+        done: asyncio.Future[tuple[Any, BaseException | None]] = self._loop.create_future()
+
+        def finish(result: object, error: BaseException | None) -> None:
+            if not done.done():
+                done.set_result((result, error))
+
+        def job() -> None:
+            try:
+                post(self._loop, finish, function(), None)
+            except BaseException as error:
+                post(self._loop, finish, None, _as_exception(error))
+
+        self._submit(job)
+        result: T
+        result, error = await done
+        if error is not None:
+            raise error
+        return result
+
+    async def iterate(self, values: Iterator[object], convert: Callable[[object], T]) -> AsyncGenerator[T, None]:
+        """Yields the converted values of a blocking iterator. A generator is closed at its next `yield` if need be."""
+        ready: deque[T] = deque()
+        room = threading.Semaphore(READ_AHEAD)
+        stopped = threading.Event()
+        changed = asyncio.Event()
+
+        def pump() -> None:
+            try:
+                for value in values:
+                    ready.append(convert(value))
+                    if len(ready) == 1:
+                        post(self._loop, changed.set)
+                    room.acquire()
+                    if stopped.is_set():
+                        break
+            finally:
+                if isinstance(values, Generator):
+                    values.close()
+
+        def pump_and_log() -> None:
+            try:
+                pump()
+            except Exception:
+                if not stopped.is_set():
+                    raise
+                log.exception("a generator failed after its stream had ended")
+
+        pumping = asyncio.create_task(self.call(pump_and_log))
+        pumping.add_done_callback(lambda _: changed.set())
+        try:
+            while ready or not pumping.done():
+                if ready:
+                    yield ready.popleft()
+                    room.release()
+                else:
+                    await changed.wait()
+                    changed.clear()
+            pumping.result()
+        finally:
+            stopped.set()
+            room.release()
+            if not pumping.cancel() and not pumping.cancelled():
+                pumping.exception()
+
+
+def _as_exception(error: BaseException) -> Exception:
+    """Wraps SystemExit and similar exceptions, which would stop the event loop."""
+    if isinstance(error, Exception):
+        return error
+    wrapped = RuntimeError(f"the handler raised {error!r}")
+    wrapped.__cause__ = error
+    return wrapped
+
+
+async def call_anywhere(function: Callable[[], object], worker: Worker | None) -> object:
+    """Calls a function in the worker, or without one in the event loop, and awaits its result if that is awaitable."""
+    result = function() if worker is None else await worker.call(function)
+    return await result if inspect.isawaitable(result) else result

@@ -1,0 +1,322 @@
+"""The blocking API. It has the same names as the asyncio API, and a client can be shared between threads."""
+
+import atexit
+import contextlib
+import inspect
+import os
+from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
+from typing import Self, Unpack
+
+from . import _client
+from ._connection import ConnectOptions
+from ._consuming import DeliveredMessage, check_handler, log_failure, run_handlers
+from ._deliveries import ConsumeOptions, Deliveries, Delivery, extend_settlement, nack_settlement
+from ._errors import TrunklineError, check_timeout
+from ._loop_thread import LoopStoppedError, LoopThread
+from ._messages import Event, Message
+from ._publishing import DEFAULT_TIMEOUT, PublishOptions
+from ._requests import Reader
+from ._settlements import ACK, Settlement
+from ._subscribing import Stream, SubscribeOptions, SubscriptionInfo, deadline_of
+from ._threads import is_async
+
+__all__ = ["Client", "Consumer", "QueueMessage", "Subscription", "connect"]
+
+
+def _close(loop: LoopThread, reader: Reader) -> None:
+    if os.getpid() == loop.pid:
+        with contextlib.suppress(LoopStoppedError):
+            loop.call(reader.close)
+
+
+class Subscription(SubscriptionInfo):
+    """An iterator over the responses of a service. Leaving `with` unsubscribes.
+
+    The iteration stops when the stream completes, and raises `TrunklineError` if the stream is refused or fails.
+    """
+
+    def __init__(self, loop: LoopThread, stream: Stream) -> None:
+        super().__init__(stream)
+        self._loop = loop
+
+    def accepted(self, timeout: float | None = None) -> None:
+        """Waits until a provider has accepted the request."""
+        self._loop.wait(lambda: self._stream.wait_accepted(check_timeout(timeout)))
+
+    def _next_event(self, deadline: float | None = None) -> Event | None:
+        # Events cross to this thread in batches, because one crossing takes as long as receiving 40 messages.
+        while True:
+            try:
+                return self._stream.ready.popleft()
+            except IndexError:
+                pass
+            if not self._fill(deadline):
+                return None
+
+    def _fill(self, deadline: float | None) -> bool:
+        try:
+            return self._loop.wait(lambda: self._stream.fill(deadline))
+        except LoopStoppedError:
+            return False
+
+    def _next_message(self, deadline: float | None) -> Message | None:
+        while (event := self._next_event(deadline)) is not None:
+            if isinstance(event, Message):
+                return event
+            self._stream.skip(event)
+        return None
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Message:
+        if (message := self._next_message(None)) is None:
+            raise StopIteration
+        return message
+
+    def receive(self, timeout: float | None = None) -> Message:
+        """Returns the next message. Raises TIMEOUT, or NOT_SUBSCRIBED if the stream has completed."""
+        if (message := self._next_message(deadline_of(timeout))) is None:
+            raise TrunklineError("NOT_SUBSCRIBED", "the subscription has ended")
+        return message
+
+    def events(self) -> Iterator[Event]:
+        """Iterates over messages, status changes, gaps and the end of the snapshot, in the order of their arrival."""
+        return iter(self._next_event, None)
+
+    def close(self) -> None:
+        """Unsubscribes and discards the unread messages."""
+        _close(self._loop, self._stream)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class QueueMessage(DeliveredMessage):
+    """A message from a queue. It is redelivered unless it is acknowledged.
+
+    The methods raise NOT_HELD if the message has returned to the queue or is already settled, and DISCONNECTED if the
+    session ends before the dispatcher has replied.
+    """
+
+    __slots__ = ("_loop",)
+
+    def __init__(self, loop: LoopThread, source: Deliveries, delivery: Delivery) -> None:
+        super().__init__(source, delivery)
+        self._loop = loop
+
+    def _settle(self, settlement: Settlement) -> None:
+        self._loop.wait(lambda: self._source.settle(self._delivery, settlement))
+
+    def ack(self) -> None:
+        """Acknowledges the message, and waits until the acknowledgement is stored."""
+        self._settle(ACK)
+
+    def nack(self, *, delay: float | None = None, reason: str = "") -> None:
+        """Rejects the message. It is redelivered after `delay` seconds, by default as the queue's `retry` specifies."""
+        self._settle(nack_settlement(delay, reason))
+
+    def extend(self, seconds: float | None = None) -> None:
+        """Restarts the acknowledgement timeout, by default with the queue's `ackTimeout`."""
+        self._settle(extend_settlement("seconds", seconds))
+
+
+class Consumer:
+    """Reads a queue with `run` or with `for`. Leaving `with` returns the unsettled messages to the group.
+
+    A loop must call `ack` or `nack` on each message.
+    """
+
+    def __init__(self, loop: LoopThread, source: Deliveries) -> None:
+        self._loop = loop
+        self._source = source
+
+    @property
+    def code(self) -> int:
+        return self._source.code
+
+    def accepted(self, timeout: float | None = None) -> None:
+        """Waits until the dispatcher has accepted the consumer and stored its group."""
+        self._loop.wait(lambda: self._source.wait_accepted(check_timeout(timeout)))
+
+    def run(self, handler: Callable[[QueueMessage], object]) -> None:
+        """Calls `handler` for each message until the consumer is stopped or closed.
+
+        A return acknowledges the message, and an exception rejects it. The handler runs in the calling thread, unless
+        `concurrency` is greater than 1.
+        """
+        loop, source = self._loop, self._source
+
+        def handle(delivery: Delivery) -> None:
+            _call_blocking(handler, QueueMessage(loop, source, delivery))
+
+        try:
+            _check_blocking(handler)
+            if source.concurrency > 1:
+                with contextlib.suppress(LoopStoppedError):
+                    loop.wait(lambda: run_handlers(source, handle, in_loop=False))
+                return
+            while (delivery := self._take()) is not None:
+                try:
+                    handle(delivery)
+                except Exception as error:
+                    log_failure(source, delivery, error)
+                    loop.post(source.conclude, delivery, error)
+                else:
+                    loop.post(source.conclude, delivery, None)
+        finally:
+            self.close()
+
+    def stop(self) -> None:
+        """Starts a graceful shutdown: no further message is delivered, and those in progress can still be settled.
+
+        Any thread or signal handler may call this method.
+        """
+        self._loop.post(self._source.stop)
+
+    def _take(self) -> Delivery | None:
+        try:
+            return self._loop.wait(self._source.take)
+        except LoopStoppedError:
+            return None
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> QueueMessage:
+        if (delivery := self._take()) is None:
+            raise StopIteration
+        return QueueMessage(self._loop, self._source, delivery)
+
+    def close(self) -> None:
+        """Sends the pending acknowledgements, and returns all other messages to the group."""
+        _close(self._loop, self._source)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+_ASYNC_HANDLER = "the blocking API needs a plain function as the handler: use trunkline.connect for an async function"
+
+
+def _check_blocking(handler: Callable[..., object]) -> None:
+    check_handler(handler)
+    if is_async(handler):
+        raise TrunklineError("OPTION_INVALID", _ASYNC_HANDLER)
+
+
+def _call_blocking(handler: Callable[[QueueMessage], object], message: QueueMessage) -> None:
+    if inspect.isawaitable(handler(message)):
+        raise TrunklineError("OPTION_INVALID", _ASYNC_HANDLER)
+
+
+class Client:
+    """A connection that subscribes, provides, publishes and consumes. Create one with `trunkline.sync.connect`."""
+
+    def __init__(self, loop: LoopThread, client: _client.Client) -> None:
+        self._loop = loop
+        self._client = client
+        # Sends the last acknowledgements and BYE if the program exits without closing the client.
+        atexit.register(self.close)
+
+    @property
+    def address(self) -> str | None:
+        """The address of the current session, or `None` while the client is disconnected."""
+        return self._client.address
+
+    def subscribe(self, code: int, params: object = None, **options: Unpack[SubscribeOptions]) -> Subscription:
+        """Subscribes to a service. Subscriptions with equal `code` and `params` share one stream at the provider."""
+        return Subscription(self._loop, self._loop.call(lambda: self._client._open_stream(code, params, options)))
+
+    def request(
+        self, code: int, params: object = None, *, timeout: float | None = _client.DEFAULT_REQUEST_TIMEOUT
+    ) -> Message:
+        """Returns the final response of a service. Raises TIMEOUT after `timeout` seconds."""
+        return self._loop.wait(lambda: self._client.request(code, params, timeout=timeout))
+
+    def provide(self, code: int | range, *, raw: bool = False) -> Callable[[_client.Function], _client.Function]:
+        """Returns a decorator that registers the handler of a service code, or of a range of codes.
+
+        The handler runs in a thread, once for each distinct request. A generator yields a stream of responses, and any
+        other function returns one response. The params arrive as keyword arguments, or with `raw` as one `Request`.
+        """
+        register = self._client.provide(code, raw=raw)
+        return lambda function: self._loop.call(lambda: register(function))
+
+    def withdraw(self, code: int | range) -> None:
+        """Removes the handler that was registered for `code`. Its streams move to another provider or become stale."""
+        self._loop.call(lambda: self._client.withdraw(code))
+
+    def publish(
+        self, code: int, body: object, *, timeout: float | None = DEFAULT_TIMEOUT, **options: Unpack[PublishOptions]
+    ) -> int:
+        """Stores a message in a queue, and returns its sequence number.
+
+        The message is resent after a reconnect and stored once. A call that times out may have stored it.
+        """
+        return self._loop.wait(lambda: self._client.publish(code, body, timeout=timeout, **options))
+
+    def publish_many(
+        self, code: int, messages: Iterable[object], *, timeout: float | None = DEFAULT_TIMEOUT
+    ) -> list[int]:
+        """Stores bodies or `Publication` objects in order, and returns their sequence numbers.
+
+        Raises `PublishManyError` if any message is not confirmed.
+        """
+        # An iterator may block or use this client, so it runs in the calling thread.
+        items = messages if isinstance(messages, Sized) else list(messages)
+        return self._loop.wait(lambda: self._client.publish_many(code, items, timeout=timeout))
+
+    def consumer(self, code: int, **options: Unpack[ConsumeOptions]) -> Consumer:
+        """Opens a consumer of a queue, for explicit acknowledgements or a graceful shutdown."""
+        return Consumer(self._loop, self._loop.call(lambda: self._client._open_deliveries(code, options)))
+
+    def consume(self, code: int, handler: Callable[[QueueMessage], object], **options: Unpack[ConsumeOptions]) -> None:
+        """Calls `handler` for each message of a queue, until Ctrl-C or until the client is closed.
+
+        A return acknowledges the message, and an exception rejects it.
+        """
+        _check_blocking(handler)
+        self.consumer(code, **options).run(handler)
+
+    def serve_forever(self) -> None:
+        """Waits until the client is closed. Raises the error if the dispatcher ends the client for good."""
+        with contextlib.suppress(LoopStoppedError):
+            self._loop.wait(self._client.serve_forever)
+
+    def close(self) -> None:
+        """Ends all subscriptions, consumers and handlers, and disconnects."""
+        if os.getpid() != self._loop.pid:
+            return
+        self._loop.check_caller()
+        atexit.unregister(self.close)
+        try:
+            with contextlib.suppress(LoopStoppedError):
+                self._loop.wait(self._client.close)
+        finally:
+            self._loop.stop()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+def connect(address: str | Sequence[str], **options: Unpack[ConnectOptions]) -> Client:
+    """Connects to a dispatcher, or to the first of several addresses that answers, and waits for the session.
+
+    An address has the form `tcp://HOST:PORT`, `ipc://PATH`, `ws://HOST:PORT/PATH` or `wss://HOST:PORT/PATH`.
+    """
+    loop = LoopThread()
+    try:
+        return Client(loop, loop.wait(lambda: _client.connect(address, **options)))
+    except BaseException:
+        loop.stop()
+        raise

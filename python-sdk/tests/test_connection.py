@@ -1,0 +1,142 @@
+"""Transports, addresses, tokens and reconnection."""
+
+import asyncio
+import socket
+import ssl
+
+import pytest
+from support import LOSSLESS, PLAIN, REPOSITORY, in_loop, until
+
+import trunkline
+from trunkline import Gap, TrunklineError
+
+TLS = REPOSITORY / "test/fixtures/tls"
+
+
+@pytest.fixture
+def refusing_address():
+    """An address whose port is reserved but does not listen."""
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        yield f"tcp://127.0.0.1:{reserved.getsockname()[1]}"
+
+
+@in_loop
+async def test_every_transport_carries_large_messages_both_ways(start_dispatcher, tmp_path_factory):
+    secure = {"address": "wss://127.0.0.1:0", "certificateFile": str(TLS / "one.pem"), "keyFile": str(TLS / "one.key")}
+    ipc = f"ipc://{tmp_path_factory.mktemp('ipc')}/s"
+    dispatcher = start_dispatcher(listen=["tcp://127.0.0.1:0", ipc, "ws://127.0.0.1:0", secure])
+    addresses = {each.partition(":")[0]: each.removesuffix("/trunkline") for each in dispatcher.addresses}
+    assert addresses.keys() == {"tcp", "ipc", "ws", "wss"}
+    body = bytes(range(256)) * 20_000
+    for code, address in enumerate(addresses.values(), LOSSLESS):
+        async with trunkline.connect(address, ssl=ssl.create_default_context(cafile=TLS / "one.pem")) as client:
+            client.provide(code)(lambda: iter([body, b"", body]))
+            assert [each.body == body async for each in client.subscribe(code)] == [True, False, True]
+    with pytest.raises(TrunklineError, match="HANDSHAKE_REFUSED: the certificate is not trusted"):
+        await trunkline.connect(addresses["wss"])
+
+
+@pytest.mark.parametrize("scheme", ["tcp", "ws"])
+@in_loop
+async def test_a_subscription_and_its_provider_continue_after_a_restart(start_dispatcher, scheme):
+    dispatcher = start_dispatcher(listen=[f"{scheme}://127.0.0.1:0"])
+    starts = []
+    async with trunkline.connect(dispatcher.address) as client:
+
+        @client.provide(PLAIN)
+        async def feed():
+            starts.append(None)
+            yield len(starts)
+            await asyncio.Event().wait()
+
+        subscription = client.subscribe(PLAIN)
+        assert (await subscription.receive()).json() == 1
+        dispatcher.restart()
+        events = []
+        async for event in subscription.events():
+            if isinstance(event, trunkline.Message):
+                break
+            events.append(event)
+        assert (event.json(), events[0].state, events.count(Gap(reason="history lost"))) == (2, "disconnected", 1)
+
+
+@in_loop
+async def test_an_unreachable_address_is_skipped(address, refusing_address):
+    async with trunkline.connect([refusing_address, address.upper() + "\r\n"]) as client:
+        assert client.address == address
+
+
+@in_loop
+async def test_the_wait_for_a_dispatcher_is_explained(refusing_address, caplog):
+    with pytest.raises(TimeoutError, match=f"no dispatcher at {refusing_address}"):
+        await trunkline.connect(refusing_address, timeout=0.05)
+    connecting = asyncio.ensure_future(trunkline.connect(refusing_address))
+    await until(lambda: "(connection refused); still trying" in caplog.text)
+    connecting.cancel()
+    await asyncio.wait([connecting])
+    assert [each for each in asyncio.all_tasks() if each.get_name().startswith("trunkline")] == []
+
+
+@in_loop
+async def test_a_dispatcher_that_requires_curve_is_reported():
+    async def greet(reader, writer):
+        writer.write((b"\xff" + bytes(8) + b"\x7f\x03\x01CURVE").ljust(64, b"\0"))
+        await reader.readexactly(64)
+        writer.close()
+
+    async with await asyncio.start_server(greet, "127.0.0.1", 0) as server:
+        with pytest.raises(TrunklineError, match=r"HANDSHAKE_REFUSED: .* use a wss:// address"):
+            await trunkline.connect(f"tcp://127.0.0.1:{server.sockets[0].getsockname()[1]}")
+
+
+@pytest.mark.parametrize(
+    "address",
+    [
+        "",
+        "127.0.0.1:7400",
+        "http://a:1",
+        "tcp://a",
+        "tcp://*:1",
+        "tcp://a:99999",
+        "tcp://a:1/x",
+        "ws://a/?token=x",
+        [],
+        7,
+    ],
+)
+def test_an_invalid_address_is_rejected(address):
+    with pytest.raises(TrunklineError, match="ADDRESS_INVALID"):
+        trunkline.connect(address)
+
+
+@in_loop
+async def test_tokens_and_token_functions(start_dispatcher):
+    token = "a-token-that-is-long-enough-for-the-dispatcher"
+    address = start_dispatcher(tokens=[token]).address
+    with pytest.raises(TrunklineError, match="UNAUTHENTICATED"):
+        await trunkline.connect(address, token="wrong")
+    outcomes = [token, None, OSError("the identity provider is down")]
+
+    def flaky():
+        if isinstance(outcome := outcomes.pop(), Exception):
+            raise outcome
+        return outcome
+
+    async def fetch():
+        return token
+
+    for given in (token, flaky, fetch):
+        async with trunkline.connect(address, token=given) as client:
+            assert client.address == address
+
+
+@in_loop
+async def test_a_kicked_client_raises_in_its_loops(address, n):
+    async with trunkline.connect(address) as operator, trunkline.connect(address) as client:
+        subscription = client.subscribe(PLAIN + n)
+        me = (await client.request(0, {"show": "me"})).json()
+        await operator.request(0, {"do": "kick", "session": me["session"]})
+        for call in (subscription.receive, client.serve_forever, lambda: client.request(PLAIN + n)):
+            with pytest.raises(TrunklineError, match="KICKED"):
+                await call()

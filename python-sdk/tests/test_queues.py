@@ -1,0 +1,149 @@
+"""Publishers and consumers in the asyncio API."""
+
+import asyncio
+import threading
+from datetime import UTC, datetime
+
+import pytest
+from support import IMPATIENT_QUEUE, QUEUE, in_loop, until
+
+import trunkline
+from trunkline import Publication, PublishManyError, TrunklineError
+
+
+@in_loop
+async def test_a_message_keeps_its_metadata_and_its_id_is_stored_once(address, n):
+    async with trunkline.connect(address) as client, client.consumer(QUEUE + n, group="g") as consumer:
+        options = {
+            "key": "k",
+            "attrs": {"a": 1.5},
+            "content_type": "text/plain",
+            "id": "one",
+            "ttl": 600,
+            "delay": 0.01,
+        }
+        assert [await client.publish(QUEUE + n, "text", **options) for _ in range(2)] == [1, 1]
+        message = await anext(consumer)
+        assert (message.text(), message.key, message.attrs, message.id) == ("text", "k", {"a": 1.5}, "one")
+        assert (message.content_type, message.deliveries, message.redelivered) == ("text/plain", 1, False)
+        assert abs((datetime.now(UTC) - message.published_at).total_seconds()) < 600
+        await message.extend(5)
+        await message.nack(delay=0, reason="later")
+        again = await anext(consumer)
+        assert (again.sequence, again.deliveries, again.redelivered) == (1, 2, True)
+        await again.ack()
+        for settled in (message, again):
+            with pytest.raises(TrunklineError, match="NOT_HELD"):
+                await settled.ack()
+
+
+@in_loop
+async def test_publish_many_waits_for_capacity_and_keeps_the_order(address, n, monkeypatch):
+    monkeypatch.setattr("trunkline._publishing.MAX_UNCONFIRMED", 50)
+    async with trunkline.connect(address) as client:
+        many, last = await asyncio.gather(client.publish_many(QUEUE + n, range(500)), client.publish(QUEUE + n, "last"))
+        assert (many, last) == (list(range(1, 501)), 501)
+
+
+@in_loop
+async def test_publish_many_reports_each_result(start_dispatcher):
+    async with trunkline.connect(start_dispatcher(session={"maxMessage": 100_000}).address) as client:
+        with pytest.raises(PublishManyError, match="MESSAGE_TOO_LARGE: 1 of 3") as raised:
+            await client.publish_many(QUEUE, ["a", bytes(100_000), Publication("c", key="k")])
+        assert raised.value.results[::2] == [1, 2]
+        with pytest.raises(TrunklineError, match="UNKNOWN_SERVICE"):
+            await client.publish(99, "a")
+
+
+@in_loop
+async def test_a_publish_that_times_out_or_is_cancelled_while_disconnected_is_never_sent(start_dispatcher):
+    dispatcher = start_dispatcher()
+    async with trunkline.connect(dispatcher.address) as client:
+        dispatcher.kill()
+        await until(lambda: client.address is None)
+        with pytest.raises(TimeoutError, match="was not sent"):
+            await client.publish(QUEUE, "late", timeout=0.01)
+        cancelled, kept = (asyncio.ensure_future(client.publish(QUEUE, body)) for body in ("cancelled", "kept"))
+        await asyncio.sleep(0)
+        cancelled.cancel()
+        dispatcher.start()
+        assert await kept == 1
+        dispatcher.kill()
+        pending = asyncio.ensure_future(client.publish(QUEUE, "pending"))
+        await asyncio.sleep(0)
+    with pytest.raises(TrunklineError, match="DISCONNECTED"):
+        await pending
+
+
+@in_loop
+async def test_a_handler_that_raises_gets_the_message_again(address, n):
+    async def handle(message):
+        seen.append(message.deliveries)
+        if message.deliveries < 3:
+            raise ValueError("not yet") if message.deliveries == 1 else asyncio.CancelledError()
+        consumer.stop()
+
+    seen = []
+    async with trunkline.connect(address) as client:
+        await client.publish(QUEUE + n, "job")
+        consumer = client.consumer(QUEUE + n, group="g")
+        await consumer.run(handle)
+    assert seen == [1, 2, 3]
+
+
+@in_loop
+async def test_stop_lets_blocking_handlers_finish_and_returns_the_rest(address, n):
+    started, finish = threading.Semaphore(0), threading.Event()
+
+    def handle(message):
+        started.release()
+        finish.wait()
+
+    async with trunkline.connect(address) as client:
+        await client.publish_many(QUEUE + n, range(30))
+        consumer = client.consumer(QUEUE + n, group="g", concurrency=20)
+        running = asyncio.ensure_future(consumer.run(handle))
+        for _ in range(20):
+            await until(lambda: started.acquire(blocking=False))
+        consumer.stop()
+        finish.set()
+        await running
+        message = await anext(client.consumer(QUEUE + n, group="g"))
+        assert (message.sequence, message.deliveries) == (21, 1)
+
+
+@in_loop
+async def test_ack_timeout_replaces_the_timeout_of_the_queue(address):
+    async with trunkline.connect(address) as client:
+        patient = client.consumer(IMPATIENT_QUEUE, group="patient", ack_timeout=600)
+        await client.publish(IMPATIENT_QUEUE, "job")
+        extended = await anext(patient)
+        default = client.consumer(IMPATIENT_QUEUE, group="default")
+        expired = await anext(default)
+        assert (await anext(default)).redelivered
+        with pytest.raises(TrunklineError, match="NOT_HELD"):
+            await expired.ack()
+        await extended.ack()
+
+
+@in_loop
+async def test_a_consumer_without_a_group_resumes_without_duplicates(start_dispatcher):
+    dispatcher = start_dispatcher()
+    async with trunkline.connect(dispatcher.address) as client, client.consumer(QUEUE) as consumer:
+        await consumer.accepted()
+        await client.publish_many(QUEUE, ["a", "b", "c"])
+        _, second, _ = [await anext(consumer) for _ in range(3)]
+        await second.ack()
+        dispatcher.restart()
+        await client.publish(QUEUE, "d")
+        assert [(await anext(consumer)).sequence for _ in range(3)] == [1, 3, 4]
+
+
+@in_loop
+async def test_a_generator_is_not_accepted_as_a_handler(address, n):
+    async def generator(message):
+        yield message
+
+    async with trunkline.connect(address) as client:
+        with pytest.raises(TrunklineError, match="must not be a generator"):
+            await client.consume(QUEUE + n, generator)

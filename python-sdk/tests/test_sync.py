@@ -1,0 +1,169 @@
+"""The blocking API."""
+
+import inspect
+import itertools
+import signal
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from support import LOSSLESS, PATIENCE, PLAIN, QUEUE, python, wait_until
+
+import trunkline
+from trunkline import Message, Stale, Status, TrunklineError, sync
+
+
+@pytest.mark.parametrize("name", ["Client", "Subscription", "Consumer", "QueueMessage"])
+def test_both_apis_have_the_same_members_and_parameters(name):
+    def members(kind):
+        public = inspect.getmembers(kind)
+        return {
+            member: [(each.name, each.default) for each in inspect.signature(value).parameters.values()]
+            if callable(value)
+            else None
+            for member, value in public
+            if not member.startswith("_")
+        }
+
+    assert members(getattr(sync, name)) == members(getattr(trunkline, name))
+
+
+def test_a_generator_streams_in_order_and_is_closed_when_the_subscriber_leaves(address, n):
+    closed = threading.Event()
+    with sync.connect(address) as client:
+
+        @client.provide(LOSSLESS + n)
+        def count(first: int):
+            try:
+                yield from itertools.count(first)
+            finally:
+                closed.set()
+
+        with client.subscribe(LOSSLESS + n, {"first": 5}) as numbers:
+            assert [each.json() for each in itertools.islice(numbers, 5000)] == list(range(5, 5005))
+        assert list(numbers) == []
+        assert closed.wait(PATIENCE)
+
+
+def test_events_and_errors_reach_the_calling_thread(address, n):
+    with sync.connect(address) as client:
+        subscription = client.subscribe(PLAIN + n)
+        with pytest.raises(TimeoutError):
+            subscription.receive(timeout=0)
+
+        @client.provide(PLAIN + n)
+        def feed():
+            yield 1
+            yield Stale("down")
+            raise TrunklineError("REFUSED", "gone")
+
+        events = []
+        with pytest.raises(TrunklineError, match="REFUSED: gone"):
+            events.extend(subscription.events())
+        assert isinstance(events[-2], Message)
+        assert events[-1] == Status("stale", "down")
+
+
+def test_threads_and_handlers_share_a_client(address, n):
+    with sync.connect(address) as client, ThreadPoolExecutor(8) as pool:
+        client.provide(PLAIN + n)(lambda body: client.publish(QUEUE + n, body))
+        answers = pool.map(lambda body: client.request(PLAIN + n, {"body": body}).json(), range(40))
+        assert sorted(answers) == list(range(1, 41))
+
+
+@pytest.mark.parametrize("concurrency", [1, 4])
+def test_consume_acknowledges_returns_and_retries_exceptions(address, n, concurrency):
+    done, threads = [], set()
+
+    def handle(message):
+        threads.add(threading.current_thread())
+        if message.sequence == 3 and not message.redelivered:
+            raise ValueError("once more")
+        if message.sequence == 4:
+            message.ack()
+        done.append(message.json())
+        if len(done) == 20:
+            consumer.stop()
+
+    with sync.connect(address) as client:
+        client.publish_many(QUEUE + n, (number for number in range(20)))
+        consumer = client.consumer(QUEUE + n, group="g", concurrency=concurrency)
+        consumer.run(handle)
+        assert sorted(done) == list(range(20))
+        assert (threads == {threading.current_thread()}) == (concurrency == 1)
+        client.publish(QUEUE + n, "new")
+        assert next(client.consumer(QUEUE + n, group="g")).text() == "new"
+
+
+def test_an_async_consumer_handler_is_rejected(address, n):
+    async def handle(message):
+        pass
+
+    with sync.connect(address) as client, pytest.raises(TrunklineError, match="needs a plain function"):
+        client.consume(QUEUE + n, handle)
+
+
+def test_closing_from_another_thread_ends_loops_and_the_thread_of_the_client(address, n):
+    client = sync.connect(address)
+    with ThreadPoolExecutor() as pool:
+        loops = [pool.submit(list, each) for each in (client.subscribe(PLAIN + n), client.consumer(QUEUE + n))]
+        serving = pool.submit(client.serve_forever)
+        client.close()
+        assert [each.result() for each in (*loops, serving)] == [[], [], None]
+    with pytest.raises(TrunklineError, match="CLOSED"):
+        client.request(PLAIN + n)
+    wait_until(lambda: all(each.name != "trunkline" for each in threading.enumerate()))
+
+
+BLOCKED_WORKERS = {
+    "blocking": "with trunkline.sync.connect(address) as client: client.consume(queue, handle, group='g')",
+    "threads": "trunkline.sync.connect(address).consume(queue, handle, group='g', concurrency=2)",
+    "asyncio": """
+async def main():
+    async with trunkline.connect(address) as client:
+        await client.consume(queue, handle, group='g')
+asyncio.run(main())""",
+}
+
+
+@pytest.mark.parametrize("kind", BLOCKED_WORKERS)
+def test_ctrl_c_stops_a_blocked_worker_and_returns_its_message(address, n, kind):
+    start = """
+import asyncio, signal, sys, time, trunkline
+signal.signal(signal.SIGINT, signal.default_int_handler)
+address, queue = sys.argv[1], int(sys.argv[2])
+def handle(message):
+    print("started")
+    while True: time.sleep(0.05)
+"""
+    with sync.connect(address) as client, python(start + BLOCKED_WORKERS[kind], address, QUEUE + n) as worker:
+        try:
+            client.publish(QUEUE + n, "job")
+            assert worker.stdout.readline() == "started\n"
+            worker.send_signal(signal.SIGINT)
+            _, errors = worker.communicate(timeout=PATIENCE)
+        finally:
+            worker.kill()
+        assert errors.endswith("KeyboardInterrupt\n")
+        assert "Warning" not in errors and "never retrieved" not in errors
+        assert next(client.consumer(QUEUE + n, group="g")).redelivered
+
+
+def test_a_forked_child_cannot_use_or_disturb_the_client_of_its_parent(address):
+    source = """
+import os, sys, trunkline
+with trunkline.sync.connect(sys.argv[1]) as client:
+    session = client.request(0, {"show": "me"}).json()["session"]
+    if os.fork() == 0:
+        try:
+            client.request(0, {"show": "me"})
+        except trunkline.TrunklineError as error:
+            print(error.code)
+        with trunkline.sync.connect(sys.argv[1]) as own:
+            print(own.request(0, {"show": "me"}).json()["session"] != session)
+        sys.exit()
+    os.wait()
+    print(client.request(0, {"show": "me"}).json()["session"] == session)
+"""
+    with python(source, address) as program:
+        assert program.communicate(timeout=PATIENCE)[0].split() == ["STATE_INVALID", "True", "True"]
