@@ -93,3 +93,15 @@ export async function tick({ count, size, everyMs }) {
     await pause(everyMs);
   }
 }
+
+/** Provides a service whose streams send `count` responses of `size` bytes, as given in their params, and then end. */
+export async function provideCounted({ url, code }) {
+  provider = await connect(url);
+  provider.provide(code, async (subscription) => {
+    const { count, size } = subscription.params;
+    const body = new Uint8Array(size);
+    const options = { key: 'ACME' };
+    for (let sent = 0; sent < count; sent++) while (!subscription.respond(body, options)) await subscription.drained();
+    subscription.end();
+  });
+}
