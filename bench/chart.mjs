@@ -15,6 +15,7 @@ const colors = {
   views: '#6fb59c',
   limit: '#9aa5b1',
   nats: '#3a78c2',
+  'nats-c': '#1f4e86',
   redis: '#c0392b',
   mosquitto: '#8e5aa8',
   rabbitmq: '#e67e22',
@@ -37,7 +38,7 @@ const sections = [
   { title: 'Deliveries per second (longer is better)', includes: (row) => row.unit === 'deliveries/s' },
   {
     title: 'Latency, median and 99th percentile, µs (shorter is better, logarithmic)',
-    includes: (row) => row.unit === 'µs' && /^(latency|queue-live)/.test(row.name),
+    includes: (row) => row.unit === 'µs' && /^(latency|cold-latency|queue-live)/.test(row.name),
     logarithmic: true,
   },
 ];

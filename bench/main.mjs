@@ -9,7 +9,7 @@ import { evaluate, rowText, summary, systemsWithoutMessages } from './lib/report
 import { loadSystem, systemNames } from './lib/system.mjs';
 
 const live = ['throughput', 'latency', 'filters', 'storm', 'idle', 'slow', 'recovery', 'access', 'watched', 'sse'];
-const files = [...live, 'python', 'queues', 'amqp', 'many-queues', 'nodes', 'replicated'];
+const files = [...live, 'startup', 'python', 'queues', 'amqp', 'many-queues', 'nodes', 'replicated'];
 /** Minimum share of CPU steal time that is mentioned in the report. */
 const MIN_REPORTED_STEAL = 0.002;
 const systemsOf = {
@@ -49,9 +49,11 @@ async function available({ group, peers }) {
     const system = await loaders[group](name);
     try {
       const server = system.version();
-      if (system.client in ownClients) installOnDemand(new URL('.', import.meta.url));
+      if ((system.setupClient ?? system.client) in ownClients) installOnDemand(new URL('.', import.meta.url));
       versions[name] = { server, client: clientText(system.client) };
       systems.set(name, system);
+      const warning = system.warning?.(server);
+      if (warning !== undefined && !notes.includes(warning)) notes.push(warning);
       if (system.guarantee !== undefined) notes.push(`${system.title}: a confirmed message is ${system.guarantee}`);
     } catch (error) {
       if (!(error instanceof NotInstalledError)) throw error;

@@ -3,12 +3,14 @@
 import { AmqpSetup } from './lib/amqp-setup.mjs';
 import { amqpSystemNames, loadAmqpSystem } from './lib/amqp-system.mjs';
 import { ProcessGroup } from './lib/process-group.mjs';
-import { runCleanly } from './lib/processes.mjs';
+import { NotInstalledError, runCleanly } from './lib/processes.mjs';
 import { QueueSetup } from './lib/queue-setup.mjs';
 import { loadQueueSystem, queueSystemNames } from './lib/queue-system.mjs';
+import { SseSetup } from './lib/sse-setup.mjs';
 import { StreamSetup } from './lib/stream-setup.mjs';
 import { loadSystem, systemNames } from './lib/system.mjs';
 import idle from './scenarios/idle.mjs';
+import sse from './scenarios/sse.mjs';
 import { IDLE } from './systems/trunkline.mjs';
 
 const SIZE = 100;
@@ -35,17 +37,36 @@ async function withSetup(opening, action) {
   }
 }
 
+const isMeasuredIn = (scenarios, system) => scenarios.some(({ systems }) => systems.includes(system.name));
+
+async function checkLive(system) {
+  if (system.start !== undefined) await checkStreams(system);
+  if (isMeasuredIn(idle, system)) await checkIdle(system);
+  if (isMeasuredIn(sse, system)) await checkEvents(system);
+}
+
 async function checkStreams(system) {
   const shape = { senders: 1, receivers: 1, size: SIZE };
   const window = { warmMs: 0, ms: WINDOW_MS };
   await withSetup(StreamSetup.open(system, shape), (setup) =>
     expectMessages('throughput', async () => (await setup.throughput(window)).rate),
   );
+  if (system.worker !== undefined) return;
   await withSetup(StreamSetup.open(system, { ...shape, stamps: true }), (setup) =>
     expectMessages('latency', async () => (await setup.latency({ rate: 1000, ...window })).delivered),
   );
-  if (!idle.some((scenario) => scenario.systems.includes(system.name))) return;
-  await ProcessGroup.with(system.name, async (processes) => {
+}
+
+function checkEvents(system) {
+  return withSetup(SseSetup.open(system), async (setup) => {
+    await setup.connect(3);
+    await setup.deliver({ count: 5, size: SIZE, everyMs: 1 });
+    console.log('ok: Server-Sent Events');
+  });
+}
+
+function checkIdle(system) {
+  return ProcessGroup.with(system.name, async (processes) => {
     if (system.name === 'trunkline') await processes.provider({ codes: [IDLE] });
     const args = { system: system.name, url: processes.url, first: 0, count: 10, batchSize: 5 };
     await processes.worker('subscriber').call('subscribeIdle', args);
@@ -71,7 +92,7 @@ function checkAmqp(system) {
 }
 
 const groups = new Map([
-  ['live', { names: systemNames, load: loadSystem, check: checkStreams }],
+  ['live', { names: systemNames, load: loadSystem, check: checkLive }],
   ['queues', { names: queueSystemNames, load: loadQueueSystem, check: checkQueues }],
   ['amqp', { names: amqpSystemNames, load: loadAmqpSystem, check: checkAmqp }],
 ]);
@@ -88,7 +109,13 @@ await runCleanly(async () => {
     return 2;
   }
   const system = await group.load(name);
-  console.log(`${system.title} ${system.version()}`);
+  try {
+    console.log(`${system.title} ${system.version()}`);
+  } catch (error) {
+    if (!(error instanceof NotInstalledError)) throw error;
+    console.error(`${system.title}: ${error.message}`);
+    return 1;
+  }
   await group.check(system);
   return 0;
 });

@@ -1,6 +1,6 @@
 // Prints a benchmark result as a Markdown table: `node bench/table.mjs RESULT.json`.
 import { readFileSync } from 'node:fs';
-import { amount, checkText, short } from './lib/report.mjs';
+import { checkText, short, valueText } from './lib/report.mjs';
 
 export function table({ rows }) {
   const lines = ['| Scenario | Trunkline relative to peers | Measured |', '|---|---|---|'];
@@ -15,9 +15,9 @@ function against(row) {
   return [...checks, ...others.map(([system, value]) => `${short(value)}× ${system}`)].join(' · ');
 }
 
-function measured({ unit, medians }) {
-  const values = Object.entries(medians).filter(([, value]) => value != null);
-  return `${unit}: ${values.map(([system, value]) => `${system} ${amount(value, unit)}`).join(' · ')}`;
+function measured(row) {
+  const systems = Object.keys(row.medians).filter((system) => row.medians[system] != null);
+  return `${row.unit}: ${systems.map((system) => valueText(system, row)).join(' · ')}`;
 }
 
 const [input] = process.argv.slice(2);

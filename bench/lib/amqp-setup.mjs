@@ -1,6 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { cpuSeconds, residentBytes } from './machine.mjs';
 import { Worker } from './processes.mjs';
+import { sum } from './stream-setup.mjs';
 
 /** Maximum number of unconfirmed messages per publisher. */
 const IN_FLIGHT = 2000;
@@ -60,14 +61,16 @@ export class AmqpSetup {
     const [publisher, consumer] = this.#workers;
     return this.#queues(count, durable, async ({ exchange, queues }) => {
       await consumer.call('consume', { kind, url, queues, prefetch: PREFETCH });
-      const cpu = cpuSeconds(this.#server.pid);
+      const pids = [this.#server, ...this.#workers].map(({ pid }) => pid);
+      const before = pids.map(cpuSeconds);
       const to = count === 1 ? { exchange: '', key: queues[0] } : { exchange, key: '' };
       const begin = await publisher.call('start', { kind, url, ...to, size, persistent: durable, inFlight: IN_FLIGHT });
       await pause(ms);
       const published = await publisher.call('stop');
       const end = await consumer.call('until', { count: published * count });
-      const serverCpu = cpuSeconds(this.#server.pid) - cpu;
-      return { rate: (published * count) / ((end - begin) / 1e9), count: published, serverCpu };
+      const used = pids.map((pid, index) => cpuSeconds(pid) - before[index]);
+      const cpuUs = (sum(used) * 1e6) / (published * count);
+      return { rate: (published * count) / ((end - begin) / 1e9), count: published, serverCpu: used[0], cpuUs };
     });
   }
 

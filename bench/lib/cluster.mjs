@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect } from '@trunkline/subscriber';
 import trunkline from '../systems/trunkline.mjs';
-import { findProgram, freePort, scratch, startServer } from './processes.mjs';
+import { findNats } from './peer-programs.mjs';
+import { freePort, scratch, startServer } from './processes.mjs';
 
 const JOIN_MS = 60_000;
 
@@ -23,7 +24,7 @@ export async function startCluster(count, { direct }) {
     '--port',
     String(port),
   ];
-  const nats = await startServer('nats', findProgram('nats-server'), args, { port });
+  const nats = await startServer('nats', findNats(), args, { port });
   const nodes = [];
   for (let index = 0; index < count; index++) {
     const own = await freePort();

@@ -40,8 +40,11 @@ function notifyWatchdog(message) {
 /** A required program is not installed. The benchmark skips the system and continues. */
 export class NotInstalledError extends Error {}
 
-/** @throws NotInstalledError if the program is not found. */
-export function findProgram(name) {
+/**
+ * @param remedy How to install the program. The default is the Debian package of the same name.
+ * @throws NotInstalledError if the program is not found.
+ */
+export function findProgram(name, remedy = `run "apt-get install ${name}"`) {
   for (const place of [...(process.env.PATH ?? '').split(delimiter), ...serverFolders]) {
     const file = resolvePath(place, name);
     try {
@@ -49,7 +52,7 @@ export function findProgram(name) {
       return file;
     } catch {}
   }
-  throw new NotInstalledError(`${name} is not installed`);
+  throw new NotInstalledError(`${name} is not installed; ${remedy}`);
 }
 
 export async function freePort() {
@@ -62,12 +65,14 @@ export async function freePort() {
 
 /**
  * Starts a server and resolves when it accepts connections on `port`. The server gets its own process group, so Ctrl-C
- * reaches only the benchmark, which then stops the server.
+ * reaches only the benchmark, which then stops the server. The result's `startMs` is the time until the port opened,
+ * which is tried every `pollMs`.
  */
-export async function startServer(name, program, args, { port, env = {} }) {
+export async function startServer(name, program, args, { port, env = {}, pollMs = 10 }) {
   const log = join(scratch(), `${name}-${port}.log`);
   const out = openSync(log, 'a');
   const options = { detached: true, stdio: ['ignore', out, out], cwd: scratch(), env: { ...process.env, ...env } };
+  const begin = performance.now();
   const child = spawn(program, args, options);
   let failure;
   child.once('error', (error) => {
@@ -100,9 +105,9 @@ export async function startServer(name, program, args, { port, env = {} }) {
       await server.stop('SIGKILL');
       throw new Error(`${name} did not start: ${failure?.message ?? readFileSync(log, 'utf8').slice(-2000)}`);
     }
-    await pause(10);
+    await pause(pollMs);
   }
-  return server;
+  return { ...server, startMs: performance.now() - begin };
 }
 
 function signalGroup(child, signal) {

@@ -1,6 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { cpuSeconds } from './machine.mjs';
 import { Worker } from './processes.mjs';
+import { sum } from './stream-setup.mjs';
 
 let queues = 0;
 
@@ -54,10 +55,16 @@ export class QueueSetup {
     }
   }
 
+  /**
+   * Runs a measurement, and adds the server's CPU time in seconds and the CPU time of all processes per message. The
+   * number of messages is the result's `count`, or its `total` if the measurement includes a warm-up.
+   */
   async #cpu(action) {
-    const before = cpuSeconds(this.#server.pid);
+    const pids = [this.#server, this.#publisher, ...this.#consumers].map(({ pid }) => pid);
+    const before = pids.map(cpuSeconds);
     const result = await action();
-    return { ...result, serverCpu: cpuSeconds(this.#server.pid) - before };
+    const used = pids.map((pid, index) => cpuSeconds(pid) - before[index]);
+    return { ...result, serverCpu: used[0], cpuUs: (sum(used) * 1e6) / (result.total ?? result.count) };
   }
 
   /** Measures confirmed messages per second. */

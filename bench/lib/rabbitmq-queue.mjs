@@ -11,6 +11,7 @@ export function rabbitQueue(type) {
     title: `RabbitMQ, ${type} queue`,
     client: 'amqplib',
     version: rabbitmq.version,
+    warning: rabbitmq.warning,
     start: rabbitmq.start,
 
     async connect(url) {

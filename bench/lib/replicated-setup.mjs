@@ -5,7 +5,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { connect } from '@trunkline/subscriber';
 import nats from '../systems/nats.mjs';
 import { program } from '../systems/trunkline.mjs';
-import { findProgram, freePort, profiling, scratch, startServer } from './processes.mjs';
+import { findNats } from './peer-programs.mjs';
+import { freePort, profiling, scratch, startServer } from './processes.mjs';
 
 const NAMES = ['a', 'b', 'c'];
 const READY_MS = 120_000;
@@ -32,7 +33,7 @@ export async function startNatsCluster() {
         `cluster { name: bench, listen: "127.0.0.1:${routePorts[index]}", routes: [${routes}] }`,
       ];
       writeFileSync(file, `${lines.join('\n')}\n`);
-      return startServer('nats', findProgram('nats-server'), ['-c', file], { port });
+      return startServer('nats', findNats(), ['-c', file], { port });
     }),
   );
   const urls = ports.map((port) => `nats://127.0.0.1:${port}`);

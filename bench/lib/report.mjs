@@ -1,17 +1,24 @@
 import { median } from './rounds.mjs';
 
-/** Computes the medians and ratios of a result row and checks them against the row's targets. */
+/**
+ * Computes the medians and ratios of a result row and checks them against the row's targets. For a rate, `cpuUs` has
+ * each system's CPU time per message, from the field of the results that `row.cpu` names (default: `cpuUs`).
+ */
 export function evaluate(row) {
-  const medians = {};
-  for (const [system, rounds] of Object.entries(row.results))
-    medians[system] = median(rounds.filter(Boolean).map((each) => each[row.value]));
+  const medians = mediansOf(row, row.value);
+  const cpuUs = row.unit.endsWith('/s') ? mediansOf(row, row.cpu ?? 'cpuUs') : {};
   const checks = row.targets.map((target) => {
     const actual = target.against === undefined ? medians.trunkline : ratio(row, target.against);
     return { ...target, actual, ok: actual === undefined ? undefined : meets(actual, target) };
   });
   const ratios = {};
   for (const system of Object.keys(row.results)) if (system !== 'trunkline') ratios[system] = ratio(row, system);
-  return { medians, ratios, checks };
+  return { medians, cpuUs, ratios, checks };
+}
+
+function mediansOf({ results }, field) {
+  const valuesOf = (rounds) => rounds.map((each) => each?.[field]).filter((value) => value !== undefined);
+  return Object.fromEntries(Object.entries(results).map(([system, rounds]) => [system, median(valuesOf(rounds))]));
 }
 
 /**
@@ -39,14 +46,20 @@ function meets(actual, { atLeast = Number.NEGATIVE_INFINITY, atMost = Number.POS
 }
 
 /** Formats a result row as two lines: the ratios, then the absolute values. */
-export function rowText(row, { medians, ratios, checks }) {
+export function rowText(row, { medians, cpuUs, ratios, checks }) {
   const checked = new Set(checks.map(({ against }) => against));
   const parts = checks.map((check) => checkText(check, row));
   for (const [system, value] of Object.entries(ratios)) {
     if (!checked.has(system) && value !== undefined) parts.push(`${short(value)}× ${system}`);
   }
-  const values = Object.entries(medians).map(([system, value]) => `${system} ${amount(value, row.unit)}`);
+  const values = Object.keys(medians).map((system) => valueText(system, { unit: row.unit, medians, cpuUs }));
   return `${row.title.padEnd(44)} ${parts.join('   ')}\n    ${row.unit}: ${values.join(' · ')}`;
+}
+
+/** Formats a system's median, followed by its CPU time per message if that was measured. */
+export function valueText(system, { unit, medians, cpuUs = {} }) {
+  const cpu = Number.isFinite(cpuUs[system]) ? ` (${short(cpuUs[system])} µs CPU)` : '';
+  return `${system} ${amount(medians[system], unit)}${cpu}`;
 }
 
 export function checkText({ against, atLeast, atMost, actual, ok }, { unit }) {

@@ -28,6 +28,28 @@ export async function interleave(bench, open, { measure }) {
   }
 }
 
+/**
+ * Like `interleave`, but opens a new setup for every measurement, so that each one sees the first seconds of new
+ * processes. Only one setup runs at a time.
+ */
+export async function interleaveCold(bench, open, { measure }) {
+  const results = Object.fromEntries(bench.systems.map(({ name }) => [name, []]));
+  for (let round = 0; round < bench.rounds; round++) {
+    for (const system of rotated(bench.systems, round)) {
+      // A failed round stays in the list as undefined, so that ratios compare the same rounds.
+      results[system.name][round] = await bench.attempt(system, async () => {
+        const setup = await open(system);
+        try {
+          return await measure(setup);
+        } finally {
+          await setup.close();
+        }
+      });
+    }
+  }
+  return results;
+}
+
 /** Rotates the order of the systems, so that every round starts with a different system. */
 export function rotated(list, round) {
   const from = list.length === 0 ? 0 : round % list.length;

@@ -44,8 +44,9 @@ export class StreamSetup {
     const sending = distribute(senders, SENDER_PROCESSES, senders);
     const receiving = distribute(receivers, RECEIVER_PROCESSES, senders);
     // Start the client processes in parallel with the server.
-    this.#senders = sending.map(() => new Worker('sender'));
-    this.#receivers = receiving.map(() => new Worker('receiver'));
+    const { worker = (role) => new Worker(role) } = this.system;
+    this.#senders = sending.map(() => worker('sender'));
+    this.#receivers = receiving.map(() => worker('receiver'));
     this.#server = await this.system.start();
     const args = { system: this.system.name, url: this.#server.url, stamps };
     await openAll(this.#senders, sending, args);
@@ -53,16 +54,17 @@ export class StreamSetup {
     await Promise.all(this.#senders.map((worker) => worker.call('ready')));
   }
 
-  /** Measures the total deliveries per second and the CPU usage of the server and the receivers. */
+  /** Measures the total deliveries per second and the CPU time of all processes per delivery (`cpuUs`). */
   async throughput({ warmMs, ms }) {
     const { size } = this.#shape;
     for (const worker of this.#senders) await worker.call('flood', { size });
     await pause(warmMs);
     const before = this.#cpuSeconds();
+    const begin = performance.now();
     const { value: windows, cpu } = await cpuShare(this.#server.pid, () =>
       Promise.all(this.#receivers.map((worker) => worker.call('measure', { ms }))),
     );
-    const cores = (this.#cpuSeconds() - before) / (ms / 1000);
+    const cores = (this.#cpuSeconds() - before) / ((performance.now() - begin) / 1000);
     const rate = sum(windows.map((window) => window.rate));
     await Promise.all(this.#senders.map((worker) => worker.call('stop')));
     await this.quiet();

@@ -4,6 +4,7 @@
  *
  *   name, title, client    `client` is the npm package of the system's Node.js client.
  *   version()              Returns the server version. Throws NotInstalledError if the server is not installed.
+ *   warning(version)       Optional. Returns a note for the report if the server version is outdated.
  *   start()                Starts the server and returns { url, pid, stop() }.
  *   connect(url)           Runs in a client process and returns a client:
  *     open(channel)          Returns a sender for the channel:
@@ -15,8 +16,26 @@
  *                                         `onMessage(bytes, at)` receives a buffer and the offset of the body.
  *     subscribe(first, count, batchSize)  Creates `count` idle subscriptions in batches, and resolves when all are
  *                                         active. Only the idle and storm scenarios use this method.
+ *   worker(role)           Replaces `connect` for a client that is not written for Node.js. Returns a `sender` or
+ *                          `receiver` process with the interface of `Worker`. Such a system has no latency rows.
+ *   sse                    Only for the `sse` scenario, which uses none of `start`, `connect` and `worker`:
+ *     path, greeting              The URL path of the stream, and the text that confirms a client's subscription.
+ *     start(port)                 Starts the server with HTTP on `port`.
+ *     publisher(processes, port)  Returns a worker of the process group whose `tick` call publishes events.
  */
-const files = ['trunkline', 'views', 'limit', 'nats', 'redis', 'mosquitto', 'rabbitmq', 'trunkline-ws', 'nats-ws'];
+const files = [
+  'trunkline',
+  'views',
+  'limit',
+  'nats',
+  'nats-c',
+  'redis',
+  'mosquitto',
+  'rabbitmq',
+  'trunkline-ws',
+  'nats-ws',
+  'nchan',
+];
 
 export const systemNames = files;
 

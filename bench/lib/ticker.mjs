@@ -12,3 +12,5 @@ parentPort.on('message', ({ begin, end, tickNs }) => {
     parentPort.postMessage(due);
   }
 });
+// The thread's `online` event comes before this module has loaded, which is too early to schedule the first tick.
+parentPort.postMessage('ready');

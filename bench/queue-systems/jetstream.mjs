@@ -1,6 +1,7 @@
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { findProgram, freePort, scratch, startServer } from '../lib/processes.mjs';
+import { findNats } from '../lib/peer-programs.mjs';
+import { freePort, scratch, startServer } from '../lib/processes.mjs';
 import { WINDOW } from '../lib/queue-system.mjs';
 import nats from '../systems/nats.mjs';
 
@@ -10,6 +11,7 @@ export default {
   client: '@nats-io/jetstream',
   guarantee: 'written but not flushed: it survives a server crash, but a power failure loses the latest messages',
   version: nats.version,
+  warning: nats.warning,
 
   async start() {
     const port = await freePort();
@@ -17,7 +19,7 @@ export default {
     const file = join(directory, 'server.conf');
     const store = `jetstream: { store_dir: "${directory}", max_file_store: 100GB }`;
     writeFileSync(file, `listen: "127.0.0.1:${port}"\nmax_pending: 1GB\n${store}\n`);
-    const server = await startServer('jetstream', findProgram('nats-server'), ['-c', file], { port });
+    const server = await startServer('jetstream', findNats(), ['-c', file], { port });
     return { ...server, url: `127.0.0.1:${port}` };
   },
 

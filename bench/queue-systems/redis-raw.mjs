@@ -7,6 +7,8 @@ export default {
   name: 'redis-raw',
   title: 'Redis Streams, raw socket',
   client: 'raw socket',
+  /** The library that creates and deletes the streams. */
+  setupClient: redis.client,
 
   async connect(url) {
     return {

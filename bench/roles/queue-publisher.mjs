@@ -28,7 +28,7 @@ export async function measure({ queue, size, inFlight, warmMs, ms }) {
   const { user, system } = process.cpuUsage(cpu);
   const count = publishWindow.stored - before;
   await publishWindow.stop();
-  return { rate: count / seconds, count, clientCpuUs: (user + system) / count };
+  return { rate: count / seconds, count, total: publishWindow.stored, clientCpuUs: (user + system) / count };
 }
 
 /** Starts publishing and returns the start time. */

@@ -67,7 +67,7 @@ export async function paced({ rate, size, warmMs, ms }) {
  */
 async function startTicker() {
   const thread = new Worker(new URL('../lib/ticker.mjs', import.meta.url));
-  await once(thread, 'online');
+  await once(thread, 'message');
   return thread;
 }
 

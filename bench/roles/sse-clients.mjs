@@ -11,12 +11,12 @@ const TIMEOUT_MS = 120_000;
 let events = 0;
 let closed = 0;
 
-async function openOne(port, code) {
+async function openOne({ port, path, greeting }) {
   const socket = connect(port, '127.0.0.1');
-  socket.write(`GET /services/${code}/stream HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n`);
-  for (let text = ''; !text.includes('event: snapshot'); ) {
+  socket.write(`GET ${path} HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n`);
+  for (let text = ''; !text.includes(greeting); ) {
     text += (await once(socket, 'data', { signal: AbortSignal.timeout(TIMEOUT_MS) }))[0];
-    if (text.includes('disconnected')) throw new Error(`the stream was refused: ${text}`);
+    if (/^HTTP\/1\.1 [^2]|disconnected/.test(text)) throw new Error(`the stream was refused: ${text}`);
   }
   socket.on('error', () => {}).on('close', () => closed++);
   socket.on('data', (part) => {
@@ -24,15 +24,18 @@ async function openOne(port, code) {
   });
 }
 
-export async function open({ port, code, count }) {
+export async function open({ count, ...stream }) {
   for (let first = 0; first < count; first += BATCH_SIZE) {
-    await Promise.all(Array.from({ length: Math.min(BATCH_SIZE, count - first) }, () => openOne(port, code)));
+    await Promise.all(Array.from({ length: Math.min(BATCH_SIZE, count - first) }, () => openOne(stream)));
   }
 }
 
 /** Resolves once the clients have received `total` events together. */
 export async function received({ total }) {
-  for (const limit = Date.now() + TIMEOUT_MS; events < total; await pause(10)) {
+  for (let before = -1, limit; events < total; await pause(10)) {
+    // The timeout restarts with every event, because a server that writes each event separately can take minutes.
+    if (events > before) limit = Date.now() + TIMEOUT_MS;
+    before = events;
     if (closed > 0 || Date.now() > limit) throw new Error(`${events} of ${total} events, ${closed} clients closed`);
   }
 }

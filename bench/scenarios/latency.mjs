@@ -1,4 +1,4 @@
-import { interleave } from '../lib/rounds.mjs';
+import { interleave, interleaveCold } from '../lib/rounds.mjs';
 import { StreamSetup } from '../lib/stream-setup.mjs';
 
 const SIZE = 100;
@@ -8,6 +8,7 @@ const SIZE = 100;
  * fastest systems.
  */
 const WARM = { ms: 2000, quickMs: 1000 };
+const COLD = { ms: 2000, quickMs: 300 };
 const RATES = [1000, 20_000, 100_000];
 /**
  * Each round interleaves several short windows per system. Most outliers come from the host pausing the virtual machine
@@ -23,11 +24,11 @@ const QUICK_WINDOWS = { count: 5, warmMs: 50, ms: 200 };
 const closest = ['trunkline', 'limit', 'nats'];
 
 /** Returns the latency targets at a message rate, as a function of the percentile. */
-function targetsAt(rate) {
+function targetsAt(rate, receivers) {
   if (rate < 100_000)
     return () => [
       { against: 'limit', atMost: 1.1 },
-      { against: 'nats', atMost: 1.3 },
+      { against: 'nats', atMost: rate === RATES[0] && receivers === 1 ? 0.9 : 1.3 },
     ];
   const below = ['nats', 'redis', 'mosquitto'].map((against) => ({ against, atMost: 1 }));
   return (percentile) => (percentile === 'p99' ? below : []);
@@ -61,15 +62,15 @@ function latency({ name, title, receivers, quick }) {
           return byRate;
         },
       });
-      return RATES.flatMap((rate) => rows({ name, title, rate, results, quick }));
+      return RATES.flatMap((rate) => rows({ name, title, rate, receivers, results, quick }));
     },
   };
 }
 
-function rows({ name, title, rate, results, quick }) {
-  const targets = targetsAt(rate);
+function rows({ name, title, rate, receivers, results, quick }) {
+  const targets = targetsAt(rate, receivers);
   const picked = Object.fromEntries(
-    Object.entries(results).map(([system, rounds]) => [system, rounds.map((round) => round[rate])]),
+    Object.entries(results).map(([system, rounds]) => [system, rounds.map((round) => round?.[rate])]),
   );
   return ['p50', 'p99'].map((value) => ({
     name: `${name}-${rate}-${value}`,
@@ -83,6 +84,25 @@ function rows({ name, title, rate, results, quick }) {
   }));
 }
 
+/** Measures latency at the lowest rate during the first seconds of new processes. */
+const cold = {
+  name: 'cold-latency-1',
+  title: 'latency 1 → 1, cold',
+  systems: closest,
+  quick: [],
+  async run(bench) {
+    const { quick } = bench;
+    const [rate] = RATES;
+    const shape = { senders: 1, receivers: 1, size: SIZE, stamps: true };
+    const results = await interleaveCold(bench, (system) => StreamSetup.open(system, shape), {
+      measure: async (setup) => ({
+        [rate]: await setup.latency({ rate, warmMs: 0, ms: quick ? COLD.quickMs : COLD.ms }),
+      }),
+    });
+    return rows({ name: cold.name, title: cold.title, rate, receivers: 1, results, quick });
+  },
+};
+
 export default [
   latency({
     name: 'latency-1',
@@ -90,5 +110,6 @@ export default [
     receivers: 1,
     quick: [...closest, 'redis', 'mosquitto'],
   }),
+  cold,
   latency({ name: 'latency-8', title: 'latency 1 → 8', receivers: 8, quick: [] }),
 ];

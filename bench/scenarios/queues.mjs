@@ -1,5 +1,5 @@
 import { QueueSetup } from '../lib/queue-setup.mjs';
-import { interleave } from '../lib/rounds.mjs';
+import { interleave, interleaveCold } from '../lib/rounds.mjs';
 import { StreamSetup } from '../lib/stream-setup.mjs';
 import live from '../systems/trunkline.mjs';
 
@@ -30,7 +30,7 @@ function scenario({ name, systems, shapes, measure }) {
 }
 
 function row({ name, title, targets = [], ...shape }, results) {
-  const entries = Object.entries(results).map(([system, rounds]) => [system, rounds.map((round) => round[name])]);
+  const entries = Object.entries(results).map(([system, rounds]) => [system, rounds.map((round) => round?.[name])]);
   const own = Object.fromEntries(entries);
   return { name, title, unit: 'messages/s', value: 'rate', better: 'more', ...shape, results: own, targets };
 }
@@ -51,7 +51,7 @@ const publish = scenario({
       title: 'durable publish, 256 in flight, 100 B',
       inFlight: 256,
       size: 100,
-      targets: [against('redis-stream', 1.5)],
+      targets: [against('redis-stream', 1.5), against('redis-raw', 1)],
     },
     {
       name: 'queue-publish-2048-1k',
@@ -65,6 +65,25 @@ const publish = scenario({
   measure: (setup, { inFlight, size }, quick) =>
     setup.publish({ inFlight, size, warmMs: quick ? 500 : 1000, ms: quick ? 1000 : 3000 }),
 });
+
+/** Measures durable publishing during the first seconds of new processes. */
+const coldPublish = {
+  name: 'cold-queue-publish-256',
+  title: 'durable publish, 256 in flight, 100 B, cold',
+  group: 'queues',
+  systems: ['trunkline', 'redis-stream', 'redis-raw'],
+  quick: [],
+  async run(bench) {
+    const { name, title } = coldPublish;
+    const shape = { inFlight: 256, size: 100 };
+    const results = await interleaveCold(bench, QueueSetup.open, {
+      measure: async (setup) => ({
+        [name]: await setup.publish({ ...shape, warmMs: 0, ms: bench.quick ? 300 : 2000 }),
+      }),
+    });
+    return [row({ name, title, ...shape, targets: [against('redis-raw', 1)] }, results)];
+  },
+};
 
 const groups = scenario({
   name: 'queue-groups',
@@ -180,4 +199,4 @@ const beside = {
   },
 };
 
-export default [publish, groups, drain, waiting, beside];
+export default [publish, coldPublish, groups, drain, waiting, beside];

@@ -1,4 +1,4 @@
-import { interleave } from '../lib/rounds.mjs';
+import { interleave, interleaveCold } from '../lib/rounds.mjs';
 import { StreamSetup } from '../lib/stream-setup.mjs';
 
 const WINDOW = { warmMs: 1500, ms: 4000 };
@@ -8,7 +8,12 @@ const WINDOW = { warmMs: 1500, ms: 4000 };
  */
 const QUICK = { count: 3, warmMs: 150, ms: 300, firstMs: 500 };
 
-const peers = ['limit', 'nats', 'redis', 'mosquitto', 'rabbitmq'];
+/** The first seconds of new processes, without a warm-up. */
+const COLD = { ms: 2000, quickMs: 1000 };
+
+const peers = ['limit', 'nats', 'nats-c', 'redis', 'mosquitto', 'rabbitmq'];
+
+const RATE_ROW = { unit: 'deliveries/s', value: 'rate', better: 'more' };
 
 /** Creates a scenario that measures deliveries per second with senders at full speed. */
 export function throughput({ name, title, targets = [], quick = [], more = [], systems = peers, ...shape }) {
@@ -28,16 +33,38 @@ export function throughput({ name, title, targets = [], quick = [], more = [], s
           return setup.throughput(QUICK);
         },
       });
-      return [
-        { name, title, unit: 'deliveries/s', value: 'rate', better: 'more', bytes: shape.size, results, targets },
-      ];
+      return [{ name, title, ...RATE_ROW, bytes: shape.size, results, targets }];
     },
   };
 }
 
-const all = ['trunkline', 'limit', 'nats'];
+const all = ['trunkline', 'limit', 'nats', 'nats-c'];
 const withoutLimit = ['trunkline', 'nats'];
 const against = (system, atLeast) => ({ against: system, atLeast });
+
+/**
+ * Creates the warm and the cold scenario of a main row. Both have the target `timesNatsC`, the minimum ratio to NATS with
+ * its C client.
+ */
+function warmAndCold({ timesNatsC, targets = [], ...options }) {
+  const target = against('nats-c', timesNatsC);
+  const { senders, receivers, size } = options;
+  const name = `cold-${options.name}`;
+  const title = `${options.title}, cold`;
+  const cold = {
+    name,
+    title,
+    systems: all,
+    quick: [],
+    async run(bench) {
+      const results = await interleaveCold(bench, (system) => StreamSetup.open(system, { senders, receivers, size }), {
+        measure: (setup) => setup.throughput({ warmMs: 0, ms: bench.quick ? COLD.quickMs : COLD.ms }),
+      });
+      return [{ name, title, ...RATE_ROW, bytes: size, results, targets: [target] }];
+    },
+  };
+  return [throughput({ ...options, targets: [target, ...targets] }), cold];
+}
 
 /**
  * Creates a throughput scenario whose receivers use WebSocket. The row reports `trunkline-ws` under the name
@@ -60,7 +87,7 @@ function webSocket({ name, title, atLeast, ...shape }) {
 
 export default [
   throughput({ name: 'pair-16', title: '1 → 1, 16 B', senders: 1, receivers: 1, size: 16 }),
-  throughput({
+  ...warmAndCold({
     name: 'pair-100',
     title: '1 → 1, 100 B',
     senders: 1,
@@ -68,19 +95,21 @@ export default [
     size: 100,
     more: ['views'],
     quick: all,
+    timesNatsC: 6,
     targets: [against('nats', 3), against('limit', 0.75)],
   }),
-  throughput({ name: 'pair-1k', title: '1 → 1, 1 KiB', senders: 1, receivers: 1, size: 1024 }),
-  throughput({
+  ...warmAndCold({ name: 'pair-1k', title: '1 → 1, 1 KiB', senders: 1, receivers: 1, size: 1024, timesNatsC: 3 }),
+  ...warmAndCold({
     name: 'pair-16k',
     title: '1 → 1, 16 KiB',
     senders: 1,
     receivers: 1,
     size: 16 * 1024,
-    quick: withoutLimit,
+    quick: [...withoutLimit, 'nats-c'],
+    timesNatsC: 1.5,
     targets: [against('nats', 1.5)],
   }),
-  throughput({
+  ...warmAndCold({
     name: 'fan-8',
     title: '1 → 8, 100 B',
     senders: 1,
@@ -88,6 +117,7 @@ export default [
     size: 100,
     more: ['views'],
     quick: all,
+    timesNatsC: 5,
     targets: [against('nats', 5), against('limit', 0.75)],
   }),
   throughput({

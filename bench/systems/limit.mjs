@@ -1,115 +1,135 @@
+import { once } from 'node:events';
+import { connect, createServer } from 'node:net';
+import { setImmediate as turn } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { packageVersion } from '../lib/machine.mjs';
 import { freePort, profiling, startServer } from '../lib/processes.mjs';
 
-const program = fileURLToPath(new URL('../lib/forwarder.mjs', import.meta.url));
+const program = fileURLToPath(new URL('../lib/relay.mjs', import.meta.url));
+const HOST = '127.0.0.1';
+/** A message consists of the length of its body as a 32-bit integer, and the body. */
+const HEADER_BYTES = 4;
+/** Size of a write and of a read. No message may be larger. */
+const BATCH_BYTES = 256 * 1024;
 
-export const HEADER_BYTES = 32;
-export const BATCH_BYTES = 32 * 1024;
-/** Maximum number of queued batches per socket. The total is close to the credit of a Trunkline session. */
-export const HIGH_WATER = 100;
-/** Message type with which a receiver subscribes to a channel. */
-export const JOIN = 1;
-
-/** The upper limit of ZeroMQ from Node.js: a forwarder that only scans the message headers of each batch. */
+/**
+ * The upper limit of Node.js sockets: a relay that copies bytes without parsing them. The clients still copy each body
+ * into a batch and call a handler for each message, as any client library must.
+ */
 export default {
   name: 'limit',
-  title: 'bare forwarder',
-  client: 'zeromq',
+  title: 'byte relay',
+  client: 'raw socket',
 
-  version: () => packageVersion('zeromq'),
+  version: () => process.versions.node,
 
   async start() {
     const port = await freePort();
-    const url = `tcp://127.0.0.1:${port}`;
-    const args = [...profiling('forwarder'), program, url];
-    return { ...(await startServer('limit', process.execPath, args, { port })), url };
+    const args = [...profiling('relay'), program, String(port)];
+    return { ...(await startServer('limit', process.execPath, args, { port })), url: `tcp://${HOST}:${port}` };
   },
 
   async connect(url) {
-    const { Dealer } = await import('zeromq');
-    const dealer = () => {
-      const options = { linger: 0, sendHighWaterMark: HIGH_WATER, receiveHighWaterMark: HIGH_WATER };
-      const socket = new Dealer(options);
-      socket.connect(url);
-      return socket;
-    };
+    const port = Number(new URL(url).port);
     return {
-      open: async (channel) => new Sender(dealer(), channel),
-      receive: (channel, onMessage) => receive(dealer(), channel, onMessage),
+      open: (channel) => open(port, channel),
+      receive: (channel, onMessage) => receive(port, channel, onMessage),
     };
   },
 };
 
-async function receive(socket, channel, onMessage) {
-  await socket.send(joinMessage(channel));
-  // The forwarder's reply confirms the subscription.
-  await socket.receive();
-  void receiveAll(socket, onMessage);
+function greeting(channel, port) {
+  const bytes = Buffer.alloc(4);
+  bytes.writeUInt16LE(channel, 0);
+  bytes.writeUInt16LE(port, 2);
+  return bytes;
 }
 
-async function receiveAll(socket, onMessage) {
-  for await (const [batch] of socket) {
-    for (let at = 0; at < batch.length; at += batch.readUInt32LE(at)) onMessage(batch, at + HEADER_BYTES);
-  }
+async function open(port, channel) {
+  const listener = createServer({ noDelay: true }).listen(0, HOST);
+  await once(listener, 'listening');
+  connect(port, HOST).end(greeting(channel, listener.address().port));
+  const [socket] = await once(listener, 'connection');
+  listener.close();
+  return new Sender(socket);
 }
 
-function joinMessage(channel) {
-  const message = Buffer.alloc(HEADER_BYTES);
-  message.writeUInt32LE(HEADER_BYTES, 0);
-  message[5] = JOIN;
-  message.writeUInt32LE(channel, 8);
-  return message;
+/** Resolves when the relay has confirmed the subscription. */
+function receive(port, channel, onMessage) {
+  const buffer = Buffer.allocUnsafeSlow(2 * BATCH_BYTES);
+  const view = new DataView(buffer.buffer);
+  /** Length of the incomplete message at the start of the buffer. */
+  let kept = 0;
+  return new Promise((resolve, reject) => {
+    const callback = (length) => {
+      const end = kept + length;
+      let at = 0;
+      while (at + HEADER_BYTES <= end) {
+        const size = view.getUint32(at, true);
+        if (at + HEADER_BYTES + size > end) break;
+        if (size === 0) resolve();
+        else onMessage(buffer, at + HEADER_BYTES);
+        at += HEADER_BYTES + size;
+      }
+      buffer.copyWithin(0, at, end);
+      kept = end - at;
+    };
+    const onread = { buffer: () => buffer.subarray(kept, kept + BATCH_BYTES), callback };
+    connect({ host: HOST, port, onread }).once('error', reject).write(greeting(channel, 0));
+  });
 }
 
 class Sender {
   #socket;
-  #channel;
-  #batch = Buffer.alloc(0);
+  #batch;
+  #view;
   #used = 0;
-  #sent = Promise.resolve();
 
-  constructor(socket, channel) {
+  constructor(socket) {
     this.#socket = socket;
-    this.#channel = channel;
+    this.#allocate();
+  }
+
+  #allocate() {
+    this.#batch = Buffer.allocUnsafeSlow(BATCH_BYTES);
+    this.#view = new DataView(this.#batch.buffer);
   }
 
   async ready() {}
 
   async flood(body, stopped) {
+    const count = Math.floor(BATCH_BYTES / (HEADER_BYTES + body.length));
     while (!stopped()) {
-      while (this.#fits(body)) this.send(body);
-      this.flush();
-      await this.#sent;
+      for (let left = count; left > 0; left--) this.#append(body);
+      // The batch is reused once it has been written. `turn` lets the command to stop arrive.
+      await new Promise((resolve) => this.#socket.write(this.#take(), resolve));
+      await turn();
     }
-    await this.#sent;
   }
 
-  #fits(body) {
-    const length = HEADER_BYTES + body.length;
-    return this.#used === 0 || this.#used + length <= BATCH_BYTES;
+  #append(body) {
+    this.#view.setUint32(this.#used, body.length, true);
+    this.#batch.set(body, this.#used + HEADER_BYTES);
+    this.#used += HEADER_BYTES + body.length;
   }
 
+  #take() {
+    const bytes = this.#batch.subarray(0, this.#used);
+    this.#used = 0;
+    return bytes;
+  }
+
+  /** Always returns true, because the socket buffers writes without a limit. */
   send(body) {
-    if (!this.#fits(body)) this.flush();
-    const length = HEADER_BYTES + body.length;
-    // Allocate a new buffer, because ZeroMQ may still be reading the previous batch.
-    if (this.#used === 0) this.#batch = Buffer.allocUnsafeSlow(Math.max(BATCH_BYTES, length));
-    const at = this.#used;
-    this.#batch.fill(0, at, at + HEADER_BYTES);
-    this.#batch.writeUInt32LE(length, at);
-    this.#batch.writeUInt32LE(this.#channel, at + 8);
-    this.#batch.set(body, at + HEADER_BYTES);
-    this.#used += length;
+    if (this.#used + HEADER_BYTES + body.length > BATCH_BYTES) this.flush();
+    this.#append(body);
     return true;
   }
 
   flush() {
     if (this.#used === 0) return;
-    const batch = this.#batch.subarray(0, this.#used);
-    this.#used = 0;
-    // Chain the sends, because a zeromq socket throws on a concurrent send.
-    this.#sent = this.#sent.then(() => this.#socket.send(batch));
+    this.#socket.write(this.#take());
+    // An unfinished write still refers to the batch.
+    if (this.#socket.writableLength > 0) this.#allocate();
   }
 
   async drained() {}

@@ -2,7 +2,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { programVersion } from '../lib/machine.mjs';
-import { findProgram, freePort, scratch, startServer } from '../lib/processes.mjs';
+import { findNats, natsWarning } from '../lib/peer-programs.mjs';
+import { freePort, scratch, startServer } from '../lib/processes.mjs';
 
 /** Bytes published between two flushes. Two flushes are in flight at a time. */
 const CHUNK_BYTES = 128 * 1024;
@@ -12,7 +13,8 @@ export default {
   title: 'NATS',
   client: '@nats-io/transport-node',
 
-  version: () => programVersion('nats-server', ['--version']),
+  version: () => programVersion(findNats(), ['--version']),
+  warning: natsWarning,
 
   /** @param webSocket Whether to listen for WebSocket connections too. The returned `url` then has both addresses. */
   async start({ webSocket = false } = {}) {
@@ -22,7 +24,7 @@ export default {
     const web = webSocket ? `websocket { listen: "127.0.0.1:${webPort}", no_tls: true }\n` : '';
     // The high max_pending keeps NATS from disconnecting a subscriber that briefly falls behind.
     writeFileSync(file, `listen: "127.0.0.1:${port}"\nmax_pending: 1GB\n${web}`);
-    const server = await startServer('nats', findProgram('nats-server'), ['-c', file], { port });
+    const server = await startServer('nats', findNats(), ['-c', file], { port });
     const url = `127.0.0.1:${port}`;
     return { ...server, url: webSocket ? `${url} ws://127.0.0.1:${webPort}` : url };
   },

@@ -1,30 +1,27 @@
 import { randomUUID } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
+import { delimiter, join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
-import { findProgram, freePort, scratch, startServer } from '../lib/processes.mjs';
+import { findRabbitmq, rabbitmqWarning } from '../lib/peer-programs.mjs';
+import { freePort, scratch, startServer } from '../lib/processes.mjs';
 
 const CHUNK = 256;
 const EXCHANGE = 'amq.direct';
-const home = '/usr/lib/rabbitmq';
 
 export default {
   name: 'rabbitmq',
   title: 'RabbitMQ',
   client: 'amqplib',
 
-  version() {
-    findProgram('rabbitmq-server');
-    const [folder] = readdirSync(`${home}/lib`);
-    return folder?.replace('rabbitmq_server-', '') ?? 'unknown';
-  },
+  version: () => findRabbitmq().version,
+  warning: rabbitmqWarning,
 
   /** @param nodes Number of nodes of the cluster. The result describes the first node, and `stop` stops all of them. */
   async start({ nodes = 1 } = {}) {
     const epmdPort = await freePort();
     // Run a private epmd in the foreground, so that no Erlang daemon outlives the benchmark.
     const epmdArgs = ['-port', String(epmdPort), '-address', '127.0.0.1'];
-    const epmd = await startServer('epmd', findProgram('epmd'), epmdArgs, { port: epmdPort });
+    const epmd = await startServer('epmd', join(findRabbitmq().erlang, 'epmd'), epmdArgs, { port: epmdPort });
     const port = await freePort();
     const shared = { epmdPort, cookie: randomUUID() };
     const joining = [
@@ -79,8 +76,10 @@ async function startNode(port, settings, { epmdPort, cookie }) {
   writeFileSync(join(dir, 'plugins'), '[].\n');
   writeFileSync(join(dir, 'env.conf'), '');
   writeFileSync(join(dir, '.erlang.cookie'), cookie, { mode: 0o400 });
+  const { program, erlang } = findRabbitmq();
   const env = {
     HOME: dir,
+    PATH: `${erlang}${delimiter}${process.env.PATH}`,
     // This variable makes the start script exec the Erlang VM instead of forking.
     RUNNING_UNDER_SYSTEMD: 'yes',
     ERL_EPMD_PORT: String(epmdPort),
@@ -94,7 +93,7 @@ async function startNode(port, settings, { epmdPort, cookie }) {
     RABBITMQ_LOG_BASE: join(dir, 'log'),
     RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '-kernel inet_dist_use_interface {127,0,0,1}',
   };
-  return startServer('rabbitmq', findProgram(`${home}/bin/rabbitmq-server`), [], { port, env });
+  return startServer('rabbitmq', program, [], { port, env });
 }
 
 class Sender {

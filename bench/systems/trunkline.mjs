@@ -12,6 +12,7 @@ const CHUNK_BYTES = 256 * 1024;
 
 /** Highest service code that is used as a benchmark channel. */
 const LAST_CHANNEL = 999;
+const SSE_CHANNEL = 1;
 /** Service code for scenarios with hundreds of thousands of distinct subscriptions. */
 export const STORM = 1000;
 /** Service code for many distinct subscriptions, with probing of idle streams disabled. */
@@ -24,7 +25,7 @@ const services = [
   { code: IDLE, limits: { maxStreams: 2_000_000 }, probeAfter: '0s' },
 ];
 
-export default {
+const trunkline = {
   name: 'trunkline',
   title: 'Trunkline',
   client: '@trunkline/subscriber',
@@ -37,8 +38,9 @@ export default {
    * @param webSocket Whether to listen for WebSocket connections too. The returned `url` then has both addresses.
    * @param cluster The `cluster` section of the configuration.
    * @param http The `http` section of the configuration.
+   * @param pollMs Interval at which the port is tried until the dispatcher listens.
    */
-  async start({ port, webSocket = false, cluster, http } = {}) {
+  async start({ port, webSocket = false, cluster, http, pollMs } = {}) {
     const at = port ?? (await freePort());
     const tcp = `tcp://127.0.0.1:${at}`;
     const listen = webSocket ? [tcp, `ws://127.0.0.1:${await freePort()}`] : [tcp];
@@ -47,7 +49,7 @@ export default {
       writeFileSync(file, JSON.stringify({ listen, services, access, cluster, http, log: { level: 'warn' } }));
     write();
     const args = [...profiling('daemon'), program, 'dispatcher', '--config', file];
-    const server = await startServer('trunkline', process.execPath, args, { port: at });
+    const server = await startServer('trunkline', process.execPath, args, { port: at, pollMs });
     const configure = (access) => {
       write(access);
       process.kill(server.pid, 'SIGHUP');
@@ -67,7 +69,16 @@ export default {
       subscribe: (first, count, batchSize) => link.subscribe(IDLE, first, count, batchSize),
     };
   },
+
+  sse: {
+    path: `/services/${SSE_CHANNEL}/stream`,
+    greeting: 'event: snapshot',
+    start: (port) => trunkline.start({ http: `127.0.0.1:${port}` }),
+    publisher: (processes) => processes.provider({ codes: [SSE_CHANNEL] }),
+  },
 };
+
+export default trunkline;
 
 class Link {
   #url;

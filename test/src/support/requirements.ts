@@ -140,6 +140,14 @@ export const requirements = {
   },
   'redis-server': programs(['redis-server'], ['redis-server'], SERVER_PATH),
   nginx: programs(['nginx'], ['nginx'], SERVER_PATH),
+  nchan: {
+    isMet: () => existsSync('/usr/lib/nginx/modules/ngx_nchan_module.so'),
+    packages: ['libnginx-mod-nchan'],
+  },
+  libnats: {
+    isMet: () => succeeds('cc', ['-E', '-include', 'nats/nats.h', '-x', 'c', '/dev/null']),
+    packages: ['gcc', 'libc6-dev', 'libnats-dev'],
+  },
   haproxy: programs(['haproxy'], ['haproxy'], SERVER_PATH),
   mosquitto: programs(['mosquitto'], ['mosquitto'], SERVER_PATH),
   'mosquitto-clients': programs(['mosquitto_pub'], ['mosquitto-clients']),
