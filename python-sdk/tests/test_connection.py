@@ -3,6 +3,7 @@
 import asyncio
 import socket
 import ssl
+import sys
 
 import pytest
 from support import LOSSLESS, PLAIN, REPOSITORY, in_loop, until
@@ -108,6 +109,13 @@ async def test_a_dispatcher_that_requires_curve_is_reported():
 def test_an_invalid_address_is_rejected(address):
     with pytest.raises(TrunklineError, match="ADDRESS_INVALID"):
         trunkline.connect(address)
+
+
+@pytest.mark.parametrize("missing", ["websockets", "websockets.asyncio"])
+def test_a_missing_or_old_websockets_package_is_named(missing, monkeypatch):
+    monkeypatch.setitem(sys.modules, missing, None)
+    with pytest.raises(TrunklineError, match=r"install trunkline\[ws\]"):
+        trunkline.connect("ws://127.0.0.1:1")
 
 
 @in_loop

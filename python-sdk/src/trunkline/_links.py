@@ -60,8 +60,8 @@ def parse_address(text: object) -> Address:
         raise TrunklineError("ADDRESS_INVALID", "an address cannot have a query or a user name: use the token option")
     if host in ("", "*") or port == 0 or (scheme == "tcp" and (port is None or url.netloc != rest)):
         raise invalid("must name a host and a port")
-    if scheme != "tcp" and importlib.util.find_spec("websockets") is None:
-        raise invalid("requires the package websockets: install trunkline[ws]")
+    if scheme != "tcp" and not all(map(importlib.util.find_spec, ("websockets", "websockets.asyncio"))):
+        raise invalid("requires websockets 13 or later: install trunkline[ws]")
     if scheme != "tcp" and not url.path:
         url = url._replace(path="/trunkline")
     return Address(url.geturl(), scheme, host, port or 0)
