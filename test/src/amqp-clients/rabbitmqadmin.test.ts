@@ -94,13 +94,13 @@ test(
   async (context) => {
     const { admin, list, daemon } = await start(context);
     await admin('import', fixture);
-    assert.deepEqual((await list('queues', 'name')).length, 5);
+    assert.deepEqual((await list('queues', 'name')).length, 6);
     assert.equal((await list('policies')).length, 3);
-    assert.ok(logOf(daemon.process).some(({ definition }) => /"ledger"/.test(String(definition))));
+    assert.ok(logOf(daemon.process).some(({ definition }) => /ha-mode/.test(String(definition))));
     const file = join(daemon.folder, 'exported.json');
     await admin('export', file);
     const exported = JSON.parse(readFileSync(file, 'utf8')) as Readonly<Record<string, readonly Row[]>>;
-    assert.equal(exported.bindings!.length, 5);
+    assert.equal(exported.bindings!.length, 6);
     await admin('-V', 'staging', 'import', file);
   },
 );

@@ -43,7 +43,7 @@ test('without a terminal, top prints one table or JSON object and exits', async 
   await until(async () => /^1 subscriber /.test(await run()), 'the client has subscribed');
   const [sentence, problem, empty, titles, first] = (await run()).split('\n');
   assert.match(sentence!, /^1 subscriber without an upstream subscription; 1 stream without a provider; no gap for /);
-  assert.deepEqual([problem, empty], ['! prices (1001): no provider', '']);
+  assert.deepEqual([problem, empty], ['! warning: prices (1001): no provider', '']);
   assert.match(titles!, /^code +name +subs /);
   assert.match(first!, /^1001 +prices +1 /);
   const all = JSON.parse(await run('sessions', '--json', '--find', 'watcher')) as {
