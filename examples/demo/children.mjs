@@ -29,9 +29,11 @@ export class Children {
       stdio: ['ignore', 'inherit', stderr, 'ipc'],
       env: { ...process.env, ...env },
     });
-    const ended = once(child, 'exit').then(() => {
+    const ended = once(child, 'exit').then(([code]) => {
       this.#running.delete(child);
-      if (!this.#stopping) this.#onLost(`the ${name} exited unexpectedly`);
+      // Keep running without a provider that the user has killed, so that the console can show the outage.
+      const wasKilled = name !== 'dispatcher' && !code;
+      if (!this.#stopping && !wasKilled) this.#onLost(`the ${name} exited unexpectedly`);
     });
     this.#running.set(child, ended);
     return child;

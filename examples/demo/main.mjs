@@ -93,7 +93,7 @@ async function main() {
   setMaxListeners(0, stop.signal);
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => stop.abort());
   const folder = await mkdtemp(join(tmpdir(), 'trunkline-demo-'));
-  // Stop the demo if a child process exits unexpectedly.
+  // Stop the demo if the dispatcher exits or a provider fails.
   const children = new Children((reason) => stop.abort(new Error(reason)));
   const api = await WeatherApi.start();
   try {

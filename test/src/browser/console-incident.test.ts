@@ -97,6 +97,8 @@ test('the console during an incident', requires('chromium', 'axe-core', 'curl'),
       assert.deepEqual(requested, [{ depth: 9007199254740993n, side: 'buy', symbol: hostile }]);
       await page.press('TypeScript');
       await page.shows(/client\.subscribe\(1001, \{ params: \{"depth":9007199254740993n,/);
+      await page.press('Python');
+      await page.shows(/client\.subscribe\(1001, json\.loads\("\{\\"depth\\":9007199254740993,/);
       await page.press('CLI');
       await page.shows(/npx trunkline sub 1001/);
     },

@@ -29,14 +29,13 @@ function demoConfiguration(): object {
 function processesNaming(text: string): string[] {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
-    .map((pid) => {
+    .filter((pid) => {
       try {
-        return readFileSync(`/proc/${pid}/cmdline`, 'utf8');
+        return readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes(text);
       } catch {
-        return '';
+        return false;
       }
-    })
-    .filter((line) => line.includes(text));
+    });
 }
 
 async function writeDemoFile(context: TestContext, more: object = {}): Promise<string> {
@@ -119,6 +118,20 @@ test('the demo shares its rate-limited API, and counts the calls that were saved
   assert.ok(saved === values - calls && calls * 5 < values, `${values} values, ${calls} calls`);
   assert.equal(await running.kill('SIGINT'), 0);
 });
+
+test(
+  'the demo keeps running when a provider is killed, and shows its streams as stale',
+  requires('linux'),
+  async (context) => {
+    const file = await writeDemoFile(context);
+    const running = runScript(context, [demo('main.mjs'), '--config', file]);
+    await running.until(() => running.out.includes('\ncode '), 'the demo prints a table');
+    const address = /^dispatcher at (\S+)/.exec(running.out)![1]!;
+    process.kill(Number(processesNaming(`metrics-provider.mjs\0${address}`)[0]), 'SIGKILL');
+    await running.until(() => /^2001 .* stale$/m.test(running.out), 'the table shows a stale stream');
+    assert.equal(await running.kill('SIGINT'), 0);
+  },
+);
 
 test('the demo reports an address in use, and exits on a signal', requires('linux'), async (context) => {
   const file = await writeDemoFile(context);
