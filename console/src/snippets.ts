@@ -43,7 +43,8 @@ for await (const message of client.subscribe(${code}${options.length > 0 ? `, { 
 function python({ code, params, filter, root, needsToken }: Attempt): string {
   // A JSON string is also a valid Python string.
   const options = [params && `json.loads(${JSON.stringify(params)})`, filter && `filter=${JSON.stringify(filter)}`];
-  return `${params === '' ? '' : 'import json\n'}${needsToken ? 'import os\n' : ''}import trunkline.sync
+  return `# Requires the Python SDK with its "ws" extra.
+${params === '' ? '' : 'import json\n'}${needsToken ? 'import os\n' : ''}import trunkline.sync
 
 with trunkline.sync.connect(${JSON.stringify(socketOf(root))}${needsToken ? ', token=os.environ["TRUNKLINE_TOKEN"]' : ''}) as client:
     with client.subscribe(${[code, ...options.filter(Boolean)].join(', ')}) as messages:

@@ -25,7 +25,7 @@ function demoConfiguration(): object {
   };
 }
 
-/** Returns the command lines of all processes whose command line contains `text`. */
+/** Returns the IDs of all processes whose command line contains `text`. */
 function processesNaming(text: string): string[] {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
