@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { parseInput, unknownCommand } from './command.js';
-import { groups } from './commands/index.js';
+import { dispatcher } from './commands/dispatcher.js';
 import { Exit, failureOf } from './exit.js';
 import { helpOf, overview } from './help.js';
 import { printError, stdout } from './output.js';
@@ -15,13 +15,19 @@ function version(): string {
 
 async function main(args: readonly string[]): Promise<number> {
   const [name, ...rest] = args;
+  if (name !== undefined && versionWords.includes(name)) {
+    stdout.line(version());
+    return Exit.OK;
+  }
+  // The daemon does not load the other commands, which would add to its startup time and resident memory.
+  if (name === dispatcher.name) {
+    const input = await parseInput(dispatcher, rest);
+    if (input !== 'help') return dispatcher.run(input);
+  }
+  const { groups } = await import('./commands/index.js');
   if (name === undefined) {
     process.stderr.write(`${overview(groups)}\n`);
     return Exit.USAGE;
-  }
-  if (versionWords.includes(name)) {
-    stdout.line(version());
-    return Exit.OK;
   }
   const asksForHelp = helpWords.includes(name);
   const wanted = asksForHelp ? rest.find((word) => !helpWords.includes(word)) : name;
