@@ -15,7 +15,7 @@ export const check: Command = {
   details: `Prints one line per problem, as FILE:LINE:COLUMN: PATH: message. Exits with 0 if all files are valid, otherwise 2.
 Settings that are valid but probably unintended produce a warning, which does not affect the exit code.`,
   async run(input: Input): Promise<number> {
-    const { checkFiles, formatChecks } = await import('@trunkline/dispatcher');
+    const { checkFiles, formatChecks } = await import('@trunkline/dispatcher/config');
     const checked = await checkFiles(input.operands);
     if (input.flag('json')) stdout.line(JSON.stringify(checked));
     else for (const line of formatChecks(checked)) stdout.line(line);

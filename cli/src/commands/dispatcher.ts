@@ -31,7 +31,9 @@ SIGTERM or SIGINT starts a graceful shutdown, limited by the "drain" setting. A 
 Exit codes: 1 address in use, 2 invalid configuration (printed as FILE:LINE:COLUMN: PATH: message).`,
   async run(input: Input): Promise<number> {
     const file = input.text('config') ?? defaultFile('dispatcher requires --config FILE');
-    const { ConfigurationError, formatChecks, runDaemon } = await import('@trunkline/dispatcher');
+    // Load in two steps, because Node.js opens many modules of one import at once and can exceed a low file limit.
+    const { ConfigurationError, formatChecks } = await import('@trunkline/dispatcher/config');
+    const { runDaemon } = await import('@trunkline/dispatcher');
     stopWithNpx();
     try {
       await runDaemon({ file });

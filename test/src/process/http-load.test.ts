@@ -7,6 +7,11 @@ import { servePages, startWithFileLimit } from './http-load.js';
 
 test('the HTTP port serves 300 pages over WebSocket', requires('sh'), (t) => servePages(t, 300));
 
+test('the dispatcher starts with a limit of 120 open files', requires('sh', 'linux'), async (t) => {
+  const { http } = await startWithFileLimit(t, 120);
+  assert.equal((await fetch(new URL('/healthz', http))).status, 200);
+});
+
 test('health checks and metrics answer at the limit of open files', requires('sh', 'linux'), async (t) => {
   const fixtures = new URL('../../fixtures/tls/', import.meta.url).pathname;
   const tls = { address: 'localhost:0', certificateFile: `${fixtures}one.pem`, keyFile: `${fixtures}one.key` };
