@@ -44,7 +44,7 @@ class SharedView {
   }
 
   /**
-   * Subscribes to the view, unless the current client already has. The SDK resubscribes by itself after a reconnect, so
+   * Subscribes to the view, unless the current client already has. The SDK resubscribes automatically after a reconnect, so
    * only a new login needs a new subscription.
    */
   private begin(): void {

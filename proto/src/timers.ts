@@ -142,7 +142,7 @@ export class Timers {
     if (this.#size === 0 && this.#target < 0) this.#arm();
   }
 
-  /** Disconnects the wheel from its alarm for good. No timer fires by itself or keeps the process alive afterwards. */
+  /** Disconnects the wheel from its alarm for good. No timer fires automatically or keeps the process alive afterwards. */
   close(): void {
     this.#alarm?.clear();
     this.#alarm = undefined;

@@ -22,7 +22,7 @@ const READ_AHEAD = 3;
 /** Bytes written between flushes. One large flush at the end would keep the dispatcher's snapshot open meanwhile. */
 const FLUSH_BYTES = 64 * 1024 * 1024;
 const TIMEOUT_MS = 15_000;
-/** Time to wait for the dispatcher to release the snapshot, which it also does by itself later. */
+/** Time to wait for the dispatcher to release the snapshot, which it also does automatically later. */
 const END_TIMEOUT_MS = 2000;
 /**
  * Time for which a request is retried. It is longer than the dispatcher's timeout for a stalled backup, so a new backup

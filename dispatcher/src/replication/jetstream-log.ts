@@ -130,7 +130,7 @@ export class JetStreamLog implements ReplicationLog {
         storage: 'file',
         num_replicas: replicas,
         max_bytes: bytes,
-        // The server must never delete an entry by itself.
+        // Only the home may delete entries, so no limit of the server may discard them.
         discard: 'new',
         deny_delete: true,
         allow_direct: true,

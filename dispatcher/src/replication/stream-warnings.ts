@@ -26,7 +26,7 @@ export function streamWarnings({ config, cluster }: StreamInfo, version: string 
   const hasLimits = max_age > 0 || max_msgs > 0 || max_msgs_per_subject > 0;
   if (hasLimits || storage !== 'file' || discard !== 'new' || retention !== 'limits')
     warnings.push(
-      'the stream of the log can delete entries by itself: use file storage, "discard: new" and no limit except "max_bytes"',
+      'the stream of the log can delete entries automatically: use file storage, "discard: new" and no limit except "max_bytes"',
     );
   return warnings;
 }

@@ -39,7 +39,7 @@ export interface Case {
   readonly feature?: string;
   /** Additions to the dispatcher's configuration. `queue` has the options of QUEUE. */
   readonly dispatcher?: { readonly session?: object; readonly queue?: object; readonly tokens?: string[] };
-  /** Fields for the `connect` command, or false if the case connects by itself. */
+  /** Fields for the `connect` command, or false if the case opens its own connection. */
   readonly connect?: ConnectFields | false;
   run(scene: Scene): Promise<void>;
 }

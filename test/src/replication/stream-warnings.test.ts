@@ -31,5 +31,5 @@ test('a silent replica of the stream causes a warning, but one that is briefly b
 
 test('stream settings that delete entries cause a warning', () => {
   for (const config of [{ max_age: 1e9 }, { discard: 'old' }, { storage: 'memory' }, { max_msgs: 5 }])
-    assert.match(warnings('2.12.0', config), /can delete entries by itself/);
+    assert.match(warnings('2.12.0', config), /can delete entries automatically/);
 });

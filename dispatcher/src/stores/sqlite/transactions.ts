@@ -51,7 +51,7 @@ export class Transactions {
     try {
       this.database.exec('ROLLBACK');
     } catch {
-      // Ignore the error, because SQLite may already have rolled back by itself. If the transaction is in fact still
+      // Ignore the error, because SQLite may already have rolled back automatically. If the transaction is in fact still
       // open, the next BEGIN reports it.
     }
   }
