@@ -113,7 +113,14 @@ test('replicated queues move to another node', requires('nats-server'), async (t
       await channel.waitForConfirms();
       await connection.close();
       const headers = { authorization: `Basic ${btoa('guest:guest')}` };
-      assert.equal((await fetch(`${system.http(node)}/api/queues/%2F/billing`, { headers })).status, 200);
+      const get = async (path: string) => (await fetch(`${system.http(node)}/api/${path}`, { headers })).json();
+      const { leader, members, online } = (await get('queues/%2F/billing')) as Record<string, unknown>;
+      const names = ['trunkline@a', 'trunkline@b', 'trunkline@c'];
+      assert.deepEqual({ leader, members, online }, { leader: names[1], members: names, online: names.slice(1) });
+      assert.deepEqual(
+        ((await get('nodes')) as { name: string; running: boolean }[]).map(({ name, running }) => [name, running]),
+        names.map((name) => [name, name !== 'trunkline@a']),
+      );
     }
     const { connection, channel } = await system.amqp('d');
     for (const body of ['before', 'b', 'c', 'd']) {

@@ -7,6 +7,7 @@ import { PermissionError } from '../broker/names.js';
 import type { BrokerOperator } from '../broker/operator.js';
 import { AmqpError } from '../codec/reply.js';
 import { logIn } from '../login.js';
+import { brokerNodes } from './broker-nodes.js';
 import {
   Created,
   HealthCheckError,
@@ -83,7 +84,8 @@ export class ManagementApi implements RemoteApi {
       if (host === undefined) throw new NotFoundError();
       return { host, user: operator.access.enter(vhost) };
     };
-    return operation.run({ broker, operator, subject, names, fields, body, reason, user, caller, enter });
+    const nodes = brokerNodes(subject);
+    return operation.run({ broker, operator, subject, nodes, names, fields, body, reason, user, caller, enter });
   }
 }
 

@@ -1,4 +1,5 @@
 import type { Authenticator } from '../../access/authenticator.js';
+import type { OperatedCluster } from '../../admin/context.js';
 import type { Caller } from '../../admin/index.js';
 import type { Fields, Inputs } from '../../admin/input.js';
 import type { Core } from '../../core/core.js';
@@ -8,10 +9,12 @@ import type { BrokerUser } from '../broker/names.js';
 import type { BrokerOperator } from '../broker/operator.js';
 import type { VirtualHost } from '../broker/virtual-host.js';
 import type { AmqpUser } from '../connection/connection-settings.js';
+import type { BrokerNodes } from './broker-nodes.js';
 
 /** The dispatcher state that the management API uses. */
 export interface ManagementContext {
   readonly authenticator: Authenticator;
+  readonly cluster?: OperatedCluster | undefined;
   readonly core: Core;
   readonly configuration: Configuration;
   readonly tokens: readonly string[];
@@ -23,6 +26,7 @@ export interface ManagementRequest {
   readonly broker: Broker;
   readonly operator: BrokerOperator;
   readonly subject: ManagementContext;
+  readonly nodes: BrokerNodes;
   /** The path segments matched by the route's `*` wildcards, in order. */
   readonly names: readonly string[];
   /** Query parameters and body fields, validated against the operation's inputs. */

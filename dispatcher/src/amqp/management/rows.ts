@@ -10,12 +10,10 @@ import type { AmqpQueue } from '../broker/queues/amqp-queue.js';
 import type { QueueConsumer } from '../broker/queues/queue-consumer.js';
 import type { Binding, Exchange } from '../broker/routing/exchange.js';
 import type { VirtualHost } from '../broker/virtual-host.js';
+import type { BrokerNodes } from './broker-nodes.js';
 
 /** A resource in a management API response, with RabbitMQ's field names. */
 export type ManagementRow = Readonly<Record<string, unknown>>;
-
-/** Node name reported by the management API, in the format that RabbitMQ tools expect. */
-export const NODE = 'trunkline@localhost';
 
 const totals = (ready: number, unacknowledged: number) => ({
   messages: ready + unacknowledged,
@@ -23,14 +21,14 @@ const totals = (ready: number, unacknowledged: number) => ({
   messages_unacknowledged: unacknowledged,
 });
 
-export function vhostRow({ name, queues }: VirtualHost): ManagementRow {
+export function vhostRow({ name, queues }: VirtualHost, { leader }: BrokerNodes): ManagementRow {
   let ready = 0;
   let unacknowledged = 0;
   for (const queue of queues.values()) {
     ready += queue.messageCount;
     unacknowledged += queue.inFlightCount;
   }
-  return { name, tracing: false, ...totals(ready, unacknowledged), cluster_state: { [NODE]: 'running' } };
+  return { name, tracing: false, ...totals(ready, unacknowledged), cluster_state: { [leader]: 'running' } };
 }
 
 export function exchangeRow(host: VirtualHost, exchange: Exchange): ManagementRow {
@@ -40,7 +38,7 @@ export function exchangeRow(host: VirtualHost, exchange: Exchange): ManagementRo
   return { name, vhost: host.name, type, ...flags, arguments: plainTable(args), ...(policy && { policy }) };
 }
 
-export function queueRow(queue: AmqpQueue): ManagementRow {
+export function queueRow(queue: AmqpQueue, nodes: BrokerNodes): ManagementRow {
   const { name, host, durable, autoDelete, owner, args, consumerCount, messageCount, inFlightCount, levels } = queue;
   const bytes = levels.reduce((sum, level) => sum + level.queue.bytes, 0);
   const published = levels.reduce((sum, level) => sum + level.queue.counters.published, 0);
@@ -48,8 +46,8 @@ export function queueRow(queue: AmqpQueue): ManagementRow {
     name,
     vhost: host.name,
     ...{ durable, auto_delete: autoDelete, exclusive: owner !== undefined, arguments: plainTable(args.table) },
-    ...{ type: args.type, node: NODE, state: 'running', consumers: consumerCount },
-    ...(args.type === 'quorum' && { leader: NODE, members: [NODE], online: [NODE] }),
+    ...{ type: args.type, node: nodes.leader, state: 'running', consumers: consumerCount },
+    ...(args.type === 'quorum' && nodes),
     ...totals(messageCount, inFlightCount),
     message_bytes: bytes,
     message_stats: { publish: published },
@@ -92,13 +90,13 @@ const ends = (address: string): readonly [host: string, port: number] => {
   return [host, Number(port)];
 };
 
-export function connectionRow(connection: BrokerConnectionImpl): ManagementRow {
+export function connectionRow(connection: BrokerConnectionImpl, { leader }: BrokerNodes): ManagementRow {
   const { name, host, terms, channels, since, blockedReason } = connection;
   const { details, peer, user } = terms;
   const [peerHost, peerPort] = ends(peer);
   const [ownHost, ownPort] = ends(details?.local ?? '');
   return {
-    ...{ name, user, vhost: host.name, node: NODE, type: 'network', protocol: 'AMQP 0-9-1' },
+    ...{ name, user, vhost: host.name, node: leader, type: 'network', protocol: 'AMQP 0-9-1' },
     ...{ state: blockedReason === undefined ? 'running' : 'blocked', channels: channels.size, connected_at: since },
     ...{ peer_host: peerHost, peer_port: peerPort, host: ownHost, port: ownPort, ssl: details?.tls === true },
     ...{ auth_mechanism: details?.mechanism, channel_max: details?.channelMax, frame_max: details?.frameMax },
@@ -112,18 +110,14 @@ const connectionDetails = ({ name, terms }: BrokerConnectionImpl) => {
   return { name, peer_host: host, peer_port: port };
 };
 
-export function channelRow({
-  connection,
-  port,
-  consumers,
-  prefetch,
-  limit,
-  unacked,
-}: BrokerChannelImpl): ManagementRow {
+export function channelRow(
+  { connection, port, consumers, prefetch, limit, unacked }: BrokerChannelImpl,
+  { leader }: BrokerNodes,
+): ManagementRow {
   const { number = 0, mode } = port;
   return {
     ...{ name: `${connection.name} (${number})`, number, user: connection.user.name, vhost: connection.host.name },
-    ...{ node: NODE, state: 'running', connection_details: connectionDetails(connection) },
+    ...{ node: leader, state: 'running', connection_details: connectionDetails(connection) },
     ...{ consumer_count: consumers.size, prefetch_count: prefetch, global_prefetch_count: limit },
     ...{ messages_unacknowledged: unacked, confirm: mode === 'confirms', transactional: mode === 'transactions' },
   };

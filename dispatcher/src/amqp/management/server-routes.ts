@@ -12,7 +12,7 @@ import {
   type RouteOperations,
 } from './operation.js';
 import { list, mapped } from './route-helpers.js';
-import { channelRow, connectionRow, consumerRow, consumersOf, type ManagementRow, NODE, vhostRow } from './rows.js';
+import { channelRow, connectionRow, consumerRow, consumersOf, type ManagementRow, vhostRow } from './rows.js';
 
 const refused = (text: string): ManagementOperation => ({
   right: 'queues',
@@ -25,11 +25,11 @@ const rights = refused('permissions are defined by the roles in the "access" sec
 const parameters = refused('runtime parameters and virtual host limits are not supported');
 const ok: ManagementOperation = { right: 'view', run: () => ({ status: 'ok' }) };
 
-function overview({ broker, subject }: ManagementRequest): object {
+function overview({ broker, subject, nodes }: ManagementRequest): object {
   const totals = { messages: 0, messages_ready: 0, messages_unacknowledged: 0 };
   const counts = { connections: broker.connections.size, channels: 0, consumers: 0, exchanges: 0, queues: 0 };
   for (const host of broker.vhosts.values()) {
-    const row = vhostRow(host) as unknown as typeof totals;
+    const row = vhostRow(host, nodes) as unknown as typeof totals;
     for (const name of Object.keys(totals) as (keyof typeof totals)[]) totals[name] += row[name];
     counts.exchanges += host.exchanges.size;
     counts.queues += host.queues.size;
@@ -38,17 +38,17 @@ function overview({ broker, subject }: ManagementRequest): object {
   for (const _ of consumersOf(broker)) counts.consumers++;
   return {
     ...{ management_version: MODEL.version, rabbitmq_version: MODEL.version, rates_mode: 'none' },
-    ...{ product_name: 'Trunkline', product_version: dispatcherVersion, cluster_name: 'trunkline', node: NODE },
+    ...{ product_name: 'Trunkline', product_version: dispatcherVersion, cluster_name: 'trunkline', node: nodes.leader },
     ...{ object_totals: counts, queue_totals: totals, message_stats: {}, listeners: [], contexts: [] },
     exchange_types: exchangeTypes.map((name) => ({ name, enabled: true })),
     uptime: Math.round(subject.core.now() - subject.startedAt),
   };
 }
 
-function nodeRow({ subject }: ManagementRequest, diskAlarm: boolean): ManagementRow {
+function nodeRow({ subject, nodes }: ManagementRequest, diskAlarm: boolean): ManagementRow {
   const { used, limit, alarm } = subject.core.memory.usage();
   return {
-    ...{ name: NODE, type: 'disc', running: true, os_pid: String(process.pid), partitions: [] },
+    ...{ name: nodes.leader, type: 'disc', running: true, os_pid: String(process.pid), partitions: [] },
     ...{ mem_used: used, mem_alarm: alarm, ...(Number.isFinite(limit) && { mem_limit: limit }) },
     uptime: Math.round(subject.core.now() - subject.startedAt),
     disk_free_alarm: diskAlarm,
@@ -60,11 +60,15 @@ async function hasDiskAlarm({ backpressure, queues }: Broker): Promise<boolean> 
   return state !== 'ok' || backpressure.storeFailure !== undefined;
 }
 
-const nodes: ManagementOperation = {
+const nodeList: ManagementOperation = {
   ...list(() => []),
   async run(request) {
     const row = nodeRow(request, await hasDiskAlarm(request.broker));
-    return list(() => [row]).run(request);
+    const { leader, members, online } = request.nodes;
+    const rows = members.map((name) =>
+      name === leader ? row : { name, type: 'disc', running: online.includes(name) },
+    );
+    return list(() => rows).run(request);
   },
 };
 
@@ -73,11 +77,11 @@ const nodes: ManagementOperation = {
  */
 const alarmCheck = (scope: string): ManagementOperation => ({
   right: 'view',
-  async run({ broker, subject }) {
+  async run({ broker, subject, nodes }) {
     const disk = await hasDiskAlarm(broker);
     const resources = [...(subject.core.memory.alarm ? ['memory'] : []), ...(disk ? ['disk'] : [])];
     if (resources.length === 0) return { status: 'ok' };
-    const alarms = resources.map((resource) => ({ node: NODE, resource }));
+    const alarms = resources.map((resource) => ({ node: nodes.leader, resource }));
     throw new HealthCheckError({ status: 'failed', reason: `There are alarms in effect ${scope}`, alarms });
   },
 });
@@ -131,7 +135,7 @@ function findConnection({ connections }: Broker, name: string) {
 export const serverRoutes: Readonly<Record<string, RouteOperations>> = {
   overview: { GET: { right: 'view', run: overview } },
   'cluster-name': { GET: { right: 'view', run: () => ({ name: 'trunkline' }) } },
-  nodes: { GET: nodes },
+  nodes: { GET: nodeList },
   whoami: { GET: { right: 'view', run: ({ user }) => ({ name: user.name, tags: ['administrator'] }) } },
   'feature-flags': { GET: list(featureFlagRows) },
   'aliveness-test/*': { GET: ok },
@@ -146,9 +150,9 @@ export const serverRoutes: Readonly<Record<string, RouteOperations>> = {
   'vhost-limits/*/*': { PUT: parameters, DELETE: parameters },
   parameters: { GET: list(() => []) },
   'parameters/*/*/*': { PUT: parameters, DELETE: parameters },
-  connections: { GET: list(({ broker }) => mapped(broker.connections, connectionRow)) },
+  connections: { GET: list(({ broker, nodes }) => mapped(broker.connections, (each) => connectionRow(each, nodes))) },
   'connections/*': {
-    GET: { right: 'view', run: ({ broker, names }) => connectionRow(findConnection(broker, names[0]!)) },
+    GET: { right: 'view', run: ({ broker, names, nodes }) => connectionRow(findConnection(broker, names[0]!), nodes) },
     DELETE: {
       right: 'kick',
       run: ({ broker, operator, names, reason }) => {
@@ -158,8 +162,8 @@ export const serverRoutes: Readonly<Record<string, RouteOperations>> = {
     },
   },
   channels: {
-    GET: list(function* ({ broker }) {
-      for (const { channels } of broker.connections) yield* mapped(channels, channelRow);
+    GET: list(function* ({ broker, nodes }) {
+      for (const { channels } of broker.connections) yield* mapped(channels, (each) => channelRow(each, nodes));
     }),
   },
   consumers: {

@@ -25,7 +25,7 @@ const exchanges = list(function* (request) {
     yield* mapped(host.exchanges.values(), (exchange) => exchangeRow(host, exchange));
 });
 const queues = list(function* (request) {
-  for (const host of hostsOf(request)) yield* mapped(host.queues.values(), queueRow);
+  for (const host of hostsOf(request)) yield* mapped(host.queues.values(), (queue) => queueRow(queue, request.nodes));
 });
 
 /**
@@ -85,13 +85,13 @@ const [operatorPolicies, operatorPolicy] = policiesOf(true);
 
 /** Management API routes for virtual hosts, exchanges, queues and policies. */
 export const topologyRoutes: Readonly<Record<string, RouteOperations>> = {
-  vhosts: { GET: list(({ broker }) => mapped(broker.vhosts.values(), vhostRow)) },
+  vhosts: { GET: list(({ broker, nodes }) => mapped(broker.vhosts.values(), (host) => vhostRow(host, nodes))) },
   'vhosts/*': {
     GET: {
       right: 'view',
       run: (request) => {
         const [host] = hostsOf(request);
-        return vhostRow(host!);
+        return vhostRow(host!, request.nodes);
       },
     },
     PUT: {
@@ -172,7 +172,10 @@ export const topologyRoutes: Readonly<Record<string, RouteOperations>> = {
       run: (request) => {
         const queue = queueIn(request);
         const consumers = [...consumersOf(request.broker)].filter(([, each]) => each.queue === queue);
-        return { ...queueRow(queue), consumer_details: consumers.map(([channel, each]) => consumerRow(channel, each)) };
+        return {
+          ...queueRow(queue, request.nodes),
+          consumer_details: consumers.map(([channel, each]) => consumerRow(channel, each)),
+        };
       },
     },
     PUT: {
