@@ -13,6 +13,8 @@ x-node: &node
   secrets:
     - trunkline-token
   read_only: true
+  # For the socket of the built-in sources.
+  tmpfs: [/tmp]
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   mem_limit: 1g

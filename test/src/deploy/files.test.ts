@@ -1,11 +1,14 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
+import { cpSync } from 'node:fs';
+import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { parseConfiguration } from '@trunkline/dispatcher';
 import { read, root } from '../docs/repository.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { requires } from '../support/requirements.js';
+import { composeFile } from './compose.js';
 import { argumentsOf, checkEntryPoint } from './dockerfile.js';
 
 test('systemd accepts the unit without warnings', requires('systemd'), () => {
@@ -13,6 +16,31 @@ test('systemd accepts the unit without warnings', requires('systemd'), () => {
   const { status, stderr } = spawnSync('systemd-analyze', ['verify', '--man=no', unit], { encoding: 'utf8' });
   assert.equal(status, 0, stderr);
   assert.doesNotMatch(stderr, /trunkline\.service/);
+});
+
+test("systemd accepts the unit with a cluster node's drop-in", requires('systemd'), (context) => {
+  const unit = join(temporaryFolder(context), 'trunkline.service');
+  cpSync(join(root, 'deploy/trunkline.service'), unit);
+  cpSync(join(root, 'deploy/cluster/node.conf'), `${unit}.d/node.conf`);
+  const env = { ...process.env, SYSTEMD_LOG_LEVEL: 'debug' };
+  const { status, stdout, stderr } = spawnSync('systemd-analyze', ['verify', '--man=no', unit], {
+    encoding: 'utf8',
+    env,
+  });
+  assert.equal(status, 0, stderr);
+  assert.doesNotMatch(stderr, /node\.conf:\d+:/);
+  assert.ok(stdout.includes(`Environment: TRUNKLINE_NODE=${hostname().split('.')[0]}\n`));
+  assert.match(stdout, /TimeoutStopSec: 1min\n/);
+});
+
+test('the cluster nodes have the container settings of the single node', requires('docker-compose'), () => {
+  const { trunkline: single } = composeFile('deploy/compose.yaml').services;
+  const { services } = composeFile('deploy/cluster/compose.yaml');
+  const individual = ['image', 'networks', 'ports', 'volumes', 'stop_grace_period'];
+  const shared = Object.entries(single!).filter(([key]) => !individual.includes(key));
+  for (const name of ['node1', 'node2', 'node3']) {
+    assert.deepEqual(services[name], { ...services[name], ...Object.fromEntries(shared) });
+  }
 });
 
 test('the unit and the image start the same command', () => {

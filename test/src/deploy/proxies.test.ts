@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import type { IncomingMessage } from 'node:http';
+import { createServer, type IncomingMessage } from 'node:http';
 import { request } from 'node:https';
+import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { WebSocket } from 'ws';
@@ -20,12 +21,15 @@ const CLIENT = '127.0.0.7';
 const forged = { 'x-forwarded-for': '198.51.100.1', forwarded: 'for=198.51.100.2' };
 const connection = { ca: readFileSync(CERTIFICATE), servername: 'localhost', localAddress: CLIENT, agent: false };
 
-/** Starts a dispatcher with the settings in the comment of a shipped file, and the proxy in front of it. */
-async function start(t: TestContext, name: ProxyName, more: object) {
+/**
+ * Starts a dispatcher with the settings in the comment of a shipped file, and the proxy in front of it.
+ * @param others HOST:PORT of further nodes.
+ */
+async function start(t: TestContext, name: ProxyName, more: object, others: readonly string[] = []) {
   const lines = [...shippedFile(name).matchAll(/^# {3}(".*)$/gm)].map(([, line]) => line);
   const settings = JSON.parse(`{${lines.join('').replace(':7480', ':0')}}`) as object;
   const local = await InProcessDaemon.start(t, [{ code: 1001 }], { ...settings, ...more });
-  const proxy = await startProxy(t, name, new URL(local.dispatcher.httpAddress!).host);
+  const proxy = await startProxy(t, name, new URL(local.dispatcher.httpAddress!).host, ...others);
   const send = async (path: string, given: object = {}, method = 'GET', body = '') => {
     const headers = { host: `${SITE}:${proxy.port}`, authorization: `Bearer ${TOKEN}`, ...given };
     const sent = request({ ...connection, host: '127.0.0.1', port: proxy.port, path, method, headers }).end(body);
@@ -96,6 +100,29 @@ for (const name of ['nginx', 'haproxy'] as const) {
       await until(() => /node1 is DOWN.*503/.test(proxy.output()), 'HAProxy has marked the node as down', 20_000);
     });
   });
+
+  test(
+    `the shipped ${name} configuration retries at another node if a node is down`,
+    requires('linux', name),
+    async (t) => {
+      // This node passes the first health check, so the proxy still sends requests to it after it has stopped.
+      let isChecked = false;
+      const other = createServer((_, response) =>
+        response.end(() => {
+          isChecked = true;
+        }),
+      );
+      t.after(() => other.close());
+      await once(other.listen(0, '127.0.0.1'), 'listening');
+      const { status } = await start(t, name, { tokens: [TOKEN] }, [
+        `127.0.0.1:${(other.address() as AddressInfo).port}`,
+      ]);
+      if (name === 'haproxy') await until(() => isChecked, 'HAProxy has checked the node');
+      other.close().closeAllConnections();
+      const statuses = await Promise.all(Array.from({ length: 6 }, () => status('/bus/api/status')));
+      assert.deepEqual(statuses, Array(6).fill(200));
+    },
+  );
 
   test(`a request through the shipped ${name} configuration is never local`, requires('linux', name), async (t) => {
     const { status } = await start(t, name, { trustedProxies: [] });

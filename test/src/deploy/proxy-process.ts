@@ -28,10 +28,10 @@ function replaced(text: string, parts: Readonly<Record<string, string>>): string
   }, text);
 }
 
-function nginxArguments(folder: string, port: number, upstream: string): string[] {
+function nginxArguments(folder: string, port: number, upstreams: readonly string[]): string[] {
   const site = replaced(shippedFile('nginx'), {
     'listen 443': `listen 127.0.0.1:${port}`,
-    'server 127.0.0.1:7480': `server ${upstream}`,
+    'server 127.0.0.1:7480;': upstreams.map((upstream) => `server ${upstream};`).join('\n'),
     '/etc/trunkline/tls/fullchain.pem': CERTIFICATE,
     '/etc/trunkline/tls/privkey.pem': KEY,
   });
@@ -43,12 +43,12 @@ function nginxArguments(folder: string, port: number, upstream: string): string[
   return ['-p', folder, '-e', 'stderr', '-c', 'nginx.conf'];
 }
 
-function haproxyArguments(folder: string, port: number, upstream: string): string[] {
+function haproxyArguments(folder: string, port: number, upstreams: readonly string[]): string[] {
   const certificate = join(folder, 'haproxy.pem');
   writeFileSync(certificate, [CERTIFICATE, KEY].map((file) => readFileSync(file, 'utf8')).join(''));
   const text = replaced(shippedFile('haproxy'), {
     'bind :443': `bind 127.0.0.1:${port}`,
-    'node1 127.0.0.1:7480': `node1 ${upstream}`,
+    'server node1 127.0.0.1:7480': upstreams.map((upstream, index) => `server node${index + 1} ${upstream}`).join('\n'),
     '/etc/trunkline/tls/haproxy.pem': certificate,
     // Only root can change its user.
     ...(process.getuid?.() === 0 ? {} : { 'user haproxy': '', 'group haproxy': '' }),
@@ -60,15 +60,15 @@ function haproxyArguments(folder: string, port: number, upstream: string): strin
 
 /**
  * Runs a proxy with its shipped configuration on a free loopback port, until the test ends.
- * @param upstream HOST:PORT of the dispatcher's HTTP port.
+ * @param upstreams HOST:PORT of each dispatcher's HTTP port.
  */
 export async function startProxy(
   t: TestContext,
   name: ProxyName,
-  upstream: string,
+  ...upstreams: string[]
 ): Promise<{ readonly port: number; output(): string }> {
   const port = await freePort();
-  const args = (name === 'nginx' ? nginxArguments : haproxyArguments)(temporaryFolder(t), port, upstream);
+  const args = (name === 'nginx' ? nginxArguments : haproxyArguments)(temporaryFolder(t), port, upstreams);
   const child = spawn(findPrograms(name, SERVER_PATH)[0]!, args, { stdio: ['ignore', 'pipe', 'pipe'] });
   const closed = once(child, 'close');
   t.after(async () => {

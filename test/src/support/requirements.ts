@@ -99,6 +99,10 @@ const condaPrograms = (names: readonly string[], packages: readonly string[]): R
 const PYTHON_TOOLS = ['python=3.11', 'ruff=0.16', 'mypy=1.20', 'pytest', 'python-build', 'hatchling', 'websockets'];
 export const pythonTool = (name: string): string => join(condaPrefix(PYTHON_TOOLS), 'bin', name);
 
+const COMPOSE = ['docker-compose=5'];
+/** Docker Compose, which can validate and resolve a file without a Docker engine. */
+export const DOCKER_COMPOSE = join(condaPrefix(COMPOSE), 'bin/docker-compose');
+
 const npmPackage = (folder: string, name: string): Requirement => ({
   isMet: () => existsSync(join(repository, folder, 'node_modules', name)),
   remedy: `run: npm ci --prefix ${folder} --ignore-scripts`,
@@ -159,6 +163,7 @@ export const requirements = {
   python: pythonModules([], ['python3']),
   pyzmq: pythonModules(['zmq'], ['python3-zmq']),
   'python-tools': condaPrograms(['python', 'ruff', 'mypy', 'pytest'], PYTHON_TOOLS),
+  'docker-compose': condaPrograms(['docker-compose'], COMPOSE),
   pika: pythonModules(['pika'], ['python3-pika']),
   celery: pythonModules(['kombu', 'celery'], ['python3-kombu', 'python3-celery']),
   bunny: { isMet: () => succeeds('ruby', ['-e', 'require "bunny"']), packages: ['ruby-bunny'] },
