@@ -9,8 +9,30 @@ import { configurationSchema, editorKeywords } from '../dispatcher/dist/config/s
 const withoutDescriptions = JSON.parse(JSON.stringify(configurationSchema), (key, value) =>
   key === 'description' && typeof value === 'string' ? undefined : value,
 );
+
+/**
+ * Moves the schema of every property to a definition, which Ajv compiles to a function. Equal schemas share their code,
+ * and V8 compiles only the functions of the keys that a configuration uses.
+ */
+function withDefinitions(schema) {
+  const names = new Map();
+  const reference = (property) => {
+    const text = JSON.stringify(property);
+    if (!names.has(text)) names.set(text, `d${names.size}`);
+    return { $ref: `#/definitions/${names.get(text)}` };
+  };
+  const mapValues = (object, change) => Object.fromEntries(Object.entries(object).map(([k, v]) => [k, change(v)]));
+  const root = JSON.parse(JSON.stringify(schema), (_key, value) =>
+    value?.type === 'object' && value.properties
+      ? { ...value, properties: mapValues(value.properties, reference) }
+      : value,
+  );
+  return { ...root, definitions: Object.fromEntries([...names].map(([text, name]) => [name, JSON.parse(text)])) };
+}
+
 const ajv = new Ajv({
   strict: true,
+  inlineRefs: false,
   keywords: [...editorKeywords],
   allErrors: true,
   verbose: true,
@@ -18,7 +40,10 @@ const ajv = new Ajv({
   messages: false,
   code: { source: true, esm: true },
 });
-const compiled = standalone(ajv, ajv.compile(withoutDescriptions));
+const compiled = standalone(ajv, ajv.compile(withDefinitions(withoutDescriptions)))
+  // Ajv copies all earlier errors after each failed reference, which takes quadratic time.
+  .replaceAll('vErrors.concat(', 'append(vErrors, ')
+  .concat('function append(errors, more) { for (const error of more) errors.push(error); return errors; }');
 
 // Ajv's output calls `require` for its small runtime helpers, even in an ES module.
 const helpers = new Set();

@@ -21,16 +21,15 @@ export class FilterCompileError extends Error {
 const MAX_NODES = 2000;
 const MAX_DEPTH = 64;
 
+const limits = {
+  maxAstNodes: MAX_NODES,
+  maxDepth: MAX_DEPTH,
+  maxListElements: 1000,
+  maxMapEntries: 200,
+  maxCallArguments: 8,
+};
 /** The CEL library is used only as a parser. `types.ts` checks types, and `compile.ts` builds the evaluator. */
-const environment = new Environment({
-  limits: {
-    maxAstNodes: MAX_NODES,
-    maxDepth: MAX_DEPTH,
-    maxListElements: 1000,
-    maxMapEntries: 200,
-    maxCallArguments: 8,
-  },
-});
+let environment: Environment | undefined;
 
 /**
  * Parses a filter into a syntax tree.
@@ -38,6 +37,7 @@ const environment = new Environment({
  */
 export function parseFilter(text: string): ASTNode {
   try {
+    environment ??= new Environment({ limits });
     const { ast } = environment.parse(text);
     checkDepth(ast);
     return ast;
