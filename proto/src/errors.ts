@@ -78,6 +78,17 @@ export class TrunklineError extends Error {
     this.position = more.position;
     this.exit = more.exit;
   }
+
+  static {
+    // A process can hold several copies of this class, such as those of a global command and of a handler module.
+    const isInstance = Function.prototype[Symbol.hasInstance];
+    Object.defineProperty(TrunklineError, Symbol.hasInstance, {
+      value(this: unknown, value: unknown): boolean {
+        if (this !== TrunklineError) return isInstance.call(this, value);
+        return value instanceof Error && value.name === 'TrunklineError' && 'retryable' in value;
+      },
+    });
+  }
 }
 
 /**
