@@ -8,6 +8,7 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, sep } from 'node:path';
 import { parse } from 'acorn';
+import { withoutIndentation } from './indentation.mjs';
 import { manifestOf, packages, rewriteFile } from './workspaces.mjs';
 
 const blank = (text) => text.replaceAll(/[^\n]/g, '');
@@ -28,16 +29,6 @@ function withoutComments(source) {
     position = end;
   }
   return result + source.slice(position);
-}
-
-/** Removes the indentation of every line that does not start inside a template string. */
-function withoutIndentation(source) {
-  if (!/\{\n {4}/.test(source)) return source;
-  const templates = [];
-  const onToken = (token) => token.type.label === 'template' && templates.push(token);
-  if (source.includes('`')) parse(source, { ecmaVersion: 'latest', sourceType: 'module', onToken });
-  const isText = (at) => templates.some(({ start, end }) => start < at && at <= end);
-  return source.replaceAll(/^ +/gm, (spaces, at) => (isText(at) ? spaces : ''));
 }
 
 const PRIVATE = /^(?: +\/\*\*(?:[^*]|\*(?!\/))*\*\/\n)? +private (?!constructor).*;\n/gm;

@@ -1,8 +1,9 @@
 #!/usr/bin/env node
 import { existsSync } from 'node:fs';
 
-const main = new URL('../dist/main.js', import.meta.url);
-if (existsSync(main)) {
+// The combined package has a bundle, which starts faster. `@trunkline/cli` alone has only the separate modules.
+const main = ['../../lib/cli.js', '../dist/main.js'].map((path) => new URL(path, import.meta.url)).find(existsSync);
+if (main !== undefined) {
   await import(main.href);
 } else {
   // With --ignore-scripts, npm silently skips building a package that is installed from a git URL.

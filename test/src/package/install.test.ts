@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
+import { build } from 'esbuild';
 import { RunningCommand } from '../support/command.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
@@ -23,6 +24,38 @@ test('the tarball installs into an empty folder without running scripts', requir
     };
     ${JSON.stringify(exported())}.reduce((before, name) => before.then(() => load(name)), Promise.resolve());`;
     assert.equal(await installation.run('load.cjs', program), `${exported().join('\n')}\n`);
+  });
+
+  await t.test('the SDKs bundle for browsers and for Node.js without warnings', async () => {
+    const contents = `export { connect } from 'trunkline/subscriber';
+      export { connect as provide } from 'trunkline/publisher';
+      export { TrunklineError } from 'trunkline/proto';`;
+    for (const platform of ['browser', 'node'] as const) {
+      const stdin = { contents, resolveDir: installation.folder };
+      const { warnings, outputFiles } = await build({ stdin, platform, format: 'esm', bundle: true, write: false });
+      const { text } = outputFiles[0]!;
+      assert.deepEqual(warnings, []);
+      assert.equal(text.match(/\bname = "TrunklineError"/g)?.length, 1);
+      assert.equal(text.includes('protobufjs'), platform === 'node');
+    }
+  });
+
+  await t.test('the installed dispatcher starts its store thread, its sources process and its console', async () => {
+    const source = { command: [process.execPath, '-p', '6 * 7'] };
+    const services = [
+      { code: 1001, source },
+      { code: 4001, kind: 'queue' },
+    ];
+    const { address, http } = await installation.startDaemon({ services, dataDirectory: 'data', http: '127.0.0.1:0' });
+    const program = `import { connect } from 'trunkline/subscriber';
+      import { connect as provide } from 'trunkline/publisher';
+      const [client, provider] = [await connect(process.argv[2]), await provide(process.argv[2])];
+      await provider.publish(4001, 'job');
+      await provider.close();
+      console.log((await client.request(1001)).text());
+      for (const path of ['/console/', '/trunkline.js']) console.log((await fetch(process.argv[3] + path)).status);
+      await client.close();`;
+    assert.equal(await installation.run('parts.mjs', program, address, http!), '42\n200\n200\n');
   });
 
   await t.test('npx forwards the output and the exit code', requires('npx'), async () => {

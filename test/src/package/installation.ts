@@ -49,7 +49,12 @@ export class Installation {
 
   /** Starts the installed `trunkline dispatcher` and returns its address. */
   async startDispatcher(services: readonly object[]): Promise<string> {
-    const file = this.write('trunkline.json', JSON.stringify({ listen: ['tcp://127.0.0.1:0'], services }));
+    return (await this.startDaemon({ services })).address;
+  }
+
+  /** Like `startDispatcher`, but takes a whole configuration and also returns the URL of the HTTP port. */
+  async startDaemon(configuration: object): Promise<{ address: string; http: string | undefined }> {
+    const file = this.write('trunkline.json', JSON.stringify({ listen: ['tcp://127.0.0.1:0'], ...configuration }));
     const args = ['dispatcher', '--config', file];
     const command = join(this.folder, 'node_modules', '.bin', 'trunkline');
     const daemon = runScript(this.context, [command, ...args], { cwd: this.folder });
@@ -57,7 +62,8 @@ export class Installation {
       () => logOf(daemon).some(({ msg }) => msg === 'dispatcher started'),
       'the dispatcher has started',
     );
-    return logOf(daemon).find(({ msg }) => msg === 'listening')!.address!;
+    const lineOf = (text: string) => logOf(daemon).find(({ msg }) => msg === text);
+    return { address: lineOf('listening')!.address!, http: lineOf('HTTP port open')?.http as string | undefined };
   }
 }
 

@@ -10,20 +10,25 @@ interface Manifest {
   readonly workspaces: readonly string[];
   readonly dependencies: Readonly<Record<string, string>>;
   readonly optionalDependencies?: Readonly<Record<string, string>>;
-  readonly exports?: Readonly<Record<string, { readonly default: string; readonly browser?: string }>>;
+  readonly exports?: Readonly<Record<string, { readonly default: string }>>;
 }
 const manifest = (folder: string): Manifest => JSON.parse(read(`${folder}/package.json`));
 const whole = manifest('.');
 const parts = whole.workspaces.map((folder) => ({ folder, ...manifest(folder) }));
+/** The entry points that do not depend on Node.js. */
+const browserExports = [
+  ...['', '/address', '/browser', '/errors'].map((path) => `./proto${path}`),
+  ...['./publisher', './publisher/core', './subscriber', './subscriber/core'],
+];
 
 test('the combined package has the same exports and dependencies as the workspace packages', () => {
   const exports = parts.flatMap(({ folder, name, exports = {} }) =>
     Object.entries(exports).map(([path, target]) => {
-      const inWhole = (file: string) => file.replace('.', `./${folder}`);
-      const { browser } = target;
-      const file = inWhole(target.default);
-      const both = browser === undefined ? file : { browser: inWhole(browser), default: file };
-      return [name.replace('@trunkline', '.') + path.slice(1), both];
+      const combined = name.replace('@trunkline', '.') + path.slice(1);
+      const file = `${combined.slice(2).replaceAll('/', '-')}.js`;
+      const types = target.default.replace('.', `./${folder}`).replace(/\.js$/, '.d.ts');
+      const browser = browserExports.includes(combined) ? { browser: `./lib/browser/${file}` } : {};
+      return [combined, { types, ...browser, default: `./lib/${file}` }];
     }),
   );
   assert.deepEqual(whole.exports, { ...Object.fromEntries(exports), './package.json': './package.json' });

@@ -1,0 +1,71 @@
+// Bundles the compiled workspaces into `lib`, the code of the combined `trunkline` package. Node.js needs about 0.3 ms
+// to find, read and link a module, and an idle dispatcher consists of more than 400.
+//
+// All entry points share their chunks, so each module is still evaluated only once. Code behind `import()` stays in
+// chunks of its own, and dependencies stay in `node_modules`.
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { basename, dirname, join, relative, resolve, sep } from 'node:path';
+import { build } from 'esbuild';
+import { withoutIndentation } from './indentation.mjs';
+import { manifestOf, packages, root } from './workspaces.mjs';
+
+const output = join(root, 'lib');
+
+/** Maps the compiled module of each export to its file in `lib`, for one condition of `exports` in package.json. */
+function exportedAs(condition) {
+  const combined = manifestOf(root).exports;
+  const entries = new Map();
+  for (const folder of packages) {
+    const { name, exports = {} } = manifestOf(folder);
+    for (const [path, targets] of Object.entries(exports)) {
+      const bundled = combined[name.replace('@trunkline', '.') + path.slice(1)][condition];
+      if (bundled !== undefined) entries.set(join(folder, targets[condition] ?? targets.default), basename(bundled));
+    }
+  }
+  return entries;
+}
+
+const nodeEntries = new Map([
+  ...exportedAs('default'),
+  [join(root, 'cli/dist/main.js'), 'cli.js'],
+  [join(root, 'cli/dist/sources/child.js'), 'sources-process.js'],
+  [join(root, 'dispatcher/dist/stores/sqlite/worker.js'), 'store-worker.js'],
+]);
+
+/** Makes each `new URL('…', import.meta.url)` point to the same file from `lib`, or to the file's bundled form. */
+const relativeUrls = {
+  name: 'relative-urls',
+  setup(bundler) {
+    bundler.onLoad({ filter: /\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replaceAll(/new URL\('([^']+)', import\.meta\.url\)/g, (_, url) => {
+        const target = resolve(dirname(path), url);
+        const moved = nodeEntries.get(target) ?? relative(output, target).replaceAll(sep, '/');
+        return `new URL('${moved}${url.endsWith('/') ? '/' : ''}', import.meta.url)`;
+      }),
+    }));
+  },
+};
+
+/** An import that esbuild adds for a chunk's side effects. No module has any, and users' bundlers warn about it. */
+const UNUSED_CHUNK = /^import "\.\/chunk-\w+\.js";\n/gm;
+
+async function bundle(entries, outdir, options) {
+  const { outputFiles } = await build({
+    entryPoints: [...entries].map(([file, name]) => ({ in: file, out: basename(name, '.js') })),
+    absWorkingDir: root,
+    outdir,
+    bundle: true,
+    splitting: true,
+    format: 'esm',
+    packages: 'external',
+    logLevel: 'warning',
+    write: false,
+    ...options,
+  });
+  mkdirSync(outdir);
+  for (const { path, text } of outputFiles) writeFileSync(path, withoutIndentation(text.replaceAll(UNUSED_CHUNK, '')));
+}
+
+rmSync(output, { recursive: true, force: true });
+await bundle(nodeEntries, output, { platform: 'node', plugins: [relativeUrls] });
+await bundle(exportedAs('browser'), join(output, 'browser'), { platform: 'browser' });
