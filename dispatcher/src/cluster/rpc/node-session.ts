@@ -79,7 +79,7 @@ export class NodeSession implements TimerOwner {
       limits: { ...context.limits, patience: 0, ...limits },
     };
     this.began = context.clock.now();
-    context.timers.start(this.timer, 0);
+    this.onTimer();
   }
 
   /** Sends the messages as soon as the session is open and has credit. */
