@@ -1,6 +1,7 @@
 import type { payload, Session } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 import type { ProviderView } from '../handlers/handlers.js';
+import type { Missing } from '../streams/notices.js';
 import { Pacer, Prober } from './pacer.js';
 import type { Ending, Upstream } from './upstream.js';
 import { UpstreamList } from './upstream-list.js';
@@ -18,6 +19,8 @@ export interface RelayPort {
   closed(upstream: Upstream, cancel: boolean): void;
   /** Returns the reason why the relay cannot serve a service code, or undefined if it can. */
   refusalOf(code: number): Ending | undefined;
+  /** Returns the upstream dispatcher's latest explanation of why the request is pending, if it has given one. */
+  noticeOf(upstream: Upstream): Missing;
 }
 
 /** A process that serves requests. Identified by its static address, or by the session in which it sent OFFER. */

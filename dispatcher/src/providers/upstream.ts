@@ -52,7 +52,7 @@ export interface UpstreamOwner {
   sourceReported(upstream: Upstream, reason: string | undefined): void;
   /** Called when the provider reports at time `at`, in ms, that responses were lost before they reached it. */
   sourceMissed(at: number): void;
-  /** Called when the provider is connected but has no handler for the service code yet. */
+  /** Called when the provider has no handler for the service code yet, or a relay reports why the request waits. */
   upstreamWaits(): void;
   /** Called when the provider has disconnected or has withdrawn the service code. */
   upstreamLost(upstream: Upstream, reason: string): void;

@@ -1,5 +1,6 @@
 import { type ErrorCode, Fifo, payload, type Session, Timer, type TimerOwner, Type } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
+import type { Upstream } from '../providers/upstream.js';
 import type { StreamMember } from './member.js';
 import type { Stream } from './stream.js';
 
@@ -12,6 +13,9 @@ const PERIOD = 400;
 const MAX_STREAMS_PER_TURN = 5000;
 /** Maximum length of the `ranges` array in one NOTICE. Each range of request IDs takes two numbers. */
 const MAX_NUMBERS = 2048;
+
+/** The NOTICE code that explains why a stream's requests are pending. Empty if there is nothing to report. */
+export type Missing = '' | 'NOT_PROVIDED' | 'TIMEOUT';
 
 /** One session's pending request IDs by service code, as pairs of first and last ID. */
 type WaitingRequests = Map<number, number[]>;
@@ -74,6 +78,25 @@ export class Notices implements TimerOwner {
     this.core.context.timers.stop(this.timer);
     this.waiting.take();
   }
+}
+
+/**
+ * Returns the reason to report to subscribers whose requests are still pending. NOT_PROVIDED means that there is no
+ * provider. TIMEOUT means that a provider has connected since then but has not answered.
+ */
+export function missingOf(stream: Stream): Missing {
+  if (stream.status !== 'pending' || stream.members === 0) return '';
+  if (stream.upstreams.every((upstream) => lacksProvider(stream, upstream))) return 'NOT_PROVIDED';
+  return stream.lastNotice === '' ? '' : 'TIMEOUT';
+}
+
+function lacksProvider({ service: { placement }, code, lastNotice }: Stream, upstream: Upstream): boolean {
+  // A relayed request stays pending upstream while its local state cycles through retries, so the notice comes first.
+  const notice = upstream.provider.relay?.noticeOf(upstream) ?? '';
+  if (notice !== '') return notice === 'NOT_PROVIDED';
+  if (upstream.state === 'waiting') return true;
+  // A new owner node has yet to send its own notice.
+  return lastNotice !== '' && placement?.isRemote(upstream.provider) === true && !placement.hasProvider(code);
 }
 
 function takesNotices(session: Session): boolean {

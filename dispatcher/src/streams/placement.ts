@@ -11,6 +11,8 @@ export interface Placement {
   isHere(code: number, params: string): boolean;
   /** Whether this node owns the request and would not have to forward it to a previous owner. */
   servesNodes(code: number, params: string): boolean;
+  /** Whether any node reports a reachable provider for the service code. */
+  hasProvider(code: number): boolean;
   /** Whether the provider is the link to another node. */
   isRemote(provider: Provider | undefined): boolean;
   /**

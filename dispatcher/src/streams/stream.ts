@@ -5,6 +5,7 @@ import { type Ending, Upstream, type UpstreamOwner } from '../providers/upstream
 import { createHistory, type History } from './history.js';
 import { BROADCAST, Lane, type LaneOptions, laneKey, type SpecialLane } from './lane.js';
 import type { StreamMember } from './member.js';
+import { type Missing, missingOf } from './notices.js';
 import { OutdatedKeys } from './outdated-keys.js';
 import type { StreamClusterState } from './placement.js';
 import type { Service } from './services.js';
@@ -12,8 +13,6 @@ import { sendSnapshot } from './snapshot.js';
 import { SourceHealth } from './source-health.js';
 import { SpecialLanes } from './special-lanes.js';
 
-/** The NOTICE code that explains why a stream's requests are pending. Empty if there is nothing to report. */
-export type Missing = '' | 'NOT_PROVIDED' | 'TIMEOUT';
 export type StreamStatus = 'pending' | 'live' | 'stale';
 
 /**
@@ -277,24 +276,20 @@ export class Stream implements TimerOwner, UpstreamOwner {
     if (this.upstream === undefined) {
       const { size } = unserved;
       if (unserved.add(this).size > size && this.status === 'pending') owner.streamWaits(this);
-    } else if (unserved.size > 0 && unserved.delete(this) && this.lastNotice !== '') owner.streamWaits(this);
+    } else {
+      if (unserved.size > 0) unserved.delete(this);
+      if (this.lastNotice !== '') this.upstreamWaits();
+    }
   }
 
-  /** Called when the provider is connected but has no handler for the service code. */
+  /** Schedules a check of whether the subscribers of a pending stream need a notice. */
   upstreamWaits(): void {
     if (this.status === 'pending') this.service.owner.streamWaits(this);
   }
 
-  /**
-   * The reason to report to subscribers whose requests are still pending. NOT_PROVIDED means that there is no provider.
-   * TIMEOUT means that a provider has connected since then but has not answered.
-   */
+  /** The reason to report to subscribers whose requests are still pending. */
   get missing(): Missing {
-    if (this.status !== 'pending' || this.members === 0) return '';
-    for (let each = this.upstream; each !== undefined; each = each.sibling) {
-      if (each.state !== 'waiting') return this.lastNotice === '' ? '' : 'TIMEOUT';
-    }
-    return 'NOT_PROVIDED';
+    return missingOf(this);
   }
 
   private append(upstream: Upstream): void {

@@ -227,6 +227,20 @@ const scenarios: Scenario[] = [
     },
     sees: ['end PARAMS_INVALID', 'accepted, live, {"depth":5}', 'accepted, live', '1 of 1 open'],
   },
+  ...['2s', '100ms'].map((resendAfter) => ({
+    what: `waiting subscribers are told of a missing and then of a silent provider, with resendAfter ${resendAfter}`,
+    service: { resendAfter, resendCap: resendAfter },
+    async play(stage: Stage) {
+      // Without a provider, the requests are spread over both nodes. Some move when the provider connects.
+      for (let params = 0; params < 6; params++) await stage.subscribe({ params });
+      await stage.system.wait(5000);
+      const provider = await stage.provide(() => new Promise(() => {}));
+      await stage.system.wait(5000);
+      provider.kill();
+      await stage.system.wait(30_000);
+    },
+    sees: Array(6).fill('waiting NOT_PROVIDED, waiting TIMEOUT, waiting NOT_PROVIDED'),
+  })),
   {
     what: 'a filter selects responses',
     async play(stage) {

@@ -13,7 +13,7 @@ import type { Configuration } from '../../table/configuration.js';
 import type { ClusterHost } from '../cluster-node.js';
 import type { KnownNode } from '../membership/known-nodes.js';
 import { Membership } from '../membership/membership.js';
-import { hashOf, WHOLE_SHARE } from '../membership/owner-table.js';
+import { hashOf, spans, WHOLE_SHARE } from '../membership/owner-table.js';
 import { ServedCodes } from '../membership/served-codes.js';
 import { type ClusterOptions, type Lease, NODE_PROTOCOL, type NodeRoute, type NodeState } from '../ports.js';
 import { ClusterHistory } from './cluster-history.js';
@@ -173,6 +173,10 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   servesNodes(code: number, params: string): boolean {
     const stream = this.registry.find(code, params);
     return this.isHere(code, params) && (stream === undefined || !awaitsFirstResponse(stream));
+  }
+
+  hasProvider(code: number): boolean {
+    return [...this.membership.nodes.all()].some(({ lease }) => spans(lease.codes, code) && !spans(lease.silent, code));
   }
 
   isRemote(provider: Provider | undefined): boolean {

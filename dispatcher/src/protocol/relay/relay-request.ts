@@ -1,5 +1,6 @@
 import { keyBytes, payload } from '@trunkline/proto';
 import type { Upstream } from '../../providers/upstream.js';
+import type { Missing } from '../../streams/notices.js';
 import { Stream } from '../../streams/stream.js';
 
 const NO_EPOCH = new Uint8Array(0);
@@ -28,6 +29,8 @@ export class RelayRequest {
    * provider's data source is down.
    */
   stale = false;
+  /** Code of the last NOTICE about this request from the upstream dispatcher. */
+  notice: Missing = '';
   /** True after a failover from another provider, when an unknown number of responses may have been missed. */
   private mayHaveMissed = false;
 

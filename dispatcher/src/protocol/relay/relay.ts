@@ -15,6 +15,7 @@ import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import type { RelayPort } from '../../providers/provider.js';
 import type { Ending, Upstream } from '../../providers/upstream.js';
+import type { Missing } from '../../streams/notices.js';
 import { Stream } from '../../streams/stream.js';
 import type { ProviderMessages } from '../provider-messages.js';
 import { RelayRequest } from './relay-request.js';
@@ -157,6 +158,10 @@ export class Relay implements RelayPort {
     return this.routing.refusalOf(this, code);
   }
 
+  noticeOf({ generation }: Upstream): Missing {
+    return this.requests.get(generation)?.notice ?? '';
+  }
+
   /** Ends an upstream subscription whose route forms a loop. */
   refuse(upstream: Upstream, ending: Ending): void {
     const request = this.requests.get(upstream.generation);
@@ -262,16 +267,17 @@ export class Relay implements RelayPort {
     } else upstream.stream.upstreamEnded(upstream, { code: knownCode(code, 'REFUSED'), message, retryable });
   }
 
-  /** Handles a NOTICE that requests are pending at the upstream dispatcher because their code has no provider. */
+  /** Handles a NOTICE that requests are pending at the upstream dispatcher, because a provider is absent or silent. */
   private notice(session: Session, batch: Uint8Array, at: number): void {
     const notice = session.decode(payload.notice, batch, at);
-    if (notice?.code !== 'NOT_PROVIDED') return;
-    const { ranges } = notice;
+    const { code, ranges = [] } = notice ?? {};
+    if (code !== 'NOT_PROVIDED' && code !== 'TIMEOUT') return;
     for (let index = 0; index + 1 < ranges.length; index += 2) {
       const [first, last] = [ranges[index]!, ranges[index + 1]!];
       if (last - first >= this.requests.size) {
-        for (const request of [...this.requests.values()]) if (request.id >= first && request.id <= last) wait(request);
-      } else for (let id = first; id <= last; id++) wait(this.requests.get(id));
+        for (const request of [...this.requests.values()])
+          if (request.id >= first && request.id <= last) wait(request, code);
+      } else for (let id = first; id <= last; id++) wait(this.requests.get(id), code);
     }
   }
 
@@ -323,6 +329,10 @@ const SOURCE_SILENT = 'provider silent';
 
 const streamOf = ({ stream }: Upstream): Stream | undefined => (stream instanceof Stream ? stream : undefined);
 
-function wait(request: RelayRequest | undefined): void {
-  if (request?.line === 0) request.upstream.notProvided();
+function wait(request: RelayRequest | undefined, notice: Missing): void {
+  if (request?.line !== 0) return;
+  request.notice = notice;
+  const { upstream } = request;
+  if (notice === 'NOT_PROVIDED' && upstream.state === 'requested') upstream.notProvided();
+  else upstream.stream.upstreamWaits();
 }
