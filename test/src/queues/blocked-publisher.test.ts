@@ -27,7 +27,7 @@ test('a publisher under backpressure does not block acknowledgements or deliveri
   await stored(system);
   assert.equal(got.length, 2);
   await settled(system, Promise.all(got.map((message) => message.ack())));
-  assert.equal(system.server.dispatcher.queues.find(4003)!.depth, 0);
+  assert.equal(system.server.owner.queues.find(4003)!.depth, 0);
   assert.equal(provider.unconfirmed, count);
   disk.behaviour.flush = [0, 2];
   await system.advance(62_000);
@@ -52,7 +52,7 @@ test('refused publishes do not block automatic acknowledgements on the same conn
     await settled(system, provider.publish(QUEUE, 'x')).catch(() => {});
   }
   assert.equal(consumer.state, 'active');
-  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.depth, 0);
+  assert.equal(system.server.owner.queues.find(QUEUE)!.depth, 0);
   system.server.disk.behaviour.capacity = Number.POSITIVE_INFINITY;
   await system.advance(1000);
   assert.equal(await settled(system, provider.publish(QUEUE, 'y')), 51);
@@ -81,7 +81,7 @@ test('refused publishes do not block manual acknowledgements on the same connect
   }
   assert.equal(held.length, 20, 'the refused messages were not stored');
   await settled(system, Promise.all(held.splice(0).map((message) => message.ack())));
-  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.depth, 0);
+  assert.equal(system.server.owner.queues.find(QUEUE)!.depth, 0);
   disk.behaviour.capacity = Number.POSITIVE_INFINITY;
   await system.advance(1000);
   assert.equal(await settled(system, provider.publish(QUEUE, 'again')), 21);

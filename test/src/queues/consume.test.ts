@@ -41,7 +41,7 @@ test('acknowledges when the handler returns or the loop continues, and rejects o
   await stored(system);
   assert.deepEqual(texts(seen), ['m1', 'm2', 'm3', 'm2:2']);
   assert.deepEqual(eventLog, ['active', 'error HANDLER_FAILED']);
-  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.depth, 0);
+  assert.equal(system.server.owner.queues.find(QUEUE)!.depth, 0);
   await consumer.close();
 
   const loop = client.consume(QUEUE, { group: 'g' });
@@ -53,7 +53,7 @@ test('acknowledges when the handler returns or the loop continues, and rejects o
   }
   await stored(system);
   assert.deepEqual(taken, ['m1', 'm2']);
-  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.depth, 2);
+  assert.equal(system.server.owner.queues.find(QUEUE)!.depth, 2);
 });
 
 test('supports ack, nack and extend, and fails only the call that is late or repeated (F77)', async () => {
@@ -259,7 +259,7 @@ test('a loop with concurrent next() calls acknowledges those messages on the fol
   await stored(system);
   const taken = (await both).map(({ value }) => value!.text());
   assert.deepEqual(taken, ['m1', 'm2']);
-  const queue = system.server.dispatcher.queues.find(QUEUE)!;
+  const queue = system.server.owner.queues.find(QUEUE)!;
   assert.equal(queue.depth, 3);
   assert.equal((await loop.next()).value!.text(), 'm3');
   await stored(system);

@@ -29,7 +29,7 @@ const ways: Record<string, Leave> = {
 for (const [what, leave] of Object.entries(ways)) {
   test(`a client that ${what} leaves only its named groups behind, and its messages are redelivered (F10)`, async () => {
     const system = await startQueueSystem({ ackTimeout: '8s' });
-    const { runtime: world, dispatcher } = system.server;
+    const { runtime: world, owner: dispatcher } = system.server;
     await items(system, system.provider(), 5);
     const queue = dispatcher.queues.find(QUEUE)!;
     await system.advance(5000);
@@ -74,7 +74,7 @@ test('consume, close and consume in one tick deliver each message once and none 
   await stored(system);
   assert.deepEqual([closed.state, consumer.state], ['ended', 'active']);
   assert.deepEqual([numbers(first), numbers(second)], [[], [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]]);
-  const group = system.server.dispatcher.queues.find(QUEUE)!.groups.get('g')!;
+  const group = system.server.owner.queues.find(QUEUE)!.groups.get('g')!;
   assert.deepEqual([group.members.length, group.inFlightCount], [1, 10]);
   await settled(system, consumer.close());
   const other = await member(system);
@@ -100,7 +100,7 @@ test('two consumers of one client in the same group are independent members (F14
   assert.equal(two!.state, 'active');
   assert.deepEqual(numbers(got[1]!), numbers(got[0]!), "the closed consumer's messages go to the remaining one");
   for (const message of got[1]!) await settled(system, message.ack());
-  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.depth, 0);
+  assert.equal(system.server.owner.queues.find(QUEUE)!.depth, 0);
 });
 
 test('does not retry a refused consumer in the next session (F15)', async () => {

@@ -10,7 +10,7 @@ test('recomputes the queue depth from the store after a restart, and drains to 0
     await system.server.restart();
     await system.advance(3000);
   }
-  const queue = () => system.server.dispatcher.queues.find(QUEUE)!;
+  const queue = () => system.server.owner.queues.find(QUEUE)!;
   assert.equal(queue().depth, 30);
   const gaps: number[] = [];
   const consumer = system.client().consume(QUEUE, { group: 'g' }, () => {});

@@ -64,5 +64,5 @@ test('crashes during publishes and acknowledgements lose no confirmed message (F
   assert.equal(new Set(sequences).size, number);
   assert.deepEqual(wrong, []);
   assert.equal(new Set([...acked, ...perhaps]).size, number);
-  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.last, number);
+  assert.equal(system.server.owner.queues.find(QUEUE)!.last, number);
 });

@@ -25,7 +25,7 @@ test('an invalid acknowledgement fails only its own call (F77)', async () => {
   await system.advance(5000);
   await assert.rejects(settled(system, third!.ack()), { code: 'NOT_HELD' });
   // Both consumers are still active and hold all of the remaining messages.
-  const { queues } = system.server.dispatcher;
+  const { queues } = system.server.owner;
   assert.equal(queues.find(4001)!.groups.get('g')!.inFlightCount, 8);
   assert.equal(one.consumption.state, 'active');
   assert.equal(other.consumption.state, 'active');
@@ -42,7 +42,7 @@ test('an out-of-range delay fails only its own call, and the messages stay in fl
   for (const timeMs of [0, 1e12, 1.5]) {
     await assert.rejects(settled(system, one.got[0]!.extend({ timeMs })), { code: 'OPTION_INVALID' });
   }
-  assert.equal(system.server.dispatcher.queues.find(4001)!.groups.get('g')!.inFlightCount, 3);
+  assert.equal(system.server.owner.queues.find(4001)!.groups.get('g')!.inFlightCount, 3);
   for (const message of one.got) await settled(system, message.ack());
 });
 
@@ -104,5 +104,5 @@ test('rejects the ack of a message delivered in an earlier session (F77)', async
   await assert.rejects(settled(system, before!.ack()), { code: 'NOT_HELD' });
   assert.deepEqual(texts(held), ['a', 'a:2']);
   await settled(system, after!.ack());
-  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.depth, 0);
+  assert.equal(system.server.owner.queues.find(QUEUE)!.depth, 0);
 });

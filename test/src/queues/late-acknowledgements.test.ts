@@ -33,7 +33,7 @@ test('a late ack, nack or throw for a timed-out delivery does not affect the red
       'a buffered message that no handler started does not count as delivered',
     );
     await settled(system, got[2]!.ack());
-    assert.equal(system.server.dispatcher.queues.find(QUEUE)!.depth, 0);
+    assert.equal(system.server.owner.queues.find(QUEUE)!.depth, 0);
   }
 });
 

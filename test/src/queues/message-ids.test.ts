@@ -18,7 +18,7 @@ async function start(options: object = {}) {
     await system.server.restart();
     await stored(system);
   };
-  const memory = () => system.server.dispatcher.core.memory;
+  const memory = () => system.server.owner.core.memory;
   /** Crashes the dispatcher and returns the keys of the store records that hold IDs. */
   const storedIds = async () => {
     system.server.disk.crash();
@@ -40,7 +40,7 @@ for (const code of [QUEUE, DEAD]) {
       [6, 3],
     ]);
     assert.deepEqual(got, ['a', undefined, 'b', undefined, long, 'c']);
-    assert.equal(system.server.dispatcher.queues.find(code)!.counters.duplicates, 4);
+    assert.equal(system.server.owner.queues.find(code)!.counters.duplicates, 4);
   });
 }
 

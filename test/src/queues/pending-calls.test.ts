@@ -75,7 +75,7 @@ for (const [moment, begin] of Object.entries(moments)) {
       assert.equal(ended, begun, `round ${round}`);
     }
     assert.ok(begun >= 20);
-    assert.equal(system.server.dispatcher.peers.size, 0);
+    assert.equal(system.server.sessions.length, 0);
   });
 }
 

@@ -22,7 +22,7 @@ test('publish resolves with the sequence, and consumers receive the message', as
   assert.deepEqual([first!.tag, first!.key, { ...first!.attrs }], ['t', 'k', { n: 7 }]);
   assert.deepEqual([first!.sequence, first!.deliveries, first!.redelivered], [1, 1, false]);
   assert.equal(second!.text(), 'text');
-  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.depth, 0);
+  assert.equal(system.server.owner.queues.find(QUEUE)!.depth, 0);
 });
 
 test('publishMany resolves with all sequences, and reports which messages were refused', async () => {
@@ -71,7 +71,7 @@ test('sends publishes made before connecting, and stores publishes resent after 
   system.server.network.restore(system.server.configuration.listen[0]!.address);
   await system.advance(5000);
   assert.deepEqual(await pending, [2, 3, 4]);
-  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.last, 4);
+  assert.equal(system.server.owner.queues.find(QUEUE)!.last, 4);
 });
 
 test('stores a publish once when it is resent after a dispatcher restart', async () => {
@@ -127,8 +127,5 @@ test('limits the total size of unconfirmed publishes', async () => {
   await system.advance(1000);
   const codes = await Promise.all(results);
   assert.ok(codes.includes('LIMIT_EXCEEDED'));
-  assert.equal(
-    codes.filter((code) => code !== 'LIMIT_EXCEEDED').length,
-    system.server.dispatcher.queues.find(QUEUE)!.last,
-  );
+  assert.equal(codes.filter((code) => code !== 'LIMIT_EXCEEDED').length, system.server.owner.queues.find(QUEUE)!.last);
 });

@@ -17,7 +17,7 @@ test("records a live stream to an exchange, using each message's key as the rout
   await stored(system);
   assert.equal(running.length, 0, 'the stream is not requested before the exchange exists');
 
-  const { dispatcher } = system.server;
+  const { owner: dispatcher } = system.server;
   const { queues, core } = dispatcher;
   const { random } = core.context;
   const codes = { from: 900, to: 999 };

@@ -60,8 +60,8 @@ test('a full recording queue does not affect live subscribers', async () => {
   system.client().subscribe(1, {}, (message) => void live.push(message.text()));
   await stored(system);
   assert.deepEqual(live, ['a', 'b', 'c']);
-  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.depth, 1);
-  assert.equal(system.server.dispatcher.core.counters.unrecorded, 2);
+  assert.equal(system.server.owner.queues.find(QUEUE)!.depth, 1);
+  assert.equal(system.server.owner.core.counters.unrecorded, 2);
 });
 
 test('a slow store applies backpressure to the recorded provider, without loss and with limited memory', async () => {
@@ -92,5 +92,5 @@ test('a slow store applies backpressure to the recorded provider, without loss a
   }
   await stored(system);
   assert.equal(taken, 1000);
-  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.depth, 1000);
+  assert.equal(system.server.owner.queues.find(QUEUE)!.depth, 1000);
 });

@@ -67,7 +67,7 @@ test('a redrive reads the dead letters from the store after a restart, and skips
   const { system, billed, redrive } = await start(1000);
   await system.server.restart();
   await system.advance(3000);
-  system.server.disk.damage(system.server.dispatcher.queues.find(DEAD)!.id, 300, 300);
+  system.server.disk.damage(system.server.owner.queues.find(DEAD)!.id, 300, 300);
   const { redriven, skipped, reasons } = await redrive();
   assert.deepEqual(reasons, [{ reason: 'the message cannot be read from the store', messages: skipped }]);
   assert.deepEqual([redriven + skipped, billed.length, billed.at(-1)!.json()], [1000, redriven, 999]);

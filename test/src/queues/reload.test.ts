@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { configure, noHandlers } from '../support/memory-dispatcher.js';
+import { configure } from '../support/memory-dispatcher.js';
 import { events, QUEUE, settled, startQueueSystem, stored } from '../support/memory-queue-system.js';
 
 test('a reload adds, changes and removes queues, and a failed reload changes nothing', async () => {
@@ -10,7 +10,7 @@ test('a reload adds, changes and removes queues, and a failed reload changes not
   const consumer = system.client().consume(QUEUE, { group: 'g', ack: 'manual' }, () => {});
   const seen = events(consumer);
   await settled(system, provider.publish(QUEUE, 'a'));
-  const reload = (services: object[]) => dispatcher.reload(configure(services, { dataDirectory: '/data' }), noHandlers);
+  const reload = (services: object[]) => system.server.reload(configure(services, { dataDirectory: '/data' }));
   assert.throws(() => reload([{ code: QUEUE, kind: 'queue', storage: 'memory' }, { code: 9 }]), {
     code: 'OPTION_INVALID',
   });
@@ -35,5 +35,5 @@ test('a reload adds, changes and removes queues, and a failed reload changes not
     { code: QUEUE, kind: 'queue' },
   ]);
   await stored(system);
-  assert.equal(dispatcher.queues.find(QUEUE)!.depth, 1);
+  assert.equal(system.server.owner.queues.find(QUEUE)!.depth, 1);
 });

@@ -7,7 +7,7 @@ test('a dropOldest queue keeps its byte limit after a restart, when chunk bounda
   const system = await startQueueSystem({ full: 'dropOldest', maxBytes: '300KiB' });
   const provider = system.provider();
   const bodies = (count: number) => Array.from({ length: count }, () => ({ body: 'x'.repeat(60) }));
-  const queue = () => system.server.dispatcher.queues.find(QUEUE)!;
+  const queue = () => system.server.owner.queues.find(QUEUE)!;
   await settled(system, provider.publishMany(QUEUE, bodies(2500)));
   await stored(system);
   await system.server.restart();

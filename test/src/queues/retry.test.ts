@@ -56,7 +56,8 @@ test('a job that keeps failing backs off, lets other messages pass, and appears 
   await system.advance(5000);
   await settled(system, provider.publish(QUEUE, 'other'));
   assert.deepEqual([times.length, others], [8, ['other']]);
-  const expected = [['failing', '4001 (4001): message 1 has failed 8 times in group g']];
+  const node = system.server.owner === system.server.dispatcher ? '' : 'on owner: ';
+  const expected = [['failing', `${node}4001 (4001): message 1 has failed 8 times in group g`]];
   assert.deepEqual(await problems(), expected);
   const [group] = (await settled(system, client.queues.list()))[0]!.groups;
   assert.deepEqual([group!.delayed, group!.failing], [1, 1]);

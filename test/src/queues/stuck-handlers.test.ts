@@ -21,6 +21,6 @@ test('a stuck handler affects neither the session nor other consumers, and its m
   assert.deepEqual(numbers(other.got), [3, 4]);
   await system.advance(25_000);
   assert.deepEqual(numbers(other.got), [3, 4, 1, 2]);
-  assert.deepEqual([client.state, system.server.dispatcher.peers.size], ['connected', 3]);
-  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.depth, 0);
+  assert.deepEqual([client.state, system.server.sessions.length], ['connected', 3]);
+  assert.equal(system.server.owner.queues.find(QUEUE)!.depth, 0);
 });

@@ -58,7 +58,7 @@ for (const how of ['handler', 'loop'] as const) {
       errors,
       Array.from({ length: 9 }, () => 'BODY_INVALID'),
     );
-    const queue = system.server.dispatcher.queues.find(QUEUE)!;
+    const queue = system.server.owner.queues.find(QUEUE)!;
     assert.deepEqual([queue.depth, queue.groups.get('g')!.inFlightCount], [0, 0]);
     const dead: QueueMessage[] = [];
     client.consume(DEAD, { group: 'd' }, (message) => void dead.push(message));

@@ -73,7 +73,7 @@ test('refuses only the PUBLISH with malformed metadata and stores the others (F5
     refused.map(({ first, count, code, retryable }) => [first, count, code, retryable]),
     [[2, 3, 'META_INVALID', false]],
   );
-  assert.equal(made.dispatcher.queues.find(QUEUE)!.depth, 2);
+  assert.equal(made.owner.queues.find(QUEUE)!.depth, 2);
   assert.equal(peer.session.credit, 4 * 1024 * 1024 - peer.session.outstanding);
 });
 
@@ -97,7 +97,7 @@ test('an unparsable body matches no filter and does not block the group (F50)', 
     got.filter(({ line }) => line === all).map(({ sequence }) => sequence),
     [1, 2],
   );
-  assert.equal(made.dispatcher.queues.find(QUEUE)!.groups.get('g')!.position, 1);
+  assert.equal(made.owner.queues.find(QUEUE)!.groups.get('g')!.position, 1);
 });
 
 test('confirms publishes that each use a new publisher ID, and refuses unknown codes', async () => {
@@ -157,7 +157,7 @@ test('fails malformed or foreign acknowledgements and replies only to their send
     [6, 'OPTION_INVALID', true],
     [7, 'NOT_HELD', true],
   ]);
-  assert.equal(made.dispatcher.queues.find(QUEUE)!.groups.get('g')!.inFlightCount, 1);
+  assert.equal(made.owner.queues.find(QUEUE)!.groups.get('g')!.inFlightCount, 1);
   settle(peer, line, 8, [1, 1]);
   await made.settle();
   assert.deepEqual(seen(peer), [[8, '', false]]);
@@ -183,7 +183,7 @@ test('splits replies with thousands of ranges for a client with a small message 
   assert.equal(unacked.length, 2000);
   const even = unacked.filter(({ sequence }) => sequence % 2 === 0);
   await settled(system, Promise.all(even.map((message) => message.ack())));
-  assert.equal(system.server.dispatcher.queues.find(QUEUE)!.groups.get('g')!.inFlightCount, 1000);
+  assert.equal(system.server.owner.queues.find(QUEUE)!.groups.get('g')!.inFlightCount, 1000);
   await assert.rejects(unacked[0]!.nack({ reason: 'x'.repeat(1001) }), { code: 'OPTION_INVALID' });
   const long = client.consume(QUEUE, { group: 'x'.repeat(70 * 1024 * 1024) }, () => {});
   let ended = '';

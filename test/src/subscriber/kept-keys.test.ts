@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Subscription as Provided, Provider } from '@trunkline/publisher/core';
 import type { Client, SubscribeOptions } from '@trunkline/subscriber/core';
+import { ordinal } from '../support/memory-dispatcher.js';
 import { MemorySystem } from '../support/memory-system.js';
 
 const KEEPS = [{ code: 100, keep: 'lastPerKey' }];
@@ -43,7 +44,7 @@ test('emits one snapshot event per acceptance, even for an empty snapshot', asyn
   assert.deepEqual(await join(system, client, { filter: "key == 'c'" }), ['0 kept']);
   assert.deepEqual(await join(system, client, { start: 'live' }), ['0 kept']);
   const without: string[] = [];
-  client.subscribe(101).on('snapshot', ({ count, sequence }) => without.push(`${count} at ${sequence}`));
+  client.subscribe(101).on('snapshot', ({ count, sequence }) => without.push(`${count} at ${ordinal(sequence)}`));
   await system.settle();
   assert.deepEqual(without, ['0 at 0'], 'a service without retention emits an empty snapshot');
 });

@@ -24,5 +24,5 @@ test('a kicked client rejects calls with CLOSED, and a new client in the same pr
     await assert.rejects(client.send(130, 100), closed);
     await client.close();
   }
-  assert.equal(system.server.dispatcher.peers.size, 1);
+  assert.equal(system.server.sessions.length, 1);
 });

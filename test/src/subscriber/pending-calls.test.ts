@@ -43,6 +43,6 @@ for (const moment of moments) {
       await system.settle();
       assert.equal(ended, begun, `round ${round}`);
     }
-    assert.equal(system.server.dispatcher.peers.size, 1);
+    assert.equal(system.server.sessions.length, 1);
   });
 }

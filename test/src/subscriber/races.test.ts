@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '@trunkline/subscriber/core';
+import { ordinal } from '../support/memory-dispatcher.js';
 import { MemorySystem } from '../support/memory-system.js';
 
 test('resets the sequence of a subscription when its epoch changes', async () => {
@@ -13,11 +14,11 @@ test('resets the sequence of a subscription when its epoch changes', async () =>
   const seen: unknown[] = [];
   subscription.on('accepted', ({ snapshot }) => seen.push([snapshot, subscription.sequence]));
   await system.advance(1000);
-  assert.equal(subscription.sequence, 5);
+  assert.equal(ordinal(subscription.sequence), 5);
   await system.server.restart();
   await system.advance(10_000);
   assert.deepEqual(seen.at(-1), [true, 0]);
-  assert.equal(subscription.sequence, 5);
+  assert.equal(ordinal(subscription.sequence), 5);
 });
 
 test('an abort drops buffered messages even after the stream has ended', async () => {

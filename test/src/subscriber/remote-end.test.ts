@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { configure, noHandlers } from '../support/memory-dispatcher.js';
+import { configure } from '../support/memory-dispatcher.js';
 import { MemorySystem, record } from '../support/memory-system.js';
 
 async function running() {
@@ -22,10 +22,9 @@ async function running() {
 
 test('removing a service ends its subscription once with a reason, without resubscribing (F18)', async () => {
   const { system, client, subscription, given, said, beside } = await running();
-  const { dispatcher } = system.server;
-  dispatcher.reload(configure([{ code: 200 }]), noHandlers);
+  system.server.reload(configure([{ code: 200 }]));
   await system.advance(1000);
-  dispatcher.reload(configure([{ code: 100 }, { code: 200 }]), noHandlers);
+  system.server.reload(configure([{ code: 100 }, { code: 200 }]));
   await system.advance(60_000);
   assert.deepEqual(said, ['live', 'first', 'end SERVICE_REMOVED']);
   assert.equal(subscription.state, 'ended');

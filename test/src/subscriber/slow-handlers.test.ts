@@ -45,7 +45,7 @@ test('a handler that is stuck for 30 s affects neither the session nor other sub
   client.subscribe(100, { params: 'other' }, (message) => void other.push(message.json() as number));
   await system.advance(15_000);
   assert.deepEqual([stuck, other, client.state], [[1], [1, 2, 3, 4, 5], 'connected']);
-  assert.equal(system.server.dispatcher.peers.size, 2);
+  assert.equal(system.server.sessions.length, 2);
   await system.advance(200_000);
   assert.deepEqual(stuck, [1, 2, 3, 4, 5]);
 });

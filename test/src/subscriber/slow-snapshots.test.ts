@@ -86,7 +86,7 @@ for (const overflow of ['dropOldest', 'latest', 'disconnect', 'block'] as const)
     const slow = stage.read(100, true, { overflow });
     const other = stage.read(101, false);
     await system.advance(1000);
-    assert.equal([...system.server.dispatcher.peers.values()].filter((peer) => peer.slow?.waiting).length, 1);
+    assert.equal(system.server.sessions.filter((peer) => peer.slow?.waiting).length, 1);
     await stage.set(101, 'live');
     assert.deepEqual(other.got, ['0 kept', ...values('live')]);
     // Replace values that the stalled subscriber has not received yet.

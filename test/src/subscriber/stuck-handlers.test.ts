@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Subscription as Asked } from '@trunkline/publisher/core';
 import type { Client, Message, SlowEvent, Subscription } from '@trunkline/subscriber/core';
-import { nothing } from '../support/memory-dispatcher.js';
+import { nothing, ordinal } from '../support/memory-dispatcher.js';
 import { MemorySystem } from '../support/memory-system.js';
 
 const KIB = 1024;
@@ -65,9 +65,10 @@ class Feed {
     const client = this.system.client();
     const answer = client.request(0, { params: { show: 'sessions' } });
     await this.system.advance(1000);
-    const { items } = (await answer).json() as { items: { slow: [] }[] };
+    const { items } = (await answer).json() as { items: { name: string; slow: [] }[] };
     await client.close();
-    return items.flatMap(({ slow }) => slow);
+    // In a cluster, the session that proxies a consumer at the queue's home node lists the consumer too.
+    return items.filter(({ name }) => !name.startsWith('node ')).flatMap(({ slow }) => slow);
   }
 }
 
@@ -126,7 +127,7 @@ test('several stuck subscriptions block no other and share one buffer limit in t
   await feed.run(400);
   assert.deepEqual(seen, range(1, 400));
   assert.equal(new Set(feed.slow.map(({ subscription }) => subscription)).size, subscriptions.length);
-  const waiting = [...feed.system.server.dispatcher.peers.values()].reduce((sum, peer) => sum + peer.waitingBytes, 0);
+  const waiting = feed.system.server.sessions.reduce((sum, peer) => sum + peer.waitingBytes, 0);
   assert.ok(waiting <= 64 * KIB, `${waiting} bytes are buffered`);
   for (const subscription of subscriptions) await subscription.close();
   await feed.run(100);
@@ -149,7 +150,7 @@ test('a recovered subscription gets its backlog in order, with exact gaps for dr
   });
   subscription.on('gap', ({ first, last, count }) => {
     assert.equal(count, last - first + 1);
-    got.push(...range(first, last));
+    got.push(...range(ordinal(first), ordinal(last)));
   });
   const seen = await feed.quick(101);
   await feed.run(500);
@@ -177,7 +178,7 @@ test('a stuck subscription does not block identical ones, and resumes where it s
     await gate;
   });
   subscription.on('accepted', (event) => accepted.push(event));
-  subscription.on('gap', (gap) => got.push(...range(gap.first, gap.last)));
+  subscription.on('gap', (gap) => got.push(...range(ordinal(gap.first), ordinal(gap.last))));
   const second = await feed.quick(100);
   await feed.run(300);
   const late = await feed.quick(100);

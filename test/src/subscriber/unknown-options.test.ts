@@ -24,7 +24,7 @@ test('warns once about each unknown option and suggests the closest known one', 
   client.consume(1, { windwo: 7 } as object).on('end', () => {});
   void client.request(1, { timeout: 5 } as object).catch(() => {});
   const provider = new Provider({ log });
-  provider.attach(system.dial());
+  provider.attach(system.dial({}, system.server.providerNetwork));
   for (let index = 0; index < 3; index++) {
     void provider.publish(1, 'a', { kye: 'a', somethingElse: 1 } as object).catch(() => {});
   }

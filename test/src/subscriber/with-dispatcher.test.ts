@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Connection, type SessionLimits, silentLog } from '@trunkline/proto';
+import { Connection, type SessionLimits, silentLog, type Transport } from '@trunkline/proto';
 import { Provider, type Subscription as Request } from '@trunkline/publisher/core';
 import { Client, type Subscription } from '@trunkline/subscriber/core';
 import { ADDRESS, MemoryDispatcher, nothing } from '../support/memory-dispatcher.js';
@@ -8,12 +8,12 @@ import { ADDRESS, MemoryDispatcher, nothing } from '../support/memory-dispatcher
 /** Runs a real dispatcher and real SDKs in memory. */
 async function bench(service: object, more: object = {}) {
   const dispatcher = await MemoryDispatcher.start([{ code: 1, providers: 'dynamic', ...service }], more);
-  const dial = (limits: Partial<SessionLimits> = {}) => {
+  const dial = (limits: Partial<SessionLimits> = {}, transport: Transport = dispatcher.network) => {
     const context = dispatcher.runtime.context(limits);
-    return new Connection({ context, transport: dispatcher.network, addresses: [ADDRESS], log: silentLog });
+    return new Connection({ context, transport, addresses: [ADDRESS], log: silentLog });
   };
   const provider = new Provider();
-  provider.attach(dial());
+  provider.attach(dial({}, dispatcher.providerNetwork));
   /** The provider's active subscriptions. */
   const running = new Set<Request>();
   provider.provide(1, (request) => {
@@ -141,13 +141,13 @@ test('removing a service ends the subscription once, and subscribing works again
   const lines = record(client.subscribe(1));
   await dispatcher.settle();
   const { configuration, handlers } = dispatcher;
-  dispatcher.dispatcher.reload({ ...configuration, services: [] }, handlers);
+  dispatcher.reload({ ...configuration, services: [] }, handlers);
   await dispatcher.settle();
   assert.deepEqual(lines, ['live', 'SERVICE_REMOVED']);
   const refused = assert.rejects(client.request(1), { code: 'UNKNOWN_SERVICE' });
   await dispatcher.settle();
   await refused;
-  dispatcher.dispatcher.reload(configuration, handlers);
+  dispatcher.reload(configuration, handlers);
   const again = client.subscribe(1);
   await dispatcher.settle();
   await again.accepted();
@@ -213,7 +213,7 @@ test('snapshots do not leak credit', async () => {
     await subscription.unsubscribe();
   }
   await dispatcher.settle();
-  const peers = [...dispatcher.dispatcher.peers.values()];
+  const peers = dispatcher.sessions;
   const credit = Math.max(
     ...peers.filter(({ provider }) => provider === undefined).map(({ session }) => session.credit),
   );

@@ -21,16 +21,24 @@ import {
   type SessionLimits,
   silentLog,
   Timer,
+  type Transport,
   Type,
   typeName,
   writeHeader,
 } from '@trunkline/proto';
 import { Credentials } from '../../../dispatcher/dist/access/credentials/index.js';
+import type { DispatcherOptions, ReloadReport } from '../../../dispatcher/dist/dispatcher.js';
+import type { Peer } from '../../../dispatcher/dist/peers/peer.js';
 import { type MemoryLink, MemoryNetwork, MemoryRuntime } from './memory-link.js';
 import { SimulatedDisk } from './simulated-store.js';
 
 export const ADDRESS = 'tcp://127.0.0.1:7400';
+/** Prefix of the addresses at which the nodes of a `MemoryCluster` connect to each other. */
+export const NODE_SCHEME = 'node://';
 const text = new TextDecoder();
+
+/** Counts a sequence number from the start of its stream. In a cluster, the first stream starts at a multiple of 2^32. */
+export const ordinal = (sequence: unknown): number => Number(sequence) % 2 ** 32;
 
 /** A protocol message that a `RawPeer` has received. */
 export interface Received {
@@ -70,7 +78,7 @@ export class RawPeer {
 
   constructor(
     readonly world: MemoryRuntime,
-    network: MemoryNetwork,
+    network: Transport,
     address: string,
     limits: Partial<SessionLimits> = {},
     private readonly token = '',
@@ -201,6 +209,12 @@ export class RawPeer {
   }
 }
 
+/** Takes a peer's ACCEPTED. Returns the epoch, and the sequence number that precedes the first live response. */
+export function acceptance(peer: RawPeer): { epoch: Uint8Array; start: number } {
+  const { fields, sequence } = peer.take('ACCEPTED')[0]!;
+  return { epoch: fields.epoch as Uint8Array, start: sequence };
+}
+
 export const noHandlers: Handlers = { send: new Map(), return: new Map(), probe: new Map(), application: new Map() };
 
 /** Validates a configuration and applies the defaults, as the dispatcher does at startup. */
@@ -219,37 +233,62 @@ export class MemoryDispatcher {
     this.runtime.timers.start(new Timer({ onTimer: run }), Math.ceil(ms)),
   );
   date = 1_700_000_000_000;
-  dispatcher: Dispatcher;
+  /** The dispatcher to which subscribers connect. */
+  dispatcher!: Dispatcher;
 
-  private constructor(
+  /** The class that `start` instantiates. `sim/non-owner.test.ts` replaces it with `MemoryCluster`. */
+  static topology = MemoryDispatcher;
+
+  constructor(
     public configuration: Configuration,
     readonly handlers: Handlers,
-  ) {
-    this.dispatcher = this.create();
-  }
-
-  private create(): Dispatcher {
-    const { session } = this.configuration;
-    const { heartbeat, livenessFactor, patience = 0, maxMessageBytes, receiveWindow } = session;
-    const context = this.runtime.context(
-      { heartbeat, livenessFactor, patience, maxMessage: maxMessageBytes, receiveWindow },
-      'dispatcher',
-    );
-    const { network: transport, configuration, handlers } = this;
-    const store = configuration.dataDirectory === undefined ? {} : { store: this.disk.attach() };
-    const date = () => this.date;
-    const more = { date, readQueueOptions, credentials: new Credentials(), ...store };
-    return new Dispatcher({ context, transport, configuration, handlers, log: silentLog, ...more });
-  }
+  ) {}
 
   static async start(
     services: object[],
     more: object = {},
     handlers: Handlers = noHandlers,
   ): Promise<MemoryDispatcher> {
-    const made = new MemoryDispatcher(configure(services, more), handlers);
-    await made.dispatcher.start();
+    const made = new MemoryDispatcher.topology(configure(services, more), handlers);
+    await made.launch();
     return made;
+  }
+
+  protected async launch(): Promise<void> {
+    this.dispatcher = new Dispatcher(this.options(this.configuration));
+    await this.dispatcher.start();
+  }
+
+  protected options(configuration: Configuration): DispatcherOptions {
+    const { heartbeat, livenessFactor, patience = 0, maxMessageBytes, receiveWindow } = configuration.session;
+    const context = this.runtime.context(
+      { heartbeat, livenessFactor, patience, maxMessage: maxMessageBytes, receiveWindow },
+      'dispatcher',
+    );
+    const { network: transport, handlers } = this;
+    const store = configuration.dataDirectory === undefined ? {} : { store: this.disk.attach() };
+    const date = () => this.date;
+    const more = { date, readQueueOptions, credentials: new Credentials(), ...store };
+    return { context, transport, configuration, handlers, log: silentLog, ...more };
+  }
+
+  /** The dispatcher that subscribes at providers and stores the queues. */
+  get owner(): Dispatcher {
+    return this.dispatcher;
+  }
+
+  /** The transport through which providers connect to `ADDRESS`. */
+  get providerNetwork(): Transport {
+    return this.network;
+  }
+
+  /** The dispatcher's side of the sessions with providers and subscribers. */
+  get sessions(): Peer[] {
+    return [...this.dispatcher.peers.values()];
+  }
+
+  reload(configuration: Configuration, handlers: Handlers = noHandlers): ReloadReport {
+    return this.dispatcher.reload(configuration, handlers);
   }
 
   /** Simulates a crash and a restart of the dispatcher. */
@@ -258,10 +297,9 @@ export class MemoryDispatcher {
     this.network.forget(ADDRESS);
     await this.runtime.settle();
     this.disk.crash();
-    this.dispatcher.queues.committer.close();
-    for (const { queue } of this.dispatcher.queues.all()) queue.stopTimers();
-    this.dispatcher = this.create();
-    await this.dispatcher.start();
+    this.owner.queues.committer.close();
+    for (const { queue } of this.owner.queues.all()) queue.stopTimers();
+    await this.launch();
     await this.runtime.settle();
   }
 
@@ -271,9 +309,16 @@ export class MemoryDispatcher {
     return peer;
   }
 
+  /** Connects a peer that will offer service codes. */
+  async providerPeer(limits: Partial<SessionLimits> = {}, token = ''): Promise<RawPeer> {
+    const peer = new RawPeer(this.runtime, this.providerNetwork, ADDRESS, limits, token);
+    await this.runtime.settle();
+    return peer;
+  }
+
   /** Connects a peer that offers the given service codes. */
   async provider(...codes: number[]): Promise<RawPeer> {
-    const provider = await this.peer();
+    const provider = await this.providerPeer();
     provider.offer(...codes);
     await this.runtime.settle();
     return provider;
@@ -288,8 +333,7 @@ export class MemoryDispatcher {
   }
 
   /** Returns the counts that must all be zero when there are no subscriptions (rule 12). */
-  leftovers(): object {
-    const { core, registry, peers } = this.dispatcher;
+  leftovers({ core, registry, peers } = this.dispatcher): typeof nothing {
     return {
       streams: registry.streamCount,
       lines: core.lines.size,

@@ -105,10 +105,15 @@ export class MemoryRuntime {
 
 /** One end of an in-memory connection. Batches are copied when they are sent. */
 export class MemoryLink implements Link {
+  private static created = 0;
+  /** Orders links by the time of their creation. */
+  readonly serial = MemoryLink.created++;
   peer: MemoryLink | undefined;
   closed = false;
   /** While true, sent batches are silently dropped. */
   dropping = false;
+  /** Whether the runtime's latency applies to sent batches. */
+  hasLatency = true;
   private delayed: Uint8Array[] | undefined = undefined;
   /** Number of batches sent while the link was up. */
   sent = 0;
@@ -134,7 +139,7 @@ export class MemoryLink implements Link {
     }
     const copy = batch.slice();
     this.world.tap(this.label, copy);
-    this.world.arrive(() => {
+    this.world[this.hasLatency ? 'arrive' : 'later'](() => {
       if (peer.peer === this) peer.receive(copy);
     });
   }
@@ -192,6 +197,8 @@ export function memoryPair(world: MemoryRuntime, left: LinkEvents, right: LinkEv
 interface OutgoingLink {
   readonly link: MemoryLink;
   readonly address: string;
+  /** Address of the listener that accepts the link. */
+  readonly backend: string;
 }
 
 /** An in-memory transport. An outgoing link connects as soon as a listener exists at its address. */
@@ -199,12 +206,15 @@ export class MemoryNetwork implements Transport {
   private readonly listeners = new Map<string, LinkEvents>();
   private outgoing: OutgoingLink[] = [];
 
-  constructor(private readonly world: MemoryRuntime) {}
+  constructor(
+    private readonly world: MemoryRuntime,
+    private readonly hasLatency = true,
+  ) {}
 
   async listen(address: string, events: LinkEvents): Promise<Listener> {
     if (this.listeners.has(address)) throw new TrunklineError('ADDRESS_IN_USE', address);
     this.listeners.set(address, events);
-    for (const { link } of this.at(address)) this.connect(link, address);
+    for (const entry of this.at(address)) this.connect(entry);
     const close = async () => {
       this.listeners.delete(address);
       // Cut the connections later, so that batches already sent still arrive.
@@ -213,11 +223,12 @@ export class MemoryNetwork implements Transport {
     return { address, close };
   }
 
-  dial(address: string, events: LinkEvents): Link {
-    const link = new MemoryLink(this.world, address, events);
-    this.outgoing.push({ link, address });
-    if (this.listeners.has(address)) this.connect(link, address);
-    return link;
+  /** @param backend Another listener to which the connection is passed, as by a load balancer at `address`. */
+  dial(address: string, events: LinkEvents, backend = address): Link {
+    const entry = { link: new MemoryLink(this.world, address, events), address, backend };
+    this.outgoing.push(entry);
+    if (this.listeners.has(address)) this.connect(entry);
+    return entry.link;
   }
 
   /** Does nothing, because an in-memory network holds no resources. */
@@ -230,7 +241,7 @@ export class MemoryNetwork implements Transport {
 
   restore(address: string): void {
     if (!this.listeners.has(address)) return;
-    for (const { link } of this.at(address)) if (link.peer === undefined) this.connect(link, address);
+    for (const entry of this.at(address)) if (entry.link.peer === undefined) this.connect(entry);
   }
 
   /** Removes a listener without closing its connections, as if its process had crashed. */
@@ -248,8 +259,11 @@ export class MemoryNetwork implements Transport {
     return this.outgoing.filter((entry) => entry.address === address);
   }
 
-  private connect(link: MemoryLink, address: string): void {
-    const accepted = new MemoryLink(this.world, `from ${address}`, this.listeners.get(address)!, true);
+  private connect({ link, address, backend }: OutgoingLink): void {
+    const events = this.listeners.get(backend);
+    if (events === undefined) return;
+    const accepted = new MemoryLink(this.world, `from ${address}`, events, true);
+    for (const end of [link, accepted]) end.hasLatency = this.hasLatency;
     link.peer = accepted;
     accepted.peer = link;
     this.world.later(() => {

@@ -7,12 +7,13 @@ import {
   type SessionLimits,
   silentLog,
   Timer,
+  type Transport,
   type TrunklineError,
   typeName,
 } from '@trunkline/proto';
 import { Provider } from '@trunkline/publisher/core';
 import { Client, type Subscription } from '@trunkline/subscriber/core';
-import { ADDRESS, MemoryDispatcher } from './memory-dispatcher.js';
+import { ADDRESS, MemoryDispatcher, NODE_SCHEME } from './memory-dispatcher.js';
 import type { MemoryLink } from './memory-link.js';
 
 /** Address of the dispatcher. `BACK` is the address of a static provider. */
@@ -30,11 +31,12 @@ export interface Sent {
 
 /** The real dispatcher core and both SDK cores on an in-memory network with a virtual clock. */
 export class MemorySystem {
-  /** Every message sent on any link. */
+  /** Every message sent to or by a provider or subscriber. */
   readonly wire: Sent[] = [];
 
   private constructor(readonly server: MemoryDispatcher) {
     server.runtime.tap = (from, batch) => {
+      if (from.includes(NODE_SCHEME)) return;
       // Stop at the first invalid header, because some tests send malformed batches.
       for (let at = 0; headerFault(batch, at, batch.length, 2 ** 31) === undefined; at += readU32(batch, at)) {
         this.wire.push({ from, type: typeName(batch[at + OFFSET.type]!), code: readU32(batch, at + OFFSET.code) });
@@ -53,14 +55,9 @@ export class MemorySystem {
     ).length;
   }
 
-  dial(limits: Partial<SessionLimits> = {}): Connection {
-    const { runtime: world, network } = this.server;
-    return new Connection({
-      context: world.context(limits),
-      transport: network,
-      addresses: [FRONT],
-      log: silentLog,
-    });
+  dial(limits: Partial<SessionLimits> = {}, transport: Transport = this.server.network): Connection {
+    const context = this.server.runtime.context(limits);
+    return new Connection({ context, transport, addresses: [FRONT], log: silentLog });
   }
 
   client(limits: Partial<SessionLimits> = {}): Client {
@@ -68,9 +65,9 @@ export class MemorySystem {
   }
 
   /** Creates a provider that connects to the dispatcher. */
-  provider(): Provider {
+  provider(limits: Partial<SessionLimits> = {}): Provider {
     const provider = new Provider();
-    provider.attach(this.dial());
+    provider.attach(this.dial(limits, this.server.providerNetwork));
     return provider;
   }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { BURST_SECONDS, ClientQuotas, networkOf } from '../../../../dispatcher/dist/access/rate-limits.js';
-import { configure, MemoryDispatcher, noHandlers, nothing, type RawPeer } from '../../support/memory-dispatcher.js';
+import { configure, MemoryDispatcher, nothing, type RawPeer } from '../../support/memory-dispatcher.js';
 
 const services = [{ code: 100 }];
 
@@ -74,9 +74,9 @@ test('rate limits requests per name across addresses, and applies a reloaded lim
   assert.deepEqual(await refused(first!, 1, 7), []);
   assert.deepEqual(await refused(second!, 1, 5), ['4 LIMIT_EXCEEDED true', '5 LIMIT_EXCEEDED true']);
   assert.deepEqual(await refused(other!, 1, 5), []);
-  const peers = [...made.dispatcher.peers.values()].map(({ limited }) => limited);
+  const peers = made.sessions.map(({ limited }) => limited);
   assert.deepEqual(peers, [0, 2, 0]);
-  made.dispatcher.reload(configure(services, { access, limits: { requestsPerSecond: 1000 } }), noHandlers);
+  made.reload(configure(services, { access, limits: { requestsPerSecond: 1000 } }));
   await made.advance(100);
   assert.deepEqual(await refused(second!, 6, 50), []);
 });

@@ -33,7 +33,7 @@ test('permission checks on merged code ranges agree with a linear search of the 
 test('closes a session when its token expires', async () => {
   const made = await MemoryDispatcher.start([{ code: 100 }]);
   const peer = await made.peer();
-  const [state] = made.dispatcher.peers.values();
+  const [state] = made.sessions;
   state!.login!.update({ ...state!.principal, expires: made.dispatcher.date() + 5000 });
   await made.advance(4900);
   assert.equal(peer.closed, undefined);

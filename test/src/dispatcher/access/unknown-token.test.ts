@@ -13,5 +13,5 @@ test('rejects a peer without a valid token before creating any state for it', as
   const made = await MemoryDispatcher.start([service(100)], { tokens: ['right'] });
   const peer = await made.peer();
   assert.equal(peer.closed, 'UNAUTHENTICATED');
-  assert.equal(made.dispatcher.peers.size, 0);
+  assert.equal(made.sessions.length, 0);
 });

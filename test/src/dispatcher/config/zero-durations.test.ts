@@ -77,5 +77,5 @@ test('rejects a peer that announces a heartbeat of 0 without creating a session 
   link.send(singleMessage({ type: Type.HELLO }, payload.hello.encode({ ...hello, heartbeatMs: 0, token: '' })));
   await world.advance(1000);
   assert.deepEqual(got, [Type.BYE]);
-  assert.equal(system.server.dispatcher.peers.size, 0);
+  assert.equal(system.server.sessions.length, 0);
 });

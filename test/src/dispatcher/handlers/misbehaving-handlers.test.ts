@@ -115,7 +115,7 @@ test('falls back to the first provider when a send handler throws or returns an 
   await made.settle();
   assert.equal(first.take('REQUEST').length, answers.length);
   assert.equal(second.take('REQUEST').length, 0);
-  assert.equal(made.dispatcher.core.counters.handlerErrors, 2);
+  assert.equal(made.owner.core.counters.handlerErrors, 2);
 });
 
 test('a reply to an application message requires an application type and is dropped once the sender disconnects', async () => {

@@ -1,7 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { payload, type Type } from '@trunkline/proto';
-import { MemoryDispatcher, noHandlers, nothing, type RawPeer, type Received } from '../../support/memory-dispatcher.js';
+import {
+  MemoryDispatcher,
+  noHandlers,
+  nothing,
+  ordinal,
+  type RawPeer,
+  type Received,
+} from '../../support/memory-dispatcher.js';
 
 async function world(sendHandler: string, providers: number, handlers = noHandlers) {
   const modules = {
@@ -95,7 +102,7 @@ test('the send handler "all" subscribes at every provider, including later ones,
   all[1]!.respond(requests[1]!, 'b');
   await made.settle();
   assert.deepEqual(
-    subscriber.take('RESPONSE').map(({ body, sequence }) => [body, sequence]),
+    subscriber.take('RESPONSE').map(({ body, sequence }) => [body, ordinal(sequence)]),
     [
       ['a', 1],
       ['b', 2],
@@ -140,7 +147,7 @@ test('requests still reach a provider when a custom send handler throws or retur
   subscriber.request(100, 2, { params: 2 });
   await made.settle();
   assert.equal(all[0]!.take('REQUEST').length, 2);
-  assert.equal(made.dispatcher.core.counters.handlerErrors, 1);
+  assert.equal(made.owner.core.counters.handlerErrors, 1);
 });
 
 test('retries a request after NOT_PROVIDED, and immediately after an OFFER (F2)', async () => {
@@ -157,7 +164,7 @@ test('retries a request after NOT_PROVIDED, and immediately after an OFFER (F2)'
       payload.refused.encode({ code: 'NOT_PROVIDED', retryable: true }),
     );
   refuse(first);
-  await made.advance(700);
+  await made.advance(720);
   const [second] = provider.take('REQUEST');
   refuse(second);
   await made.settle();

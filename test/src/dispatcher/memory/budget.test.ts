@@ -15,7 +15,7 @@ async function brokerWith(limit: number) {
 
 async function systemWith(limit: number, service: object) {
   const system = await MemorySystem.start([service]);
-  const { memory } = system.server.dispatcher.core;
+  const { memory } = system.server['kind' in service ? 'owner' : 'dispatcher'].core;
   memory.setLimit(limit);
   return { system, memory };
 }

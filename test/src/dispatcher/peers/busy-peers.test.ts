@@ -84,9 +84,9 @@ test('an unresponsive subscriber is disconnected sooner if it blocks a provider'
     await made.advance(7000);
     provider.respond(request!, 'waits');
     await made.advance(2500);
-    assert.equal(made.dispatcher.peers.size, 2);
+    assert.equal(made.sessions.length, 2);
     await made.advance(3000);
-    assert.equal(made.dispatcher.peers.size, left, overflow);
+    assert.equal(made.sessions.length, left, overflow);
   }
 });
 
@@ -108,7 +108,7 @@ test('an unresponsive subscriber receives its backlog when it recovers, and is d
   assert.equal(client.take('RESPONSE').length, 1);
   client.link.pause();
   await made.advance(29_000);
-  assert.equal(made.dispatcher.peers.size, 2);
+  assert.equal(made.sessions.length, 2);
   await made.advance(2000);
-  assert.equal(made.dispatcher.peers.size, 1);
+  assert.equal(made.sessions.length, 1);
 });

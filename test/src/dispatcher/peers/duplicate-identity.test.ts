@@ -54,5 +54,5 @@ test('a client reconnects after a half-open connection, and the stale session is
   assert.deepEqual(said.slice(-2), ['disconnected', 'live']);
   await system.advance(10_000);
   assert.equal(old.closed, true);
-  assert.equal(system.server.dispatcher.peers.size, 2);
+  assert.equal(system.server.sessions.length, 2);
 });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MemoryDispatcher, nothing, type RawPeer, type Received } from '../../support/memory-dispatcher.js';
+import { MemoryDispatcher, nothing, ordinal, type RawPeer, type Received } from '../../support/memory-dispatcher.js';
 
 const KIB = 1024;
 
@@ -42,7 +42,7 @@ const range = (from: number, to: number) => Array.from({ length: to - from + 1 }
 test('dropOldest limits the outbox, reports the exact gap and does not affect a fast subscriber', async () => {
   const { world, provider, slow, fast, request } = await slowAndFast('dropOldest');
   await send(world, provider, request, 1, 40);
-  const { outbox } = [...world.dispatcher.peers.values()][1]!;
+  const { outbox } = world.sessions[1]!;
   assert.ok(outbox.bytes <= 8 * KIB, `${outbox.bytes} bytes are buffered`);
   slow.resume();
   await world.settle();
@@ -54,7 +54,7 @@ test('dropOldest limits the outbox, reports the exact gap and does not affect a 
   assert.equal(gaps.length, 1);
   const [gap] = gaps;
   assert.deepEqual(
-    [...delivered, ...range(Number(gap!.first), Number(gap!.last))].sort((a, b) => a - b),
+    [...delivered, ...range(ordinal(gap!.first), ordinal(gap!.last))].sort((a, b) => a - b),
     range(1, 42),
   );
   assert.equal(gap!.count, Number(gap!.last) - Number(gap!.first) + 1);
@@ -83,16 +83,16 @@ test('dropOldest does not corrupt buffered runs when later runs arrive', async (
   const check = () => {
     const got = slow.take();
     const told = got.flatMap(({ type, fields }) =>
-      type === 'GAP' ? range(Number(fields.first), Number(fields.last)) : [],
+      type === 'GAP' ? range(ordinal(fields.first), ordinal(fields.last)) : [],
     );
     const responses = got.filter(({ type }) => type === 'RESPONSE');
-    for (const response of responses) assert.equal(response.body, body(response.sequence));
+    for (const response of responses) assert.equal(response.body, body(ordinal(response.sequence)));
     assert.ok(told.length > 0 && responses.length > 0);
-    return [...told, ...responses.map(({ sequence }) => sequence)];
+    return [...told, ...responses.map(({ sequence }) => ordinal(sequence))];
   };
   await sendRuns();
   await sendRuns();
-  const { outbox } = [...world.dispatcher.peers.values()][1]!;
+  const { outbox } = world.sessions[1]!;
   assert.ok(outbox.bytes > 0 && outbox.bytes <= 100 * KIB, `${outbox.bytes} bytes are buffered`);
   slow.resume();
   await world.settle();
@@ -124,14 +124,16 @@ test('overflow "disconnect" closes the slow session with SLOW_CONSUMER and does 
   await send(world, provider, request, 1, 40);
   assert.equal(slow.closed, 'SLOW_CONSUMER');
   assert.deepEqual(numbers(fast.take()), range(1, 40));
-  assert.equal(world.dispatcher.peers.size, 2);
+  assert.equal(world.sessions.length, 2);
 });
 
 test('overflow "block" withholds the provider\'s credit until the slow subscriber catches up, and loses nothing', async () => {
   const { world, provider, slow, fast, request } = await slowAndFast('block');
   let n = 0;
   while (provider.session.credit > 0) await send(world, provider, request, n + 1, ++n);
-  assert.ok(n > 60 && n < 90, `${n} responses fill the window`);
+  // A node that forwards the stream holds one more receive window of responses.
+  const forwarded = world.owner === world.dispatcher ? 0 : 64;
+  assert.ok(n > 60 + forwarded && n < 90 + forwarded, `${n} responses fill the window`);
   slow.request(100, 9, { params: 'control messages pass' });
   await world.settle();
   assert.equal(provider.take('REQUEST').length, 1);
@@ -203,7 +205,7 @@ test("a response above one subscriber's size limit causes a gap only for that su
   );
   const got = small.take().filter(({ type }) => type === 'GAP' || type === 'RESPONSE');
   assert.deepEqual(
-    got.map(({ type, body, fields }) => (type === 'GAP' ? [fields.first, fields.last] : body.length)),
+    got.map(({ type, body, fields }) => (type === 'GAP' ? [fields.first, fields.last].map(ordinal) : body.length)),
     [10, [2, 2], 20],
   );
 });
@@ -257,7 +259,7 @@ test('the return handler "latest" rate limits each key, delivers the newest valu
 for (const overflow of ['dropOldest', 'latest']) {
   test(`${overflow} keeps the outbox queue short for a subscriber that never reads`, async () => {
     const { world, provider, slow, request } = await slowAndFast(overflow);
-    const { outbox } = [...world.dispatcher.peers.values()][1]!;
+    const { outbox } = world.sessions[1]!;
     await send(world, provider, request, 1, 1200, (n) => `key ${n}`);
     assert.ok(outbox.length < 600, `${outbox.length} entries`);
     slow.resume();
@@ -288,7 +290,7 @@ async function exhausted(overflow: string, returnHandler = 'broadcast') {
   slow.consuming = false;
   slow.request(100, 1, { overflow, returnHandler });
   await made.settle();
-  const { outbox } = [...made.dispatcher.peers.values()][1]!;
+  const { outbox } = made.sessions[1]!;
   return { made, provider, slow, outbox, request: provider.take('REQUEST')[0]! };
 }
 
@@ -314,7 +316,7 @@ test('reports an oversized response as a gap immediately, even if no response fo
   provider.respond(provider.take('REQUEST')[0]!, 'x'.repeat(1000));
   await made.settle();
   assert.deepEqual(
-    small.take('GAP').map(({ fields }) => [fields.count, fields.first, fields.last]),
+    small.take('GAP').map(({ fields }) => [fields.count, ordinal(fields.first), ordinal(fields.last)]),
     [[1, 1, 1]],
   );
 });

@@ -159,7 +159,7 @@ async function run(seed: number, counts: Counts): Promise<object> {
   for (const { peer } of hostile) peer.session.close();
   // The NOTICE timer keeps running until it has checked the last pending stream.
   await made.advance(1000);
-  assert.equal(made.dispatcher.peers.size, 1);
+  assert.equal(made.sessions.length, 1);
   for (const [name, count] of Object.entries(made.dispatcher.core.counters)) counts[name] = (counts[name] ?? 0) + count;
   const { timers } = made.runtime;
   return { ...made.leftovers(), timers: timers.size };

@@ -24,7 +24,7 @@ function world(act: ApplicationHandler['onMessage']): Promise<MemoryDispatcher> 
 test('forwards application messages only while the provider has credit, and reports the number forwarded', async () => {
   const taken: number[] = [];
   const made = await world((_message, context) => void taken.push(context.forward()));
-  const provider = await made.peer({ receiveWindow: 1024 });
+  const provider = await made.providerPeer({ receiveWindow: 1024 });
   provider.offer(100);
   const sender = await made.peer();
   await made.settle();
@@ -75,7 +75,7 @@ test('refuses an admin request if the session has no credit for the reply or the
       [3, 'LIMIT_EXCEEDED', true],
     ],
   );
-  const small = await made.peer({ maxMessage: 200 });
+  const small = await made.peer({ maxMessage: 250 });
   small.request(0, 1, { params: { show: 'status' } });
   await made.settle();
   assert.equal(small.take('RESPONSE').length, 0);
@@ -91,7 +91,7 @@ test('a snapshot consumes session credit, including its SNAPSHOT_END message', a
   await made.settle();
   provider.answer(provider.take('REQUEST')[0]!);
   await made.settle();
-  const [peer] = [...made.dispatcher.peers.values()].filter(({ provider: side }) => side === undefined);
+  const [peer] = made.sessions.filter(({ provider: side }) => side === undefined);
   const before = peer!.session.credit;
   subscriber.consuming = false;
   subscriber.request(100, 2);

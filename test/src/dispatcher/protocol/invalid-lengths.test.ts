@@ -65,7 +65,7 @@ test('the dispatcher drops and counts batches with invalid lengths without affec
   }
   assert.equal(got.length, invalidBatches().length);
   assert.ok(process.memoryUsage().arrayBuffers - before < 4e6);
-  const faults = [...system.server.dispatcher.peers.values()].map(({ session }) =>
+  const faults = system.server.sessions.map(({ session }) =>
     Object.values(session.faults).reduce((sum, count) => sum + count, 0),
   );
   assert.ok(Math.max(...faults) > 40, `${faults}`);

@@ -35,8 +35,8 @@ test('drops a malformed batch entirely and counts it by reason, without affectin
     peer.take('RESPONSE').map(({ body }) => body),
     ['fine'],
   );
-  const { faults } = [...made.dispatcher.peers.values()][0]!.session;
+  const { faults } = made.sessions[0]!.session;
   assert.deepEqual({ ...faults }, { length: 1, short: 2 });
   assert.ok(made.dispatcher.host.strangers >= 3);
-  assert.equal(made.dispatcher.peers.size, 2);
+  assert.equal(made.sessions.length, 2);
 });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Flag, payload, Type } from '@trunkline/proto';
-import { MemoryDispatcher, nothing } from '../../support/memory-dispatcher.js';
+import { acceptance, MemoryDispatcher, nothing, ordinal } from '../../support/memory-dispatcher.js';
 
 const service = (code: number | string, more: object = {}) => ({
   code,
@@ -31,7 +31,7 @@ test('rule 1: identical requests share one upstream subscription, and different 
   await world.settle();
   for (const peer of [one, two])
     assert.deepEqual(
-      peer.take('RESPONSE').map(({ body, sequence }) => [body, sequence]),
+      peer.take('RESPONSE').map(({ body, sequence }) => [body, ordinal(sequence)]),
       [['x', 1]],
     );
   one.cancel(1);
@@ -113,7 +113,7 @@ test('rule 4: a provider has at most requestWindow unanswered requests, includin
 
 test("refuses a request that exceeds the provider's maximum message size", async () => {
   const world = await MemoryDispatcher.start([service(100)]);
-  const provider = await world.peer({ maxMessage: 1000 });
+  const provider = await world.providerPeer({ maxMessage: 1000 });
   provider.offer(100);
   const subscriber = await world.peer();
   subscriber.request(100, 1, { params: 'x'.repeat(1000) });
@@ -176,7 +176,7 @@ test('rules 6 and 7: a restarted provider gets its streams back in a new generat
   next.respond(second!, 'new');
   await world.settle();
   assert.deepEqual(
-    subscriber.take().map(({ type, fields, body, sequence }) => [type, fields.state ?? body, sequence]),
+    subscriber.take().map(({ type, fields, body, sequence }) => [type, fields.state ?? body, ordinal(sequence)]),
     [
       ['ACCEPTED', undefined, 0],
       ['RESPONSE', 'old', 1],
@@ -198,7 +198,7 @@ test('rule 7: drops and counts a response from an older generation', async () =>
   provider.respond({ ...request!, generation: request!.generation - 1 }, 'old');
   await world.settle();
   assert.equal(subscriber.take('RESPONSE').length, 0);
-  assert.equal(world.dispatcher.core.counters.outdated, 1);
+  assert.equal(world.owner.core.counters.outdated, 1);
 });
 
 test('rule 8: linger keeps the upstream subscription open for a new request, then sends CANCEL once', async () => {
@@ -300,11 +300,11 @@ test('rule 9: resuming from a ring replays retained responses, reports evicted o
   const [request] = provider.take('REQUEST');
   for (const body of ['1', '2', '3', '4', '5']) provider.respond(request!, body);
   await world.settle();
-  const epoch = peer.take('ACCEPTED')[0]!.fields.epoch as Uint8Array;
+  const { epoch, start } = acceptance(peer);
   const from = payload.StartFrom.AFTER;
   const resume = async (id: number, sequence: number, of: Uint8Array) => {
     const other = await world.peer();
-    other.request(100, id, { start: { from, sequence, epoch: of } });
+    other.request(100, id, { start: { from, sequence: start + sequence, epoch: of } });
     await world.settle();
     const [accepted, ...rest] = other.take();
     return {
@@ -316,7 +316,7 @@ test('rule 9: resuming from a ring replays retained responses, reports evicted o
   assert.deepEqual(await resume(2, 5, epoch), { resumed: true, rest: [''] });
   assert.deepEqual(await resume(3, 1, epoch), {
     resumed: false,
-    rest: [{ count: 1, first: 2, last: 2, reason: 'history', request: 3 }, '3', '4', '5', ''],
+    rest: [{ count: 1, first: start + 2, last: start + 2, reason: 'history', request: 3 }, '3', '4', '5', ''],
   });
   const other = epoch.slice();
   other[0]! ^= 1;
@@ -370,7 +370,7 @@ test('rule 12: a session leaks no state whether it ends by BYE, disconnect or ti
     await world.advance(how === 'silence' ? 4000 : 10);
     assert.deepEqual(world.leftovers(), nothing, how);
     assert.equal(provider.take('CANCEL').length, 25);
-    assert.equal(world.dispatcher.peers.size, 1);
+    assert.equal(world.sessions.length, 1);
   }
 });
 

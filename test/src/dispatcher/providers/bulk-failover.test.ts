@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { BulkTaskQueue } from '../../../../dispatcher/dist/core/bulk-task-queue.js';
-import { configure, MemoryDispatcher, noHandlers, nothing, type RawPeer } from '../../support/memory-dispatcher.js';
+import { configure, MemoryDispatcher, nothing, type RawPeer } from '../../support/memory-dispatcher.js';
 
 /** Simulated processing time per stream, in ms. Ten streams fit in one time slice. */
 const COST = 2;
@@ -13,12 +13,12 @@ const services = [
 ];
 
 /** Starts a dispatcher with many streams at one provider, and makes each item of a bulk task take `COST` ms. */
-async function busyDispatcher(more: object = {}) {
+async function busyDispatcher(node: 'owner' | 'dispatcher', more: object = {}) {
   const dispatching = await MemoryDispatcher.start([{ ...services[0], ...more }, services[1]!]);
   const provider = await dispatching.provider(100);
   const subscriber = await dispatching.peer();
   await subscribeToAll(dispatching, subscriber, provider);
-  const { bulkTasks } = dispatching.dispatcher.core;
+  const { bulkTasks } = dispatching[node].core;
   const each = bulkTasks.each.bind(bulkTasks);
   const slow: BulkTaskQueue['each'] = (items, run) =>
     each(items, (item) => {
@@ -48,7 +48,7 @@ async function answerAll(dispatching: MemoryDispatcher, provider: RawPeer): Prom
 }
 
 test('answers other requests while processing the loss of a provider with many streams', async () => {
-  const { dispatching, provider, subscriber, bulkTasks } = await busyDispatcher();
+  const { dispatching, provider, subscriber, bulkTasks } = await busyDispatcher('owner');
   const other = await dispatching.peer();
   const began = dispatching.runtime.time;
   provider.session.close();
@@ -66,7 +66,7 @@ test('answers other requests while processing the loss of a provider with many s
 });
 
 test('a provider that connects during a bulk failover takes over all streams', async () => {
-  const { dispatching, provider, subscriber } = await busyDispatcher();
+  const { dispatching, provider, subscriber } = await busyDispatcher('owner');
   provider.session.close();
   await dispatching.settle();
   const next = await dispatching.provider(100);
@@ -84,7 +84,7 @@ test('a provider that connects during a bulk failover takes over all streams', a
 });
 
 test('resubscribes all streams when a code is offered again while its withdrawal is being processed', async () => {
-  const { dispatching, provider } = await busyDispatcher();
+  const { dispatching, provider } = await busyDispatcher('owner');
   provider.withdraw(100);
   await dispatching.settle();
   provider.offer(100);
@@ -93,7 +93,7 @@ test('resubscribes all streams when a code is offered again while its withdrawal
 });
 
 test('handles requests and cancels normally during a bulk failover', async () => {
-  const { dispatching, provider, subscriber } = await busyDispatcher();
+  const { dispatching, provider, subscriber } = await busyDispatcher('owner');
   provider.session.close();
   await dispatching.settle();
   subscriber.cancel(STREAMS);
@@ -108,7 +108,7 @@ test('handles requests and cancels normally during a bulk failover', async () =>
 });
 
 test('closes a session with many subscriptions in time slices, and frees its capacity for the next session', async () => {
-  const { dispatching, provider, subscriber, bulkTasks } = await busyDispatcher({
+  const { dispatching, provider, subscriber, bulkTasks } = await busyDispatcher('dispatcher', {
     limits: { maxSubscribers: STREAMS, maxStreams: STREAMS },
   });
   subscriber.session.close();
@@ -129,7 +129,7 @@ test('closes a session with many subscriptions in time slices, and frees its cap
 });
 
 test('a group ignores members whose session has closed', async () => {
-  const { dispatching, provider, subscriber } = await busyDispatcher({
+  const { dispatching, provider, subscriber } = await busyDispatcher('dispatcher', {
     keep: 'last',
     returnHandlers: ['broadcast', 'group'],
   });
@@ -154,8 +154,8 @@ test('a group ignores members whose session has closed', async () => {
 });
 
 test('applies a reload to many streams in time slices, and completes the report afterwards', async () => {
-  const { dispatching, subscriber, bulkTasks } = await busyDispatcher();
-  const report = dispatching.dispatcher.reload(configure([services[1]!]), noHandlers);
+  const { dispatching, subscriber, bulkTasks } = await busyDispatcher('dispatcher');
+  const report = dispatching.reload(configure([services[1]!]));
   assert.ok(bulkTasks.behind);
   subscriber.request(100, STREAMS + 1, { params: STREAMS });
   const settled = bulkTasks.settled();
@@ -167,7 +167,7 @@ test('applies a reload to many streams in time slices, and completes the report 
 });
 
 test('shutdown during a bulk task leaks no state', async () => {
-  const { dispatching, provider, subscriber } = await busyDispatcher({ linger: '1m' });
+  const { dispatching, provider, subscriber } = await busyDispatcher('dispatcher', { linger: '1m' });
   provider.session.close();
   subscriber.session.close();
   await dispatching.settle();

@@ -81,5 +81,5 @@ test('shutdown first processes the messages that were already received', async (
     subscriber.take('RESPONSE').map(({ body }) => body),
     ['the last'],
   );
-  assert.equal(dispatching.dispatcher.peers.size, 0);
+  assert.equal(dispatching.sessions.length, 0);
 });

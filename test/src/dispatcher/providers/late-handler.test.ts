@@ -34,5 +34,5 @@ test('a resent request starts a slow handler only once and is accepted once (F2)
   subscription.on('accepted', () => accepted++);
   await system.advance(10_000);
   assert.deepEqual([started, accepted], [1, 1]);
-  assert.ok(system.server.dispatcher.core.counters.resends >= 1);
+  assert.ok(system.server.owner.core.counters.resends >= 1);
 });

@@ -12,7 +12,7 @@ test('offers end with the session, and offers from a static provider are not reg
   provider.provide(100, () => {});
   await made.network.listen(address, provider.host(made.runtime.context()));
   await made.settle();
-  const { offers } = made.dispatcher.registry;
+  const { offers } = made.owner.registry;
   assert.equal(offers.of(100).length, 0);
   const dialled = await made.provider(100);
   assert.equal(offers.of(100).length, 1);

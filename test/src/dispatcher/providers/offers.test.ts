@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { payload, SessionHost, TrunklineError, Type } from '@trunkline/proto';
-import { configure, MemoryDispatcher, noHandlers, type RawPeer } from '../../support/memory-dispatcher.js';
+import { configure, MemoryDispatcher, type RawPeer } from '../../support/memory-dispatcher.js';
 
 const service = { code: 100, name: 'test', providers: 'dynamic' };
 const wide = { code: '5000-5999', name: 'wide', providers: 'dynamic' };
@@ -14,7 +14,7 @@ const numbers = (count: number, from = 1) => Array.from({ length: count }, (_, i
 
 test('refuses an entire offer that exceeds the limits', async () => {
   const made = await MemoryDispatcher.start([service]);
-  const greedy = await made.peer();
+  const greedy = await made.providerPeer();
   const subscriber = await made.peer();
   subscriber.request(100, 1);
   offer(greedy, numbers(100_001));
@@ -38,7 +38,7 @@ test('assigns all waiting streams when their codes are offered one by one', asyn
   for (let code = 5000; code < 6000; code++)
     for (let n = 0; n < 5; n++) subscriber.request(code, code * 5 + n, { params: n });
   await made.settle();
-  const provider = await made.peer();
+  const provider = await made.providerPeer();
   for (let code = 5000; code < 6000; code++) provider.offer(code);
   await made.settle();
   const first = provider.take('REQUEST');
@@ -54,7 +54,7 @@ test('assigns all waiting streams when their codes are offered one by one', asyn
 
 test('withdrawing a range moves only its streams, and withdrawing a code that was never offered has no effect', async () => {
   const made = await MemoryDispatcher.start([wide, service]);
-  const [provider, other] = [await made.peer(), await made.peer()];
+  const [provider, other] = [await made.providerPeer(), await made.providerPeer()];
   const subscriber = await made.peer();
   offer(provider, [100], [5000, 5499, 5500, 5999]);
   offer(other, [], [5000, 5999]);
@@ -78,7 +78,7 @@ test('withdrawing a range moves only its streams, and withdrawing a code that wa
     other.take('REQUEST').map(({ code }) => code),
     [5001],
   );
-  const { offers } = made.dispatcher.registry;
+  const { offers } = made.owner.registry;
   assert.deepEqual(offers.of(5600).length, 1);
   assert.deepEqual(offers.of(100), []);
 });
@@ -134,11 +134,11 @@ test('does not reconnect to a static provider that rejected the session until th
   await made.advance(60_000);
   assert.equal(hellos, 1);
   refuses = false;
-  made.dispatcher.reload(configure(services), noHandlers);
+  made.reload(configure(services));
   await made.settle();
   assert.equal(hellos, 2);
   assert.deepEqual(asked, [Type.REQUEST]);
-  made.dispatcher.reload(configure(services), noHandlers);
+  made.reload(configure(services));
   await made.settle();
   assert.equal(hellos, 2, 'a reload does not reconnect a connected provider');
 });

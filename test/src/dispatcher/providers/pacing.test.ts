@@ -89,8 +89,8 @@ test('a stuck request frees its window slot after resendCap and is listed in the
   const { world, provider } = await storm(2, 3);
   const asked = provider.take('REQUEST');
   assert.equal(asked.length, 2);
-  const { dispatcher } = world;
-  const [{ pacer }] = [...dispatcher.peers.values()].flatMap((peer) => peer.provider ?? []) as [Provider];
+  const { owner: dispatcher } = world;
+  const [{ pacer }] = world.sessions.flatMap((peer) => peer.provider ?? []) as [Provider];
   const third = () => provider.take('REQUEST').some(({ line }) => asked.every((each) => each.line !== line));
   await world.advance(29_000);
   assert.equal(third(), false);

@@ -13,7 +13,7 @@ test('cancelled requests do not accumulate in the queue of a provider that never
     if (request > 1) subscriber.cancel(request);
   }
   await made.settle();
-  const [provider] = [...made.dispatcher.peers.values()].flatMap((peer) => peer.provider ?? []);
+  const [provider] = made.sessions.flatMap((peer) => peer.provider ?? []);
   assert.ok(provider!.pacer.size < 200, `${provider!.pacer.size} requests are queued`);
   assert.equal(provider!.upstreams.size, 1);
 });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { payload } from '@trunkline/proto';
-import { configure, MemoryDispatcher, noHandlers, type RawPeer } from '../../support/memory-dispatcher.js';
+import { configure, MemoryDispatcher, type RawPeer } from '../../support/memory-dispatcher.js';
 
 const LIVE = 1001;
 const QUEUE = 4001;
@@ -34,7 +34,7 @@ test("rejects a reload that assigns a declared queue's code to a live service, a
   const made = await MemoryDispatcher.start(services, onDisk);
   await declare(made);
   const wanted = configure([...services, { code: FREE, name: 'prices' }], onDisk);
-  assert.throws(() => made.dispatcher.reload(wanted, noHandlers), {
+  assert.throws(() => made.reload(wanted), {
     code: 'CONFIG_INVALID',
     message: /queue "orders" on disk, declared at run time, has the code 5001 of the live service "prices": delete it/,
   });
@@ -65,9 +65,9 @@ for (const [what, more] of [
     await declare(made);
     made.configuration = configure([...services, more], onDisk);
     await made.restart();
-    const { dispatcher } = made;
+    const { owner: dispatcher } = made;
     assert.equal(dispatcher.queues.entry(FREE)?.declaration.name, 'orders', 'the stored queue is kept');
-    const reload = () => dispatcher.reload(configure([...services, more, { code: 9 }], onDisk), noHandlers);
+    const reload = () => made.reload(configure([...services, more, { code: 9 }], onDisk));
     assert.equal(reload().diff.services.added.length, 1);
 
     const operator = await made.peer();
@@ -89,7 +89,7 @@ test('refuses to subscribe to a queue or consume a live service, and names the c
     ['OPTION_INVALID', '4001 is a queue: read it with consume() or trunkline consume'],
     ['OPTION_INVALID', '1001 is a live service: read it with subscribe() or trunkline sub'],
   ]);
-  assert.deepEqual([...made.dispatcher.queues.find(QUEUE)!.groups.keys()], [], 'a refused request creates no group');
+  assert.deepEqual([...made.owner.queues.find(QUEUE)!.groups.keys()], [], 'a refused request creates no group');
 });
 
 test('does not check subscribe against consume for clients without the verbs feature (M-107)', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { configure, MemoryDispatcher, noHandlers, nothing } from '../../support/memory-dispatcher.js';
+import { configure, MemoryDispatcher, nothing } from '../../support/memory-dispatcher.js';
 
 const service = (code: number | string, more: object = {}) => ({
   code,
@@ -19,7 +19,7 @@ test('a reload ends the streams of a removed service and does not affect unchang
   for (const request of provider.take('REQUEST')) provider.answer(request);
   await made.settle();
   peer.take();
-  const report = made.dispatcher.reload(configure([service(100), service(300)]), noHandlers);
+  const report = made.reload(configure([service(100), service(300)]));
   await made.settle();
   assert.deepEqual([report.removed, report.ended, report.moved], [['200'], 1, 0]);
   assert.deepEqual(
@@ -51,7 +51,7 @@ test('a reload that changes a provider address moves only the streams of that se
   for (const request of provider.take('REQUEST')) provider.answer(request);
   await made.settle();
   peer.take();
-  const report = made.dispatcher.reload(configure([service(100), service(200, { providers: [listen] })]), noHandlers);
+  const report = made.reload(configure([service(100), service(200, { providers: [listen] })]));
   await made.settle();
   assert.equal(report.moved, 1);
   assert.deepEqual(
@@ -69,10 +69,7 @@ test('a reload that changes a provider address moves only the streams of that se
 
 test('a reload moves a stream to a new, narrower entry that covers its code', async () => {
   const made = await MemoryDispatcher.start([service('100-199', { keep: 'last' })]);
-  assert.equal(
-    made.dispatcher.reload(configure([service('100-199', { keep: 'last' })]), noHandlers).diff.unchanged,
-    true,
-  );
+  assert.equal(made.reload(configure([service('100-199', { keep: 'last' })])).diff.unchanged, true);
   const provider = await made.provider(150);
   const peer = await made.peer();
   peer.request(150, 1);
@@ -80,7 +77,7 @@ test('a reload moves a stream to a new, narrower entry that covers its code', as
   const [request] = provider.take('REQUEST');
   provider.answer(request!);
   await made.settle();
-  made.dispatcher.reload(configure([service('100-199'), service(150, { linger: '1s' })]), noHandlers);
+  made.reload(configure([service('100-199'), service(150, { linger: '1s' })]));
   await made.settle();
   peer.take();
   peer.cancel(1);

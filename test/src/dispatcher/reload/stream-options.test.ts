@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { payload } from '@trunkline/proto';
-import { configure, MemoryDispatcher, noHandlers } from '../../support/memory-dispatcher.js';
+import { acceptance, configure, MemoryDispatcher } from '../../support/memory-dispatcher.js';
 
 const { AFTER } = payload.StartFrom;
 
@@ -15,10 +15,10 @@ test('rule 9: a resuming subscriber gets a gap for responses discarded by a relo
     const [request] = provider.take('REQUEST');
     for (let n = 1; n <= 5; n++) provider.respond(request!, `${n}`);
     await made.settle();
-    const epoch = peer.take('ACCEPTED')[0]!.fields.epoch as Uint8Array;
-    made.dispatcher.reload(configure([{ code: 100, keep }]), noHandlers);
+    const { epoch, start } = acceptance(peer);
+    made.reload(configure([{ code: 100, keep }]));
     const late = await made.peer();
-    late.request(100, 1, { start: { from: AFTER, sequence: 3, epoch } });
+    late.request(100, 1, { start: { from: AFTER, sequence: start + 3, epoch } });
     await made.settle();
     const [accepted, gap] = late.take();
     assert.deepEqual([accepted!.type, accepted!.fields.resumed], ['ACCEPTED', false], JSON.stringify(keep));
@@ -28,8 +28,8 @@ test('rule 9: a resuming subscriber gets a gap for responses discarded by a relo
         'GAP',
         {
           count: typeof keep === 'object' && 'lastPerKey' in keep ? 0 : 2,
-          first: 4,
-          last: 5,
+          first: start + 4,
+          last: start + 5,
           reason: 'history',
           request: 1,
         },
@@ -47,7 +47,7 @@ test('rule 1: changing the send handler from all to failover leaves one upstream
   await made.settle();
   for (const provider of providers) provider.answer(provider.take('REQUEST')[0]!);
   await made.settle();
-  made.dispatcher.reload(configure([{ code: 100, sendHandler: 'failover' }]), noHandlers);
+  made.reload(configure([{ code: 100, sendHandler: 'failover' }]));
   await made.settle();
   const cancelled = providers.filter((provider) => provider.take('CANCEL').length > 0).length;
   assert.equal(cancelled, 2);

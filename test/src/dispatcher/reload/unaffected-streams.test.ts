@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { configure, noHandlers } from '../../support/memory-dispatcher.js';
+import { configure } from '../../support/memory-dispatcher.js';
 import { BACK, FRONT, MemorySystem, record } from '../../support/memory-system.js';
 
 const services = [
@@ -26,11 +26,11 @@ async function running() {
 
 test('a reload without changes sends no messages and does not reset timers (F90)', async () => {
   const { system, said } = await running();
-  const { runtime: world, dispatcher } = system.server;
+  const { runtime: world } = system.server;
   const deadline = world.timers.nextDeadline();
   const timers = world.timers.size;
   for (let round = 0; round < 3; round++) {
-    const { diff, ...report } = dispatcher.reload(configure(services), noHandlers);
+    const { diff, ...report } = system.server.reload(configure(services));
     assert.deepEqual([diff.unchanged, report], [true, { removed: [], ended: 0, moved: 0 }]);
   }
   await system.settle();
@@ -40,7 +40,7 @@ test('a reload without changes sends no messages and does not reset timers (F90)
   await system.advance(2000);
   assert.equal(system.sent(`from ${FRONT}`, 'REQUEST', 300), 1);
   for (let second = 5; second <= 9; second++) {
-    dispatcher.reload(configure(services), noHandlers);
+    system.server.reload(configure(services));
     assert.equal(system.wire.filter(({ type }) => type === 'PROBE').length, 0);
     if (second < 9) await system.advance(1000);
   }
@@ -61,7 +61,7 @@ test('a changed provider address affects only the subscriptions of that service 
   let started = 0;
   fresh.provide(100, () => void started++);
   const changed = services.map((service) => (service.code === 100 ? { ...service, providers: [other] } : service));
-  const report = system.server.dispatcher.reload(configure(changed), noHandlers);
+  const report = system.server.reload(configure(changed));
   await system.advance(100);
   assert.deepEqual([report.moved, report.ended, started], [1, 0, 1]);
   assert.deepEqual([...new Set(system.wire.filter(({ code }) => code !== 0).map(({ code }) => code))], [100]);
@@ -79,7 +79,7 @@ test('a changed provider address affects only the subscriptions of that service 
 test('a changed option takes effect without interrupting existing streams (F90)', async () => {
   const { system, said } = await running();
   const changed = services.map((service) => ({ ...service, probeAfter: '1s', linger: '0s' }));
-  system.server.dispatcher.reload(configure(changed), noHandlers);
+  system.server.reload(configure(changed));
   await system.settle();
   assert.deepEqual(system.wire, []);
   await system.advance(12_000);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Client } from '@trunkline/subscriber/core';
-import { configure, noHandlers, nothing } from '../../support/memory-dispatcher.js';
+import { configure, nothing } from '../../support/memory-dispatcher.js';
 import { BACK, FRONT, MemorySystem } from '../../support/memory-system.js';
 
 /** Situations in which shutdown starts. The process tests cover signals and process exit. */
@@ -12,7 +12,7 @@ const moments: Record<string, (system: MemorySystem, clients: readonly Client[])
   },
   'right after a reload that moves streams': async (system) => {
     const moved = [{ code: 100 }, { code: 200, providers: [BACK] }];
-    system.server.dispatcher.reload(configure(moved, { drain: '3s' }), noHandlers);
+    system.server.reload(configure(moved, { drain: '3s' }));
     await system.settle();
   },
   'while a static provider comes back': async (system) => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MemoryDispatcher, noHandlers } from '../../support/memory-dispatcher.js';
+import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
 
 const service = { code: 100, name: 'test', providers: 'dynamic' };
 
@@ -10,7 +10,7 @@ test('a repeated stop returns the same promise, and a reload after stop is rejec
   assert.equal(stops[0], stops[1]);
   const static1 = { code: 200, name: 'static', providers: ['tcp://127.0.0.1:9'] };
   const next = await MemoryDispatcher.start([static1], { listen: ['tcp://127.0.0.1:7401'] });
-  assert.throws(() => made.dispatcher.reload(next.configuration, noHandlers), { code: 'CLOSED' });
+  assert.throws(() => made.reload(next.configuration), { code: 'CLOSED' });
   await made.advance(10_000);
   await Promise.all(stops);
   assert.equal(made.network.links('tcp://127.0.0.1:9').length, 0);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
+import { MemoryDispatcher, ordinal } from '../../support/memory-dispatcher.js';
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', ''];
 
@@ -52,7 +52,7 @@ test('each lane receives exactly the responses that match its filter, in order a
       }
       const got: string[][] = chosen.map(() => []);
       for (const { line, body, sequence } of subscriber.take('RESPONSE')) {
-        assert.equal(Number.parseInt(body, 10), sequence);
+        assert.equal(Number.parseInt(body, 10), ordinal(sequence));
         got[lines.get(line)!]!.push(body);
       }
       assert.deepEqual(got, expected);

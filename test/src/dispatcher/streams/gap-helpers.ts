@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { ReturnHandler } from '@trunkline/dispatcher';
 import type { Subscription as Source } from '@trunkline/publisher/core';
 import type { Client, GapEvent, Subscription } from '@trunkline/subscriber/core';
-import { noHandlers } from '../../support/memory-dispatcher.js';
+import { noHandlers, ordinal } from '../../support/memory-dispatcher.js';
 import type { MemoryLink } from '../../support/memory-link.js';
 import { FRONT, MemorySystem } from '../../support/memory-system.js';
 
@@ -29,7 +29,9 @@ export async function serve(options: object = {}, handlers: Record<string, Retur
 export function recordEvents(subscription: Subscription): string[] {
   const lines: string[] = [];
   subscription.on('message', (message) => lines.push(`${message.key}${message.text()}`));
-  subscription.on('gap', ({ count, first, last }: GapEvent) => lines.push(`gap ${count} of ${first}-${last}`));
+  subscription.on('gap', ({ count, first, last }: GapEvent) =>
+    lines.push(`gap ${count} of ${ordinal(first)}-${ordinal(last)}`),
+  );
   return lines;
 }
 

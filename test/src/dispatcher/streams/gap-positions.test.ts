@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MemoryDispatcher, type RawPeer, type Received } from '../../support/memory-dispatcher.js';
+import { MemoryDispatcher, ordinal, type RawPeer, type Received } from '../../support/memory-dispatcher.js';
 import { MemorySystem } from '../../support/memory-system.js';
 import { CODE, recordEvents, serve } from './gap-helpers.js';
 
@@ -111,6 +111,7 @@ test('the gap for an oversized response follows the responses buffered before it
   await send(made, provider, asked, 8);
   provider.respond(asked, LONG + LONG);
   provider.respond(asked, LONG + LONG);
+  await made.settle();
   peer.request(CODE, 2);
   await made.settle();
   await send(made, provider, asked, 1);
@@ -118,7 +119,11 @@ test('the gap for an oversized response follows the responses buffered before it
   await made.settle();
   const [, ...rest] = peer.take();
   const places = rest.map(({ type, sequence, fields }) =>
-    type === 'GAP' ? `gap ${fields.count} of ${fields.first}-${fields.last}` : type === 'RESPONSE' ? sequence : type,
+    type === 'GAP'
+      ? `gap ${fields.count} of ${ordinal(fields.first)}-${ordinal(fields.last)}`
+      : type === 'RESPONSE'
+        ? ordinal(sequence)
+        : type,
   );
   assert.deepEqual(places, [1, 2, 3, 4, 5, 6, 7, 8, 'gap 2 of 9-10', 'ACCEPTED', 11]);
 });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { OFFSET, payload, readU32, Type } from '@trunkline/proto';
-import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
+import { acceptance, MemoryDispatcher } from '../../support/memory-dispatcher.js';
 import type { MemoryLink } from '../../support/memory-link.js';
 import { MemorySystem } from '../../support/memory-system.js';
 import { CODE, POSITION_WAIT_MS, recordEvents, serve, whileDisconnected } from './gap-helpers.js';
@@ -39,14 +39,15 @@ test('losses before the first response are reported once to each affected subscr
   const client = system.client();
   const one = recordEvents(client.subscribe(CODE, { start: 'live' }));
   const two = recordEvents(client.subscribe(CODE));
-  const three = recordEvents(client.subscribe(CODE));
+  const third = client.subscribe(CODE);
+  const three = recordEvents(third);
   await system.settle();
   await whileDisconnected(system, client, () => {
     for (let count = 0; count < 50; count++) source.respond('x');
   });
   for (const lines of [two, three]) assert.deepEqual(lines, ['gap 40 of 1-40', ...new Array(10).fill('x')]);
   assert.deepEqual(one, ['gap 50 of 1-50']);
-  const late = recordEvents(client.subscribe(CODE, { start: { after: 5 } }));
+  const late = recordEvents(client.subscribe(CODE, { start: { after: third.sequence - 45 } }));
   await system.settle();
   assert.deepEqual(late.shift(), 'gap 35 of 6-40');
   assert.equal(two.length, 11, 'the existing subscriptions get no further gap');
@@ -81,10 +82,10 @@ test('counts dropped responses per session and service immediately, before the s
   const [request] = provider.take('REQUEST');
   for (let count = 0; count < 100; count++) provider.respond(request!, 'x'.repeat(10_000));
   await made.settle();
-  const { core, peers, registry } = made.dispatcher;
+  const { core, registry } = made.dispatcher;
   const missed = core.counters.gaps;
   assert.ok(missed > 80, `${missed} dropped`);
-  assert.deepEqual([...peers.values()].map(({ lost }) => lost).sort(), [0, missed]);
+  assert.deepEqual(made.sessions.map(({ lost }) => lost).sort(), [0, missed]);
   assert.equal(registry.service(CODE)!.totals.overflowed, missed);
   stuck.resume();
   await made.settle();
@@ -160,10 +161,19 @@ test('a client without the position feature gets the original GAP format and no 
     const [request] = provider.take('REQUEST');
     for (let count = 0; count < 5; count++) provider.respond(request!, 'x');
     await made.advance(POSITION_WAIT_MS);
-    const { epoch } = peer.take('ACCEPTED')[0]!.fields as { epoch: Uint8Array };
-    peer.request(CODE, 2, { filter: 'tag == "a"', start: { from: payload.StartFrom.AFTER, sequence: 2, epoch } });
+    const { epoch, start } = acceptance(peer);
+    peer.request(CODE, 2, {
+      filter: 'tag == "a"',
+      start: { from: payload.StartFrom.AFTER, sequence: start + 2, epoch },
+    });
     await made.settle();
-    assert.deepEqual(peer.take('GAP')[0]!.fields, { count: 3, first: 3, last: 5, reason: 'history', request: 0 });
+    assert.deepEqual(peer.take('GAP')[0]!.fields, {
+      count: 3,
+      first: start + 3,
+      last: start + 5,
+      reason: 'history',
+      request: 0,
+    });
     assert.ok(!types.has(Type.POSITION));
   } finally {
     payload.hello.encode = before;

@@ -11,6 +11,7 @@ test('refuses a second overflow policy for a group that the session has already 
   peer.request(100, 1, options);
   await made.settle();
   provider.answer(provider.take('REQUEST')[0]!);
+  await made.settle();
   peer.request(100, 2, { ...options, overflow: 'disconnect' });
   peer.request(100, 3, options);
   await made.settle();

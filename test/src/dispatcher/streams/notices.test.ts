@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { WaitingEvent } from '@trunkline/proto';
 import { OFFSET, payload, readU32, Type } from '@trunkline/proto';
-import { configure, MemoryDispatcher, noHandlers } from '../../support/memory-dispatcher.js';
+import { configure, MemoryDispatcher } from '../../support/memory-dispatcher.js';
 import { BACK, MemorySystem } from '../../support/memory-system.js';
 
 const CODE = 1001;
@@ -124,9 +124,8 @@ test('a reload notifies providers of offered codes that became unused or used', 
   for (const codes of [CODE, 2001, 2002, 3001, { from: 5000, to: 6000 }]) provider.provide(codes, () => {});
   await system.settle();
   assert.equal(told.splice(0).length, 1);
-  const { dispatcher } = system.server;
   const reload = async (services: object[]) => {
-    dispatcher.reload(configure(services), noHandlers);
+    system.server.reload(configure(services));
     await system.settle();
     return told.splice(0);
   };

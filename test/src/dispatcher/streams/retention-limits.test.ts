@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Flag } from '@trunkline/proto';
-import { configure, MemoryDispatcher, noHandlers } from '../../support/memory-dispatcher.js';
+import { acceptance, configure, MemoryDispatcher } from '../../support/memory-dispatcher.js';
 
 const service = (more: object) => ({ code: 100, name: 'test', providers: 'dynamic', ...more });
 const KIB = 1024;
@@ -19,15 +19,15 @@ for (const keep of [{ ring: 1000 }, { lastPerKey: 1000 }]) {
       if (n % 20 === 0) await made.settle();
     }
     await made.settle();
-    const { epoch } = first.take('ACCEPTED')[0]!.fields as { epoch: Uint8Array };
+    const { epoch, start } = acceptance(first);
     const late = await made.peer();
-    late.request(100, 1, { start: { from: 2, sequence: 150, epoch } });
+    late.request(100, 1, { start: { from: 2, sequence: start + 150, epoch } });
     await made.settle();
     const kept = late.take('RESPONSE').filter(({ flags }) => (flags & Flag.SNAPSHOT_END) === 0);
     assert.ok(kept.length >= 6 && kept.length <= 8, `${kept.length} retained`);
-    assert.equal(kept.at(-1)?.sequence, 200);
+    assert.equal(kept.at(-1)?.sequence, start + 200);
     const [gap] = late.take('GAP');
-    assert.deepEqual([gap!.fields.first, gap!.fields.last], [151, kept[0]!.sequence - 1]);
+    assert.deepEqual([gap!.fields.first, gap!.fields.last], [start + 151, kept[0]!.sequence - 1]);
     assert.equal(late.take('ACCEPTED')[0]!.fields.resumed, false);
 
     // A response larger than `maxKept` is not retained, and also evicts all earlier responses.
@@ -58,9 +58,9 @@ test('a reload discards the retained responses only if it changes maxKept', asyn
     await made.settle();
     return peer.take('RESPONSE').map(({ body }) => body);
   };
-  made.dispatcher.reload(configure(services), noHandlers);
+  made.reload(configure(services));
   assert.deepEqual(await joins(1), ['a', '']);
-  made.dispatcher.reload(configure([service({ keep: { ring: 10 }, limits: { maxKept: '1KiB' } })]), noHandlers);
+  made.reload(configure([service({ keep: { ring: 10 }, limits: { maxKept: '1KiB' } })]));
   assert.deepEqual(await joins(2), ['']);
 });
 

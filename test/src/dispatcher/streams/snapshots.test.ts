@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Flag } from '@trunkline/proto';
-import { MemoryDispatcher, type RawPeer, type Received } from '../../support/memory-dispatcher.js';
+import { MemoryDispatcher, ordinal, type RawPeer, type Received } from '../../support/memory-dispatcher.js';
 
 const KIB = 1024;
 const BOTH = Flag.SNAPSHOT | Flag.SNAPSHOT_END;
@@ -47,7 +47,7 @@ for (const overflow of ['dropOldest', 'latest', 'disconnect', 'block']) {
     const slow = await slowPeer(made);
     slow.request(100, 1, { overflow });
     await made.made.settle();
-    const { outbox } = [...made.made.dispatcher.peers.values()].at(-1)!;
+    const { outbox } = made.made.sessions.at(-1)!;
     assert.deepEqual([outbox.bytes, outbox.waiting], [0, true]);
     slow.resume();
     await made.made.settle();
@@ -97,7 +97,7 @@ test('overflow drops only the live responses queued after a snapshot', async () 
   assert.deepEqual(bodies(got.slice(0, end).filter(({ type }) => type === 'RESPONSE')), range(50));
   const [gap, ...live] = got.slice(end + 1);
   const { count, first, last } = gap!.fields;
-  assert.deepEqual([gap!.type, count, first], ['GAP', Number(last) - 50, 51]);
+  assert.deepEqual([gap!.type, count, ordinal(first)], ['GAP', ordinal(last) - 50, 51]);
   assert.deepEqual(bodies(live), range(20).slice(Number(count)));
 });
 
@@ -118,6 +118,7 @@ test('a large snapshot delays neither other streams nor small snapshots in the s
   await made.made.settle();
   const third = provider.take('REQUEST')[0]!;
   provider.respond(third, 'small');
+  await made.made.settle();
   slow.take();
   slow.resume();
   slow.consuming = false;

@@ -1,0 +1,34 @@
+/** The tests that `non-owner.test.ts` leaves out, as prefixes of "file: title". */
+export const exclusions: readonly { readonly reason: string; readonly tests: readonly string[] }[] = [
+  {
+    reason: 'The test expects a shutdown to end the sessions of providers and all timers, but the owner keeps running.',
+    tests: [
+      'dispatcher/providers/bulk-failover: shutdown during a bulk task',
+      'dispatcher/providers/inbound-backlog: shutdown first processes',
+      'dispatcher/shutdown/cleanup:',
+      'dispatcher/shutdown/drain: shutdown delivers responses that are in flight',
+      'dispatcher/shutdown/drain: shutdown ignores new requests',
+      'dispatcher/shutdown/drain: shutdown waits for an in-flight request',
+      'dispatcher/shutdown/no-new-requests:',
+      'dispatcher/shutdown/repeated-stop:',
+    ],
+  },
+  {
+    reason: 'One session is both a provider and a subscriber, so it cannot be connected to different nodes.',
+    tests: [
+      'dispatcher/protocol/arbitrary-messages:',
+      'dispatcher/streams/notices: a client without the notice feature',
+    ],
+  },
+  {
+    reason: 'The difference is documented in docs/cluster.md.',
+    tests: [
+      // Sessions between nodes count toward `maxSessions`.
+      'dispatcher/access/limits: counts and audits sessions rejected by maxSessions',
+      // Application messages reach only the providers of the same node.
+      'dispatcher/protocol/credit: forwards application messages',
+      // Each node numbers generations itself.
+      'dispatcher/providers/generations:',
+    ],
+  },
+];
