@@ -9,7 +9,7 @@ import { evaluate, rowText, summary, systemsWithoutMessages } from './lib/report
 import { loadSystem, systemNames } from './lib/system.mjs';
 
 const live = ['throughput', 'latency', 'filters', 'storm', 'idle', 'slow', 'recovery', 'access', 'watched', 'sse'];
-const files = [...live, 'startup', 'python', 'queues', 'amqp', 'many-queues', 'nodes', 'replicated'];
+const files = [...live, 'scale', 'startup', 'python', 'queues', 'amqp', 'many-queues', 'nodes', 'replicated'];
 /** Minimum share of CPU steal time that is mentioned in the report. */
 const MIN_REPORTED_STEAL = 0.002;
 const systemsOf = {

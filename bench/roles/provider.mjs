@@ -50,6 +50,15 @@ export function change({ rate }) {
   }, 10);
 }
 
+/** Sends `count` responses of `size` bytes as fast as possible, round-robin over the saved subscriptions. */
+export async function respondInTurns({ count, size }) {
+  const body = new Uint8Array(size);
+  for (let sent = 0; sent < count; sent++) {
+    const subscription = subscriptions[sent % subscriptions.length];
+    while (!subscription.respond(body)) await subscription.drained();
+  }
+}
+
 export function counts() {
   return { asked, doubled };
 }

@@ -5,6 +5,8 @@ import { now } from '../lib/clock.mjs';
 import { loadSystem } from '../lib/system.mjs';
 
 const SUBSCRIPTIONS_PER_ITERATION = 1000;
+const PARALLEL_CONNECTS = 50;
+const TIMEOUT_MS = 120_000;
 
 const clients = [];
 let messages = 0;
@@ -14,7 +16,9 @@ let expected = 0;
 let onAllReceived = () => {};
 
 export async function open({ url, connections = 1 }) {
-  for (let left = connections; left > 0; left--) clients.push(await connect(url));
+  for (let left = connections; left > 0; left -= PARALLEL_CONNECTS) {
+    clients.push(...(await Promise.all(Array.from({ length: Math.min(left, PARALLEL_CONNECTS) }, () => connect(url)))));
+  }
 }
 
 /** Creates idle subscriptions with the adapter of any system. Returns the elapsed time in milliseconds. */
@@ -69,6 +73,34 @@ export function expectMessages({ count }) {
 
 export function allReceived() {
   return received;
+}
+
+/**
+ * Creates `count` subscriptions on each connection, and counts their messages. Their IDs start at `first`, and are all
+ * different if `distinct` is set.
+ */
+export async function subscribeCounted({ code, first, count, distinct }) {
+  const onMessage = () => {
+    if (++messages === expected) onAllReceived();
+  };
+  let id = first;
+  for (const client of clients) {
+    for (let left = count; left > 0; left--) {
+      client.subscribe(code, { params: { id: distinct ? id++ : 0 } }, onMessage);
+      if (left % SUBSCRIPTIONS_PER_ITERATION === 0) await client.answered();
+    }
+  }
+  await Promise.all(clients.map((client) => client.answered()));
+}
+
+/** Resolves once the subscriptions of `subscribeCounted` have received `total` messages together. */
+export function counted({ total }) {
+  expected = total;
+  return new Promise((resolve, reject) => {
+    const late = setTimeout(() => reject(new Error(`received ${messages} of ${total} messages`)), TIMEOUT_MS);
+    onAllReceived = () => resolve(void clearTimeout(late));
+    if (messages >= total) onAllReceived();
+  });
 }
 
 /** Creates one subscription per filter, all on the same stream. */

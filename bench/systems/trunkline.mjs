@@ -17,12 +17,15 @@ const SSE_CHANNEL = 1;
 export const STORM = 1000;
 /** Service code for many distinct subscriptions, with probing of idle streams disabled. */
 export const IDLE = 1001;
+/** Service code for many streams that lose no message. */
+export const SCALE = 1002;
 
 const services = [
   // Overflow `block` is lossless, so every sent message is delivered. A subscriber may request `dropOldest` instead.
   { code: `1-${LAST_CHANNEL}`, overflow: ['block', 'dropOldest'] },
   { code: STORM, limits: { maxStreams: 2_000_000 } },
   { code: IDLE, limits: { maxStreams: 2_000_000 }, probeAfter: '0s' },
+  { code: SCALE, limits: { maxStreams: 2_000_000 }, overflow: ['block'] },
 ];
 
 const trunkline = {
