@@ -2,10 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Busiest, MAX_RECORDED } from '../../../../dispatcher/dist/admin/history/busiest.js';
 import { History } from '../../../../dispatcher/dist/admin/history/history.js';
+import type { Sample } from '../../../../dispatcher/dist/admin/history/metrics.js';
 import { COARSE_STEP, FINE_STEP, Series } from '../../../../dispatcher/dist/admin/history/series.js';
 import { mergedHistory } from '../../../../dispatcher/dist/admin/views/history.js';
 import { Timeline } from '../../../../dispatcher/dist/core/timeline.js';
 import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
+import { settled, startQueueSystem } from '../../support/memory-queue-system.js';
 
 const operator = { via: 'http', name: 'test', authenticated: false, local: true } as const;
 const metrics = { backlog: 'level', cpu: 'peak' } as const;
@@ -60,6 +62,28 @@ test('the timeline counts repeated events, and routine events do not push out an
   for (let count = 0; count < 1000; count++) timeline.add('info', 'provider', `provider ${count} connected`);
   const events = timeline.newest();
   assert.deepEqual([events.length, events.at(-1)!.count, events[0]!.text], [201, 3, 'provider 999 connected']);
+});
+
+test('idle queues count in the totals, with or without a history of their own', async () => {
+  const codes = Array.from({ length: MAX_RECORDED + 20 }, (_, index) => 5000 + index);
+  const system = await startQueueSystem(
+    {},
+    codes.map((code) => ({ code, kind: 'queue', storage: 'memory' })),
+  );
+  const { dispatcher } = system.server;
+  const history = new History(dispatcher, { cpuMs: () => 0, takeLoopDelay: () => 0, close() {} });
+  const samples: Sample[] = [];
+  history.total.add = (_date, sample) => void samples.push(sample);
+  const publisher = await system.provider();
+  const round = async (targets: number[]) => {
+    await settled(system, Promise.all(targets.map((code) => publisher.publish(code, 'x'))));
+    for (const before = samples.length; samples.length === before; ) await system.advance(100);
+    const { backlog, published } = samples.at(-1)!;
+    return [backlog, published! > 0];
+  };
+  assert.deepEqual(await round(codes), [codes.length, true]);
+  assert.deepEqual(await round([]), [codes.length, false]);
+  assert.deepEqual(await round(codes.slice(-1)), [codes.length + 1, true]);
 });
 
 test('after a provider is lost, the history shows the drop and the timeline names the cause', async () => {
