@@ -9,7 +9,7 @@ import { type Fields, type Inputs, invalid, readInputs } from './input.js';
 import { LiveViews, type Watcher } from './live-views.js';
 import type { Action, View } from './operation.js';
 import { Lists, subjectOf } from './query/list.js';
-import { type Rates, SharedRates } from './query/rates.js';
+import { type LiveRates, SharedRates } from './query/rates.js';
 import { ResultSetCache } from './query/result-set.js';
 import { views } from './views/index.js';
 import { followCaller } from './watching-caller.js';
@@ -91,12 +91,12 @@ export class Admin {
     return this.show(caller, view, given);
   }
 
-  private show(caller: Caller, view: View, given: Fields, live?: { every: number; rates: Rates }): Promise<string> {
+  private show(caller: Caller, view: View, given: Fields, live?: LiveRates): Promise<string> {
     const [fields, node] = [readInputs(view.inputs, given), this.nodeOf(given)];
     const actor = operatorOf(caller, view.right);
     const answer =
       this.cluster === undefined || view.personal === true
-        ? view.show(this.dispatcher, fields, this.lists, live?.rates, { ...actor, caller })
+        ? view.show(this.dispatcher, fields, this.lists, live, { ...actor, caller })
         : this.cluster.show(view, { name: given.show as string, fields, node, actor }, live?.every);
     if (view.byRole !== true) return answer;
     return answer.catch((error) => {

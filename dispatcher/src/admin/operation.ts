@@ -3,7 +3,7 @@ import type { Caller } from './caller.js';
 import type { AdminContext } from './context.js';
 import type { Fields, Inputs } from './input.js';
 import type { ListColumn, Lists } from './query/list.js';
-import type { Rates } from './query/rates.js';
+import type { LiveRates } from './query/rates.js';
 
 interface Operation {
   /** Permission that the caller needs. */
@@ -54,7 +54,7 @@ export interface View extends Operation {
    * Returns the view as JSON.
    * @param live Rate tracker, present only for a live view.
    */
-  show(dispatcher: AdminContext, fields: Fields, lists: Lists, live?: Rates, by?: Viewer): Promise<string>;
+  show(dispatcher: AdminContext, fields: Fields, lists: Lists, live?: LiveRates, by?: Viewer): Promise<string>;
   /** Returns this node's contribution to a cluster-wide view. */
-  part?(dispatcher: AdminContext, fields: Fields, lists: Lists, live?: Rates): Promise<object>;
+  part?(dispatcher: AdminContext, fields: Fields, lists: Lists, live?: LiveRates): Promise<object>;
 }

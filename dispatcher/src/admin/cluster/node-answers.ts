@@ -61,7 +61,7 @@ export class NodeAnswers {
     }
     if (isAction) return writeJson(await actions[name]!.run(dispatcher, fields, actor))!;
     const view = views[name]!;
-    const live = every === undefined ? undefined : this.acquireRates(subjectOf(name, fields), every);
+    const live = every === undefined ? undefined : { every, rates: this.acquireRates(subjectOf(name, fields), every) };
     if (kind === 'show') return view.show(dispatcher, fields, lists, live, actor);
     return JSON.stringify(await view.part?.(dispatcher, fields, lists, live));
   }

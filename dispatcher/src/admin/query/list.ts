@@ -3,9 +3,9 @@ import type { AdminContext } from '../context.js';
 import { type Fields, type Inputs, invalid } from '../input.js';
 import { text } from './column.js';
 import { ListQuery } from './list-query.js';
-import { type Rates, ratedColumns } from './rates.js';
+import { type LiveRates, ratedColumns } from './rates.js';
 import type { ResultSet, ResultSetCache } from './result-set.js';
-import { SharedScan } from './shared-scan.js';
+import { type RowReader, SharedScan } from './shared-scan.js';
 import { RowTexts } from './text-search.js';
 
 /** Maximum length of a page in JSON characters. A page with long rows may contain fewer rows than its `limit`. */
@@ -42,6 +42,8 @@ export interface List<Row> {
    * map. Intended for very long lists. The row keys must be numbers.
    */
   place?(row: Row): number;
+  /** Whether a new row can start with counters above 0, so that its rates are only known from its second sample. */
+  readonly inheritsCounters?: true;
   /** Names of columns whose values are only available after `read` has loaded the row. */
   readonly slow?: readonly string[];
   read?(row: Row): Promise<void>;
@@ -65,7 +67,8 @@ export const listInputs = {
     maxLength: 4096,
   },
   rates: {
-    description: 'Report counters as increase per second since the previous update. Requires "every".',
+    description:
+      'Report counters as increase per second since the previous update. Requires "every". The first update measures for half a second.',
     type: 'boolean',
     default: false,
   },
@@ -136,7 +139,7 @@ export class Lists {
    * @param live Rate tracker of a live view. Live views are not paged, so their result sets are not cached.
    * @throws TrunklineError PARAMS_INVALID, FILTER_INVALID
    */
-  async page<Row>(name: string, list: List<Row>, fields: Fields, live?: Rates): Promise<PageText> {
+  async page<Row>(name: string, list: List<Row>, fields: Fields, live?: LiveRates): Promise<PageText> {
     return pageText(
       await this.rows(name, this.withClusterColumns(list), fields, live === undefined ? 'more' : 'never', live),
     );
@@ -148,7 +151,7 @@ export class Lists {
   }
 
   /** Returns this node's rows for one page, in a form that can be merged with the rows of other nodes. */
-  part<Row>(name: string, list: List<Row>, fields: Fields, live?: Rates): Promise<ListPart> {
+  part<Row>(name: string, list: List<Row>, fields: Fields, live?: LiveRates): Promise<ListPart> {
     return this.rows(name, this.withClusterColumns(list), fields, live === undefined ? 'any' : 'never', live);
   }
 
@@ -165,20 +168,20 @@ export class Lists {
     list: List<Row>,
     fields: Fields,
     caching: CachePolicy,
-    live?: Rates,
+    live?: LiveRates,
   ): Promise<ListPart> {
     const { after, limit } = fields as { after: number | string; limit: number };
     const once = caching === 'never';
     if (fields.rates === true && !once) invalid('"rates" requires "every"');
-    const rates = fields.rates === true ? live : undefined;
-    const columns = rates === undefined ? list.columns : ratedColumns(list, rates);
+    const rated = fields.rates === true ? live : undefined;
+    const columns = rated === undefined ? list.columns : ratedColumns(list, rated.rates);
     const [id, from] = typeof after === 'string' ? after.split(':').map(Number) : [];
     const known = id === undefined ? undefined : this.kept.find(id, name);
     if (id !== undefined && known === undefined) {
       invalid('the "after" cursor has expired: request the list again without "after"');
     }
     const maxRows = once ? (after as number) + limit + 1 : undefined;
-    const choose = () => this.select(name, list, fields, new ListQuery(columns, list.key, fields, maxRows), rates);
+    const choose = () => this.select(name, list, fields, new ListQuery(columns, list.key, fields, maxRows), rated);
     const selection = known ?? (await choose());
     const skipped = known === undefined ? (after as number) : 0;
     // Fetch one extra row to detect whether another page follows.
@@ -212,9 +215,18 @@ export class Lists {
     list: List<Row>,
     fields: Fields,
     choice: ListQuery<Row>,
-    rates: Rates | undefined,
+    live: LiveRates | undefined,
   ): Promise<ResultSet> {
+    const scan = async (reader: RowReader<Row>) => {
+      await this.scans.join(subjectOf(name, fields), list, fields, reader, live?.rates);
+      live?.rates.check();
+    };
+    const sample = () => scan({ offer() {} });
+    const baseline = live?.rates.prepare(this.dispatcher.core, live.every, sample);
+    // Do not yield without a reason, or this query would miss the scan that concurrent queries share.
+    if (baseline !== undefined) await baseline;
     if (list.slow?.some((each) => choice.names.includes(each))) {
+      if (live !== undefined) await sample();
       const at = this.moment();
       const texts = new RowTexts(list.columns);
       for (const row of list.all(this.dispatcher, fields)) {
@@ -222,8 +234,7 @@ export class Lists {
         choice.offer(row, at, texts);
       }
     } else {
-      await this.scans.join(subjectOf(name, fields), list, fields, choice, rates);
-      rates?.check();
+      await scan(choice);
     }
     return choice.selection;
   }

@@ -1,4 +1,4 @@
-import { TrunklineError } from '@trunkline/proto';
+import { Timer, TrunklineError } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 import type { Columns, List, ListColumn, Moment } from './list.js';
 
@@ -21,6 +21,14 @@ const ownerOf = (key: unknown): number => (typeof key === 'number' ? key : 1);
 
 /** Minimum interval over which rates are measured, in milliseconds, regardless of how often watchers refresh. */
 const MIN_INTERVAL_MS = 900;
+/** Interval of the first measurement, in milliseconds. It is shorter, because the first update waits for it. */
+const FIRST_INTERVAL_MS = 500;
+
+/** The rate tracker of a live view, and the view's refresh interval in milliseconds. */
+export interface LiveRates {
+  readonly rates: Rates;
+  readonly every: number;
+}
 
 /** One pass over all rows that samples their counters. */
 interface Sample<Row> {
@@ -44,21 +52,45 @@ export class Rates {
   /** Number of values per slot. */
   private width = 0;
   private samples = 0;
-  private sampledAt: number | undefined = undefined;
+  /** Start and end of the latest sample. Sampling a long list can take longer than the refresh interval. */
+  private sampledAt = Number.NEGATIVE_INFINITY;
+  private endedAt = Number.NEGATIVE_INFINITY;
+  /** Earliest time of the next sample. */
+  private dueAt = Number.NEGATIVE_INFINITY;
+  private baseline: Promise<void> | undefined = undefined;
   private full = false;
 
   /**
-   * Starts a new sample. Returns undefined if the previous sample is too recent, in which case its rates remain valid.
-   * @param startedAt Start of the interval for the first sample.
+   * Resolves when the next sample will yield current rates. Without a recent sample to compare with, this takes a
+   * baseline first, because an average over a long time would show traffic on a stream that has long been dead.
+   * @param scan Scans the list with this tracker.
    */
-  begin<Row>(list: List<Row>, at: Moment, startedAt: number): Sample<Row> | undefined {
+  prepare(core: Core, every: number, scan: () => Promise<void>): Promise<void> | undefined {
+    if (core.now() - this.endedAt > 2 * every + MIN_INTERVAL_MS) {
+      this.baseline ??= this.takeBaseline(core, scan).finally(() => {
+        this.baseline = undefined;
+      });
+    }
+    return this.baseline;
+  }
+
+  private async takeBaseline(core: Core, scan: () => Promise<void>): Promise<void> {
+    await scan();
+    const left = Math.max(0, this.sampledAt + FIRST_INTERVAL_MS - core.now());
+    await new Promise<void>((resolve) => core.context.timers.start(new Timer({ onTimer: () => resolve() }), left));
+    this.dueAt = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Starts a new sample. Returns undefined if the previous sample is too recent, in which case its rates remain valid. */
+  begin<Row>(list: List<Row>, at: Moment): Sample<Row> | undefined {
     const { now } = at;
-    if (now - (this.sampledAt ?? Number.NEGATIVE_INFINITY) < MIN_INTERVAL_MS) return undefined;
-    const seconds = Math.max(0.001, (now - (this.sampledAt ?? startedAt)) / 1000);
+    if (now < this.dueAt) return undefined;
+    const seconds = Math.max(0.001, (now - this.sampledAt) / 1000);
     const values = countersOf(list).map(([, { value }]) => value as (row: Row, at: Moment) => number);
     const size = values.length;
     this.width = FIRST_COUNTER + 2 * size;
     this.sampledAt = now;
+    this.dueAt = now + MIN_INTERVAL_MS;
     this.full = false;
     const sample = ++this.samples;
     let seen = 0;
@@ -72,18 +104,23 @@ export class Rates {
       const block = this.block(place);
       const first = this.start(place);
       const owner = ownerOf(list.key(row));
-      if (block[first] !== owner) block.fill(0, first, first + this.width);
+      const isNew = block[first] !== owner;
+      if (isNew) block.fill(0, first, first + this.width);
       block[first] = owner;
       block[first + 1] = sample;
       for (let index = first + FIRST_COUNTER; index < first + FIRST_COUNTER + size; index++) {
         const count = values[index - first - FIRST_COUNTER]!(row, at);
-        const before = block[index]!;
+        const before = isNew && list.inheritsCounters === true ? count : block[index]!;
         // If a counter has decreased, assume that it was reset to 0.
         block[index + size] = (count >= before ? count - before : count) / seconds;
         block[index] = count;
       }
     };
-    return { note, end: (core) => this.forget(core, sample, seen) };
+    const end = async (core: Core) => {
+      await this.forget(core, sample, seen);
+      this.endedAt = core.now();
+    };
+    return { note, end };
   }
 
   private block(place: number): Float64Array {

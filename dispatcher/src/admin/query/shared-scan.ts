@@ -59,10 +59,10 @@ export class SharedScan {
   }
 
   private async show<Row>(list: List<Row>, fields: Fields, { readers, rates }: Pass<Row>): Promise<void> {
-    const { core, startedAt } = this.dispatcher;
+    const { core } = this.dispatcher;
     const at: Moment = { now: core.now(), date: this.dispatcher.date() };
     const texts = new RowTexts(list.columns);
-    const sample = rates?.begin(list, at, startedAt);
+    const sample = rates?.begin(list, at);
     await core.background.each(list.all(this.dispatcher, fields)[Symbol.iterator](), (row) => {
       sample?.note(row);
       for (const reader of readers) reader.offer(row, at, texts);

@@ -88,6 +88,8 @@ export const services = {
     yield* registry.allServices();
     yield* queues.all();
   },
+  // A reload can replace an entry and keep its counters.
+  inheritsCounters: true,
   key: (entry) => entry,
   find: (_, key) => key as Entry,
 } satisfies List<Entry>;

@@ -47,6 +47,8 @@ export const subscriberColumns = {
 const members = {
   columns: subscriberColumns,
   inCluster: (self) => ({ owner: text(OWNER, ({ lane }) => ownerOf(lane.stream, self)) }),
+  // A subscriber without a filter reports the counter of its stream.
+  inheritsCounters: true,
   key: (member: StreamMember) => member,
   find,
 } satisfies Partial<List<StreamMember>>;

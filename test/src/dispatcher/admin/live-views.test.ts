@@ -21,6 +21,20 @@ async function counted(): Promise<{ made: MemoryDispatcher; scans: () => number 
 const answers = (peer: RawPeer): number[] =>
   peer.take('RESPONSE').map(({ body }) => (JSON.parse(body) as { total: number }).total);
 
+/** Opens a live list with rates, and advances to its first update, which falls on a full second. */
+async function start(made: MemoryDispatcher, watcher: RawPeer, params: object): Promise<void> {
+  await made.advance(1500 - (made.dispatcher.core.now() % 1000));
+  watcher.request(0, 1, { params });
+  await made.settle();
+  await made.advance(500);
+}
+
+/** Returns one field of all rows, for each update that a watcher has received. */
+const columnOf = (watcher: RawPeer, name: string): unknown[][] =>
+  watcher
+    .take('RESPONSE')
+    .map(({ body }) => (JSON.parse(body) as { items: Record<string, unknown>[] }).items.map((row) => row[name]));
+
 test('a live view updates until it is cancelled, and identical views share one scan', async () => {
   const { made, scans } = await counted();
   const watchers = [await made.peer(), await made.peer(), await made.peer()];
@@ -78,7 +92,7 @@ test('rates stay correct while rows are added and removed', async () => {
   const provider = await made.provider(CODE);
   const [peer, watcher] = [await made.peer(), await made.peer()];
   const question = { show: 'streams', sort: '-messagesIn', rates: true, limit: 2, every: '1s' };
-  watcher.request(0, 1, { params: question });
+  await start(made, watcher, question);
   for (let turn = 0; turn < 10; turn++) {
     for (let id = 1; id <= 20; id++) peer.request(CODE, 20 * turn + id, { params: { turn, id } });
     await made.settle();
@@ -177,8 +191,7 @@ test('a live list reports rates per second and sorts all rows by them', async ()
   await made.settle();
   const watcher = await made.peer();
   const question = { show: 'streams', sort: '-messagesIn', rates: true, limit: 1, every: '1s' };
-  watcher.request(0, 1, { params: question });
-  await made.settle();
+  await start(made, watcher, question);
   watcher.take();
   const first = () =>
     watcher
@@ -196,6 +209,58 @@ test('a live list reports rates per second and sorts all rows by them', async ()
   await made.advance(500);
   assert.deepEqual(first(), [[requestParams(30), 10]]);
   await assert.rejects(ask(made, { show: 'streams', rates: true }), /"rates" requires "every"/);
+});
+
+/** Starts a dispatcher with two streams that have had 600 responses each. */
+async function withPastTraffic() {
+  const made = await MemoryDispatcher.start([{ code: CODE }]);
+  const [provider, peer, watcher] = [await made.provider(CODE), await made.peer(), await made.peer()];
+  for (const id of [1, 2]) peer.request(CODE, id, { params: { id } });
+  await made.settle();
+  const requests = provider.take('REQUEST');
+  const respond = async (index: number, count: number) => {
+    for (let n = 0; n < count; n++) provider.respond(requests[index]!, 'x');
+    await made.settle();
+  };
+  for (const index of [0, 1]) await respond(index, 600);
+  await made.advance(5000);
+  return { made, watcher, respond };
+}
+
+test('the first update has current rates, not the average since startup', async () => {
+  const { made, watcher, respond } = await withPastTraffic();
+  watcher.request(0, 1, { params: { show: 'streams', sort: 'params', rates: true, every: '1m' } });
+  await made.settle();
+  await respond(1, 10);
+  await made.advance(500);
+  assert.deepEqual(columnOf(watcher, 'messagesIn'), [[0, 20]]);
+  const { items } = (await ask(made, { show: 'streams', sort: 'params' })) as { items: { messagesIn: number }[] };
+  assert.deepEqual(
+    items.map(({ messagesIn }) => messagesIn),
+    [600, 610],
+    'a single query has the totals',
+  );
+});
+
+test('rates do not span a period in which the list was watched without rates', async () => {
+  const { made, watcher, respond } = await withPastTraffic();
+  (await made.peer()).request(0, 1, { params: { show: 'streams', every: '1s' } });
+  const params = { show: 'streams', rates: true, every: '1s' };
+  await start(made, watcher, params);
+  watcher.cancel(1);
+  await respond(0, 600);
+  await made.advance(10_000);
+  watcher.take();
+  await start(made, watcher, params);
+  assert.deepEqual(columnOf(watcher, 'messagesIn'), [[0, 0]]);
+});
+
+test('a subscriber that joins an idle stream has no rate', async () => {
+  const { made, watcher } = await withPastTraffic();
+  await start(made, watcher, { show: 'stream', code: CODE, params: { id: 1 }, rates: true, every: '1s' });
+  (await made.peer()).request(CODE, 1, { params: { id: 1 } });
+  await made.advance(1000);
+  assert.deepEqual(columnOf(watcher, 'messages'), [[0], [0, 0]]);
 });
 
 const requestParams = (id: number): string => JSON.stringify({ id });
