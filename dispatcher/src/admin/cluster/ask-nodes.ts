@@ -14,7 +14,7 @@ export function memberNames(cluster: OperatedCluster): string[] {
 
 /**
  * Queries nodes concurrently and returns their responses in the order of `names`.
- * @param missing Receives the names of nodes that are unavailable or time out.
+ * @param missing Receives the names of nodes that are unavailable, time out or do not support the query.
  * @throws TrunklineError if a node rejects the query as invalid.
  */
 export async function askNodes<Answer>(

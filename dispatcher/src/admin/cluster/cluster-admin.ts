@@ -1,4 +1,4 @@
-import { writeJson } from '@trunkline/proto';
+import { TrunklineError, writeJson } from '@trunkline/proto';
 import type { Actor } from '../../access/role.js';
 import type { NodeCalls } from '../../cluster/rpc/node-calls.js';
 import type { AdminContext, OperatedCluster } from '../context.js';
@@ -13,6 +13,8 @@ import { type SharingPart, sharingOfParts } from '../views/sharing.js';
 import { askNodes, memberNames } from './ask-nodes.js';
 import { mergedPage } from './merged-list.js';
 import { NodeAnswers, type NodeQuery } from './node-answers.js';
+
+const INVALID_QUERY: readonly string[] = ['PARAMS_INVALID', 'FILTER_INVALID'];
 
 /** A cluster-wide admin query, with the set of nodes that have not responded. */
 interface ClusterQuery extends Omit<NodeQuery, 'kind'> {
@@ -130,7 +132,15 @@ export class ClusterAdmin {
   }
 
   private async part<Part>(node: string, { name, every }: ClusterQuery, fields: Fields): Promise<Part> {
-    return JSON.parse(await this.ask(node, { kind: 'part', name, fields, every })) as Part;
+    try {
+      return JSON.parse(await this.ask(node, { kind: 'part', name, fields, every })) as Part;
+    } catch (error) {
+      // The local node gets the same query and reports it if it is invalid. Another node that rejects a valid query runs
+      // a version without that view or field, and counts as missing. Only a cursor can be invalid on one node alone.
+      const isRejected = error instanceof TrunklineError && INVALID_QUERY.includes(error.code);
+      if (!isRejected || node === this.cluster.self || typeof fields.after === 'string') throw error;
+      throw new TrunklineError('UNKNOWN_SERVICE', `node ${node} does not support this query: ${error.message}`);
+    }
   }
 
   /** Merges the results of all nodes and returns the JSON fields without the enclosing braces. */
