@@ -5,6 +5,7 @@ import { latest, type Recording, rangeOf, ranges } from './history.js';
 import { onResize } from './resize.js';
 import { adjust, type Route } from './route.js';
 import type { EventRow, Metric, Points } from './rows.js';
+import { Missing } from './status.js';
 
 export interface ChartDefinition {
   readonly title: string;
@@ -184,6 +185,7 @@ export function Charts({
           ))}
         </div>
       </div>
+      <Missing nodes={data.recording?.missing} />
       <div class="charts">
         {definitions.map((definition) => (
           <Chart key={definition.title} definition={definition} {...data} />

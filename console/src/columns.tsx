@@ -198,7 +198,7 @@ export const nodeColumns: readonly GridColumn<NodeRow>[] = [
     value: ({ node, self }) => (
       <>
         <a href={addressOf('sessions', { find: `node == "${node}"` })}>{node}</a>{' '}
-        {self && <span class="quiet">serves this page</span>}
+        {self && <span class="quiet wide-only">serves this page</span>}
       </>
     ),
   }),
@@ -206,25 +206,19 @@ export const nodeColumns: readonly GridColumn<NodeRow>[] = [
     width: '8rem',
     value: ({ state }) => <Badge tone={nodeTones[state] ?? 'critical'}>{state}</Badge>,
   }),
-  text('since', 'since', { width: '6.5rem', value: ({ since }) => moment(since) }),
+  text('since', 'since', { width: '6.5rem', from: 560, value: ({ since }) => moment(since) }),
   text('queues', 'queues', {
-    width: '7.5rem',
-    from: 560,
+    width: '7rem',
     hint: 'role of the node for replicated queues',
     value: ({ queues }) => queues !== '' && <Badge tone={replicaTones[queues] ?? 'warning'}>{queues}</Badge>,
   }),
-  bad('lag', 'lag', { from: 640, hint: "log entries that the node's copy of the replicated queues lacks" }),
+  bad('lag', 'lag', { width: '4.75rem', hint: "log entries that the node's copy of the replicated queues lacks" }),
   count('log', 'logBytes', {
     width: '6.5rem',
     from: 1000,
     value: ({ queues, logBytes }) => queues !== '' && bytesText(logBytes),
   }),
   text('address', 'address', { from: 1100 }),
-  text('queues', 'queues', {
-    width: '6rem',
-    from: 720,
-    value: ({ queues }) => (queues === 'failed' ? <b class="alarm">{queues}</b> : queues),
-  }),
   text('services', 'differs', {
     width: '7rem',
     from: 900,
@@ -264,13 +258,14 @@ export const queueColumns: readonly GridColumn<QueueRow>[] = [
   count('messages', 'messages', { width: '7.5rem' }),
   count('size', 'bytes', { width: '6.5rem', from: 640, value: ({ bytes }) => bytesText(bytes) }),
   count('oldest', 'oldestAgeMs', {
-    from: 420,
+    from: 320,
     value: ({ messages, oldestAgeMs }) => (messages === 0 ? '' : durationText(oldestAgeMs)),
   }),
   count('in/s', 'published', { from: 800 }),
   count('acks/s', 'acknowledged', { from: 900 }),
   {
     title: 'groups and backlog',
+    from: 480,
     value: ({ groups }) => groups.map((group) => <GroupSummary key={group.name} group={group} />),
   },
 ];
@@ -320,8 +315,9 @@ export const channelColumns: readonly GridColumn<ChannelRow>[] = [
 ];
 
 export const auditColumns: readonly GridColumn<AuditRow>[] = [
-  text('time', 'time', { width: '9rem', value: ({ time }) => moment(time) }),
+  text('time', 'time', { width: '8rem', value: ({ time }) => moment(time) }),
   text('user', 'name', {
+    from: 480,
     value: ({ name, role }) => [name, role].filter(Boolean).join(', ') || <span class="quiet">anonymous</span>,
   }),
   text('session', 'session', {
@@ -403,7 +399,7 @@ export const subscriptionColumns: readonly GridColumn<SubscriberRow>[] = [
   }),
   text('overflow', 'overflow', { width: '8rem', from: 900, hint: 'policy applied when the subscriber is too slow' }),
   count('out/s', 'messages', { from: 640 }),
-  bad('lost/s', 'lost'),
+  bad('lost/s', 'lost', { from: 420 }),
 ];
 
 /** Shows the number of responses that a service delivered to subscribers. Shows a dash for a queue. */

@@ -2,6 +2,7 @@ import { exactText } from '@trunkline/dispatcher/words';
 import { Component, type ComponentChildren } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { onResize } from './resize.js';
+import { Missing } from './status.js';
 import { useSteadyRows } from './steady-rows.js';
 import { useView } from './view.js';
 
@@ -10,12 +11,12 @@ export type Row = Readonly<Record<string, unknown>>;
 export interface GridColumn<R extends Row> {
   readonly title: string;
   readonly value: (row: R) => ComponentChildren;
-  /** CSS width. Columns without a width share the remaining space. */
-  readonly width?: string;
+  /** Columns without a width share the remaining space. */
+  readonly width?: `${number}rem`;
   /** Field to sort by when the column header is clicked. */
   readonly member?: string;
   readonly numeric?: boolean;
-  /** Minimum table width, in pixels, at which the column is shown. */
+  /** Minimum table width, in pixels, at which the column is shown. Columns without a minimum are always shown. */
   readonly from?: number;
   readonly hint?: string;
   /** Whether the column is shown only in a cluster. */
@@ -29,6 +30,8 @@ export interface GridAnswer<R> {
    * Maximum number of rows that can be scrolled through. Set only for cluster-wide lists, which limit the row offset.
    */
   readonly reach?: number;
+  /** Cluster nodes whose rows are not included. */
+  readonly missing?: readonly string[];
 }
 
 /** Row height in pixels. Must match style.css. */
@@ -45,6 +48,8 @@ const STEP = 4;
 const NEW_ROWS = 16;
 /** Maximum number of scrollable rows, because browsers limit the height of an element. */
 const MAX_ROWS = 500_000;
+/** Space reserved for a column without a width, in rem. */
+const MIN_FLEXIBLE = 10;
 
 interface GridProps<R extends Row> {
   readonly label: string;
@@ -77,7 +82,11 @@ export function Grid<R extends Row>(props: GridProps<R>) {
   }, [answer, onAnswer]);
   const ofNodes = items[0]?.node !== undefined;
   const columns = useMemo(
-    () => props.columns.filter(({ from = 0, inCluster }) => from <= size.width && (ofNodes || !inCluster)),
+    () =>
+      fitting(
+        props.columns.filter(({ inCluster }) => ofNodes || !inCluster),
+        size.width,
+      ),
     [props.columns, size.width, ofNodes],
   );
   const total = Math.min(answer?.total ?? 0, answer?.reach ?? MAX_ROWS);
@@ -92,6 +101,7 @@ export function Grid<R extends Row>(props: GridProps<R>) {
   const unseen = { '--above': `${above * ROW}px`, '--below': `${below * ROW}px` };
   return (
     <>
+      <Missing nodes={answer?.missing} />
       <div
         class="scroller card"
         ref={scroller}
@@ -102,8 +112,8 @@ export function Grid<R extends Row>(props: GridProps<R>) {
       >
         <table class="grid" aria-label={label} aria-rowcount={total + 1}>
           <colgroup>
-            {columns.map(({ title, width }) => (
-              <col key={title} style={width === undefined ? {} : { width }} />
+            {columns.map((column) => (
+              <col key={column.title} style={column.width === undefined ? {} : { width: `${widthOf(column)}rem` }} />
             ))}
           </colgroup>
           <thead>
@@ -130,6 +140,27 @@ export function Grid<R extends Row>(props: GridProps<R>) {
       )}
     </>
   );
+}
+
+/** Returns the width of a column in rem, widened if its title and the sort arrow need more. */
+function widthOf<R extends Row>({ width, title }: GridColumn<R>): number | undefined {
+  return width === undefined ? undefined : Math.max(Number.parseFloat(width), 0.62 * title.length + 2.7);
+}
+
+/** Returns the columns that fit into a width in pixels. Those with the highest `from` are the first to be omitted. */
+function fitting<R extends Row>(all: readonly GridColumn<R>[], available: number): GridColumn<R>[] {
+  const rem = Number.parseFloat(getComputedStyle(document.documentElement).fontSize);
+  const columns = all.filter(({ from = 0 }) => from <= available);
+  const needed = () => columns.reduce((sum, column) => sum + (widthOf(column) ?? MIN_FLEXIBLE), 0);
+  while (needed() * rem > available) {
+    const highest = Math.max(...columns.map(({ from = 0 }) => from));
+    if (highest === 0) break;
+    columns.splice(
+      columns.findLastIndex(({ from }) => from === highest),
+      1,
+    );
+  }
+  return columns;
 }
 
 /**

@@ -10,13 +10,15 @@ const MAX_EVENTS = 50;
 export interface Recording {
   readonly times: readonly number[];
   readonly metrics: Partial<Record<Metric, Points>>;
+  /** Cluster nodes whose history is not included. */
+  readonly missing: readonly string[] | undefined;
 }
 
 export const rangeOf = ({ query }: Route): string => ranges.find((range) => range === query.get('range')) ?? '1h';
 
 /** Returns the history of "total", a service or a queue. It starts at the first recorded point, so that charts are full. */
 export function useRecording(of: string, range: string): Recording | undefined {
-  const { answer } = useView<HistoryAnswer>({ show: 'history', of, range }, '5s');
+  const { answer } = useView<HistoryAnswer & Pick<Recording, 'missing'>>({ show: 'history', of, range }, '5s');
   const all = answer?.items[of];
   if (answer === undefined || all === undefined) return undefined;
   let recording = recordings.get(answer);
@@ -27,6 +29,7 @@ export function useRecording(of: string, range: string): Recording | undefined {
     recording = {
       times: points.slice(first).map((_, index) => (answer.start + (first + index) * answer.step) / 1000),
       metrics: Object.fromEntries(Object.entries(all).map(([name, values]) => [name, values.slice(first)])),
+      missing: answer.missing,
     };
     recordings.set(answer, recording);
   }
@@ -41,6 +44,6 @@ export function latest(recording: Recording | undefined, metric: Metric): number
   return recording?.metrics[metric]?.findLast((value) => value !== null) ?? undefined;
 }
 
-export function useEvents(): readonly EventRow[] | undefined {
-  return useView<GridAnswer<EventRow>>({ show: 'events', sort: '-time', limit: MAX_EVENTS }, '2s').answer?.items;
+export function useEvents(): GridAnswer<EventRow> | undefined {
+  return useView<GridAnswer<EventRow>>({ show: 'events', sort: '-time', limit: MAX_EVENTS }, '2s').answer;
 }

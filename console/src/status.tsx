@@ -52,3 +52,17 @@ export function Tile({ label, value = '–', note, tone, share }: TileProps) {
     </div>
   );
 }
+
+/** Names the cluster nodes whose data a view lacks. */
+export function Missing({ nodes = [] }: { readonly nodes: readonly string[] | undefined }) {
+  if (nodes.length === 0) return null;
+  const names = nodes.join(', ');
+  return (
+    <p class="missing" role="status">
+      <Icon tone="warning" />
+      {nodes.length === 1
+        ? `Node ${names} is missing from this view. It is not responding or runs an older version.`
+        : `Nodes ${names} are missing from this view. They are not responding or run an older version.`}
+    </p>
+  );
+}

@@ -7,7 +7,7 @@ import type { GridAnswer } from '../grid.js';
 import { latest, type Recording, rangeOf, useEvents, useRecording } from '../history.js';
 import { addressOf, type Route } from '../route.js';
 import type { EventRow, HistoryAnswer, Metric, ServiceRow } from '../rows.js';
-import { Icon, Tile, type Tone } from '../status.js';
+import { Icon, Missing, Tile, type Tone } from '../status.js';
 import { type Me, useView } from '../view.js';
 import { Problems } from './problems.js';
 
@@ -58,7 +58,7 @@ export function OverviewPage({ route, me }: { readonly route: Route; readonly me
     <>
       <Problems overview={overview} me={me} />
       <Figures overview={overview} inCluster={me.node !== undefined} />
-      <Charts route={route} definitions={charts} recording={recording} events={events} />
+      <Charts route={route} definitions={charts} recording={recording} events={events?.items} />
       <div class="split">
         <BusiestServices />
         <RecentEvents events={events} />
@@ -200,15 +200,16 @@ function Service({ row, trend }: { readonly row: ServiceRow; readonly trend: Rec
   );
 }
 
-function RecentEvents({ events = [] }: { readonly events: readonly EventRow[] | undefined }) {
+function RecentEvents({ events }: { readonly events: GridAnswer<EventRow> | undefined }) {
   return (
     <section aria-labelledby="timeline">
       <div class="bar">
         <h2 id="timeline">Timeline</h2>
         <a href={addressOf('events')}>All events</a>
       </div>
+      <Missing nodes={events?.missing} />
       <ol class="timeline card">
-        {events.slice(0, EVENTS_SHOWN).map(({ time, severity, text, count, node }) => (
+        {events?.items.slice(0, EVENTS_SHOWN).map(({ time, severity, text, count, node }) => (
           <li key={`${node} ${time} ${text}`}>
             <Icon tone={severity as Tone} />
             <span class="quiet">{moment(time)}</span>

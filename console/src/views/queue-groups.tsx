@@ -30,7 +30,7 @@ export function Groups({
         </div>
       ) : (
         <div class="wide card">
-          <table>
+          <table class="stacked">
             <thead>
               <tr>
                 <th scope="col">name</th>
@@ -64,14 +64,22 @@ export function Groups({
                   <td>
                     <GroupState group={group} />
                   </td>
-                  <td class="number">{group.members.length}</td>
-                  <td class="number">{exactText(group.waiting)}</td>
-                  <td class="number">{exactText(group.outstanding)}</td>
-                  <td class="number">
+                  <td class="number" data-title="consumers">
+                    {group.members.length}
+                  </td>
+                  <td class="number" data-title="backlog">
+                    {exactText(group.waiting)}
+                  </td>
+                  <td class="number" data-title="in flight">
+                    {exactText(group.outstanding)}
+                  </td>
+                  <td class="number" data-title="delayed">
                     <Count count={group.delayed} />
                   </td>
-                  <td class="number">{exactText(group.redelivered)}</td>
-                  <td class="number">
+                  <td class="number" data-title="redelivered">
+                    {exactText(group.redelivered)}
+                  </td>
+                  <td class="number" data-title="dead-lettered">
                     <Bad count={group.deadLettered} />
                   </td>
                   <td>{group.filter === '' ? <span class="quiet">no filter</span> : <code>{group.filter}</code>}</td>

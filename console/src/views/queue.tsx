@@ -39,7 +39,7 @@ export function QueuePage({ route, me }: { readonly route: Route; readonly me: M
   const { answer } = useView<GridAnswer<QueueRow>>({ show: 'queues', where: `code == ${code}`, limit: 1 });
   const { answer: description } = useView<ServiceDescription>({ show: 'service', code }, '10s');
   const recording = useRecording(String(code), rangeOf(route));
-  const events = useEvents();
+  const events = useEvents()?.items;
   if (answer === undefined) return null;
   const [queue] = answer.items;
   if (queue === undefined) return <p class="empty">Unknown queue {code}.</p>;

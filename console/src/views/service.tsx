@@ -22,7 +22,7 @@ export function ServicePage({ route }: { readonly route: Route }) {
   });
   const row = answer?.items[0];
   const recording = useRecording(serviceKey({ from, to }), rangeOf(route));
-  const events = useEvents();
+  const events = useEvents()?.items;
   if (answer === undefined) return null;
   if (row === undefined) return <p class="empty">Service not found. The configuration may have changed.</p>;
   const { name, subscribers, upstreams, streams, stale, lost, requestsShared, requestsOpened } = row;

@@ -1,9 +1,10 @@
 import { compactText, counted } from '@trunkline/dispatcher/words';
-import { useRef } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { Params, Status } from '../columns.js';
 import { Curves } from '../curves.js';
 import { addressOf, type Route } from '../route.js';
 import type { StreamRow, SubscriberRow } from '../rows.js';
+import { Missing } from '../status.js';
 import { useView } from '../view.js';
 import { Watch } from './watch.js';
 
@@ -11,11 +12,15 @@ import { Watch } from './watch.js';
 const LIMIT = 2000;
 /** Maximum number of subscribers listed by name in each box of the diagram. */
 const NAMED = 12;
+/** Shortest time over which a rate is measured, and the time without an update after which it is 0, in milliseconds. */
+const MIN_RATE_MS = 400;
+const IDLE_MS = 1500;
 
 interface StreamAnswer {
   readonly stream: StreamRow;
   readonly items: readonly SubscriberRow[];
   readonly total: number;
+  readonly missing?: readonly string[];
 }
 
 /** The page of one stream, with a diagram of its providers and its subscribers, grouped by filter. */
@@ -47,7 +52,8 @@ export function StreamPage({ route }: { readonly route: Route }) {
         <h2 id="title">
           {stream.service} <span class="quiet">{stream.code}</span>
         </h2>
-        <StreamMap answer={answer} />
+        <Missing nodes={answer.missing} />
+        <StreamMap key={`${stream.node} ${stream.line}`} answer={answer} />
       </section>
       <Watch key={`${stream.code} ${stream.params}`} stream={stream} />
     </>
@@ -70,18 +76,24 @@ function lanesOf(items: readonly SubscriberRow[]): LaneOfMap[] {
   return [...lanes].map(([lane, members]) => ({ lane, members })).sort((a, b) => b.members.length - a.members.length);
 }
 
-/** Returns the increase per second of a counter. */
-function useRate(count: number): number {
-  const last = useRef({ count, time: performance.now(), rate: 0 });
-  const { current } = last;
-  const now = performance.now();
-  // Recompute the rate only about once per second, when the counter is updated. A render in between would otherwise
-  // show a rate of 0.
-  if (now - current.time > 900) {
-    const rate = Math.max(0, ((count - current.count) * 1000) / (now - current.time));
-    last.current = { count, time: now, rate: Math.round(rate) };
-  }
-  return last.current.rate;
+/** Returns the increase per second of a counter, or undefined until it has been measured. */
+function useRate(count: number): number | undefined {
+  const [rate, setRate] = useState<number | undefined>(undefined);
+  const last = useRef({ count, time: performance.now() });
+  useEffect(() => {
+    const measure = () => {
+      const time = performance.now();
+      const elapsed = time - last.current.time;
+      if (elapsed < MIN_RATE_MS) return;
+      setRate(Math.round(Math.max(0, ((count - last.current.count) * 1000) / elapsed)));
+      last.current = { count, time };
+    };
+    measure();
+    // A counter that has stopped causes no more updates, so only a timer can bring its rate down to 0.
+    const timer = setInterval(measure, IDLE_MS);
+    return () => clearInterval(timer);
+  }, [count]);
+  return rate;
 }
 
 function StreamMap({ answer }: { readonly answer: StreamAnswer }) {
@@ -116,7 +128,7 @@ function StreamMap({ answer }: { readonly answer: StreamAnswer }) {
         <div class={stream.status === 'live' ? 'box request' : 'box request attention'} data-end="request">
           <Params text={stream.params} />
           <Status row={stream} />
-          <span>{compactText(messagesIn)} in/s</span>
+          <span>{messagesIn === undefined ? '–' : compactText(messagesIn)} in/s</span>
           <span class="quiet">{counted(subscribers, 'subscriber')}</span>
           {stream.owner !== undefined && <span class="quiet">owner {stream.owner}</span>}
         </div>
@@ -131,7 +143,7 @@ function StreamMap({ answer }: { readonly answer: StreamAnswer }) {
   );
 }
 
-function Lane({ lane, members, messagesIn }: LaneOfMap & { readonly messagesIn: number }) {
+function Lane({ lane, members, messagesIn }: LaneOfMap & { readonly messagesIn: number | undefined }) {
   const [first] = members;
   const { filter, group, rate, messages, node, return: returned } = first!;
   const how = [
@@ -141,12 +153,12 @@ function Lane({ lane, members, messagesIn }: LaneOfMap & { readonly messagesIn: 
     node === undefined ? '' : `on ${node}`,
   ].filter(Boolean);
   const slow = members.some(({ behind, lost }) => behind || lost > 0);
-  const part = messagesIn === 0 ? '' : ` of ${compactText(messagesIn)}`;
+  const part = messagesIn === undefined || messagesIn < Math.max(1, messages) ? '' : ` of ${compactText(messagesIn)}`;
   return (
     <li class={slow ? 'box attention' : 'box'} data-end={`lane ${lane}`}>
       {filter === '' ? <span>no filter</span> : <code>{filter}</code>}
       <span class="quiet">
-        {filter === '' ? compactText(messagesIn) : `${compactText(messages)}${part}`}/s
+        {filter === '' ? compactText(messagesIn ?? messages) : `${compactText(messages)}${part}`}/s
         {how.length > 0 && `, ${how.join(', ')}`}
       </span>
       <ul>

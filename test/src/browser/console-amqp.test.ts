@@ -53,7 +53,7 @@ test('the console shows AMQP bindings and connections', requires('chromium', 'ax
     assert.equal((await channel.checkQueue('billing')).messageCount, 0);
     await page.press('Publish');
     await page.type('textarea', 'hello');
-    await page.checkAccess('the confirmation dialog');
+    await page.checkLayouts('the confirmation dialog');
     await page.press('Publish');
     await page.shows(/Published to 3 queues/);
     await page.press('Close');
@@ -66,10 +66,10 @@ test('the console shows AMQP bindings and connections', requires('chromium', 'ax
   await t.test('shows the channels of a connection and closes it after confirmation', async () => {
     await page.go('#/connections');
     await page.shows(/amqplib/);
-    await page.checkAccess('connections');
+    await page.checkLayouts('connections');
     await page.press((await page.run(`document.querySelector('tbody a').textContent`)) as string);
     await page.shows(/without confirms/);
-    await page.checkAccess('a connection');
+    await page.checkLayouts('a connection');
     await page.confirm('Close connection');
     await closed;
     await page.shows(/Connection closed/);

@@ -87,7 +87,7 @@ test('the console during an incident', requires('chromium', 'axe-core', 'curl'),
       await page.shows(/9007199254740993,.*img/);
       await page.press('Subscribe');
       await page.shows(/live[\s\S]*1 message[\s\S]*echo/);
-      await page.checkAccess('try');
+      await page.checkLayouts('try');
       const command = String(await page.run(`document.querySelector('pre').textContent`));
       let output = '';
       const curl = execFile('sh', ['-c', `exec ${command}`], () => {});
@@ -108,7 +108,7 @@ test('the console during an incident', requires('chromium', 'axe-core', 'curl'),
     client.subscribe(1002, {}, () => {}).on('waiting', () => {});
     await page.go('#/sources');
     await page.shows(/api\s+http[\s\S]*[1-9]\d* %[\s\S]*500/);
-    await page.checkAccess('sources');
+    await page.checkLayouts('sources');
   });
 
   await t.test(
@@ -133,7 +133,7 @@ test('the console during an incident', requires('chromium', 'axe-core', 'curl'),
       assert.equal(handled[0], '{"id": 9007199254740993}');
       await page.press('Dead letters');
       await page.shows(/#20, .*\s+card declined in workers, 1 attempt/);
-      await page.checkAccess('dead letters');
+      await page.checkLayouts('dead letters');
       await page.press('Next page');
       await page.shows(/page 2[\s\S]*#25,/);
       await page.press('Previous page');

@@ -11,6 +11,19 @@ const witness = `{
   addEventListener('unhandledrejection', ({ reason }) => faults.push(String(reason)));
 }`;
 
+/**
+ * Page script that lists the elements whose content is cut off or needs horizontal scrolling. Only the navigation bar,
+ * code blocks and form fields may scroll, and only free text in a wide enough cell may end in an ellipsis.
+ */
+const clipped = `[...document.querySelectorAll('html, body, body *')].filter((each) => {
+  if (each.closest('nav, pre, input, select, textarea, svg, .chart') !== null) return false;
+  const { overflowX, textOverflow } = getComputedStyle(each);
+  if (each.clientWidth <= 1 && !each.matches('th, td')) return false;
+  if (each.scrollWidth <= each.clientWidth || (overflowX === 'visible' && !each.matches('html, .card, .box'))) return false;
+  const isFreeText = textOverflow === 'ellipsis' && !each.matches('th, .number, :has(.badge)');
+  return !(isFreeText && each.clientWidth >= 120);
+}).map((each) => each.localName + '.' + each.className + ' (' + each.clientWidth + ' px): ' + each.textContent.slice(0, 60))`;
+
 const axe = new URL('../../tools/node_modules/axe-core/axe.min.js', import.meta.url);
 
 /** Page object that drives the console in a browser. */
@@ -90,14 +103,30 @@ export class ConsolePage {
     return Buffer.from(data as string, 'base64');
   }
 
-  /** Asserts that axe-core finds no accessibility violations and that the page does not scroll horizontally. */
+  /** Asserts that axe-core finds no accessibility violations and that nothing is clipped. */
   async checkAccess(where: string): Promise<void> {
     if ((await this.page.run('typeof axe')) === 'undefined') await this.page.run(`${await readFile(axe, 'utf8')}; 0`);
     const found = (await this.page.run(`axe.run().then(({ violations }) => violations.map(({ id, nodes }) =>
       id + ': ' + nodes.slice(0, 3).map(({ html, failureSummary }) => html.slice(0, 200) + ' ' + failureSummary).join(' | ')))`)) as string[];
     assert.deepEqual(found, [], where);
-    const wide = await this.page.run('document.documentElement.scrollWidth > document.documentElement.clientWidth');
-    assert.equal(wide, false, `${where} is wider than the window`);
+    assert.deepEqual(await this.clipped(), [], `${where} is clipped`);
+  }
+
+  /** Describes the elements that are cut off or too wide for the window. */
+  async clipped(): Promise<string[]> {
+    // Tables choose their columns in the frames after a resize.
+    const frame = 'new Promise((drawn) => requestAnimationFrame(drawn))';
+    return (await this.page.run(
+      `(async () => { for (let n = 0; n < 3; n++) await ${frame}; return ${clipped}; })()`,
+    )) as string[];
+  }
+
+  /** Runs `checkAccess` at the width of a phone and then at that of a desktop. */
+  async checkLayouts(where: string): Promise<void> {
+    for (const width of [390, 1400]) {
+      await this.size(width, 1000, width === 390);
+      await this.checkAccess(`${where} at ${width}`);
+    }
   }
 
   /** Measures the page's heap size, DOM nodes and event listeners after garbage collection. */

@@ -21,7 +21,8 @@ test('the console', requires('chromium', 'axe-core'), async (t) => {
     await page.shows(/quotes/);
   });
 
-  await t.test('every page is accessible and can be opened by its URL', async () => {
+  await t.test('every page is accessible, fits a phone and can be opened by its URL', async () => {
+    const [watcher] = [...local.dispatcher.peers].find(([, { name }]) => name === 'watcher')!;
     const views: [string, RegExp][] = [
       ['#/', /Problems/],
       ['#/services', /Services 4[\s\S]*n{100}/],
@@ -35,8 +36,9 @@ test('the console', requires('chromium', 'axe-core'), async (t) => {
         /feed[\s\S]*key == "ACME"[\s\S]*<img src=x/,
       ],
       ['#/sessions', /watcher/],
+      [`#/session?id=${watcher}`, /watcher session[\s\S]*"symbol"/],
       ['#/providers', /feed/],
-      ['#/queues', /jobs[\s\S]*workers/],
+      ['#/queues', /Queues 1[\s\S]*jobs/],
       ['#/queue?code=4001', /Consumer groups[\s\S]*workers/],
       ['#/sources', /No sources are running/],
       ['#/events', /provider feed connected/],
@@ -52,6 +54,8 @@ test('the console', requires('chromium', 'axe-core'), async (t) => {
         await page.checkAccess(`${address} at ${width}`);
       }
     }
+    await page.go('#/queues');
+    await page.shows(/jobs[\s\S]*workers/);
     const other = await ConsolePage.open(browser, origin, '#/streams?find=ACME');
     await other.shows(/Streams 1\b/);
     await other.checkFaults();
@@ -146,8 +150,11 @@ test('the console', requires('chromium', 'axe-core'), async (t) => {
   });
 
   await t.test('reports a lost provider as a problem until the provider reconnects', async () => {
-    await page.go('#/');
+    await page.go(`#/stream?code=1001&params=${encodeURIComponent('{"symbol":"ACME"}')}`);
+    await page.shows(/[1-9]\d* in\/s/);
     await provider.close();
+    await page.shows(/\b0 in\/s[\s\S]*key == "ACME"\s+0\/s/);
+    await page.go('#/');
     await page.shows(/streams stale/);
     await page.shows(/streams of quotes \(1001\) are stale, provider \w+: feed/);
     await page.go('#/providers');
