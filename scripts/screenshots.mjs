@@ -1,6 +1,7 @@
 // Takes the screenshots for the documentation: run `npm run screenshots` after a build. `npm run screenshots -- FOLDER`
 // instead captures every console page at three widths and in both themes, for an empty, a healthy and a failing
-// dispatcher.
+// dispatcher, and the pages that differ in a cluster, which needs `nats-server`. Names of pages after the folder limit
+// the run to those pages. Content that is clipped is reported and makes the script exit with 1.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
@@ -12,6 +13,7 @@ import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import amqplib from 'amqplib';
 import { ConsolePage } from '../test/dist/browser/console-page.js';
+import { ReplicatedCluster } from '../test/dist/replication/replicated-cluster.js';
 import { Browser } from '../test/dist/support/browser.js';
 
 const images = fileURLToPath(new URL('../docs/images/', import.meta.url));
@@ -64,8 +66,8 @@ async function startDispatcher(api) {
   return { address: addresses[0], origin: httpAddress, amqp: amqpAddresses[0] };
 }
 
-async function provider(address, name, codes, rate) {
-  const made = await connectProvider(address, { name, log: silent });
+async function provider(addresses, name, codes, rate) {
+  const made = await connectProvider(addresses, { name, log: silent, everywhere: addresses.length > 1 });
   cleanUp.after(() => made.close());
   for (const code of codes) {
     made.provide(code, (subscription) => {
@@ -98,12 +100,12 @@ async function subscriber(address, name) {
 }
 
 /** Starts a normal workload in which many subscribers share a few streams. */
-async function work(address) {
-  const feeds = { quotes: await provider(address, 'market-feed', [1001, 1002, 1010], 20) };
-  await provider(address, 'plant-gateway', [2001, 2002, 3001], 8);
+async function work(addresses) {
+  const feeds = { quotes: await provider(addresses, 'market-feed', [1001, 1002, 1010], 20) };
+  await provider(addresses, 'plant-gateway', [2001, 2002, 3001], 8);
   const desks = ['desk-berlin', 'desk-london', 'desk-new-york', 'risk', 'dashboard', 'archive', 'mobile-gateway'];
-  for (const desk of desks) {
-    const client = await subscriber(address, desk);
+  for (const [index, desk] of desks.entries()) {
+    const client = await subscriber([...new Set([addresses[index % addresses.length], ...addresses])], desk);
     for (const symbol of ['ACME', 'INIT', 'ORBT', 'VOLT', 'ZETA']) {
       client.subscribe(1001, { params: { symbol } }, () => {});
       if (desk !== 'archive') client.subscribe(1002, { params: { symbol } }, () => {});
@@ -112,19 +114,19 @@ async function work(address) {
     client.subscribe(1001, { params: { symbol: 'SHARED' }, ...filter }, () => {});
     if (desk === 'risk')
       client.subscribe(1001, { params: { symbol: 'SHARED' }, filter: 'body.price > 95.0' }, () => {});
-    client.subscribe(1020, {}, () => {});
+    if (addresses.length === 1) client.subscribe(1020, {}, () => {});
     client.subscribe(2001, { params: { line: 4 } }, () => {});
     client.subscribe(1010, { params: { topic: 'rates', userId: desk } }, () => {});
     client.subscribe(3001, { params: { file: '/var/log/app.log' } }, () => {});
   }
-  const worker = await subscriber(address, 'order-worker');
+  const worker = await subscriber(addresses, 'order-worker');
   worker
     .consume(4001, { group: 'billing' }, async () => {
       await pause(50);
       if (failures.on && Math.random() < 0.02) throw new Error('card declined');
     })
     .on('error', () => {});
-  const publisher = await connectProvider(address, { name: 'shop', log: silent });
+  const publisher = await connectProvider(addresses, { name: 'shop', log: silent });
   cleanUp.after(() => publisher.close());
   const timer = setInterval(
     () => void publisher.publish(4001, { order: Date.now(), total: 42.5 }).catch(() => {}),
@@ -204,17 +206,51 @@ const views = {
   configuration: '#/configuration',
 };
 
-async function takeAll(page, folder, state) {
-  for (const width of [390, 1400, 2560]) {
-    for (const dark of [false, true]) {
-      await page.size(width, width === 390 ? 1600 : 1300, dark);
-      for (const [name, address] of Object.entries(views)) {
-        await page.go(address);
-        await pause(900);
-        writeFileSync(join(folder, `${state}-${name}-${width}-${dark ? 'dark' : 'light'}.png`), await page.picture());
+const clusterViews = {
+  nodes: '#/nodes',
+  ...Object.fromEntries(['overview', 'streams', 'stream', 'queues', 'events'].map((name) => [name, views[name]])),
+};
+
+const [folder, ...only] = process.argv.slice(2);
+const chosen = (all) => Object.entries(all).filter(([name]) => only.length === 0 || only.includes(name));
+
+async function takeAll(page, state, all = views) {
+  for (const [name, address] of chosen(all)) {
+    await page.go(address);
+    await pause(1500);
+    for (const width of [390, 1400, 2560]) {
+      for (const dark of [false, true]) {
+        await page.size(width, width === 390 && ['overview', 'queue'].includes(name) ? 3000 : 1300, dark);
+        await pause(600);
+        const file = `${state}-${name}-${width}-${dark ? 'dark' : 'light'}.png`;
+        writeFileSync(join(folder, file), await page.picture());
+        const [clipped] = await page.clipped();
+        if (clipped === undefined) continue;
+        console.error(`${file} is clipped: ${clipped}`);
+        process.exitCode = 1;
       }
     }
   }
+}
+
+/** Captures three nodes with replicated queues, first healthy and then after the home node was killed. */
+async function takeCluster(browser) {
+  const cluster = await ReplicatedCluster.create({
+    name: 'production',
+    http: '127.0.0.1:0',
+    services: services.filter(({ source }) => source === undefined).map(({ storage: _, ...service }) => service),
+  });
+  cleanUp.after(() => cluster[Symbol.asyncDispose]());
+  const nodes = [];
+  for (const name of ['a', 'b', 'c']) nodes.push(await cluster.start(name));
+  await cluster.roles({ a: 'home', b: 'standby', c: 'standby' });
+  await work(nodes.map(({ address }) => address));
+  await pause(Math.min(FILL, 30) * 1000);
+  const page = await ConsolePage.open(browser, cluster.http('c'));
+  await takeAll(page, 'cluster', clusterViews);
+  await cluster.node('a').dispatcher.kill();
+  await cluster.roles({ b: 'home', c: 'standby' });
+  await takeAll(page, 'cluster-sick', clusterViews);
 }
 
 async function takeForDocuments(page) {
@@ -227,28 +263,35 @@ async function takeForDocuments(page) {
   }
 }
 
-const [folder] = process.argv.slice(2);
-try {
+async function takeDispatcher(browser) {
   const api = await startApi();
   const { address, origin, amqp } = await startDispatcher(api);
-  const browser = await Browser.start(cleanUp);
   const page = await ConsolePage.open(browser, origin);
   await page.size(1280, 760);
-  if (folder !== undefined) {
-    mkdirSync(folder, { recursive: true });
-    await takeAll(page, folder, 'empty');
-  }
-  const feeds = await work(address);
+  if (folder !== undefined) await takeAll(page, 'empty');
+  const feeds = await work([address]);
   if (folder !== undefined) await shop(amqp);
   await pause(FILL * 1000);
   if (folder === undefined) {
     await causeMinorProblems(address);
     await takeForDocuments(page);
   } else {
-    await takeAll(page, folder, 'normal');
+    await takeAll(page, 'normal');
     await causeMajorProblems(address, feeds, api);
-    await takeAll(page, folder, 'sick');
+    await takeAll(page, 'sick');
   }
-} finally {
-  for (const end of cleanups) await end();
 }
+
+/** Runs one scenario in its own browser, and stops everything that it started. */
+async function run(scenario) {
+  try {
+    await scenario(await Browser.start(cleanUp));
+  } finally {
+    for (const end of cleanups.splice(0)) await end();
+    failures.on = false;
+  }
+}
+
+if (folder !== undefined) mkdirSync(folder, { recursive: true });
+if (chosen(views).length > 0) await run(takeDispatcher);
+if (folder !== undefined && chosen(clusterViews).length > 0) await run(takeCluster);
