@@ -30,6 +30,8 @@ const whole = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 });
  * @internal
  */
 export function compactText(value: number): string {
+  // Rows from a node with an older version lack the newer fields.
+  if (!Number.isFinite(value)) return '–';
   for (const [size, unit] of thousands) {
     if (value < 10_000 || value < size) continue;
     const scaled = value / size;

@@ -130,7 +130,9 @@ test('cluster-wide administration', requires('nats-server', 'prometheus', 'chrom
     assert.deepEqual((await a.query<Page>({ show: 'history' })).missing, ['b']);
     await assert.rejects(a.query({ show: 'events', sort: 'nothing' }), { code: 'PARAMS_INVALID' });
     await page.go('#/');
-    await page.shows(/Node b is missing[\s\S]*subscribers \d+[\s\S]*Timeline[\s\S]*Node b is missing[\s\S]*on [ac]/);
+    await page.shows(
+      /Node b is missing[\s\S]*subscribers \d+[\s\S]*Timeline[\s\S]*Node b is missing[\s\S]*reported by [ac]/,
+    );
     await page.go('#/events');
     await page.shows(/Events \d+[\s\S]*Node b is missing[\s\S]*node c joined/);
     await page.checkLayouts('events');
@@ -150,7 +152,8 @@ test('cluster-wide administration', requires('nats-server', 'prometheus', 'chrom
     assert.deepEqual([missing, total], [['c'], 24]);
     await c.dispatcher.kill();
     await page.shows(/node c is down, and its queues are unavailable/);
-    await page.shows(/Timeline[\s\S]*node c was lost/);
+    await page.shows(/Node c is missing[\s\S]*Timeline[\s\S]*node c was lost/);
+    assert.equal((await a.query<Row>({ show: 'service', code: 1 })).kind, 'live', 'the home is not needed');
     await page.press('Cluster');
     await page.shows(/c\s+lost/);
     await page.checkLayouts('nodes');

@@ -132,6 +132,8 @@ test('replicated queues move to another node', requires('nats-server'), async (t
 
   await t.test('the node list, the metrics and the problem list show the copies', async () => {
     await system.problem('d', /node a is missing as a standby/);
+    const summary = async () => (await d.query<{ sentence: string }>({ show: 'overview' })).sentence;
+    await system.until(async () => /; 1 node with problems$/.test(await summary()), 'node a counts once');
     const hasSize = async () =>
       (await d.list<CopyRow>('nodes')).some(({ node, logBytes, lag }) => node === 'c' && logBytes > 0 && lag === 0);
     await system.until(hasSize, 'the standby reports the size of the log');

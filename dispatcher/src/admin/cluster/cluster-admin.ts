@@ -89,7 +89,9 @@ export class ClusterAdmin {
   async show(view: View, { name, fields, node, actor }: AdminRequest, every?: number): Promise<string> {
     // Numeric stream IDs differ between nodes, so a query by ID goes to a single node.
     if (node !== undefined || view.part === undefined || fields.line !== undefined) {
-      return this.ask(this.known(node) ?? this.homeOf(view, fields), {
+      // Every node knows the live services, so their description does not depend on the home of the queues.
+      const isLive = name === 'service' && this.dispatcher.registry.service(fields.code as number) !== undefined;
+      return this.ask(this.known(node) ?? (isLive ? this.cluster.self : this.homeOf(view, fields)), {
         kind: 'show',
         name,
         fields,
@@ -154,6 +156,8 @@ export class ClusterAdmin {
     }
     if (name === 'history') {
       const found = await parts<HistoryAnswer>();
+      // A lost node takes its history with it, so the sums before the loss are too low.
+      for (const { node, state } of this.cluster.nodes()) if (state === 'lost') missing.add(node);
       return writeJson(mergedHistory([...found.values()]))!.slice(1, -1);
     }
     if (name === 'sharing') {

@@ -106,7 +106,9 @@ export function overviewOf(
   if (problemList.items.some(({ kind }) => kind === 'store'))
     parts.push({ text: 'queue store cannot write', alarm: true });
   if (dispatcher.cluster !== undefined) parts.push({ text: `on ${counted(found.length, 'node')}`, alarm: false });
-  if (ofNodes.length > 0) parts.push({ text: `${counted(ofNodes.length, 'node')} with problems`, alarm: true });
+  const troubled = new Set(ofNodes.flatMap(({ node }) => node ?? [])).size;
+  if (troubled > 0) parts.push({ text: `${counted(troubled, 'node')} with problems`, alarm: true });
+  else if (ofNodes.length > 0) parts.push({ text: counted(ofNodes.length, 'replication problem'), alarm: true });
   const sentence = parts.map(({ text }) => text).join('; ');
   const { items } = problemList;
   return {

@@ -294,16 +294,20 @@ async function addSessions({ core, peers }: AdminContext, problemList: ProblemLi
 
 function slowSession(peer: Peer, waitingBytes: number, at: Moment): Trouble {
   const { id, lost, behindSince, lostAt } = peer;
-  const waits = waitingBytes > 0 ? `: ${bytesText(waitingBytes)} backlog` : ' was behind';
+  const name = shortName(peer.name);
+  const isBehind = waitingBytes > 0;
   return {
     kind: 'behind',
     severity: lostAt !== undefined && at.now - lostAt < LOSS_SHOWN ? 'critical' : 'warning',
-    text: `${shortName(peer.name)}${waitingBytes > 0 ? ' is behind' : ''}${waits}${lost > 0 ? `, ${counted(lost, 'response')} lost` : ''}`,
+    text: isBehind
+      ? `${name} is behind: ${bytesText(waitingBytes)} backlog${lost > 0 ? `, ${counted(lost, 'response')} lost` : ''}`
+      : `${name}: ${counted(lost, 'response')} lost`,
     since: dateOf(behindSince ?? lostAt ?? at.now, at),
     subscribers: 1,
     messages: 0,
-    advice:
-      'The client\'s handlers or connection are too slow. Reduce its load with a filter or the return handler "latest".',
+    advice: isBehind
+      ? 'The client\'s handlers or connection are too slow. Reduce its load with a filter or the return handler "latest".'
+      : 'The client was too slow, or it reconnected and the responses that it had missed were not kept.',
     command: `trunkline session ${id}`,
     session: id,
   };

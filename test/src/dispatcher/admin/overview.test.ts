@@ -77,6 +77,8 @@ test('problems are ordered by severity: lost responses before a stream that wait
   assert.match(String(found.items[0]!.text), / is behind: \d.* backlog, \d+ responses lost$/);
   assert.match(found.sentence, /; 1 stream without a provider; 1 subscriber behind; last gap 2 s ago$/);
   slow.resume();
+  await made.advance(1000);
+  assert.match(String((await overview(made)).items[0]!.text), /: \d+ responses lost$/);
   await made.advance(70_000);
   assert.deepEqual(kinds(await overview(made)), ['unserved']);
 });
