@@ -1,7 +1,7 @@
 // Takes the screenshots for the documentation: run `npm run screenshots` after a build. `npm run screenshots -- FOLDER`
 // instead captures every console page at three widths and in both themes, for an empty, a healthy and a failing
-// dispatcher, and the pages that differ in a cluster, which needs `nats-server`. Names of pages after the folder limit
-// the run to those pages. Content that is clipped is reported and makes the script exit with 1.
+// dispatcher, and for a cluster. The cluster needs NATS 2.12 or later, as `nats-server` or in NATS_SERVER. Page names
+// after the folder limit the run to those pages. The script reports clipped content and then exits with 1.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
@@ -91,8 +91,8 @@ async function provider(addresses, name, codes, rate) {
   return made;
 }
 
-async function subscriber(address, name) {
-  const client = await connect(address, { name, log: silent });
+async function subscriber(address, name, limits = {}) {
+  const client = await connect(address, { name, log: silent, limits });
   client.on('error', () => {});
   client.on('waiting', () => {});
   cleanUp.after(() => client.close());
@@ -173,9 +173,10 @@ async function causeMinorProblems(address) {
 /** Causes more severe problems: a slow subscriber and a lost provider. */
 async function causeMajorProblems(address, { quotes }, api) {
   failures.on = true;
-  const slow = await subscriber(address, 'reporting-job');
+  const slow = await subscriber(address, 'reporting-job', { receiveWindow: 16_384 });
   // The handler never finishes its first message.
-  slow.subscribe(1002, { params: { symbol: 'ACME' }, overflow: 'dropOldest' }, () => new Promise(() => {}));
+  for (let line = 1; line <= 5; line++)
+    slow.subscribe(2002, { params: { line }, overflow: 'dropOldest' }, () => new Promise(() => {}));
   await causeMinorProblems(address);
   // Wait until the slow subscriber's outbox overflows.
   await pause(45_000);
@@ -191,7 +192,7 @@ const views = {
   streams: '#/streams',
   stream: `#/stream?code=1001&params=${encodeURIComponent('{"symbol":"SHARED"}')}`,
   sessions: '#/sessions',
-  session: '#/session?id=4',
+  session: '#/session?id=5',
   providers: '#/providers',
   sources: '#/sources',
   try: '#/try?code=1001',
@@ -220,8 +221,12 @@ async function takeAll(page, state, all = views) {
     await pause(1500);
     for (const width of [390, 1400, 2560]) {
       for (const dark of [false, true]) {
-        await page.size(width, width === 390 && ['overview', 'queue'].includes(name) ? 3000 : 1300, dark);
-        await pause(600);
+        await page.size(
+          width,
+          width === 390 && ['overview', 'queue', 'dead-letters'].includes(name) ? 3000 : 1300,
+          dark,
+        );
+        await pause(800);
         const file = `${state}-${name}-${width}-${dark ? 'dark' : 'light'}.png`;
         writeFileSync(join(folder, file), await page.picture());
         const [clipped] = await page.clipped();

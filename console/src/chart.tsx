@@ -40,6 +40,9 @@ const increments: Partial<Record<Unit, number[]>> = {
   count: [...powers(10, [1, 2, 5]), ...powers(10, [1e5, 2e5, 5e5])],
 };
 
+/** Tick intervals of the time axis, in seconds. The library's own list has gaps that can leave an axis with one tick. */
+const timeIncrements = [5, 10, 15, 30, ...[1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720].map((minutes) => minutes * 60)];
+
 interface PlotInputs {
   readonly definition: ChartDefinition;
   readonly events: () => readonly EventRow[];
@@ -79,7 +82,8 @@ function optionsOf(element: HTMLElement, { definition: { unit, lines }, events, 
         ...axis,
         size: 30,
         gap: 9,
-        space: 80,
+        space: 70,
+        incrs: timeIncrements,
         grid: { show: false },
         values: (_, times, __, ___, apart) => times.map((time) => tick(time * 1000, apart * 1000)),
       },
@@ -119,8 +123,12 @@ function Chart(props: ChartProps) {
   };
   useEffect(() => {
     const element = place.current!;
+    let isWaiting = false;
     const draw = async () => {
+      if (isWaiting) return;
+      isWaiting = true;
       const Plot = await nextTurn();
+      isWaiting = false;
       if (!element.isConnected) return;
       plot.current?.destroy();
       const inputs = { definition, events: () => current.current.events ?? [], onHover: setHovered };
@@ -197,11 +205,12 @@ export function Charts({
 
 /** A small line without axes, for a table cell. */
 export function Sparkline({ points = [], label }: { readonly points: Points | undefined; readonly label: string }) {
-  const values = points.filter((value) => value !== null);
-  const peak = Math.max(0, ...values);
-  const line = values.map((value, index) => `${index},${(19 - (18 * value) / (peak || 1)).toFixed(1)}`).join(' ');
+  const peak = Math.max(0, ...points.map((value) => value ?? 0));
+  const line = points
+    .flatMap((value, index) => (value === null ? [] : `${index},${(19 - (18 * value) / (peak || 1)).toFixed(1)}`))
+    .join(' ');
   return (
-    <svg class="spark" viewBox={`0 0 ${Math.max(1, values.length - 1)} 20`} preserveAspectRatio="none" role="img">
+    <svg class="spark" viewBox={`0 0 ${Math.max(1, points.length - 1)} 20`} preserveAspectRatio="none" role="img">
       <title>{`${label}, peak ${units.rate(peak)}`}</title>
       <polyline points={line} />
     </svg>

@@ -60,6 +60,16 @@ const bad = <R extends Row>(title: string, member: Member<R>, more: More<R> = {}
 const place = <R extends Row>(title: string, member: Member<R>, from = 760): GridColumn<R> =>
   text(title, member, { width: '6rem', from, inCluster: true });
 
+/** Shows text that may need two lines. */
+const Sentence = ({ text: sentence }: { readonly text: string }) => (
+  <span class="sentence" title={sentence}>
+    {sentence}
+  </span>
+);
+
+/** Shows the client's end of a link. A link is described by the listener's address, followed by the client's. */
+const Remote = ({ link }: { readonly link: string }) => <span title={link}>{link.replace(/^\S+#\d+ /, '')}</span>;
+
 export const codesOf = ({ from, to }: Pick<ServiceRow, 'from' | 'to'>): string =>
   from === to ? String(from) : `${from}–${to}`;
 
@@ -120,8 +130,8 @@ export const FilterText = ({ text: filter }: { readonly text: string }) =>
   filter === '' ? <span class="quiet">no filter</span> : <code title={filter}>{filter}</code>;
 
 export const streamColumns: readonly GridColumn<StreamRow>[] = [
-  text('code', 'code', { width: '6.5rem' }),
-  text('service', 'service', { from: 900 }),
+  text('code', 'code', { width: '5.5rem' }),
+  text('service', 'service', { width: '11rem', from: 900 }),
   {
     title: 'params',
     member: 'params',
@@ -131,10 +141,10 @@ export const streamColumns: readonly GridColumn<StreamRow>[] = [
       </a>
     ),
   },
-  { title: 'status', member: 'status', width: '9rem', value: (row) => <Status row={row} /> },
+  { title: 'status', member: 'status', width: '10.5rem', value: (row) => <Status row={row} /> },
   place('node', 'node'),
   place('owner', 'owner', 900),
-  text('reason', 'reason', { from: 1200 }),
+  text('reason', 'reason', { from: 1100, value: ({ reason }) => <Sentence text={reason} /> }),
   count('subscribers', 'subscribers', { width: '8rem', from: 420 }),
   count('lanes', 'lanes', {
     width: '5rem',
@@ -154,7 +164,7 @@ export const sessionColumns: readonly GridColumn<SessionRow>[] = [
   },
   place('node', 'node'),
   text('user', 'user', { from: 1100, value: ({ user, role }) => [user, role].filter(Boolean).join(', ') }),
-  text('address', 'link', { from: 900 }),
+  text('address', 'link', { from: 900, value: ({ link }) => <Remote link={link} /> }),
   text('since', 'since', { width: '6.5rem', from: 1000, value: ({ since }) => moment(since) }),
   count('subscriptions', 'requests', { width: '9rem', from: 640 }),
   count('in/s', 'messagesIn', { from: 800 }),
@@ -212,7 +222,11 @@ export const nodeColumns: readonly GridColumn<NodeRow>[] = [
     hint: 'role of the node for replicated queues',
     value: ({ queues }) => queues !== '' && <Badge tone={replicaTones[queues] ?? 'warning'}>{queues}</Badge>,
   }),
-  bad('lag', 'lag', { width: '4.75rem', hint: "log entries that the node's copy of the replicated queues lacks" }),
+  bad('lag', 'lag', {
+    width: '4.75rem',
+    value: ({ queues, lag }) => queues !== '' && <Bad count={lag} />,
+    hint: "log entries that the node's copy of the replicated queues lacks",
+  }),
   count('log', 'logBytes', {
     width: '6.5rem',
     from: 1000,
@@ -222,7 +236,9 @@ export const nodeColumns: readonly GridColumn<NodeRow>[] = [
   text('services', 'differs', {
     width: '7rem',
     from: 900,
-    value: ({ differs }) => differs && <b class="alarm">differ</b>,
+    hint: 'whether the node has the same services as the node that serves this page',
+    value: ({ differs, state }) =>
+      differs ? <b class="alarm">differ</b> : state === 'up' && <span class="quiet">same</span>,
   }),
   text('version', 'version', { width: '6rem', from: 900 }),
   count('share', 'share', {
@@ -315,7 +331,7 @@ export const channelColumns: readonly GridColumn<ChannelRow>[] = [
 ];
 
 export const auditColumns: readonly GridColumn<AuditRow>[] = [
-  text('time', 'time', { width: '8rem', value: ({ time }) => moment(time) }),
+  text('time', 'time', { width: '9rem', value: ({ time }) => moment(time) }),
   text('user', 'name', {
     from: 480,
     value: ({ name, role }) => [name, role].filter(Boolean).join(', ') || <span class="quiet">anonymous</span>,
@@ -325,7 +341,7 @@ export const auditColumns: readonly GridColumn<AuditRow>[] = [
     from: 800,
     value: ({ session }) => (session === 0 ? '' : String(session)),
   }),
-  text('address', 'address', { from: 700 }),
+  text('address', 'address', { from: 700, value: ({ address }) => <Remote link={address} /> }),
   place('node', 'node'),
   text('action', 'action'),
   text('target', 'target', { from: 420 }),
@@ -336,18 +352,28 @@ export const auditColumns: readonly GridColumn<AuditRow>[] = [
 ];
 
 export const eventColumns: readonly GridColumn<EventRow>[] = [
-  text('time', 'time', { width: '8rem', value: ({ time }) => moment(time) }),
+  text('time', 'time', {
+    width: '9rem',
+    value: ({ time, severity }) => (
+      <>
+        <span class="narrow-only">
+          <Icon tone={severity as Tone} />{' '}
+        </span>
+        {moment(time)}
+      </>
+    ),
+  }),
   text('severity', 'severity', {
     width: '8rem',
-    from: 560,
+    from: 660,
     value: ({ severity }) => (
       <Badge tone={severity as Tone}>
         <Icon tone={severity as Tone} /> {severity}
       </Badge>
     ),
   }),
-  place('node', 'node'),
-  text('event', 'text', { value: ({ text: event }) => <span title={event}>{event}</span> }),
+  place('reported by', 'node'),
+  text('event', 'text', { value: ({ text: event }) => <Sentence text={event} /> }),
   count('count', 'count', { from: 640 }),
 ];
 
@@ -378,7 +404,7 @@ export const sourceColumns: readonly GridColumn<SourceRow>[] = [
   count('requests', 'requests', { width: '7rem', from: 900 }),
   count('connections', 'connections', { width: '8rem', from: 1000 }),
   bad('errors', 'errors', { from: 900 }),
-  text('last error', 'lastError', { from: 640, value: ({ lastError }) => <span title={lastError}>{lastError}</span> }),
+  text('last error', 'lastError', { from: 640, value: ({ lastError }) => <Sentence text={lastError} /> }),
 ];
 
 export const subscriptionColumns: readonly GridColumn<SubscriberRow>[] = [
@@ -394,8 +420,10 @@ export const subscriptionColumns: readonly GridColumn<SubscriberRow>[] = [
   },
   text('filter', 'filter', { from: 500, value: ({ filter }) => <FilterText text={filter} /> }),
   text('status', 'status', {
-    width: '6.5rem',
-    value: ({ status }) => <Badge tone={status === 'live' ? 'ok' : 'warning'}>{status}</Badge>,
+    width: '7.5rem',
+    value: ({ status }) => (
+      <Badge tone={status === 'live' ? 'ok' : status === 'stale' ? 'critical' : 'warning'}>{status}</Badge>
+    ),
   }),
   text('overflow', 'overflow', { width: '8rem', from: 900, hint: 'policy applied when the subscriber is too slow' }),
   count('out/s', 'messages', { from: 640 }),

@@ -3,6 +3,7 @@ import { useEffect } from 'preact/hooks';
 import { ActionDialog } from './action.js';
 import { logIn, useLink } from './dispatcher.js';
 import { Header, Logo } from './header.js';
+import { onResize } from './resize.js';
 import { addressOf, type Route, useRoute } from './route.js';
 import { type Me, useMe } from './view.js';
 import { AmqpPage } from './views/amqp.js';
@@ -77,8 +78,10 @@ function App() {
   const instance = me.dispatcher?.name;
   useEffect(() => {
     document.title = [route.view === 'overview' ? '' : page?.title, instance, 'Trunkline'].filter(Boolean).join(' – ');
-    // Scroll the current page's link into view, because on a phone the navigation bar is wider than the screen.
-    document.querySelector('nav [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'nearest' });
+    // Keep the current page's link in view, because on a phone the navigation bar is wider than the screen.
+    return onResize(document.body, () =>
+      document.querySelector('nav [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'center' }),
+    );
   }, [page, route.view, instance]);
   if (link.kind === 'login') return <Login reason={link.reason} />;
   return (

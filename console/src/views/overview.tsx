@@ -105,7 +105,7 @@ function Figures({ overview, inCluster }: { readonly overview: Overview; readonl
       <Tile
         label="Disk"
         value={value('storeBytes', 'bytes')}
-        note={free === undefined ? 'no data directory' : `${bytesText(free)} free`}
+        note={free === undefined ? (used === undefined ? '' : 'no data directory') : `${bytesText(free)} free`}
         share={free === undefined ? undefined : (stored ?? 0) / ((stored ?? 0) + free || 1)}
       />
     </dl>
@@ -217,7 +217,7 @@ function RecentEvents({ events }: { readonly events: GridAnswer<EventRow> | unde
               {text}{' '}
               <span class="quiet">
                 {count > 1 && `${count} times `}
-                {node !== undefined && `on ${node}`}
+                {node !== undefined && `reported by ${node}`}
               </span>
             </span>
           </li>

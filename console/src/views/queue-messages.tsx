@@ -50,19 +50,21 @@ export function Messages({ code, last }: { readonly code: number; readonly last:
         <h2 id="messages">
           Messages <span class="quiet">page {pages.length}</span>
         </h2>
-        <button type="button" onClick={() => setPages([...pages])}>
-          Refresh
-        </button>
-        <button type="button" disabled={pages.length === 1} onClick={() => setPages(pages.slice(0, -1))}>
-          Previous page
-        </button>
-        <button
-          type="button"
-          disabled={next === undefined || (items!.length <= PAGE && next >= last)}
-          onClick={() => setPages([...pages, next!])}
-        >
-          Next page
-        </button>
+        <div class="buttons">
+          <button type="button" onClick={() => setPages([...pages])}>
+            Refresh
+          </button>
+          <button type="button" disabled={pages.length === 1} onClick={() => setPages(pages.slice(0, -1))}>
+            Previous page
+          </button>
+          <button
+            type="button"
+            disabled={next === undefined || (items!.length <= PAGE && next >= last)}
+            onClick={() => setPages([...pages, next!])}
+          >
+            Next page
+          </button>
+        </div>
       </div>
       {error !== '' && (
         <p class="alarm" role="alert">
