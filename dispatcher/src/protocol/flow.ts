@@ -29,7 +29,7 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
   const lane = stream.lane({ ...options, filter, variant: dedicatedVariant(request) });
   const dedicated = new StreamMember(peer, lane, member.overflow, request, undefined);
   const { counter } = dedicated;
-  if (counter !== undefined) counter.joinedAt = lane.delaysResponses ? stream.sequence : 0;
+  counter?.start(stream.sequence, lane.delaysResponses);
   member.removeRequest(request);
   stream.join(dedicated);
   peer.requests.set(request, dedicated);

@@ -1,7 +1,7 @@
 /** Counts the responses sent to one subscriber, so that gaps can be reported with exact counts (PROTOCOL.md §18.4). */
 export class DeliveryCounter {
   /** Number of responses sent to the subscriber, plus the counter's initial value (`base`). */
-  count: number;
+  count = 0;
   /**
    * The stream's sequence number when the subscriber joined. Delayed responses up to this number are not sent, because
    * the subscriber's snapshot covers them (protocol rule 9). The value is -1 until the subscriber joins, and 0 if the
@@ -10,12 +10,16 @@ export class DeliveryCounter {
   joinedAt = -1;
   /** True while the session is lost. Responses are then counted but not sent. */
   disconnected = false;
+  private base = 0;
 
   /**
-   * @param base Initial count. It must exceed every count that an earlier counter of the same stream may have reached.
+   * Starts counting at the stream's sequence number, which no earlier counter of the stream can have passed on any node.
+   * Call this on acceptance, because a cluster node learns the number only when the stream's owner has answered.
    */
-  constructor(private readonly base: number) {
-    this.count = base;
+  start(sequence: number, delaysResponses: boolean): void {
+    this.base = sequence + 1;
+    this.count = this.base;
+    this.joinedAt = delaysResponses ? sequence : 0;
   }
 
   /** Number of responses since the subscriber joined. */

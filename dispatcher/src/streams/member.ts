@@ -51,7 +51,7 @@ export class StreamMember implements LaneMember, Subscriber {
     this.start = start;
     const { filter } = lane.options;
     if (filter !== undefined) peer.addFilter(filter);
-    if (lane.counts) this.counter = new DeliveryCounter(lane.stream.sequence + 1);
+    if (lane.counts) this.counter = new DeliveryCounter();
   }
 
   /** Adds an identical request to this subscription. Pass `start` only if the request has not been accepted yet. */

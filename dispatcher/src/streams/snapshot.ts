@@ -15,6 +15,7 @@ import type { Stream } from './stream.js';
 export function sendSnapshot(stream: Stream, member: StreamMember, request: number, start: payload.Start): void {
   const { lane, counter, takesPositions: exact } = member;
   const { code, generation, sequence, epoch } = stream;
+  if (counter !== undefined && counter.joinedAt < 0) counter.start(sequence, lane.delaysResponses);
   const live = start.from === payload.StartFrom.LIVE;
   const shared = isShared(member);
   const history = live || shared ? undefined : stream.history;
@@ -40,7 +41,6 @@ export function sendSnapshot(stream: Stream, member: StreamMember, request: numb
   }
   const resumed = resuming && lost === 0;
 
-  if (counter !== undefined && counter.joinedAt < 0) counter.joinedAt = lane.delaysResponses ? sequence : 0;
   const status = stream.status === 'stale' ? 'stale' : 'live';
   const snapshot = history !== undefined;
   const late = exact && lane.late;
