@@ -204,7 +204,7 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
       case PUBLISH: {
         if (this.broker.feedsItself) this.acks.flush(ack);
         const next = this.publishes.whole(bytes, at, end, limit);
-        if (next > 0) return next;
+        if (next > 0) return this.morePublishes(bytes, at, end - at, next, limit);
         this.publishes.begin(bytes, payload, end - 1);
         return end;
       }
@@ -221,6 +221,20 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
         this.other(id, bytes.subarray(payload, end - 1));
         return end;
     }
+  }
+
+  /**
+   * Handles the complete messages from `next` on whose method frame starts like the one at `first`, which has passed
+   * all checks. Returns the offset of the next unhandled frame.
+   */
+  private morePublishes(bytes: Uint8Array, first: number, size: number, next: number, limit: number): number {
+    let at = next;
+    while (at + size < limit && this.state === 'open' && !this.busy && startsAlike(bytes, first, at, size)) {
+      const after = this.publishes.whole(bytes, at, at + size, limit);
+      if (after === 0) break;
+      at = after;
+    }
+    return at;
   }
 
   private other(id: number, payload: Uint8Array): void {
@@ -492,6 +506,11 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     }
     this.state = state;
   }
+}
+
+function startsAlike(bytes: Uint8Array, one: number, other: number, size: number): boolean {
+  for (let index = 0; index < FRAME_HEAD + 4; index++) if (bytes[one + index] !== bytes[other + index]) return false;
+  return bytes[other + size - 1] === bytes[one + size - 1];
 }
 
 const NOTHING = new Uint8Array(0);
