@@ -26,12 +26,20 @@ interface AcceptedSocket {
 }
 
 /**
+ * Whether the connection limit allows another connection.
+ * @internal
+ */
+export function hasDescriptor(maxConnections: number | undefined): boolean {
+  return maxConnections === undefined || accepted < maxConnections;
+}
+
+/**
  * Counts a connection against the connection limit, which all listeners of the process share. Returns false if the
  * limit is reached.
  * @internal
  */
 export function takeDescriptor(socket: AcceptedSocket, maxConnections: number | undefined): boolean {
-  if (maxConnections !== undefined && accepted >= maxConnections) return false;
+  if (!hasDescriptor(maxConnections)) return false;
   accepted++;
   socket.once('close', () => void accepted--);
   return true;

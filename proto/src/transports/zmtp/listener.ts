@@ -7,11 +7,12 @@ import { dirname, join } from 'node:path';
 import type { Link, LinkEvents } from '../../ports.js';
 import { maxIpcPathBytes } from '../address.js';
 import { SEVERAL_FRAMES } from '../listening.js';
-import { admit, connectionLimit } from '../open-files.js';
+import { connectionLimit, hasDescriptor, takeDescriptor } from '../open-files.js';
 import type { Settings } from '../settings.js';
 import { SocketListener } from '../socket-listener.js';
 import { SocketStep, type StepOwner } from '../step.js';
 import { UNREAD } from '../unread-limit.js';
+import { withReadBuffers } from './accepted-socket.js';
 import { type PeerOwner, ZmtpPeer } from './peer.js';
 
 const keepAliveMs = 60_000;
@@ -71,7 +72,7 @@ class ZmtpConnection implements PeerOwner {
     private readonly remoteAddress: string,
     step: SocketStep,
   ) {
-    this.peer = new ZmtpPeer(socket, 'ROUTER', this, step, owner.settings);
+    this.peer = new ZmtpPeer((onread) => withReadBuffers(socket, onread), 'ROUTER', this, step, owner.settings);
     this.wait('handshake timed out');
   }
 
@@ -151,7 +152,12 @@ export class ZmtpListener extends SocketListener<Settings> implements StepOwner 
   ) {
     super(address, settings);
     this.step = new SocketStep(this, settings);
-    this.server = createServer({ keepAlive: true, keepAliveInitialDelay: keepAliveMs, noDelay: true });
+    this.server = createServer({
+      pauseOnConnect: true,
+      keepAlive: true,
+      keepAliveInitialDelay: keepAliveMs,
+      noDelay: true,
+    });
     this.server.on('connection', (socket) => this.accept(socket));
   }
 
@@ -199,7 +205,8 @@ export class ZmtpListener extends SocketListener<Settings> implements StepOwner 
   }
 
   private accept(socket: Socket): void {
-    if (!admit(socket, this.maxConnections)) {
+    if (!hasDescriptor(this.maxConnections)) {
+      socket.destroy();
       this.acceptFailed(`the limit of ${this.maxConnections} connections is reached`);
       return;
     }
@@ -207,14 +214,19 @@ export class ZmtpListener extends SocketListener<Settings> implements StepOwner 
     const { remoteAddress = 'ipc', remotePort } = socket;
     const label = `${this.address}#${this.accepted}${remotePort === undefined ? '' : ` ${remoteAddress}:${remotePort}`}`;
     const connection = new ZmtpConnection(this, socket, label, remoteAddress, this.step);
+    takeDescriptor(connection.peer.socket, undefined);
     this.connections.add(connection);
   }
 
   protected async end(): Promise<void> {
-    const gone = new Promise<void>((resolve) => this.server.close(() => resolve()));
-    for (const connection of this.connections) connection.end(this.settings.lingerMs);
+    const closed = [new Promise((resolve) => this.server.close(resolve))];
+    for (const connection of this.connections) {
+      const { socket } = connection.peer;
+      if (!socket.destroyed) closed.push(new Promise((resolve) => socket.once('close', resolve)));
+      connection.end(this.settings.lingerMs);
+    }
     this.connections.clear();
-    await gone;
+    await Promise.all(closed);
   }
 }
 

@@ -1,4 +1,4 @@
-import { connect, type NetConnectOpts, type Socket } from 'node:net';
+import { connect, type NetConnectOpts } from 'node:net';
 import { HANDSHAKE_REFUSED, type LinkEvents } from '../../ports.js';
 import type { Address } from '../address.js';
 import { NO_CONNECTION, reconnectPause, spread, UNANSWERED } from '../reconnect.js';
@@ -6,17 +6,14 @@ import { numericHost } from '../resolve.js';
 import type { Settings } from '../settings.js';
 import { SocketLink } from '../socket-link.js';
 import type { Dialled } from '../socket-transport.js';
-import type { FrameReader } from './frames.js';
 import { REFUSES } from './handshake.js';
 import { type PeerOwner, ZmtpPeer } from './peer.js';
-import { ReadBuffer } from './read-buffer.js';
 
 const keepAliveMs = 60_000;
 
 /** Outgoing ZMTP link. It reconnects after a lost or refused connection. */
 export class ZmtpOutgoingLink extends SocketLink implements PeerOwner {
   private peer: ZmtpPeer | undefined = undefined;
-  private socket: Socket | undefined = undefined;
 
   constructor(
     private readonly target: Address,
@@ -41,10 +38,10 @@ export class ZmtpOutgoingLink extends SocketLink implements PeerOwner {
   }
 
   protected disconnect(): void {
-    const { peer, socket } = this;
+    const { peer } = this;
     this.peer = undefined;
-    if (peer === undefined || socket === undefined) return;
-    this.ended = new Promise((resolve) => socket.once('close', () => resolve()));
+    if (peer === undefined) return;
+    this.ended = new Promise((resolve) => peer.socket.once('close', () => resolve()));
     if (peer.ready) peer.end(this.settings.lingerMs);
     else peer.end(0);
   }
@@ -89,23 +86,12 @@ export class ZmtpOutgoingLink extends SocketLink implements PeerOwner {
 
   private connect(where: NetConnectOpts): void {
     const { connectTimeoutMs, handshakeTimeoutMs } = this.settings;
-    const readBuffer = new ReadBuffer();
-    let reader: FrameReader | undefined;
-    const onread = {
-      buffer: () => readBuffer.next(reader),
-      callback: (bytes: number) => {
-        peer.receive(readBuffer.take(bytes, reader));
-        return true;
-      },
-    };
-    const socket = connect({ ...where, onread });
-    this.socket = socket;
+    const peer = new ZmtpPeer((onread) => connect({ ...where, onread }), 'DEALER', this, this.step, this.settings);
+    const { socket } = peer;
+    this.peer = peer;
     socket.once('error', ({ code, message }: NodeJS.ErrnoException) => {
       this.trouble = code ?? message;
     });
-    const peer = new ZmtpPeer(socket, 'DEALER', this, this.step, this.settings);
-    this.peer = peer;
-    reader = peer.reader;
     this.limit(peer, connectTimeoutMs, NO_CONNECTION);
     socket.once('connect', () => {
       if (this.peer === peer) this.limit(peer, handshakeTimeoutMs, UNANSWERED);

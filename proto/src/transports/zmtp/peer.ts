@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import type { Socket } from 'node:net';
+import type { OnReadOpts, Socket } from 'node:net';
 import { guarded, receiverFailed } from '../guarded.js';
 import type { Settings } from '../settings.js';
 import type { SocketStep } from '../step.js';
@@ -17,6 +17,7 @@ import {
   type SocketType,
   timeToLive,
 } from './handshake.js';
+import { ReadBuffer } from './read-buffer.js';
 import { TimeToLive } from './time-to-live.js';
 
 /** Callbacks for the events of a `ZmtpPeer`. */
@@ -73,20 +74,31 @@ export class ZmtpPeer implements FrameOwner {
   private rest: Buffer | undefined = undefined;
   private restTimer: NodeJS.Timeout | undefined = undefined;
   private readonly life = new TimeToLive(() => this.refuse('the peer sent nothing within the TTL of its PING'));
-  readonly reader: FrameReader;
+  readonly socket: Socket;
+  private readonly reader: FrameReader;
   private readonly writer: FrameWriter;
   /** Time at which part of an incomplete frame last arrived, in milliseconds. */
   private partAt = Number.NEGATIVE_INFINITY;
   private readonly limit: UnreadLimit;
 
+  /** @param open Creates the socket, which must read into the buffers that it is given. */
   constructor(
-    private readonly socket: Socket,
+    open: (onread: OnReadOpts) => Socket,
     private readonly type: SocketType,
     private readonly owner: PeerOwner,
     private readonly step: SocketStep,
     private readonly settings: Settings,
   ) {
     this.reader = new FrameReader(this, settings.maxBatchBytes);
+    const buffers = new ReadBuffer();
+    const socket = open({
+      buffer: () => buffers.next(this.reader),
+      callback: (bytes) => {
+        this.receive(buffers.take(bytes, this.reader));
+        return true;
+      },
+    });
+    this.socket = socket;
     this.writer = new FrameWriter(socket);
     this.limit = new UnreadLimit(settings);
     socket.on('data', (chunk: Buffer) => this.receive(chunk));
@@ -198,7 +210,7 @@ export class ZmtpPeer implements FrameOwner {
   }
 
   /** Processes a chunk read from the socket. */
-  receive(chunk: Buffer): void {
+  private receive(chunk: Buffer): void {
     if (this.done) return;
     this.life.received = true;
     if (this.overdue) {

@@ -8,6 +8,15 @@ const MAX_SLAB = 512 * 1024;
  * whole buffer in memory.
  */
 const MAX_COPIED = 16 * 1024;
+/** Number of consecutive small reads after which a socket gives up its own read buffer. */
+const QUIET_READS = 8;
+
+/**
+ * The read buffer of all sockets that receive little, so that 10,000 idle connections need no buffer each. Sharing is
+ * safe because Node.js reports each read before it starts the next, and the bytes are then copied.
+ */
+const shared = Buffer.allocUnsafeSlow(MIN_SLAB);
+const NOTHING = Buffer.alloc(0);
 
 /** The frame decoder's state for an incomplete message. */
 interface ReadProgress {
@@ -23,8 +32,9 @@ interface ReadProgress {
  */
 export class ReadBuffer {
   private size = MIN_SLAB;
-  private slab = Buffer.alloc(0);
+  private slab = NOTHING;
   private used = 0;
+  private smallReads = QUIET_READS;
 
   /**
    * Returns the buffer for the next read.
@@ -33,6 +43,12 @@ export class ReadBuffer {
   next(reader?: ReadProgress): Uint8Array {
     const { size } = this;
     const unfinished = reader?.unfinished;
+    if (this.smallReads >= QUIET_READS) {
+      this.slab = NOTHING;
+      this.used = 0;
+      this.size = MIN_SLAB;
+      return shared;
+    }
     const left = this.slab.length - this.used;
     const wanted = unfinished?.missing ?? size / 4;
     if (wanted > left) {
@@ -54,9 +70,11 @@ export class ReadBuffer {
   /** Returns the bytes of the last read. They are never overwritten afterwards. */
   take(bytes: number, reader?: ReadProgress): Buffer {
     const { slab, used } = this;
-    if (bytes <= MAX_COPIED && reader?.unfinished === undefined) {
+    const isSmall = bytes <= MAX_COPIED && reader?.unfinished === undefined;
+    this.smallReads = isSmall ? Math.min(QUIET_READS, this.smallReads + 1) : 0;
+    if (isSmall || slab === NOTHING) {
       const copy = Buffer.allocUnsafeSlow(bytes);
-      slab.copy(copy, 0, used, used + bytes);
+      (slab === NOTHING ? shared : slab).copy(copy, 0, used, used + bytes);
       return copy;
     }
     this.used += bytes;

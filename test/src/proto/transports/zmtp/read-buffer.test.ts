@@ -42,11 +42,26 @@ test('copies small reads to exactly sized buffers, and grows the slab up to a li
     sizes.push(place.length / 1024);
     readBuffer.take(place.length);
   }
-  assert.deepEqual(sizes, [64, 128, 256, 512, 512, 512, 512]);
+  assert.deepEqual(sizes, [64, 64, 128, 256, 512, 512, 512]);
+});
+
+test('sockets that receive little share one read buffer, also after a burst', () => {
+  const [idle, busy] = [new ReadBuffer(), new ReadBuffer()];
+  const shared = idle.next();
+  assert.equal(busy.next(), shared);
+  shared.fill(1);
+  const burst = busy.take(shared.length);
+  shared.fill(2);
+  assert.ok(burst.every((byte) => byte === 1));
+  for (let read = 0; read < 8; read++) {
+    assert.notEqual(busy.next().buffer, shared.buffer);
+    busy.take(100);
+  }
+  assert.equal(busy.next(), shared);
 });
 
 /**
- * Reads a stream as an outgoing link does. `parts` gives each read's size in thousandths of the available buffer space.
+ * Reads a stream as a connection does. `parts` gives each read's size in thousandths of the available buffer space.
  */
 function readAll(
   stream: Buffer,
