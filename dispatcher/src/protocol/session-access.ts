@@ -2,6 +2,7 @@ import type { Principal } from '../access/access.js';
 import type { PrincipalHolder } from '../access/live-principals.js';
 import type { AccessRole } from '../access/role.js';
 import type { Peer } from '../peers/peer.js';
+import { endOne } from '../streams/announcements.js';
 import { StreamMember } from '../streams/member.js';
 
 /** Applies changed permissions to an open session. */
@@ -34,7 +35,7 @@ export class SessionAccess implements PrincipalHolder {
     peer.core.bulkTasks.each(gone.values(), (member) => {
       if (member.left || peer.session.state !== 'open') return;
       const { code, message } = peer.forbidden('subscribe', member.code);
-      member.lane.stream.endFor(member, { code, message });
+      endOne(member, { code, message });
     });
   }
 

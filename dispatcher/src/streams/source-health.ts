@@ -172,3 +172,11 @@ export class SourceHealth implements TimerOwner {
     this.stop(this.retryTimer);
   }
 }
+
+/** Whether the service option `retry` applies after an upstream subscription has ended and has left the stream. */
+export function mayRetry({ service, served }: Stream, { provider }: Upstream, { retryable }: Ending): boolean {
+  const { core, definition, placement, sendHandler } = service;
+  // In a cluster, only the stream's owner node retries.
+  if (retryable !== true || definition.retry === undefined || placement?.isRemote(provider)) return false;
+  return !core.stopping && (!served || sendHandler.joins === true);
+}

@@ -1,27 +1,21 @@
-import { OFFSET, payload, readU32, singleMessage, Timer, type TimerOwner, Type, writeU53 } from '@trunkline/proto';
+import { OFFSET, type payload, readU32, type TimerOwner, writeU53 } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 import type { Provider } from '../providers/provider.js';
 import { type Ending, Upstream, type UpstreamOwner } from '../providers/upstream.js';
+import { announceGap, announceStatus, endAll } from './announcements.js';
 import { createHistory, type History } from './history.js';
 import { BROADCAST, Lane, type LaneOptions, laneKey, type SpecialLane } from './lane.js';
+import { holdTime, Linger, lingerTime } from './linger.js';
 import type { StreamMember } from './member.js';
 import { type Missing, missingOf } from './notices.js';
 import { OutdatedKeys } from './outdated-keys.js';
 import type { StreamClusterState } from './placement.js';
 import type { Service } from './services.js';
 import { sendSnapshot } from './snapshot.js';
-import { SourceHealth } from './source-health.js';
+import { mayRetry, SourceHealth } from './source-health.js';
 import { SpecialLanes } from './special-lanes.js';
 
 export type StreamStatus = 'pending' | 'live' | 'stale';
-
-/**
- * How long a stream stays open after the session of another cluster node has ended, in ms. The node, or its clients on
- * other nodes, can then resume without a new subscription at the provider.
- */
-const NODE_LINGER = 10_000;
-/** How long a stream with a ring stays open after the session of a relay was lost, so that the relay can resume, in ms. */
-const RELAY_LINGER = 60_000;
 
 /** Rarely used stream state, allocated lazily to keep typical streams small. */
 class StreamExtras {
@@ -30,9 +24,7 @@ class StreamExtras {
   /** True while the stream is recorded, which keeps it open without subscribers. */
   pinned = false;
   special: SpecialLanes | undefined = undefined;
-  lingerTimer: Timer | undefined = undefined;
-  /** Time until which the stream stays open for subscribers that have left and may reconnect, in ms. */
-  heldUntil = 0;
+  linger: Linger | undefined = undefined;
   outdatedKeys: OutdatedKeys | undefined = undefined;
   /**
    * The stream's response count when STATUS was last sent, used to avoid sending the same STATUS twice. Reset to -1
@@ -169,7 +161,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
   join(member: StreamMember): void {
     member.lane.add(member);
     this.count(member, 1);
-    if (this.extras?.lingerTimer?.active) this.core.context.timers.stop(this.extras.lingerTimer);
+    this.extras?.linger?.stop();
   }
 
   /** Updates the subscriber counts. Returns true if the subscriber is another cluster node rather than a client. */
@@ -198,33 +190,19 @@ export class Stream implements TimerOwner, UpstreamOwner {
    * time.
    */
   left(member: StreamMember): void {
-    const remote = this.count(member, -1);
-    const { definition, placement } = this.service;
-    const { session, isDownstream, isLost } = member.peer;
-    const { http } = session.link;
-    if (http !== undefined) this.hold(http.linger);
-    if (isDownstream && isLost && definition.keep.mode === 'ring') this.hold(RELAY_LINGER);
-    // Another node cancels only after the stream has lingered there, so only local subscribers add the linger time.
-    if (placement !== undefined && !remote && this.members > 0) this.hold(definition.linger);
+    const isNode = this.count(member, -1);
+    const hold = holdTime(this, member, isNode);
+    if (hold > 0) this.ensureLinger().hold(hold);
     if (this.members > 0 || this.pinned) return;
-    const afterNode = member.left || !this.served ? 0 : Math.max(definition.linger, NODE_LINGER);
-    const linger = Math.max(remote ? afterNode : definition.linger, this.heldFor);
-    if (linger === 0 || this.status === 'pending') {
-      this.close();
-    } else {
-      const extras = this.ensureExtras();
-      extras.lingerTimer ??= new Timer(this);
-      this.core.context.timers.start(extras.lingerTimer, linger);
-    }
+    const linger = Math.max(lingerTime(this, member, isNode), this.extras?.linger?.heldFor ?? 0);
+    if (linger === 0 || this.status === 'pending') this.close();
+    else this.ensureLinger().start(linger);
   }
 
-  private hold(ms: number): void {
-    if (ms > this.heldFor) this.ensureExtras().heldUntil = this.core.now() + ms;
-  }
-
-  private get heldFor(): number {
-    const until = this.extras?.heldUntil ?? 0;
-    return until === 0 ? 0 : Math.max(0, Math.floor(until - this.core.now()));
+  private ensureLinger(): Linger {
+    const extras = this.ensureExtras();
+    extras.linger ??= new Linger(this);
+    return extras.linger;
   }
 
   private closeLane(lane: Lane): void {
@@ -239,7 +217,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
    */
   onTimer(): void {
     this.core.bulkTasks.after(() => {
-      if (this.members === 0 && !this.pinned && !this.extras!.lingerTimer!.active) this.close();
+      if (this.members === 0 && !this.pinned && !this.extras!.linger!.active) this.close();
     });
   }
 
@@ -416,18 +394,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   private sendStatus(reason: string): void {
     if (this.extras !== undefined) this.extras.statusAt = this.messagesIn;
-    const bytes = payload.status.encode({ state: this.status, reason });
-    const marked = this.isSourceStale ? payload.status.encode({ state: this.status, reason, source: true }) : undefined;
-    for (const lane of this.allLanes()) {
-      lane.flush();
-      const { code, generation, sequence } = this;
-      const header = { type: Type.STATUS, code, line: lane.line, generation, sequence };
-      const message = singleMessage(header, bytes);
-      const extended = marked && singleMessage(header, marked);
-      for (const member of lane.members) {
-        if (member.answered) member.sendControl(extended !== undefined && member.takesSource ? extended : message);
-      }
-    }
+    announceStatus(this, reason);
   }
 
   /** Handles a provider that disconnected or withdrew the code. The stream fails over or waits for another provider. */
@@ -446,20 +413,13 @@ export class Stream implements TimerOwner, UpstreamOwner {
    */
   upstreamEnded(upstream: Upstream, ending: Ending, final = false): void {
     this.leaveUpstream(upstream, false);
-    const retry = !final && this.mayRetry(upstream, ending) ? this.ensureSource().scheduleRetry(ending) : undefined;
+    const retry = !final && mayRetry(this, upstream, ending) ? this.ensureSource().scheduleRetry(ending) : undefined;
     if (final || (this.upstream === undefined && retry === undefined)) {
       this.service.answers?.complete(this, ending);
       this.end(ending);
     } else if (retry === undefined || this.hasLiveUpstream) this.reviewSource();
     // While another provider has yet to answer, a pending stream keeps waiting for that provider.
     else if (this.upstream === undefined || this.status !== 'pending') this.sourceStale(retry);
-  }
-
-  private mayRetry({ provider }: Upstream, { retryable }: Ending): boolean {
-    const { definition, placement, sendHandler } = this.service;
-    // In a cluster, only the stream's owner node retries.
-    if (retryable !== true || definition.retry === undefined || placement?.isRemote(provider)) return false;
-    return !this.core.stopping && (this.upstream === undefined || sendHandler.joins === true);
   }
 
   // ---- The source behind the providers ----
@@ -564,18 +524,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /** Sends GAP to all subscribers. */
   reportGap(missed: Omit<payload.Gap, 'request'>): void {
-    const { code } = this;
-    for (const lane of this.allLanes()) {
-      lane.flush();
-      // For subscribers with a filter, report the count as unknown (0), because the lost responses might not have
-      // matched.
-      const gap = { ...missed, count: lane.consecutive ? missed.count : 0 };
-      const message = singleMessage({ type: Type.GAP, code, line: lane.line }, payload.gap.encode(gap));
-      for (const member of lane.members) {
-        if (member.counter?.disconnected) member.counter.count++;
-        else if (member.answered) member.sendControl(message);
-      }
-    }
+    announceGap(this, missed);
   }
 
   /**
@@ -593,41 +542,16 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /** Ends the stream and notifies all its subscribers (protocol rules 2 and 10). */
   end(ending: Ending): void {
-    for (const lane of [...this.allLanes()]) {
-      lane.flush();
-      const message = this.endMessage(lane, ending, false);
-      const extended = ending.retryable ? this.endMessage(lane, ending, true) : undefined;
-      for (const member of [...lane.members]) {
-        this.remove(member, ending, extended !== undefined && member.takesSource ? extended : message);
-      }
-    }
+    endAll(this, ending);
     // Close the stream now. Otherwise it would stay open without subscribers for the `linger` time.
     this.close();
-  }
-
-  /** Ends the stream for one subscriber. */
-  endFor(member: StreamMember, ending: Ending): void {
-    member.lane.flush();
-    this.remove(member, ending, this.endMessage(member.lane, ending, ending.retryable === true && member.takesSource));
-  }
-
-  private endMessage({ line }: Lane, { code: reason, message, exit }: Ending, retryable: boolean): Uint8Array {
-    const { code, generation, sequence } = this;
-    const bytes = payload.end.encode({ code: reason, message, exit, ...(retryable && { retryable }) });
-    return singleMessage({ type: Type.END, code, line, generation, sequence }, bytes);
-  }
-
-  private remove(member: StreamMember, ending: Ending, message: Uint8Array): void {
-    member.peer.refusePending(member, ending);
-    if (member.answered) member.sendControl(message);
-    member.peer.detach(member);
   }
 
   /** Closes the stream and its upstream subscriptions, and frees the stream's ID for reuse (protocol rule 12). */
   close(): void {
     if (this.core.lines.get(this.line) !== this) return;
     this.core.lines.release(this.line);
-    if (this.extras?.lingerTimer !== undefined) this.core.context.timers.stop(this.extras.lingerTimer);
+    this.extras?.linger?.stop();
     this.extras?.outdatedKeys?.stop();
     this.history?.report(this.core.memory.retained, 0);
     this.extras?.special?.close();

@@ -1,4 +1,5 @@
 import type { Ending } from '../../providers/upstream.js';
+import { endOne } from '../../streams/announcements.js';
 import type { Placement } from '../../streams/placement.js';
 import type { Stream } from '../../streams/stream.js';
 import { clustered } from './clustered-stream.js';
@@ -28,7 +29,7 @@ export function followOwner(stream: Stream, placement: Placement): void {
   }
   // If this node no longer owns the stream, end the subscriptions of other nodes. They must subscribe at the new owner
   // directly, because a request is never forwarded twice.
-  if (!isHere) for (const node of clustered(stream).nodes) stream.endFor(node, NOT_OWNER);
+  if (!isHere) for (const node of clustered(stream).nodes) endOne(node, NOT_OWNER);
   if (!isHere && stream.members === 0 && !stream.pinned && !stream.served) stream.close();
   else if (!stream.served) stream.assign();
 }
