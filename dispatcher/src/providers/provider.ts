@@ -1,9 +1,8 @@
 import type { payload, Session } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 import type { ProviderView } from '../handlers/handlers.js';
-import type { Missing } from '../streams/notices.js';
 import { Pacer, Prober } from './pacer.js';
-import type { Ending, Upstream } from './upstream.js';
+import type { Ending, Missing, Upstream } from './upstream.js';
 import { UpstreamList } from './upstream-list.js';
 
 /** Maximum length of a text in the figures of a source, in characters. */

@@ -16,6 +16,9 @@ import type { Provider } from './provider.js';
 
 export type UpstreamState = 'queued' | 'requested' | 'waiting' | 'live' | 'stale' | 'closed';
 
+/** The NOTICE code that explains why a stream's requests are pending. Empty if there is nothing to report. */
+export type Missing = '' | 'NOT_PROVIDED' | 'TIMEOUT';
+
 /** The reason why a stream ends, as sent to its subscribers. */
 export interface Ending {
   readonly code: ErrorCode;

@@ -1,6 +1,6 @@
 import { type ErrorCode, Fifo, payload, type Session, Timer, type TimerOwner, Type } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
-import type { Upstream } from '../providers/upstream.js';
+import type { Missing, Upstream } from '../providers/upstream.js';
 import type { StreamMember } from './member.js';
 import type { Stream } from './stream.js';
 
@@ -13,9 +13,6 @@ const PERIOD = 400;
 const MAX_STREAMS_PER_TURN = 5000;
 /** Maximum length of the `ranges` array in one NOTICE. Each range of request IDs takes two numbers. */
 const MAX_NUMBERS = 2048;
-
-/** The NOTICE code that explains why a stream's requests are pending. Empty if there is nothing to report. */
-export type Missing = '' | 'NOT_PROVIDED' | 'TIMEOUT';
 
 /** One session's pending request IDs by service code, as pairs of first and last ID. */
 type WaitingRequests = Map<number, number[]>;

@@ -1,13 +1,13 @@
 import { OFFSET, type payload, readU32, type TimerOwner, writeU53 } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 import type { Provider } from '../providers/provider.js';
-import { type Ending, Upstream, type UpstreamOwner } from '../providers/upstream.js';
+import { type Ending, type Missing, Upstream, type UpstreamOwner } from '../providers/upstream.js';
 import { announceGap, announceStatus, endAll } from './announcements.js';
 import { createHistory, type History } from './history.js';
 import { BROADCAST, Lane, type LaneOptions, laneKey, type SpecialLane } from './lane.js';
 import { holdTime, Linger, lingerTime } from './linger.js';
 import type { StreamMember } from './member.js';
-import { type Missing, missingOf } from './notices.js';
+import { missingOf } from './notices.js';
 import { OutdatedKeys } from './outdated-keys.js';
 import type { StreamClusterState } from './placement.js';
 import type { Service } from './services.js';

@@ -1,6 +1,5 @@
 import { keyBytes, payload } from '@trunkline/proto';
-import type { Upstream } from '../../providers/upstream.js';
-import type { Missing } from '../../streams/notices.js';
+import type { Missing, Upstream } from '../../providers/upstream.js';
 import { Stream } from '../../streams/stream.js';
 
 const NO_EPOCH = new Uint8Array(0);

@@ -14,8 +14,7 @@ import {
 import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import type { RelayPort } from '../../providers/provider.js';
-import type { Ending, Upstream } from '../../providers/upstream.js';
-import type { Missing } from '../../streams/notices.js';
+import type { Ending, Missing, Upstream } from '../../providers/upstream.js';
 import { Stream } from '../../streams/stream.js';
 import type { ProviderMessages } from '../provider-messages.js';
 import { RelayRequest } from './relay-request.js';
