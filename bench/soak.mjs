@@ -1,14 +1,16 @@
+import { readFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { residentBytes } from './lib/machine.mjs';
 import { ProcessGroup } from './lib/process-group.mjs';
-import { runCleanly } from './lib/processes.mjs';
+import { freePort, runCleanly, Worker } from './lib/processes.mjs';
 import { amount } from './lib/report.mjs';
 import { median } from './lib/rounds.mjs';
+import system from './queue-systems/trunkline.mjs';
 
 const CHANNEL = 1;
+const QUEUE = 4;
 const SIZE = 100;
-const RECEIVERS = 2;
 /** Number of subscriptions on each short-lived connection. */
 const CHURN_SUBSCRIPTIONS = 50;
 const MAX_GROWTH = 0.05;
@@ -16,8 +18,9 @@ const SAMPLE_MS = 1000;
 const WARM_MS = 30_000;
 
 const usage = `npm run soak -- --minutes N
-  Sends at full speed with subscriber churn, after a warm-up of 30 s. Prints the median resident memory of every
-  process for each minute. Exits with 1 if the last minute differs from the first by more than 5 %.`;
+  Runs steady and short-lived clients on the TCP, WebSocket, HTTP and AMQP listeners, with two built-in sources. After
+  a warm-up of 30 s, prints the traffic and the median resident memory of every process for each minute. Exits with 1
+  if a kind of traffic stops, or if the memory in the last minute differs from the first by more than 5 %.`;
 
 function readMinutes() {
   const { values } = parseArgs({ options: { minutes: { type: 'string' }, help: { type: 'boolean' } } });
@@ -32,36 +35,79 @@ async function main() {
     console.error(`${usage}\n  N is an integer of at least 2 (default: 10).`);
     return 2;
   }
-  return ProcessGroup.with('trunkline', async (processes) => {
-    const args = { system: 'trunkline', url: processes.url, channels: [CHANNEL], stamps: false };
-    const sender = processes.worker('sender');
-    const receivers = Array.from({ length: RECEIVERS }, () => processes.worker('receiver'));
-    const churn = processes.worker('churn');
-    await Promise.all([sender, ...receivers].map((worker) => worker.call('open', args)));
-    await sender.call('ready');
-    await sender.call('flood', { size: SIZE });
-    await churn.call('startChurn', { url: processes.url, code: CHANNEL, count: CHURN_SUBSCRIPTIONS });
-    const pids = {
-      daemon: processes.server.pid,
-      provider: sender.pid,
-      ...Object.fromEntries(receivers.map((worker, index) => [`subscriber ${index + 1}`, worker.pid])),
-      churn: churn.pid,
-    };
-    await pause(WARM_MS);
-    const perMinute = [];
-    for (let minute = 1; minute <= minutes; minute++) {
-      const before = await churn.call('subscriptionCount');
-      const windows = receivers.map((worker) => worker.call('measure', { ms: 59_000 }));
-      perMinute.push(await sampleMinute(pids));
-      const rate = (await Promise.all(windows)).reduce((total, window) => total + window.rate, 0);
-      const churned = (await churn.call('subscriptionCount')) - before;
-      const sizes = Object.entries(perMinute.at(-1)).map(([name, bytes]) => `${name} ${mebibytes(bytes)}`);
-      console.log(
-        `minute ${minute}: ${amount(rate, '/s')} deliveries/s, ${churned} short-lived subscriptions, MiB: ${sizes.join(' · ')}`,
-      );
-    }
-    return verdict(perMinute[0], perMinute.at(-1));
-  });
+  const [ws, http, amqp] = (await Promise.all([freePort(), freePort(), freePort()])).map((port) => `127.0.0.1:${port}`);
+  const mocks = new Worker('mock-sources');
+  const tcp = await freePort();
+  const listen = [`tcp://127.0.0.1:${tcp}`, `ws://${ws}`];
+  const settings = { listen, http, amqp: { address: amqp }, ...servicesFor(await mocks.call('listen')) };
+  const processes = new ProcessGroup(system, await system.start(settings, tcp));
+  try {
+    return await soak(processes, minutes, { ws: listen[1], http: `http://${http}`, amqp: `amqp://${amqp}` });
+  } finally {
+    await processes.close();
+    await mocks.stop();
+  }
+}
+
+/** @param mocks HOST:PORT of the mock sources. */
+function servicesFor(mocks) {
+  const params = { properties: { id: { type: 'integer' } }, required: ['id'] };
+  const topics = { topic: '{id}', subscribe: { add: '{$topics}' }, unsubscribe: { remove: '{$topics}' } };
+  return {
+    sources: {
+      api: { http: `http://${mocks}`, budget: '1000/1s', grace: '1s' },
+      feed: { websocket: `ws://${mocks}`, sendEvery: '50ms', grace: '1s' },
+    },
+    services: [
+      { code: CHANNEL, overflow: ['block', 'dropOldest'] },
+      { code: 2, name: 'api', params, source: { name: 'api', path: '/items/{id}', every: '2s' } },
+      { code: 3, name: 'feed', params, source: { name: 'feed', ...topics, messages: { topic: '/topic' } } },
+      { code: QUEUE, kind: 'queue' },
+    ],
+  };
+}
+
+async function soak(processes, minutes, { ws, http, amqp }) {
+  const { url, server } = processes;
+  const args = { system: 'trunkline', url, channels: [CHANNEL], stamps: false };
+  const sender = processes.worker('sender');
+  await sender.call('open', args);
+  const pids = { daemon: server.pid, provider: sender.pid };
+  const counters = {};
+  for (const [name, address] of Object.entries({ TCP: url, WebSocket: ws })) {
+    const [receiver, churn] = [processes.worker('receiver'), processes.worker('churn')];
+    await receiver.call('open', { ...args, url: address });
+    await churn.call('startChurn', { url: address, code: CHANNEL, count: CHURN_SUBSCRIPTIONS });
+    Object.assign(pids, { [`${name} subscriber`]: receiver.pid, [`${name} churn`]: churn.pid });
+    counters[`${name} deliveries`] = () => receiver.call('count');
+    counters[`${name} subscriptions`] = () => churn.call('subscriptionCount');
+  }
+  await sender.call('ready');
+  await sender.call('flood', { size: SIZE });
+  // The memory of this process is not judged, because it mostly runs third-party clients.
+  const mixed = processes.worker('mixed-traffic');
+  for (const start of ['startHttp', 'startQueue', 'startAmqp'])
+    await mixed.call(start, { url, http, amqp, code: QUEUE });
+  pids.sources = Number(readFileSync(`/proc/${server.pid}/task/${server.pid}/children`, 'utf8'));
+  const totals = async () => {
+    const counts = await mixed.call('totals');
+    for (const [kind, read] of Object.entries(counters)) counts[kind] = await read();
+    return counts;
+  };
+
+  await pause(WARM_MS);
+  const perMinute = [];
+  for (let minute = 1; minute <= minutes; minute++) {
+    const before = await totals();
+    perMinute.push(await sampleMinute(pids));
+    const traffic = Object.entries(await totals()).map(([kind, count]) => [kind, count - before[kind]]);
+    const sizes = Object.entries(perMinute.at(-1)).map(([name, bytes]) => `${name} ${mebibytes(bytes)}`);
+    console.log(`minute ${minute}: MiB: ${sizes.join(' · ')}`);
+    console.log(`    ${traffic.map(([kind, count]) => `${amount(count)} ${kind}`).join(' · ')}`);
+    const [stalled] = traffic.find(([, count]) => count === 0) ?? [];
+    if (stalled !== undefined) throw new Error(`there were no ${stalled} for a minute`);
+  }
+  return verdict(perMinute[0], perMinute.at(-1));
 }
 
 async function sampleMinute(pids) {

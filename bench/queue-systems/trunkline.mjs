@@ -13,9 +13,12 @@ export default {
   client: '@trunkline/publisher',
   version: live.version,
 
-  /** @param more Additional fields for the dispatcher configuration. */
-  async start(more = {}) {
-    const port = await freePort();
+  /**
+   * @param more Additional fields for the dispatcher configuration.
+   * @param tcpPort Port of the TCP listener. The default is a free port.
+   */
+  async start(more = {}, tcpPort = undefined) {
+    const port = tcpPort ?? (await freePort());
     const directory = mkdtempSync(join(scratch(), 'trunkline-'));
     const file = join(directory, 'config.json');
     const config = {
