@@ -382,7 +382,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
     const { source } = this;
     if (source !== undefined) source.isCause = bySource;
     this.reason = reason;
-    if (this.status === status) return;
+    // A timer can still refer to a closed stream, which has already left the totals.
+    if (this.status === status || this.core.lines.get(this.line) !== this) return;
     const { totals } = this.service;
     if (status === 'stale') totals.becameStale++;
     const now = this.core.roughNow();

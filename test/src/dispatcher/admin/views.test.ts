@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { markStaleIfUnserved } from '../../../../dispatcher/dist/cluster/streams/owner-change.js';
 import { configure, MemoryDispatcher, noHandlers, nothing } from '../../support/memory-dispatcher.js';
 import { type Answer, acceptAll, ask, type Row } from './operator.js';
 
@@ -152,6 +153,17 @@ test('the counts of streams and upstream subscriptions per state stay correct th
   peer.session.close();
   await made.settle();
   check();
+});
+
+test('a stream that closes while it changes owner is not counted as stale afterwards', async () => {
+  const made = await MemoryDispatcher.start([{ code: CODE }]);
+  const provider = await made.provider(CODE);
+  (await made.peer()).request(CODE, 1);
+  await acceptAll(made, provider);
+  const [stream] = made.dispatcher.registry.allStreams();
+  stream!.close();
+  markStaleIfUnserved(stream!);
+  assert.deepEqual(stream!.service.totals.streams, { pending: 0, live: 0, stale: 0 });
 });
 
 test('the sharing view identifies the params field that prevents sharing, and the possible saving', async () => {
