@@ -35,7 +35,7 @@ const increments: Partial<Record<Unit, number[]>> = {
   bytes: powers(1024, [1, 2, 5, 10, 20, 50, 100, 200, 500]),
   ms: [
     ...powers(10, [1, 2, 5]).slice(0, -1),
-    ...[2, 5, 10, 30, 60, 360, 1440, 14_400].map((minutes) => minutes * 60_000),
+    ...[1, 2, 5, 10, 30, 60, 360, 1440, 14_400].map((minutes) => minutes * 60_000),
   ],
   count: [...powers(10, [1, 2, 5]), ...powers(10, [1e5, 2e5, 5e5])],
 };
