@@ -15,11 +15,12 @@ const SIZE = 100;
 const CHURN_SUBSCRIPTIONS = 50;
 const MAX_GROWTH = 0.05;
 const SAMPLE_MS = 1000;
-const WARM_MS = 30_000;
+/** V8 enlarges the young generation of the churning clients during their first two minutes. */
+const WARM_MS = 120_000;
 
 const usage = `npm run soak -- --minutes N
   Runs steady and short-lived clients on the TCP, WebSocket, HTTP and AMQP listeners, with two built-in sources. After
-  a warm-up of 30 s, prints the traffic and the median resident memory of every process for each minute. Exits with 1
+  a warm-up of 2 min, prints the traffic and the median resident memory of every process for each minute. Exits with 1
   if a kind of traffic stops, or if the memory in the last minute differs from the first by more than 5 %.`;
 
 function readMinutes() {
