@@ -234,6 +234,8 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
       context: options.cluster === undefined ? context : { ...context, isNode: true },
       events: this.events,
       maxSessions: configuration.session.maxSessions,
+      // Refusing another node would cut its clients off from this node's streams and queues.
+      isExempt: (hello) => this.clustering.authenticate(hello) !== undefined,
       authenticate: (hello, link) =>
         this.clustering.authenticate(hello) ?? admit(this.authenticator, this.core.limits, hello, link),
       onFull: (link, message) => void this.core.limits.exceeded('sessions', unauthenticatedSubject(link), message),

@@ -13,6 +13,8 @@ export interface SessionHostOptions {
   readonly context: SessionContext;
   readonly events: SessionEvents;
   readonly maxSessions: number;
+  /** Whether a peer may open a session although `maxSessions` is reached. */
+  readonly isExempt?: (hello: payload.Hello) => boolean;
   /** Called when a HELLO is rejected because `maxSessions` is reached. */
   readonly onFull?: (link: Link, message: string) => void;
   /**
@@ -208,7 +210,8 @@ export class SessionHost implements LinkEvents, TimerOwner {
   private refusal(hello: payload.Hello): TrunklineError | undefined {
     if (this.stopping) return new TrunklineError('SHUTTING_DOWN', undefined, { retryable: true });
     if (hello.heartbeatMs === 0) return new TrunklineError('REQUEST_INVALID', 'heartbeat_ms must not be 0');
-    if (this.sessions.size + this.authenticating.size >= this.options.maxSessions) {
+    const isFull = this.sessions.size + this.authenticating.size >= this.options.maxSessions;
+    if (isFull && !this.options.isExempt?.(hello)) {
       return new TrunklineError('LIMIT_EXCEEDED', `the limit of ${this.options.maxSessions} sessions is reached`, {
         retryable: true,
       });

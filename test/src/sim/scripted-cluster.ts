@@ -35,13 +35,14 @@ export class ScriptedCluster {
     this.log = new LeaseLog(this.world, 5);
   }
 
-  private configuration(node: string, services: object[]) {
+  private configuration(node: string, services: object[], settings: object = {}) {
     const cluster = { name: 'test', node, nats: ['nats://127.0.0.1:4222'], home: 'a' };
     const more = { listen: [addressOf(node)], ...(!this.isStandalone && { cluster }) };
-    return configure(services, more);
+    return configure(services, { ...more, ...settings });
   }
 
-  start(node: string): Promise<void> {
+  /** @param settings Further keys of this node's configuration. */
+  start(node: string, settings: object = {}): Promise<void> {
     const process = new SimProcess(this.world, node, limits);
     const members = this.log.members(node, process);
     const times = { lease: 6000, grace: 1000, alone: 'stop' } as const;
@@ -49,7 +50,7 @@ export class ScriptedCluster {
     const dispatcher = new Dispatcher({
       context: process.context,
       transport: this.network.transport(process),
-      configuration: this.configuration(node, this.services),
+      configuration: this.configuration(node, this.services, settings),
       handlers: noHandlers,
       log: silentLog,
       ...(!this.isStandalone && { joinCluster, cluster }),
