@@ -88,14 +88,14 @@ const nextMessage = async (child) => (await once(child, 'message'))[0];
 
 /** Traces the page while the script `act` runs, and prints the number and maximum duration of long tasks. */
 async function watch(browser, page, what, seconds, act = '') {
-  const events = await browser.trace(['toplevel', '__metadata'], async () => {
-    await page.run(`{ ${act}; 0 }`);
+  const events = await browser.trace(['toplevel', 'blink.user_timing'], async () => {
+    await page.run(`{ performance.mark('console'); ${act}; 0 }`);
     await pause(seconds * 1000);
     await page.run('clearInterval(globalThis.acting)');
   });
-  const threads = events.filter(({ name, args }) => name === 'thread_name' && args.name === 'CrRendererMain');
-  const ids = new Set(threads.map(({ pid, tid }) => `${pid} ${tid}`));
-  const tasks = events.filter(({ name, pid, tid }) => name.endsWith('RunTask') && ids.has(`${pid} ${tid}`));
+  // The mark identifies the console's main thread. The trace also covers the renderers of the browser's own pages.
+  const main = events.find(({ name }) => name === 'console');
+  const tasks = events.filter(({ name, pid, tid }) => name.endsWith('RunTask') && pid === main.pid && tid === main.tid);
   const summaries = ['dur', 'tdur'].map((kind) => {
     const times = tasks.map((task) => (task[kind] ?? 0) / 1000);
     const long = times.filter((ms) => ms > LONG).length;
