@@ -16,16 +16,11 @@ const MAX_NEW = 8 * MiB;
 const MAX_YOUNG = 5.5 * MiB;
 /**
  * Thresholds for triggering a full garbage collection: the growth of long-lived external or heap memory, as a fraction
- * of the heap size. Minor collections cannot free that memory. The thresholds apply at once only to heaps up to
- * `SMALL_HEAP` bytes, because a full collection costs more on a larger heap.
+ * of the heap size. Minor collections cannot free that memory. The thresholds apply only to heaps up to `SMALL_HEAP`
+ * bytes, because a full collection costs more on a larger heap.
  */
 const MAX_OLD = { outside: 0.1, heap: 0.1 };
 const SMALL_HEAP = 24 * MiB;
-/**
- * Up to `GROWING_HEAP` bytes, the thresholds apply at most once in this many milliseconds. A dispatcher with every
- * listener has such a heap, and the garbage of short-lived clients would otherwise keep buffers alive for a minute.
- */
-const FULL_INTERVAL = 6000;
 /**
  * A heap up to this many bytes may grow by `GROWTH` percent between full garbage collections. V8's default limit is
  * about 1.5 times the heap size, including external memory. With full queues, that default causes eight full
@@ -71,8 +66,6 @@ const UNKNOWN: Memory = { outside: Number.POSITIVE_INFINITY, heap: Number.POSITI
 let leftNow = UNKNOWN;
 let leftAtFirst = UNKNOWN;
 let periodBegan = 0;
-/** Time at which the heap was last within the thresholds. */
-let settledAt = 0;
 
 let checks = 0;
 let rest: NodeJS.Timeout | undefined;
@@ -140,9 +133,7 @@ function checkMemory(): void {
   const now = performance.now();
   if (now - periodBegan < PERIOD) return;
   periodBegan = now;
-  const hasGrown = isMore(leftNow, leftAtFirst);
-  if (!hasGrown) settledAt = now;
-  if (hasGrown && leftNow.heap <= (now - settledAt < FULL_INTERVAL ? SMALL_HEAP : GROWING_HEAP)) {
+  if (leftNow.heap <= SMALL_HEAP && isMore(leftNow, leftAtFirst)) {
     collectNow();
     leftAtFirst = UNKNOWN;
   } else leftAtFirst = lesser(leftAtFirst, leftNow);
