@@ -67,6 +67,8 @@ export interface Link {
   partSilence?(): number;
   /** Number of bytes passed to `send` that the operating system has not accepted yet. */
   readonly unsent?: number;
+  /** True while the link refers to no batch that it was given, so that the sender may reuse their memory. */
+  readonly isDrained?: boolean;
   /**
    * Destroys the connection of an accepted link immediately and discards unsent data. Used when the peer has stopped
    * reading.

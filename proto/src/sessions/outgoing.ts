@@ -65,6 +65,11 @@ export class Outgoing {
     return at;
   }
 
+  /** Encodes the next messages over the sent ones, whose memory is still in the CPU cache. Nothing may refer to them. */
+  rewind(): void {
+    this.slabUsed = 0;
+  }
+
   /** The buffer in which the last `reserve` call allocated space. */
   get target(): Uint8Array {
     return this.slab;

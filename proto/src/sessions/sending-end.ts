@@ -49,7 +49,7 @@ export abstract class SendingEnd extends DeprecatedSession implements Flushable 
   /** Queues a control message, which needs no credit. */
   send(header: Header, bytes?: Uint8Array): void {
     if (this.state !== 'open') return;
-    this.flushIfFull();
+    this.prepare(bytes?.length ?? 0);
     this.outgoing.message(header, bytes);
     this.messagesOut++;
     this.touch();
@@ -58,7 +58,7 @@ export abstract class SendingEnd extends DeprecatedSession implements Flushable 
   /** Queues a control message whose payload is in a scratch buffer. */
   sendWritten(header: Header, { bytes, length }: payload.Written): void {
     if (this.state !== 'open') return;
-    this.flushIfFull();
+    this.prepare(length);
     this.outgoing.message(header, bytes, length);
     this.messagesOut++;
     this.touch();
@@ -96,7 +96,7 @@ export abstract class SendingEnd extends DeprecatedSession implements Flushable 
       this.exhausted = this.credit <= 0;
       return -1;
     }
-    this.flushIfFull();
+    this.prepare(length);
     const at = this.outgoing.reserve(length);
     this.spend(length, 1);
     return at;
@@ -132,9 +132,14 @@ export abstract class SendingEnd extends DeprecatedSession implements Flushable 
     return this.outstanding >= Math.min(CREDIT_STEP, this.initialCredit / 4);
   }
 
-  /** Flushes early when much data is buffered, so that the peer can work in parallel. */
-  private flushIfFull(): void {
-    if (this.outgoing.bytes >= MAX_WAITING) this.flush();
+  /**
+   * Prepares the send buffer for `length` more bytes. Flushes early when much data is buffered, so that the peer can
+   * work in parallel.
+   */
+  private prepare(length: number): void {
+    const { outgoing } = this;
+    if (outgoing.bytes + length > MAX_WAITING && outgoing.bytes > 0) this.flush();
+    if (outgoing.bytes === 0 && this.link.isDrained === true) outgoing.rewind();
   }
 
   private touch(): void {

@@ -141,11 +141,13 @@ export function compactEntries(entries: readonly OutboxEntry[], from: number, me
         bytes += entry.bytes;
       }
     }
+    // Entries under `block` are limited by their provider's window and leave soon, so copying them rarely pays.
+    const maxWaste = overflow === 'block' ? 4 : 2;
     const isOwn = count === 0 || buffer === NOTHING;
     if (!isOwn && slabs !== undefined && overflow === 'dropOldest' && !entries[first]!.isInSlab) {
       const slab = slabs.take(bytes);
       copyOut(entries, first, next, slab.bytes, slab);
-    } else if (!isOwn && bytes * 2 < Math.max(buffer.buffer.byteLength, RECEIVE_BLOCK)) {
+    } else if (!isOwn && bytes * maxWaste < Math.max(buffer.buffer.byteLength, RECEIVE_BLOCK)) {
       copyOut(entries, first, next, memory.allocate(bytes));
     }
     first = next;

@@ -10,7 +10,7 @@ const SHORT = 255;
  */
 const COPIED = 32 * 1024;
 /** Number of buffered bytes that triggers an immediate flush. */
-const MAX_GATHERED = 256 * 1024;
+const MAX_GATHERED = 192 * 1024;
 
 /**
  * Write buffer shared by all connections. Sharing is safe because nearly all writes complete synchronously. If a write
@@ -36,6 +36,11 @@ export class FrameWriter {
     this.batches.push(batch);
     this.bytes += batch.length + HEADER;
     if (this.bytes >= MAX_GATHERED) this.flush();
+  }
+
+  /** Whether the operating system has accepted every batch. */
+  get isDrained(): boolean {
+    return this.bytes === 0 && this.socket.writableLength === 0;
   }
 
   flush(): void {

@@ -33,6 +33,10 @@ export class ZmtpOutgoingLink extends SocketLink implements PeerOwner {
     return this.peer?.unsent ?? 0;
   }
 
+  get isDrained(): boolean {
+    return this.peer?.isDrained === true;
+  }
+
   partSilence(): number {
     return this.peer?.partSilence() ?? Number.POSITIVE_INFINITY;
   }

@@ -159,6 +159,10 @@ export class ZmtpPeer implements FrameOwner {
     return this.socket.destroyed ? 0 : this.socket.writableLength;
   }
 
+  get isDrained(): boolean {
+    return this.writer.isDrained;
+  }
+
   /** Whether the peer has left so much data unread that further replies would only use memory. */
   get unread(): boolean {
     return this.socket.writableLength > MAX_UNREAD;
