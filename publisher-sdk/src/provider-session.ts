@@ -17,7 +17,6 @@ import {
   TrunklineError,
   Type,
   type WaitingEvent,
-  writeHeader,
 } from '@trunkline/proto';
 import type { Registration } from './registrations.js';
 import { ProviderSubscription } from './subscription.js';
@@ -152,9 +151,8 @@ export class ProviderSession {
     header.line = about.line;
     header.generation = about.generation;
     header.metaLength = encoder.metaLength;
-    const { target } = session;
-    writeHeader(target, at, length, header);
-    encoder.write(target, at + HEADER_BYTES);
+    session.writeResponseHeader(at, length, header);
+    encoder.write(session.target, at + HEADER_BYTES);
     return true;
   }
 

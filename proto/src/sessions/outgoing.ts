@@ -26,6 +26,7 @@ export class Outgoing {
   private readonly starts: number[] = [];
   private readonly ends: number[] = [];
   private slab = NOTHING;
+  private slabView: DataView | undefined = undefined;
   private slabUsed = 0;
   private nextSlab = MIN_SLAB;
   /** Whether the current encoding buffer was allocated after the last flush. */
@@ -56,6 +57,7 @@ export class Outgoing {
       // The encoding buffer filled up between two flushes, so make the next buffer larger.
       if (this.fresh) this.nextSlab = Math.min(MAX_SLAB, this.nextSlab * 4);
       this.slab = this.allocate(Math.max(this.nextSlab, length));
+      this.slabView = undefined;
       this.slabUsed = 0;
       this.fresh = true;
     }
@@ -73,6 +75,12 @@ export class Outgoing {
   /** The buffer in which the last `reserve` call allocated space. */
   get target(): Uint8Array {
     return this.slab;
+  }
+
+  /** A DataView of `target`. */
+  get view(): DataView {
+    this.slabView ??= new DataView(this.slab.buffer, this.slab.byteOffset, this.slab.length);
+    return this.slabView;
   }
 
   /** @param size Length of the payload. Further bytes in the `payload` buffer are not sent. */
@@ -111,6 +119,7 @@ export class Outgoing {
    */
   rest(): void {
     this.slab = NOTHING;
+    this.slabView = undefined;
     this.slabUsed = 0;
     this.nextSlab = MIN_SLAB;
   }

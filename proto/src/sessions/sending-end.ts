@@ -1,6 +1,6 @@
 import { DeprecatedSession } from '../deprecated.js';
 import type { Link } from '../ports.js';
-import { type Header, isData, OFFSET, Type } from '../wire/header.js';
+import { type Header, isData, OFFSET, type ResponseHeader, Type, writeResponseHeader } from '../wire/header.js';
 import * as payload from '../wire/payload.js';
 import { singleMessage } from '../wire/single-message.js';
 import type { Flushable } from './flusher.js';
@@ -104,6 +104,14 @@ export abstract class SendingEnd extends DeprecatedSession implements Flushable 
 
   get target(): Uint8Array {
     return this.outgoing.target;
+  }
+
+  /**
+   * Writes the header of a provider's data message at an offset that `reserveData` has returned.
+   * @internal
+   */
+  writeResponseHeader(at: number, length: number, header: ResponseHeader): void {
+    writeResponseHeader(this.outgoing.view, at, length, header);
   }
 
   private spend(bytes: number, count: number): void {

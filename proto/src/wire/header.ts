@@ -199,6 +199,26 @@ export function writeHeader(bytes: Uint8Array, at: number, length: number, heade
 }
 
 /**
+ * The header of a provider's data message. Its sequence number is 0, because the dispatcher assigns it.
+ * @internal
+ */
+export type ResponseHeader = Required<Omit<Header, 'sequence'>>;
+
+/**
+ * Like `writeHeader`, but writes whole words, which takes half the time.
+ * @internal
+ */
+export function writeResponseHeader(view: DataView, at: number, length: number, header: ResponseHeader): void {
+  view.setUint32(at, length, true);
+  view.setUint32(at + OFFSET.version, VERSION | (header.type << 8) | (HEADER_WORDS << 16) | (header.flags << 24), true);
+  view.setUint32(at + OFFSET.code, header.code, true);
+  view.setUint32(at + OFFSET.line, header.line, true);
+  view.setFloat64(at + OFFSET.sequence, 0);
+  view.setUint32(at + OFFSET.generation, header.generation, true);
+  view.setUint32(at + OFFSET.meta, header.metaLength, true);
+}
+
+/**
  * Reason why a message header is invalid. These names appear in metrics.
  * @internal
  */
