@@ -129,7 +129,7 @@ export class History {
     if (queue.groups.size === 0) backlog = queue.depth;
     const key = String(declaration.code);
     const weight = Math.log2(1 + queue.depth);
-    // An idle queue without a history needs no sample. With 50,000 queues, a round takes 20 ms of CPU instead of 85.
+    // An idle queue without a history needs no sample.
     if (this.isIdle(queue) && !this.queues.admits(key, weight)) {
       round.total.backlog += backlog;
       round.total.consumers += consumers;
