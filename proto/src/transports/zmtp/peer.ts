@@ -105,6 +105,7 @@ export class ZmtpPeer implements FrameOwner {
     socket.on('error', () => {});
     socket.on('close', () => {
       this.closed = true;
+      buffers.release();
       if (!this.overdue || this.done) this.gone();
       settings.received(GARBAGE_PER_CONNECTION);
     });

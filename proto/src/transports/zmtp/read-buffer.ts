@@ -8,6 +8,11 @@ const MAX_SLAB = 512 * 1024;
  * whole buffer in memory.
  */
 const MAX_COPIED = 16 * 1024;
+/**
+ * Maximum total by which the read buffers of all sockets may exceed `MIN_SLAB`, in bytes. A message that waits keeps its
+ * whole buffer in memory, so large buffers for hundreds of busy connections would break the memory limit.
+ */
+const MAX_GROWTH = 4 * 1024 * 1024;
 /** Number of consecutive small reads after which a socket gives up its own read buffer. */
 const QUIET_READS = 8;
 
@@ -17,6 +22,7 @@ const QUIET_READS = 8;
  */
 const shared = Buffer.allocUnsafeSlow(MIN_SLAB);
 const NOTHING = Buffer.alloc(0);
+let growth = 0;
 
 /** The frame decoder's state for an incomplete message. */
 interface ReadProgress {
@@ -44,9 +50,7 @@ export class ReadBuffer {
     const { size } = this;
     const unfinished = reader?.unfinished;
     if (this.smallReads >= QUIET_READS) {
-      this.slab = NOTHING;
-      this.used = 0;
-      this.size = MIN_SLAB;
+      this.release();
       return shared;
     }
     const left = this.slab.length - this.used;
@@ -60,6 +64,20 @@ export class ReadBuffer {
       }
     }
     return this.slab.subarray(this.used);
+  }
+
+  /** Gives up the socket's own buffer. Call this method when the socket closes. */
+  release(): void {
+    growth -= this.size - MIN_SLAB;
+    this.size = MIN_SLAB;
+    this.slab = NOTHING;
+    this.used = 0;
+  }
+
+  private grow(): void {
+    if (this.size === MAX_SLAB || growth + this.size > MAX_GROWTH) return;
+    growth += this.size;
+    this.size *= 2;
   }
 
   private renew(): void {
@@ -78,7 +96,7 @@ export class ReadBuffer {
       return copy;
     }
     this.used += bytes;
-    if (this.used === slab.length) this.size = Math.min(MAX_SLAB, this.size * 2);
+    if (this.used === slab.length) this.grow();
     return slab.subarray(used, used + bytes);
   }
 }

@@ -1,9 +1,19 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { afterEach, test } from 'node:test';
 import fc from 'fast-check';
 import { type FrameOwner, FrameReader } from '../../../../../proto/dist/transports/zmtp/frames.js';
 import { ReadBuffer } from '../../../../../proto/dist/transports/zmtp/read-buffer.js';
 import { frame } from './raw.js';
+
+/** The buffers of the current test. They share one limit, so each test releases its own. */
+const opened: ReadBuffer[] = [];
+function open(): ReadBuffer {
+  opened.push(new ReadBuffer());
+  return opened.at(-1)!;
+}
+afterEach(() => {
+  for (const buffer of opened.splice(0)) buffer.release();
+});
 
 /** Generates read sizes, in thousandths of the available buffer space. */
 const reads = fc.array(fc.oneof(fc.integer({ min: 0, max: 1000 }), fc.constantFrom(0, 1, 250, 1000)), {
@@ -13,7 +23,7 @@ const reads = fc.array(fc.oneof(fc.integer({ min: 0, max: 1000 }), fc.constantFr
 test('later reads never overwrite earlier ones', () => {
   fc.assert(
     fc.property(reads, (parts) => {
-      const readBuffer = new ReadBuffer();
+      const readBuffer = open();
       const taken = parts.map((part, index) => {
         const place = readBuffer.next();
         assert.ok(place.length >= 16 * 1024 && place.length <= 512 * 1024);
@@ -31,7 +41,7 @@ test('later reads never overwrite earlier ones', () => {
 });
 
 test('copies small reads to exactly sized buffers, and grows the slab up to a limit for full reads', () => {
-  const readBuffer = new ReadBuffer();
+  const readBuffer = open();
   for (const bytes of [1, 100, 16 * 1024]) {
     readBuffer.next().fill(7, 0, bytes);
     assert.equal(readBuffer.take(bytes).buffer.byteLength, bytes);
@@ -45,8 +55,22 @@ test('copies small reads to exactly sized buffers, and grows the slab up to a li
   assert.deepEqual(sizes, [64, 64, 128, 256, 512, 512, 512]);
 });
 
+test('the buffers of many busy sockets grow by 4 MiB in total, until sockets close', () => {
+  const fill = (buffer: ReadBuffer) => {
+    for (let read = 0; read < 6; read++) buffer.take(buffer.next().length);
+    return buffer.next().length / 1024;
+  };
+  const busy = Array.from({ length: 100 }, open);
+  assert.equal(
+    busy.map(fill).reduce((sum, size) => sum + size),
+    100 * 64 + 4096,
+  );
+  busy[0]!.release();
+  assert.equal(fill(busy[99]!), 512);
+});
+
 test('sockets that receive little share one read buffer, also after a burst', () => {
-  const [idle, busy] = [new ReadBuffer(), new ReadBuffer()];
+  const [idle, busy] = [open(), open()];
   const shared = idle.next();
   assert.equal(busy.next(), shared);
   shared.fill(1);
@@ -107,7 +131,7 @@ test('delivers messages intact for any sequence of read sizes', () => {
       const owner = new Kept();
       const sent = sizes.map((size, index) => Buffer.alloc(size, index + 1));
       const stream = Buffer.concat(sent.map((body) => frame(0, body)));
-      readAll(stream, parts, new FrameReader(owner, 1_000_000), new ReadBuffer());
+      readAll(stream, parts, new FrameReader(owner, 1_000_000), open());
       assert.equal(owner.messages.length, sent.length);
       for (const [index, message] of owner.messages.entries()) assert.ok(sent[index]!.equals(message), `${index}`);
     }),
@@ -117,7 +141,7 @@ test('delivers messages intact for any sequence of read sizes', () => {
 
 test('at full speed, every message is a view into a slab of the maximum size', () => {
   const owner = new Kept();
-  const readBuffer = new ReadBuffer();
+  const readBuffer = open();
   const reader = new FrameReader(owner, 1_000_000);
   const bytes = (count: number) => Buffer.concat(Array.from({ length: count }, () => frame(0, Buffer.alloc(200_000))));
   readAll(bytes(20), [1000], reader, readBuffer);
