@@ -51,6 +51,8 @@ export class JetStreamLog implements ReplicationLog {
   private timeout = FIRST_TIMEOUT;
   /** Time since which the stream's leader has not answered through the current server, in ms. */
   private failingSince: number | undefined = undefined;
+  /** The position of the latest append, and the time since which that append has been attempted on the current server. */
+  private readonly appending = { after: -1, since: 0 };
   /** The time of the next attempt to apply the configured size and replicas to the stream, and the last failure. */
   private nextUpdate = 0;
   private updateFailure = '';
@@ -101,16 +103,23 @@ export class JetStreamLog implements ReplicationLog {
       const reply = parse<T & ApiReply>(await this.request(subject, data, more));
       const { error } = reply;
       if (error !== undefined && !expected.includes(error.err_code)) throw new LogUnavailable(error.description);
+      if (subject.includes('.STREAM.INFO.') && isLeaderless(reply))
+        throw new LogUnavailable('the stream has no leader');
       this.failingSince = undefined;
       return reply;
     } catch (error) {
       this.failingSince ??= performance.now();
-      if (performance.now() - this.failingSince > this.cluster.lease) {
-        this.failingSince = undefined;
-        this.connection.changeServer('the log is unavailable on this NATS server');
-      }
+      this.changeServerIfStalled(this.failingSince);
       throw error;
     }
+  }
+
+  private changeServerIfStalled(since: number): void {
+    const now = performance.now();
+    if (now - since <= this.cluster.lease) return;
+    this.failingSince = undefined;
+    this.appending.since = now;
+    this.connection.changeServer('the log is unavailable on this NATS server');
   }
 
   private call<T>(verb: string, body: object | undefined, expected: readonly number[] = []): Promise<T & ApiReply> {
@@ -149,9 +158,7 @@ export class JetStreamLog implements ReplicationLog {
   async state(): Promise<LogState | undefined> {
     const info = await this.call<StreamInfo>('INFO', undefined, [NO_STREAM]);
     if (info.error !== undefined) return undefined;
-    const { config, state, cluster } = info;
-    if (cluster !== undefined && config.num_replicas > 1 && !cluster.leader)
-      throw new LogUnavailable('the stream has no leader');
+    const { config, state } = info;
     this.knownLast = Math.max(this.knownLast, state.last_seq);
     void this.update(config);
     const warnings = streamWarnings(info, this.connection.client?.info?.version);
@@ -203,6 +210,10 @@ export class JetStreamLog implements ReplicationLog {
   }
 
   async append(after: number, topic: Topic, bytes: Uint8Array): Promise<boolean> {
+    // A server that is cut off from its peers can still answer queries, so only a new position counts as progress.
+    const { appending } = this;
+    if (after === appending.after) this.changeServerIfStalled(appending.since);
+    else [appending.after, appending.since] = [after, performance.now()];
     const condition = headers();
     condition.set('Nats-Expected-Last-Sequence', String(after));
     const subject = this.subjectOf(topic);
@@ -249,6 +260,10 @@ export class JetStreamLog implements ReplicationLog {
   async purgeBase(begin: number): Promise<void> {
     await this.call('PURGE', { filter: this.subjectOf(`base.${begin}`) });
   }
+}
+
+function isLeaderless({ config, cluster }: ApiReply & Partial<StreamInfo>): boolean {
+  return cluster !== undefined && (config?.num_replicas ?? 1) > 1 && !cluster.leader;
 }
 
 function parse<T>(reply: Msg): T {
