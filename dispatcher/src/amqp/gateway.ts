@@ -93,6 +93,8 @@ export class AmqpGateway {
       // Once the broker's node closes the tunnel, start a timeout, so that a client that has stopped reading cannot
       // keep the socket open.
       home.once('ended', () => socket.setTimeout(HANDSHAKE_MS));
+      // The two pipelines add so many `close` listeners that Node.js would warn of a leak.
+      socket.setMaxListeners(2 * socket.getMaxListeners());
       pipeline(socket, home, () => {});
       pipeline(home, socket, () => {});
     });
