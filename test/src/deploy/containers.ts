@@ -5,7 +5,7 @@ import { Hosts } from '../cluster/hosts.js';
 import { RunningCommand, repository } from '../support/command.js';
 import { CURRENT_NATS, SERVER_PATH } from '../support/requirements.js';
 
-/** What the images contain, by path in the container. The system's libraries stand in for those of the base image. */
+/** The contents of the images, by path in the container. The host's libraries replace those of the base image. */
 const IMAGE: Readonly<Record<string, string>> = {
   '/bin/node': process.execPath,
   '/bin/nats-server': CURRENT_NATS,

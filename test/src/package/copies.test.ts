@@ -10,7 +10,7 @@ test('instanceof recognizes a TrunklineError from another copy of the package', 
   assert.ok(new TrunklineError('TIMEOUT') instanceof other.TrunklineError);
 });
 
-test('instanceof rejects other errors, and tells subclasses apart', () => {
+test('instanceof rejects other errors, and distinguishes subclasses', () => {
   const others: unknown[] = [null, 'text', { name: 'TrunklineError', retryable: true }, new Error()];
   for (const value of others) assert.equal(value instanceof TrunklineError, false);
   assert.equal(new TrunklineError('CONFIG_INVALID') instanceof ConfigurationError, false);

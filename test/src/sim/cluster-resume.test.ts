@@ -1,4 +1,4 @@
-// A subscriber that resumes at a node without a copy of its stream is told of every response that it has missed.
+// A subscriber that resumes at a node without a copy of its stream receives a gap for all missed responses.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Subscription as Served } from '@trunkline/publisher/core';

@@ -228,7 +228,7 @@ const scenarios: Scenario[] = [
     sees: ['end PARAMS_INVALID', 'accepted, live, {"depth":5}', 'accepted, live', '1 of 1 open'],
   },
   ...['2s', '100ms'].map((resendAfter) => ({
-    what: `waiting subscribers are told of a missing and then of a silent provider, with resendAfter ${resendAfter}`,
+    what: `waiting subscribers are notified of a missing, then an unresponsive provider, with resendAfter ${resendAfter}`,
     service: { resendAfter, resendCap: resendAfter },
     async play(stage: Stage) {
       // Without a provider, the requests are spread over both nodes. Some move when the provider connects.

@@ -82,13 +82,13 @@ test('dropOldest does not corrupt buffered runs when later runs arrive', async (
   };
   const check = () => {
     const got = slow.take();
-    const told = got.flatMap(({ type, fields }) =>
+    const reported = got.flatMap(({ type, fields }) =>
       type === 'GAP' ? range(ordinal(fields.first), ordinal(fields.last)) : [],
     );
     const responses = got.filter(({ type }) => type === 'RESPONSE');
     for (const response of responses) assert.equal(response.body, body(ordinal(response.sequence)));
-    assert.ok(told.length > 0 && responses.length > 0);
-    return [...told, ...responses.map(({ sequence }) => ordinal(sequence))];
+    assert.ok(reported.length > 0 && responses.length > 0);
+    return [...reported, ...responses.map(({ sequence }) => ordinal(sequence))];
   };
   await sendRuns();
   await sendRuns();
