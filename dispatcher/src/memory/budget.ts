@@ -27,6 +27,11 @@ const FAIR_SHARE = 1 / 16;
 /** Forced garbage collections are separated by this multiple of their duration, and by at least `MIN_PAUSE` ms. */
 const PAUSE_FACTOR = 9;
 const MIN_PAUSE = 100;
+/**
+ * When resident size exceeds this fraction of the memory limit, the pause is only as long as the last collection. On a
+ * busy machine, the normal pause lasts long enough for hundreds of megabytes of garbage to accumulate.
+ */
+const URGENT_AT = 0.95;
 /** Minimum number of released bytes for which an idle process forces a garbage collection. */
 const MIN_RELEASE = 32 * MIB;
 /** Estimated garbage, as a fraction of the memory limit, that is worth collecting when resident size is high. */
@@ -125,6 +130,7 @@ export class MemoryBudget implements Flushable {
   /** Peak size of all tracked buffers since the last garbage collection, in bytes. */
   private peak = 0;
   private nextCollection = 0;
+  private nextUrgentCollection = 0;
   private nextLog = Number.NEGATIVE_INFINITY;
   private isLogged = false;
   private waiting: (() => void)[] = [];
@@ -275,8 +281,10 @@ export class MemoryBudget implements Flushable {
     const unaccounted = Math.max(0, used - this.exact);
     // Each thread's allocator keeps its own freed memory, so resident size can near the limit long before `used` does.
     const hasGarbage = unaccounted - this.other > limit * MIN_GARBAGE;
-    const isHigh = used > limit * COLLECT_AT || (hasGarbage && probe.resident() > limit * COLLECT_AT);
-    if (isHigh && this.ports.clock.now() >= this.nextCollection) this.collect(probe);
+    const resident = hasGarbage ? probe.resident() : 0;
+    const isHigh = Math.max(used, resident) > limit * COLLECT_AT;
+    const due = resident > limit * URGENT_AT ? this.nextUrgentCollection : this.nextCollection;
+    if (isHigh && this.ports.clock.now() >= due) this.collect(probe);
     // Above the limit, trust the measurement without waiting for a garbage collection.
     else if (this.other === 0 || unaccounted < this.other || used > limit) this.other = unaccounted;
   }
@@ -287,6 +295,7 @@ export class MemoryBudget implements Flushable {
     probe.collectGarbage();
     const end = clock.now();
     this.nextCollection = end + Math.max(MIN_PAUSE, (end - start) * PAUSE_FACTOR);
+    this.nextUrgentCollection = end + (end - start);
     this.other = Math.max(0, probe.used(this.limit, this.pages) - this.exact);
     this.peak = this.exact + this.estimated;
   }
