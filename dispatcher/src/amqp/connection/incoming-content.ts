@@ -8,6 +8,8 @@ import { AmqpError } from '../codec/reply.js';
  * cannot exhaust memory.
  */
 const INITIAL_CAPACITY = 256 * 1024;
+/** The buffer doubles until this fraction of the message has arrived, and then grows to its final size in one step. */
+const TRUSTED_SHARE = 1 / 8;
 
 /**
  * Validates the payload of a content header frame, and returns the body size.
@@ -72,7 +74,8 @@ export class IncomingContent {
   private add(bytes: Uint8Array, start: number, end: number): void {
     const filled = this.filled + end - start;
     if (filled > this.bytes.length) {
-      const larger = new Uint8Array(Math.min(this.end, Math.max(filled, this.bytes.length * 2)));
+      const capacity = filled >= this.end * TRUSTED_SHARE ? this.end : Math.max(filled, this.bytes.length * 2);
+      const larger = new Uint8Array(capacity);
       larger.set(this.bytes.subarray(0, this.filled));
       this.bytes = larger;
     }
