@@ -97,10 +97,12 @@ async function soak(processes, minutes, { ws, http, amqp }) {
   };
 
   await pause(WARM_MS);
+  // Count the pages of program files once, because the kernel evicts and reloads them independently of the process.
+  const files = Object.fromEntries(Object.entries(pids).map(([name, pid]) => [name, residentBytes(pid, 'RssFile')]));
   const perMinute = [];
   for (let minute = 1; minute <= minutes; minute++) {
     const before = await totals();
-    perMinute.push(await sampleMinute(pids));
+    perMinute.push(await sampleMinute(pids, files));
     const traffic = Object.entries(await totals()).map(([kind, count]) => [kind, count - before[kind]]);
     const sizes = Object.entries(perMinute.at(-1)).map(([name, bytes]) => `${name} ${mebibytes(bytes)}`);
     console.log(`minute ${minute}: MiB: ${sizes.join(' · ')}`);
@@ -111,10 +113,10 @@ async function soak(processes, minutes, { ws, http, amqp }) {
   return verdict(perMinute[0], perMinute.at(-1));
 }
 
-async function sampleMinute(pids) {
+async function sampleMinute(pids, files) {
   const samples = Object.fromEntries(Object.keys(pids).map((name) => [name, []]));
   for (let left = 60_000 / SAMPLE_MS; left > 0; left--) {
-    for (const [name, pid] of Object.entries(pids)) samples[name].push(residentBytes(pid));
+    for (const [name, pid] of Object.entries(pids)) samples[name].push(residentBytes(pid, 'RssAnon') + files[name]);
     await pause(SAMPLE_MS);
   }
   return Object.fromEntries(Object.entries(samples).map(([name, bytes]) => [name, median(bytes)]));

@@ -81,9 +81,9 @@ export function programVersion(program, args) {
 }
 
 /** Returns the resident memory of a process in bytes, or undefined if `/proc` is unavailable. */
-export function residentBytes(pid) {
+export function residentBytes(pid, field = 'VmRSS') {
   try {
-    const kilobytes = /^VmRSS:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'));
+    const kilobytes = new RegExp(`^${field}:\\s+(\\d+) kB`, 'm').exec(readFileSync(`/proc/${pid}/status`, 'utf8'));
     return kilobytes === null ? undefined : Number(kilobytes[1]) * 1024;
   } catch {
     return undefined;

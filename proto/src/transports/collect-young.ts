@@ -1,5 +1,6 @@
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { controlHeapGrowth, GROWING_HEAP, updateHeapGrowth } from './heap-growth.js';
 
 const MiB = 1024 * 1024;
 /** Number of bytes received or allocated for sending between two memory checks. */
@@ -21,19 +22,6 @@ const MAX_YOUNG = 5.5 * MiB;
  */
 const MAX_OLD = { outside: 0.1, heap: 0.1 };
 const SMALL_HEAP = 24 * MiB;
-/**
- * A heap up to this many bytes may grow by `GROWTH` percent between full garbage collections. V8's default limit is
- * about 1.5 times the heap size, including external memory. With full queues, that default causes eight full
- * collections per second.
- */
-const GROWING_HEAP = 48 * MiB;
-const GROWTH = 300;
-/**
- * A heap up to this many bytes may grow by `MIDDLE_GROWTH` percent between full collections. By default, V8 gives a
- * stable heap only 10% headroom, which in-flight batches nearly fill, causing a full collection every few seconds.
- */
-const MIDDLE_HEAP = 256 * MiB;
-const MIDDLE_GROWTH = 100;
 /**
  * Length of the period over which the lowest memory use is measured, in milliseconds. Using the lowest value keeps
  * short-lived data from being mistaken for old garbage.
@@ -71,8 +59,6 @@ let checks = 0;
 let rest: NodeJS.Timeout | undefined;
 
 let enabled = false;
-/** Current value of V8's `--heap-growing-percent`. 0 leaves the choice to V8. */
-let growth = 0;
 
 /**
  * Tunes garbage collection for high throughput by running minor collections early. With 16 KiB messages, throughput
@@ -80,15 +66,8 @@ let growth = 0;
  * whole process, so it is opt-in and suits processes that mainly send or receive messages.
  */
 export function collectGarbageEarly(): void {
+  if (!enabled) controlHeapGrowth();
   enabled = true;
-  setHeapGrowth(GROWTH);
-}
-
-/** Sets the heap growth percentage, which V8 reads at the end of each full collection. */
-function setHeapGrowth(percent: number): void {
-  if (percent === growth) return;
-  growth = percent;
-  setFlagsFromString(`--heap-growing-percent=${percent}`);
 }
 
 /**
@@ -125,7 +104,7 @@ function checkMemory(): void {
   checks++;
   rest = rest?.refresh() ?? setTimeout(onIdle, REST).unref();
   const { external_memory: outside, used_heap_size: heap } = getHeapStatistics();
-  setHeapGrowth(heap <= GROWING_HEAP ? GROWTH : heap <= MIDDLE_HEAP ? MIDDLE_GROWTH : 0);
+  updateHeapGrowth(heap);
   min = Math.min(min, outside);
   const young = youngBytes();
   if (outside - min + young < MAX_NEW && young < MAX_YOUNG) return;

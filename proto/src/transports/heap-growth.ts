@@ -1,0 +1,57 @@
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+
+const MiB = 1024 * 1024;
+/**
+ * A heap up to `MIDDLE_HEAP` bytes may grow by `GROWTH` percent between full garbage collections. By default, V8 gives a
+ * stable heap only 10% headroom, which in-flight batches nearly fill.
+ */
+const MIDDLE_HEAP = 256 * MiB;
+const GROWTH = 100;
+/**
+ * A heap up to `GROWING_HEAP` bytes may grow by `BUSY_GROWTH` percent while full collections are frequent, as they are
+ * with full queues. At other times, that much garbage would only enlarge the process and fragment its native memory.
+ */
+export const GROWING_HEAP = 48 * MiB;
+const BUSY_GROWTH = 300;
+/** Intervals between two full collections, in milliseconds, at which the busy state begins and ends. */
+const FULL_INTERVAL = { busy: 500, calm: 3000 };
+
+/** Decides how far the heap may grow between two full garbage collections. */
+export class HeapGrowth {
+  private isBusy = true;
+  private lastCollection = 0;
+
+  /** Records the time of a full collection, in milliseconds. */
+  collected(now: number): void {
+    this.isBusy = now - this.lastCollection < (this.isBusy ? FULL_INTERVAL.calm : FULL_INTERVAL.busy);
+    this.lastCollection = now;
+  }
+
+  /** Returns the value of V8's `--heap-growing-percent` for a heap of this many bytes. 0 leaves the choice to V8. */
+  percentFor(heap: number): number {
+    if (this.isBusy && heap <= GROWING_HEAP) return BUSY_GROWTH;
+    return heap <= MIDDLE_HEAP ? GROWTH : 0;
+  }
+}
+
+const growth = new HeapGrowth();
+let current = 0;
+/** Reports full collections, because only they finalize a registered object. */
+const sentinels = new FinalizationRegistry(() => {
+  growth.collected(performance.now());
+  controlHeapGrowth();
+});
+
+/** Sets the heap growth now, and again after every full collection. */
+export function controlHeapGrowth(): void {
+  sentinels.register({}, undefined);
+  updateHeapGrowth(getHeapStatistics().used_heap_size);
+}
+
+/** Sets the growth for a heap of this many bytes. V8 reads it at the end of each full collection. */
+export function updateHeapGrowth(heap: number): void {
+  const percent = growth.percentFor(heap);
+  if (percent === current) return;
+  current = percent;
+  setFlagsFromString(`--heap-growing-percent=${percent}`);
+}
