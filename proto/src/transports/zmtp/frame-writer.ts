@@ -9,8 +9,13 @@ const SHORT = 255;
  * Output up to this many bytes, including headers, is copied into one buffer, which is cheaper than many small writes.
  */
 const COPIED = 32 * 1024;
-/** Number of buffered bytes that triggers an immediate flush. */
-const MAX_GATHERED = 192 * 1024;
+/**
+ * Number of buffered bytes that triggers an immediate flush. A lower limit would split a publisher's burst, and the
+ * dispatcher would store it in more commits.
+ */
+const MAX_GATHERED = 512 * 1024;
+/** A batch of this size is written immediately, so that its sender can reuse the memory for the next batch. */
+const FULL_BATCH = 192 * 1024;
 
 /**
  * Write buffer shared by all connections. Sharing is safe because nearly all writes complete synchronously. If a write
@@ -35,7 +40,7 @@ export class FrameWriter {
     if (this.batches.length === 0) queueMicrotask(this.leave);
     this.batches.push(batch);
     this.bytes += batch.length + HEADER;
-    if (this.bytes >= MAX_GATHERED) this.flush();
+    if (this.bytes >= MAX_GATHERED || batch.length >= FULL_BATCH) this.flush();
   }
 
   /** Whether the operating system has accepted every batch. */
