@@ -46,7 +46,7 @@ export class Publishing {
   private readonly backlogs = new Map<number, Backlog>();
   private readonly encoder = new MessageEncoder();
   private session: Session | undefined = undefined;
-  private slab = new Uint8Array(0);
+  private slab: Uint8Array = new Uint8Array(0);
   private slabUsed = 0;
   private count = 0;
   private bytes = 0;
@@ -264,7 +264,8 @@ export class Publishing {
 
   private reserve(length: number): number {
     if (this.slabUsed + length > this.slab.length) {
-      this.slab = new Uint8Array(Math.max(SLAB_BYTES, length));
+      const bytes = Math.max(SLAB_BYTES, length);
+      this.slab = this.context?.allocate?.(bytes) ?? new Uint8Array(bytes);
       this.slabUsed = 0;
     }
     const at = this.slabUsed;

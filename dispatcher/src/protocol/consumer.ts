@@ -67,7 +67,8 @@ export class Consumer implements MemberPort, QueueReader, Contender {
   deliver(bytes: Uint8Array, start: number, end: number, { count, delivery, redelivered }: DeliveryTerms): void {
     const { code, line } = this;
     const { readNative } = this.member.group.queue.host;
-    const copy = deliveryCopy(bytes, start, end, { code, line, count: delivery, redelivered }, readNative);
+    const fields = { code, line, count: delivery, redelivered };
+    const copy = deliveryCopy(bytes, start, end, fields, readNative, this.peer.core);
     this.flow.spend(copy.length);
     // The messages of one delivery belong to one chunk, so they were stored at the same time.
     this.announceTime(storedAt(bytes, start));

@@ -14,6 +14,7 @@ import {
   writeU32,
   writeU53,
 } from '@trunkline/proto';
+import type { Allocator } from '../../core/slabs.js';
 
 /*
  * A message is stored in the wire format that consumers receive, including its sequence number. Two u32 header fields
@@ -121,8 +122,12 @@ function hasAmqpForm(bytes: Uint8Array, start: number, end: number): boolean {
  * Copies stored messages, converting any AMQP-format messages to the native format.
  * @internal
  */
-export function nativeCopy(bytes: Uint8Array, start: number, end: number, read: NativeReader | undefined): Uint8Array {
-  if (read === undefined || !hasAmqpForm(bytes, start, end)) return bytes.slice(start, end);
+export function nativeCopy(bytes: Uint8Array, start: number, end: number, read: NativeReader | undefined, memory?: Allocator): Uint8Array {
+  if (read === undefined || !hasAmqpForm(bytes, start, end)) {
+    const copy = memory?.allocate(end - start) ?? new Uint8Array(end - start);
+    copy.set(bytes.subarray(start, end));
+    return copy;
+  }
   const messages: Uint8Array[] = [];
   let length = 0;
   for (let at = start; at < end; at += readU32(bytes, at)) {
@@ -150,8 +155,9 @@ export function deliveryCopy(
   end: number,
   delivery: DeliveryFields,
   read?: NativeReader,
+  memory?: Allocator,
 ): Uint8Array {
-  const copy = nativeCopy(bytes, start, end, read);
+  const copy = nativeCopy(bytes, start, end, read, memory);
   const { code, line, count, redelivered = count > 1 } = delivery;
   const flags = redelivered ? Flag.REDELIVERED : 0;
   for (let at = 0; at < copy.length; at += readU32(copy, at)) {
