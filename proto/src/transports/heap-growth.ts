@@ -8,11 +8,12 @@ const MiB = 1024 * 1024;
 const MIDDLE_HEAP = 256 * MiB;
 const GROWTH = 100;
 /**
- * A heap up to `GROWING_HEAP` bytes may grow by `BUSY_GROWTH` percent while full collections are frequent, as they are
- * with full queues. At other times, that much garbage would only enlarge the process and fragment its native memory.
+ * A heap up to `GROWING_HEAP` bytes may grow by `BUSY_HEADROOM` bytes while full collections are frequent, as they are
+ * with full queues. More garbage would only enlarge the process and fragment its native memory.
  */
 export const GROWING_HEAP = 48 * MiB;
-const BUSY_GROWTH = 300;
+const BUSY_HEADROOM = 32 * MiB;
+const MAX_GROWTH = 300;
 /** Intervals between two full collections, in milliseconds, at which the busy state begins and ends. */
 const FULL_INTERVAL = { busy: 500, calm: 3000 };
 
@@ -20,16 +21,18 @@ const FULL_INTERVAL = { busy: 500, calm: 3000 };
 export class HeapGrowth {
   private isBusy = true;
   private lastCollection = 0;
+  private busyGrowth = MAX_GROWTH;
 
-  /** Records the time of a full collection, in milliseconds. */
-  collected(now: number): void {
+  /** Records the time of a full collection in milliseconds, and the bytes that survived it. */
+  collected(now: number, heap: number): void {
+    this.busyGrowth = Math.max(GROWTH, Math.min(MAX_GROWTH, Math.round((100 * BUSY_HEADROOM) / heap)));
     this.isBusy = now - this.lastCollection < (this.isBusy ? FULL_INTERVAL.calm : FULL_INTERVAL.busy);
     this.lastCollection = now;
   }
 
   /** Returns the value of V8's `--heap-growing-percent` for a heap of this many bytes. 0 leaves the choice to V8. */
   percentFor(heap: number): number {
-    if (this.isBusy && heap <= GROWING_HEAP) return BUSY_GROWTH;
+    if (this.isBusy && heap <= GROWING_HEAP) return this.busyGrowth;
     return heap <= MIDDLE_HEAP ? GROWTH : 0;
   }
 }
@@ -38,7 +41,7 @@ const growth = new HeapGrowth();
 let current = 0;
 /** Reports full collections, because only they finalize a registered object. */
 const sentinels = new FinalizationRegistry(() => {
-  growth.collected(performance.now());
+  growth.collected(performance.now(), getHeapStatistics().used_heap_size);
   controlHeapGrowth();
 });
 
