@@ -289,7 +289,7 @@ export class Dispatcher extends DeprecatedDispatcher implements AdminContext {
     const { core, options } = this;
     const { context, log, date = () => 0, uptime } = options;
     const { clock, timers, flusher } = context;
-    const ports = { clock, timers, flusher, log, date, uptime, memory: core.memory };
+    const ports = { clock, timers, flusher, log, date, uptime, memory: core.memory, allocator: core };
     const compile = (filter: string) => compileFor(core, filter);
     return new Queues({ ...ports, store, standbyCopy: options.cluster?.replica, compile, readNative: toNative });
   }

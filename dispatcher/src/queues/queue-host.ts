@@ -15,6 +15,8 @@ export interface QueueHost {
   readonly memory: MemoryBudget;
   readonly store: Store | undefined;
   readonly readNative: NativeReader | undefined;
+  /** Allocates a buffer that may be uninitialized. */
+  allocate(bytes: number): Uint8Array;
   /**
    * Returns the time used for message ages, delays and TTLs, in ms since the Unix epoch. Never decreases, even if the
    * system clock is set back.

@@ -8,6 +8,7 @@ import {
   TrunklineError,
   type Uptime,
 } from '@trunkline/proto';
+import type { Allocator } from '../core/slabs.js';
 import { DeprecatedQueues } from '../deprecated.js';
 import { MemoryBudget } from '../memory/budget.js';
 import { Declaration, type QueueDeclaration } from './declaration.js';
@@ -37,6 +38,8 @@ export interface QueuesOptions {
   readonly log: Log;
   /** The memory budget of the process. If omitted, memory is unlimited. */
   readonly memory?: MemoryBudget | undefined;
+  /** Allocates message buffers. If omitted, they are zero-filled first. */
+  readonly allocator?: Allocator | undefined;
   /** The store for disk queues. Without a store, only in-memory queues are available. */
   readonly store?: Store | undefined;
   /** The copy that backups read on a standby node, which has no store of its own. */
@@ -114,6 +117,10 @@ export class Queues extends DeprecatedQueues implements QueueHost {
   }
 
   // ---- QueueHost ----
+
+  allocate(bytes: number): Uint8Array {
+    return this.options.allocator?.allocate(bytes) ?? new Uint8Array(bytes);
+  }
 
   time(): number {
     return this.queueTime.now();

@@ -240,7 +240,7 @@ export class PublishBuffer {
       count += run.count;
     }
     const { queue } = this;
-    const chunk = new CachedChunk(queue.assigned + 1, queue.assigned + count, new Uint8Array(bytes));
+    const chunk = new CachedChunk(queue.assigned + 1, queue.assigned + count, queue.host.allocate(bytes));
     const time = queue.time();
     const runs = [...byPublisher.values()].flat();
     let at = 0;

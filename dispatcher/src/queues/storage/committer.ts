@@ -256,13 +256,7 @@ export class Committer implements Flushable {
     const time = this.options.time.takeRecord();
     if (time !== undefined) put.set(TIME_RECORD, time);
     const commit: Commit = {
-      // Copy the bytes, because the store may transfer them to another thread while consumers still read the chunk.
-      append: batches.map(({ queue, chunk }) => ({
-        queue: queue.id,
-        first: chunk.first,
-        last: chunk.last,
-        bytes: chunk.open().bytes.slice(),
-      })),
+      append: batches.map(appendOf),
       put,
       trim: changed.trimmed.map(({ id, floor }) => ({ queue: id, upTo: floor })),
       drop: [...drops, ...changed.emptied.map(({ id }) => id)],
@@ -415,6 +409,13 @@ export class Committer implements Flushable {
     this.blocked = true;
     for (const notify of this.done.splice(0)) notify(closedError());
   }
+}
+
+/** Copies the bytes, because the store may transfer them to another thread while consumers still read the chunk. */
+function appendOf({ queue, chunk }: PublishBatch): Commit['append'][number] {
+  const bytes = queue.host.allocate(chunk.size);
+  bytes.set(chunk.open().bytes);
+  return { queue: queue.id, first: chunk.first, last: chunk.last, bytes };
 }
 
 const closedError = () => new TrunklineError('STORE_FAILED', 'the store was closed', { retryable: true });

@@ -122,7 +122,13 @@ function hasAmqpForm(bytes: Uint8Array, start: number, end: number): boolean {
  * Copies stored messages, converting any AMQP-format messages to the native format.
  * @internal
  */
-export function nativeCopy(bytes: Uint8Array, start: number, end: number, read: NativeReader | undefined, memory?: Allocator): Uint8Array {
+export function nativeCopy(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  read: NativeReader | undefined,
+  memory?: Allocator,
+): Uint8Array {
   if (read === undefined || !hasAmqpForm(bytes, start, end)) {
     const copy = memory?.allocate(end - start) ?? new Uint8Array(end - start);
     copy.set(bytes.subarray(start, end));
