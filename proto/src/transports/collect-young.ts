@@ -1,6 +1,6 @@
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { controlHeapGrowth, GROWING_HEAP, updateHeapGrowth } from './heap-growth.js';
+import { controlHeapGrowth, GROWING_HEAP, updateHeapGrowth, updateYoungGrowth } from './heap-growth.js';
 
 const MiB = 1024 * 1024;
 /** Number of bytes received or allocated for sending between two memory checks. */
@@ -12,7 +12,7 @@ const CHECK_BYTES = MiB / 2;
 const MAX_NEW = 8 * MiB;
 /**
  * Size of V8's young generation that triggers a minor collection, in bytes. The value is below V8's own trigger for an
- * 8 MiB young generation. Memory use therefore stays the same when V8 later enlarges that generation to 16 MiB.
+ * 8 MiB young generation.
  */
 const MAX_YOUNG = 5.5 * MiB;
 /**
@@ -106,7 +106,9 @@ function checkMemory(): void {
   const { external_memory: outside, used_heap_size: heap } = getHeapStatistics();
   updateHeapGrowth(heap);
   min = Math.min(min, outside);
-  const young = youngBytes();
+  const { space_used_size: young = 0, space_available_size: free = 0 } =
+    getHeapSpaceStatistics().find((space) => space.space_name === 'new_space') ?? {};
+  updateYoungGrowth(young + free);
   if (outside - min + young < MAX_NEW && young < MAX_YOUNG) return;
   leftNow = lesser(leftNow, collectNow({ type: 'minor' }));
   const now = performance.now();
@@ -143,10 +145,6 @@ function collectNow(options?: { type: 'minor' }): Memory {
   const { external_memory, used_heap_size } = getHeapStatistics();
   min = external_memory;
   return { outside: external_memory, heap: used_heap_size };
-}
-
-function youngBytes(): number {
-  return getHeapSpaceStatistics().find((space) => space.space_name === 'new_space')?.space_used_size ?? 0;
 }
 
 /** Obtains V8's `gc` function from a temporary context, so that no other context exposes it. */

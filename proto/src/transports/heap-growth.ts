@@ -16,29 +16,41 @@ const BUSY_HEADROOM = 32 * MiB;
 const MAX_GROWTH = 300;
 /** Intervals between two full collections, in milliseconds, at which the busy state begins and ends. */
 const FULL_INTERVAL = { busy: 500, calm: 3000 };
+/**
+ * The young generation of a small heap stops growing once it exceeds this capacity, that is, at 8 MiB. Minor collections
+ * run earlier than that, so only rare long tasks would touch further pages, and each would enlarge the process for good.
+ */
+const ENOUGH_YOUNG = 6 * MiB;
 
 /** Decides how far the heap may grow between two full garbage collections. */
 export class HeapGrowth {
   private isBusy = true;
   private lastCollection = 0;
-  private busyGrowth = MAX_GROWTH;
+  /** Size of the heap after the last full collection, in bytes. */
+  private survived = 0;
 
   /** Records the time of a full collection in milliseconds, and the bytes that survived it. */
   collected(now: number, heap: number): void {
-    this.busyGrowth = Math.max(GROWTH, Math.min(MAX_GROWTH, Math.round((100 * BUSY_HEADROOM) / heap)));
+    this.survived = heap;
     this.isBusy = now - this.lastCollection < (this.isBusy ? FULL_INTERVAL.calm : FULL_INTERVAL.busy);
     this.lastCollection = now;
   }
 
   /** Returns the value of V8's `--heap-growing-percent` for a heap of this many bytes. 0 leaves the choice to V8. */
   percentFor(heap: number): number {
-    if (this.isBusy && heap <= GROWING_HEAP) return this.busyGrowth;
-    return heap <= MIDDLE_HEAP ? GROWTH : 0;
+    if (heap > MIDDLE_HEAP) return 0;
+    if (!this.isBusy || heap > GROWING_HEAP) return GROWTH;
+    return Math.max(GROWTH, Math.min(MAX_GROWTH, Math.round((100 * BUSY_HEADROOM) / this.survived)));
+  }
+
+  /** Returns the value of V8's `--semi-space-growth-factor` for a young generation with this capacity in bytes. */
+  youngFactorFor(capacity: number): number {
+    return capacity > ENOUGH_YOUNG && this.survived <= GROWING_HEAP ? 1 : 2;
   }
 }
 
 const growth = new HeapGrowth();
-let current = 0;
+const flags = { 'heap-growing-percent': 0, 'semi-space-growth-factor': 2 };
 /** Reports full collections, because only they finalize a registered object. */
 const sentinels = new FinalizationRegistry(() => {
   growth.collected(performance.now(), getHeapStatistics().used_heap_size);
@@ -53,8 +65,16 @@ export function controlHeapGrowth(): void {
 
 /** Sets the growth for a heap of this many bytes. V8 reads it at the end of each full collection. */
 export function updateHeapGrowth(heap: number): void {
-  const percent = growth.percentFor(heap);
-  if (percent === current) return;
-  current = percent;
-  setFlagsFromString(`--heap-growing-percent=${percent}`);
+  setFlag('heap-growing-percent', growth.percentFor(heap));
+}
+
+/** Sets the growth for a young generation with this capacity in bytes. */
+export function updateYoungGrowth(capacity: number): void {
+  setFlag('semi-space-growth-factor', growth.youngFactorFor(capacity));
+}
+
+function setFlag(name: keyof typeof flags, value: number): void {
+  if (flags[name] === value) return;
+  flags[name] = value;
+  setFlagsFromString(`--${name}=${value}`);
 }

@@ -23,3 +23,10 @@ test('a larger heap gets less headroom, even while full collections are frequent
   });
   assert.deepEqual(percents, [200, 100, 100, 0]);
 });
+
+test('the young generation grows beyond 8 MiB only in a large heap', () => {
+  const growth = new HeapGrowth();
+  assert.deepEqual([growth.youngFactorFor(4 * MIB), growth.youngFactorFor(7.9 * MIB)], [2, 1]);
+  growth.collected(100, 100 * MIB);
+  assert.equal(growth.youngFactorFor(7.9 * MIB), 2);
+});
