@@ -18,7 +18,7 @@ const MAX_GROWTH = 300;
 const FULL_INTERVAL = { busy: 500, calm: 3000 };
 /**
  * The young generation of a small heap stops growing once it exceeds this capacity, that is, at 8 MiB. Minor collections
- * run earlier than that, so only rare long tasks would touch further pages, and each would enlarge the process for good.
+ * run earlier than that, so only rare long tasks would touch further pages, and each would raise resident memory.
  */
 const ENOUGH_YOUNG = 6 * MiB;
 
