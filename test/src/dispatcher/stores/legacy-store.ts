@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { type Chunk, SqliteStore, type Store, type StoreContents } from '@trunkline/dispatcher/stores';
+import { StoreDatabase } from '../../../../dispatcher/dist/stores/sqlite/database.js';
 import { until } from '../../support/wait.js';
 import { databaseOf, logOf } from './damaged-files.js';
 import { assertChunks, chunk, commit, readAll } from './helpers.js';
@@ -129,6 +130,22 @@ export async function assertQueues(
     assertChunks(await readAll(store, queue), chunks);
   };
   await Promise.all(Array.from({ length: count }, (_, index) => check(index + 1)));
+}
+
+/**
+ * Migrates a store step by step until at most `tables` chunk tables remain. An open `SqliteStore` cannot be stopped at
+ * a given step, because a timer drives its housekeeping.
+ */
+export function migratePartly(directory: string, tables: number): void {
+  withScratch((scratch) => {
+    copyFileSync(databaseOf(directory), databaseOf(scratch));
+    const database = new StoreDatabase({ directory: scratch });
+    database.load(scratch);
+    database.commit(commit({}));
+    while (inspect(scratch).tables > tables) assert.ok(database.housekeep(false), 'the migration makes progress');
+    database.close();
+    copyFileSync(databaseOf(scratch), databaseOf(directory));
+  });
 }
 
 /** Opens and closes a store repeatedly, until its migration has left at most `tables` chunk tables. */

@@ -6,7 +6,15 @@ import { join } from 'node:path';
 import { SqliteStore } from '@trunkline/dispatcher/stores';
 import { databaseOf } from './damaged-files.js';
 import { chunk, commit, put, record, rejects } from './helpers.js';
-import { assertQueues, inspect, legacyChunks, migrate, POOL_TABLES, writeLegacyStore } from './legacy-store.js';
+import {
+  assertQueues,
+  inspect,
+  legacyChunks,
+  migrate,
+  migratePartly,
+  POOL_TABLES,
+  writeLegacyStore,
+} from './legacy-store.js';
 import { fill } from './small-disk.js';
 
 const QUEUES = 400;
@@ -17,17 +25,10 @@ writeLegacyStore(directory, { format: 3, queues: QUEUES, sizeOf: () => SIZE });
 const { blocks, bsize } = statfsSync(directory);
 assert.ok(statSync(databaseOf(directory)).size > (blocks * bsize) / 2, 'a copy of the store would not fit');
 
-let store = new SqliteStore({ directory });
-// Continuous commits limit housekeeping to one step per interval, so closing the store interrupts the migration.
-for (let commits = 10; inspect(directory).tables >= QUEUES; commits *= 1.3) {
-  store = new SqliteStore({ directory });
-  await store.open();
-  for (let round = 0; round < commits; round++) await store.commit(commit({}));
-  await store.close();
-}
+migratePartly(directory, QUEUES - 1);
 assert.ok(inspect(directory).tables > POOL_TABLES, 'the migration is unfinished');
 
-store = new SqliteStore({ directory });
+let store = new SqliteStore({ directory });
 await store.open();
 fill(filler);
 await rejects(store.commit(commit({ append: [chunk(QUEUES + 2, 1, 1, 2_000_000)] })), 'STORE_FULL');
