@@ -78,11 +78,26 @@ export class GroupReader implements CacheHolder {
 
   /**
    * Drops the reference to a fully read chunk, so that a consumer group that has caught up holds no messages in memory.
+   * Reads ahead once a quarter of the loaded chunks have been read.
    */
   private release({ last }: CachedChunk): void {
     this.cursor = undefined;
     const newest = this.fetched[this.fetched.length - 1];
-    if (newest !== undefined && newest.last <= last) this.keep([]);
+    if (newest === undefined) return;
+    if (newest.last <= last) this.keep([]);
+    else if (last >= this.fetched[(this.fetched.length - 1) >> 2]!.last) this.readAhead(newest.last + 1);
+  }
+
+  /** Starts loading the next chunks while the group still has messages to deliver, so that it need not wait for them. */
+  private readAhead(sequence: number): void {
+    const { group, loader } = this;
+    const { queue } = group;
+    if (loader.loading || sequence > queue.last || queue.chunks.cache.find(sequence) !== undefined) return;
+    loader.load(() => queue.chunks.read(sequence), {
+      loaded: (chunks) => this.keep([...this.fetched.filter(({ last }) => last >= group.next), ...chunks]),
+      // `fetch` repeats the read and handles the error when the group reaches these messages.
+      failed: () => true,
+    });
   }
 
   /** Frees the messages that were read ahead from the store. Called while the consumer group is idle. */

@@ -351,6 +351,36 @@ test('serves a lagging group from the store, and reports and skips damaged messa
   assert.deepEqual(one.lost, [{ count: 10, first: 31, last: 40, reason: 'damaged' }]);
 });
 
+/** Returns an engine with 40 chunks of ten messages in its store and none in its cache. One read returns 16 chunks. */
+async function withBacklog(): Promise<MemoryQueueEngine> {
+  const world = await MemoryQueueEngine.start();
+  for (let round = 0; round < 40; round++) await world.store(...bodies(10).map((body) => body.padEnd(6400)));
+  await world.crash();
+  return world;
+}
+
+test('reads ahead of a lagging group, and counts the messages in the read cache', async () => {
+  const cachedAfter = async (delivered: number) => {
+    const world = await withBacklog();
+    const consumer = world.consume('g', delivered);
+    await world.settle();
+    await world.settle();
+    assert.deepEqual(consumer.sequences, numbers(1, delivered));
+    return world.queue.host.memory.cache.readers.bytes;
+  };
+  const oneRead = await cachedAfter(5);
+  assert.equal(await cachedAfter(85), oneRead * 1.5, 'holds the unread half of the first read, and the second read');
+});
+
+test('reports damaged messages once if the read ahead reaches them first', async () => {
+  const world = await withBacklog();
+  world.disk.damage(1, 161, 170);
+  const consumer = world.consume('g', 1000);
+  for (let round = 0; round < 5; round++) await world.settle();
+  assert.deepEqual(consumer.sequences, [...numbers(1, 160), ...numbers(171, 400)]);
+  assert.deepEqual(consumer.lost, [{ count: 10, first: 161, last: 170, reason: 'damaged' }]);
+});
+
 test('maxAge still applies to messages that follow damaged messages (F82)', async () => {
   const world = await MemoryQueueEngine.start({ maxAge: 3_600_000 });
   const said: string[] = [];
