@@ -1,5 +1,6 @@
 import { MAX_DELAY, readU32, Timer } from '@trunkline/proto';
 import type { CachedChunk } from '../storage/cached-chunk.js';
+import { SharedChunk } from '../storage/shared-chunk.js';
 import { isConditional, isForGroup, isTimed, timesOf } from '../storage/stored-message.js';
 import type { Group } from './group.js';
 import { GroupReader } from './group-reader.js';
@@ -100,9 +101,8 @@ export class DeliveryLoop {
     if (sequence > queue.last || sequence >= queue.arriving || group.pendingDeadLetters >= MAX_DEAD) return false;
     const { messageTtl } = queue.options;
     if (head.sequence !== sequence || head.messageTtl !== messageTtl) {
-      const chunk = this.reader.chunkAt(sequence);
-      if (chunk === undefined) return false;
-      const { expires } = this.timesOf(chunk.bytes, chunk.offsetOf(sequence));
+      const expires = this.expiryOf(sequence);
+      if (expires === undefined) return false;
       this.head = { sequence, messageTtl, expires };
     }
     const left = this.head.expires - queue.time();
@@ -118,6 +118,16 @@ export class DeliveryLoop {
     }
     group.expire(sequence);
     return true;
+  }
+
+  /** Returns the time at which a message expires, or undefined while the message is being loaded. */
+  private expiryOf(sequence: number): number | undefined {
+    const { options, chunks } = this.group.queue;
+    // Reading a fanned-out message would copy its whole chunk, once for every queue that has no consumer.
+    const resident = options.messageTtl === 0 ? chunks.cache.find(sequence) : undefined;
+    if (resident instanceof SharedChunk && resident.isUntimed(sequence)) return Number.POSITIVE_INFINITY;
+    const chunk = this.reader.chunkAt(sequence);
+    return chunk && this.timesOf(chunk.bytes, chunk.offsetOf(sequence)).expires;
   }
 
   /** Returns the times at which a message becomes due and expires for this group. */

@@ -1,7 +1,7 @@
 import type { MemoryBudget } from '../../memory/budget.js';
 import type { PageBlock } from '../../memory/page-arena.js';
 import { CachedChunk } from './cached-chunk.js';
-import { OWN_FLAGS, stamp } from './stored-message.js';
+import { isTimed, OWN_FLAGS, stamp } from './stored-message.js';
 
 /** Heap size of a `SharedMessages` object and its buffer object, in bytes. */
 const OVERHEAD = 256;
@@ -10,6 +10,8 @@ const NOTHING = new Uint8Array(0);
 /** Published messages that several queues can reference instead of copying. The bytes count once, while they are referenced. */
 export class SharedMessages {
   readonly length: number;
+  /** Whether the first message has a delay or a TTL. */
+  readonly startsTimed: boolean;
   private references = 0;
   private block: PageBlock | undefined = undefined;
 
@@ -18,6 +20,7 @@ export class SharedMessages {
     private readonly memory: MemoryBudget,
   ) {
     this.length = bytes.length;
+    this.startsTimed = isTimed(bytes, 0);
   }
 
   retain(): void {
@@ -58,6 +61,11 @@ export class SharedChunk {
     private readonly time: number,
     readonly parts: readonly SharedMessages[],
   ) {}
+
+  /** Whether a message is known to have no delay and no TTL of its own, without copying the chunk. */
+  isUntimed(sequence: number): boolean {
+    return sequence === this.first && !this.parts[0]!.startsTimed;
+  }
 
   /** Returns a copy of the messages in the stored format. */
   open(): CachedChunk {
