@@ -21,6 +21,7 @@ import {
   TUNE,
 } from './handshake.js';
 import { FrameOutput } from './output.js';
+import { ReadSlices, type SlicedReader } from './read-slices.js';
 
 /**
  * Phase of an AMQP connection.
@@ -67,7 +68,9 @@ const TIMEOUT = 0;
 const HEARTBEAT = 1;
 
 /** An AMQP client connection. Handles the handshake, channel 0 methods, heartbeats and closing. */
-export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, PrincipalHolder, TimerOwner {
+export class AmqpConnection
+  implements FrameSink, ChannelHost, ConnectionPort, PrincipalHolder, SlicedReader, TimerOwner
+{
   phase: ConnectionPhase = 'header';
   readonly output: FrameOutput;
   readonly channels = new Channels(this);
@@ -102,6 +105,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, P
   /**
    * @param certificateName Common name of the client certificate, or an empty string if there is none.
    * @param over Called once, after the connection has released all its resources.
+   * @param slices Shared by all connections of a listener.
    */
   constructor(
     private readonly socket: ClientSocket,
@@ -109,6 +113,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, P
     private readonly settings: AmqpSettings,
     private readonly certificateName: string,
     private readonly over: (connection: AmqpConnection) => void,
+    private readonly slices = new ReadSlices(settings.context),
   ) {
     const { flusher, timers, clock } = settings.context;
     this.output = new FrameOutput(
@@ -167,7 +172,15 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, P
   // ---- Receiving ----
 
   private receive(chunk: Uint8Array): void {
-    if (this.phase === 'closed') return;
+    this.slices.submit(this, chunk);
+    if (this.slices.holds(this)) this.read(false);
+  }
+
+  decode(chunk: Uint8Array): void {
+    if (this.phase !== 'closed') this.guard(() => this.decodeFrames(chunk));
+  }
+
+  private decodeFrames(chunk: Uint8Array): void {
     this.lastReceived = this.settings.context.clock.now();
     try {
       const rest = this.header === undefined ? chunk : this.readHeader(this.header, chunk);
@@ -375,6 +388,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, P
   }
 
   private checkReading(): void {
+    if (this.slices.holds(this)) return;
     if (this.phase !== 'running') {
       if (this.paused) this.read(true);
       return;
@@ -534,6 +548,7 @@ export class AmqpConnection implements FrameSink, ChannelHost, ConnectionPort, P
   private async socketClosed(): Promise<void> {
     const { timers } = this.settings.context;
     this.output.closed = true;
+    this.slices.flush(this);
     timers.stop(this.heartbeats);
     if (this.phase === 'running') await this.leave();
     this.login?.release();

@@ -2,15 +2,18 @@ import { collectYoung } from '@trunkline/proto/transport';
 import type { AmqpDefinition } from '../../table/configuration.js';
 import { AmqpConnection } from './connection.js';
 import type { AmqpSettings, ClientSocket } from './connection-settings.js';
+import { ReadSlices } from './read-slices.js';
 import { AmqpPorts, CLOSE_MS } from './server-sockets.js';
 
 /** Accepts and tracks the connections of AMQP clients. */
 export class AmqpListener {
   readonly connections = new Set<AmqpConnection>();
   readonly ports: AmqpPorts;
+  private readonly slices: ReadSlices;
   private empty: () => void = () => {};
 
   private constructor(private readonly settings: AmqpSettings) {
+    this.slices = new ReadSlices(settings.context);
     this.ports = new AmqpPorts(settings.log, (socket, peer, name) => this.accept(socket, peer, name));
   }
 
@@ -39,10 +42,11 @@ export class AmqpListener {
   }
 
   accept(socket: ClientSocket, peer: string, certificateName: string): AmqpConnection {
-    const connection = new AmqpConnection(socket, peer, this.settings, certificateName, () => {
-      this.connections.delete(connection);
+    const over = (closed: AmqpConnection) => {
+      this.connections.delete(closed);
       if (this.connections.size === 0) this.empty();
-    });
+    };
+    const connection = new AmqpConnection(socket, peer, this.settings, certificateName, over, this.slices);
     socket.on('data', ({ length }) => collectYoung(length));
     this.connections.add(connection);
     return connection;
