@@ -239,8 +239,8 @@ export class DeliveryLoop {
       return;
     }
     const { due, expires } = this.timesOf(bytes, at);
-    const now = group.queue.time();
-    if (now < expires && due > now && due < expires) group.delay(sequence, due, fresh);
+    // The message may have become due since the caller read the clock. Its timer then fires at once.
+    if (group.queue.time() < expires && due < expires) group.delay(sequence, due, fresh);
     else group.expire(sequence);
   }
 

@@ -169,6 +169,20 @@ test('redelivers a message after exactly the delay requested in the nack', async
   assert.deepEqual(one.sequences, [1, 2, 1]);
 });
 
+test('delivers a delayed message that becomes due between two readings of the clock', async () => {
+  for (let delayMs = 1; delayMs <= 20; delayMs++) {
+    const world = await MemoryQueueEngine.start();
+    const time = world.queue.time.bind(world.queue);
+    let readings = 0;
+    world.queue.time = () => time() + readings++;
+    const consumer = world.consume('g', 10);
+    world.publish(['late'], 1, new Confirms(), 'p', { delayMs });
+    await world.settle();
+    await world.advance(1000);
+    assert.deepEqual(consumer.sequences, [1], `delay of ${delayMs} ms`);
+  }
+});
+
 test('applies the TTL and the delay of individual messages', async () => {
   const world = await MemoryQueueEngine.start();
   const confirms = new Confirms();
