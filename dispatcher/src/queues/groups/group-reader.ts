@@ -9,6 +9,8 @@ export class GroupReader implements CacheHolder {
   private fetched: readonly CachedChunk[] = [];
   /** Location of the next unread message, while that message is in memory. */
   private cursor: { chunk: CachedChunk; sequence: number; at: number } | undefined = undefined;
+  /** The next read starts after this message: the end of the first quarter of the latest read. */
+  private readAheadAfter = 0;
   private readonly loader: ChunkLoader;
 
   constructor(
@@ -44,6 +46,12 @@ export class GroupReader implements CacheHolder {
     this.report();
   }
 
+  /** Keeps the result of a read from the store, after the `unread` chunks of earlier reads. */
+  private keepRead(chunks: readonly CachedChunk[], unread: readonly CachedChunk[] = []): void {
+    this.readAheadAfter = chunks[(chunks.length - 1) >> 2]?.last ?? Number.POSITIVE_INFINITY;
+    this.keep([...unread, ...chunks]);
+  }
+
   /** Reports the size of this reader's messages to the read cache, which may evict them. */
   private report(): void {
     const { fetched, cursor } = this;
@@ -76,16 +84,13 @@ export class GroupReader implements CacheHolder {
     if (this.cursor?.chunk !== before) this.report();
   }
 
-  /**
-   * Drops the reference to a fully read chunk, so that a consumer group that has caught up holds no messages in memory.
-   * Reads ahead once a quarter of the loaded chunks have been read.
-   */
+  /** Drops the reference to a fully read chunk, so that a group that has caught up holds no messages in memory. */
   private release({ last }: CachedChunk): void {
     this.cursor = undefined;
     const newest = this.fetched[this.fetched.length - 1];
     if (newest === undefined) return;
     if (newest.last <= last) this.keep([]);
-    else if (last >= this.fetched[(this.fetched.length - 1) >> 2]!.last) this.readAhead(newest.last + 1);
+    else if (last >= this.readAheadAfter) this.readAhead(newest.last + 1);
   }
 
   /** Starts loading the next chunks while the group still has messages to deliver, so that it need not wait for them. */
@@ -94,7 +99,10 @@ export class GroupReader implements CacheHolder {
     const { queue } = group;
     if (loader.loading || sequence > queue.last || queue.chunks.cache.find(sequence) !== undefined) return;
     loader.load(() => queue.chunks.read(sequence), {
-      loaded: (chunks) => this.keep([...this.fetched.filter(({ last }) => last >= group.next), ...chunks]),
+      loaded: (chunks) => {
+        const unread = this.fetched.filter(({ last }) => last >= group.next);
+        this.keepRead(chunks, unread);
+      },
       // `fetch` repeats the read and handles the error when the group reaches these messages.
       failed: () => true,
     });
@@ -124,7 +132,7 @@ export class GroupReader implements CacheHolder {
     if (loader.loading) return;
     loader.load(() => queue.chunks.read(sequence), {
       loaded: (chunks) => {
-        this.keep(chunks);
+        this.keepRead(chunks);
         const first = chunks[0]?.first ?? queue.last + 1;
         if (first > sequence && sequence > queue.floor) group.skipTo(sequence, first - 1, 'damaged');
       },
