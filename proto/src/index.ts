@@ -66,6 +66,7 @@ export {
   typeName,
   VERSION,
   writeHeader,
+  writeResponseHeader,
   writeU32,
   writeU53,
 } from './wire/header.js';

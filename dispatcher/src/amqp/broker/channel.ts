@@ -51,7 +51,7 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     readonly connection: BrokerConnectionImpl,
     readonly port: ChannelPort,
   ) {
-    this.publishing = new ChannelPublisher(this, port);
+    this.publishing = new ChannelPublisher(this, port, connection.host.context.queues);
   }
 
   private get host() {

@@ -13,20 +13,8 @@ export function readU64BE(bytes: Uint8Array, at: number): number {
   return high > 0x1fffff ? Number.POSITIVE_INFINITY : high * 0x1_0000_0000 + readU32BE(bytes, at + 4);
 }
 
-export function writeU16BE(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value >>> 8;
-  bytes[at + 1] = value;
-}
-
-export function writeU32BE(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value >>> 24;
-  bytes[at + 1] = value >>> 16;
-  bytes[at + 2] = value >>> 8;
-  bytes[at + 3] = value;
-}
-
 /** Writes an integer of up to 2^53 as a big-endian u64. */
-export function writeU64BE(bytes: Uint8Array, at: number, value: number): void {
-  writeU32BE(bytes, at, Math.floor(value / 0x1_0000_0000));
-  writeU32BE(bytes, at + 4, value >>> 0);
+export function writeU64BE(view: DataView, at: number, value: number): void {
+  view.setUint32(at, Math.floor(value / 0x1_0000_0000));
+  view.setUint32(at + 4, value >>> 0);
 }

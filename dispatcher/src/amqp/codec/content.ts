@@ -137,8 +137,10 @@ export function isWholeHeader(bytes: Uint8Array, start: number, end: number): bo
   const flags = readU16BE(bytes, start + CONTENT.flags);
   if ((flags & UNKNOWN_FLAGS) !== 0) return false;
   let at = start + CONTENT.properties;
-  for (let flag: number = Property.contentType; flag >= Property.clusterId; flag >>>= 1) {
-    if ((flags & flag) === 0) continue;
+  // The properties appear in the order of their flags, from the highest bit down.
+  for (let left = flags; left !== 0; ) {
+    const flag = 1 << (31 - Math.clz32(left));
+    left ^= flag;
     if (at >= end) return false;
     if (flag === Property.headers) {
       if (at + 4 > end) return false;

@@ -2,8 +2,8 @@ import type { BrokerConsumer, ConsumerPort, DeliveredMessages } from '../broker/
 import { writeU64BE } from '../codec/big-endian.js';
 import { ByteWriter } from '../codec/byte-writer.js';
 import { methodId } from '../codec/methods.js';
-import { FRAME_END, FRAME_EXTRA, FRAME_HEAD, FRAME_TYPE } from './frames.js';
-import { contentLength, copyPart, type FrameOutput } from './output.js';
+import { FRAME_EXTRA, FRAME_TYPE } from './frames.js';
+import { contentLength, type FrameOutput } from './output.js';
 
 /** Combined size of the delivery tag and the `redelivered` flag, in bytes. */
 const TAG_AND_FLAG = 9;
@@ -52,14 +52,12 @@ export class ChannelConsumer implements ConsumerPort {
       const { routeStart, routeEnd } = content;
       const size = prefix.length + TAG_AND_FLAG + routeEnd - routeStart;
       const at = output.reserve(size + FRAME_EXTRA + contentLength(content, maxBody));
-      const { bytes } = output;
-      let next = output.head(at, FRAME_TYPE.method, number, size);
-      for (let index = 0; index < prefix.length; index++) bytes[next++] = prefix[index]!;
-      writeU64BE(bytes, next, tag++);
-      bytes[next + 8] = redelivered ? 1 : 0;
-      next = copyPart(content.bytes, routeStart, routeEnd, bytes, next + TAG_AND_FLAG);
-      bytes[next] = FRAME_END;
-      output.content(at + FRAME_HEAD + size + 1, number, content, maxBody);
+      const { target } = output;
+      let next = target.put(prefix, output.head(at, FRAME_TYPE.method, number, size));
+      writeU64BE(target.view, next, tag++);
+      target.view.setUint8(next + 8, redelivered ? 1 : 0);
+      next = target.copy(content.bytes, routeStart, routeEnd, next + TAG_AND_FLAG);
+      output.content(output.endFrame(next), number, content, maxBody);
     }
   }
 

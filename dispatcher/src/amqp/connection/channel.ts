@@ -13,8 +13,8 @@ import { AmqpError } from '../codec/reply.js';
 import type { ChannelConsumer, DeliveryWriter } from './channel-consumer.js';
 import { handleMethod } from './channel-methods.js';
 import { Confirms } from './confirms.js';
-import { FRAME_END, FRAME_EXTRA, FRAME_HEAD, FRAME_TYPE } from './frames.js';
-import { contentLength, copyPart, type FrameOutput } from './output.js';
+import { FRAME_EXTRA, FRAME_HEAD, FRAME_TYPE } from './frames.js';
+import { contentLength, type FrameOutput } from './output.js';
 import { isFence, isSettlement, PublishBarrier } from './publish-barrier.js';
 import { Publishes } from './publishes.js';
 import { SettledDeliveries } from './settled-deliveries.js';
@@ -431,13 +431,10 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     const length = size + FRAME_EXTRA + contentLength(content, maxBody);
     const at = output.reserve(length);
     output.replyBytes += length;
-    const { bytes } = output;
-    let next = output.head(at, FRAME_TYPE.method, number, size);
-    next = copyPart(head, 0, head.length, bytes, next);
-    next = copyPart(content.bytes, routeStart, routeEnd, bytes, next);
-    next = copyPart(tail, 0, tail.length, bytes, next);
-    bytes[next] = FRAME_END;
-    output.content(next + 1, number, content, maxBody);
+    const { target } = output;
+    let next = target.put(head, output.head(at, FRAME_TYPE.method, number, size));
+    next = target.put(tail, target.copy(content.bytes, routeStart, routeEnd, next));
+    output.content(output.endFrame(next), number, content, maxBody);
   }
 
   // ---- Transactions ----

@@ -1,20 +1,17 @@
 import { Buffer } from 'node:buffer';
 import type { Flushable, Flusher } from '@trunkline/proto';
 import type { StoredContent } from '../broker/ports.js';
-import { writeU16BE, writeU32BE, writeU64BE } from '../codec/big-endian.js';
+import { writeU64BE } from '../codec/big-endian.js';
 import { BASIC_CLASS, CONTENT } from '../codec/content.js';
 import { encodeMethod, type MethodArguments, type MethodName, methodId } from '../codec/methods.js';
+import { TargetBuffer } from '../codec/target-buffer.js';
 import { FRAME_END, FRAME_EXTRA, FRAME_HEAD, FRAME_TYPE } from './frames.js';
 
 /** Size of the buffers in which output is batched during one event-loop iteration, in bytes. */
 const BUFFER_BYTES = 64 * 1024;
 /** Maximum number of pooled output buffers, shared by all connections. */
 const MAX_FREE = 64;
-const free: Uint8Array[] = [];
-const EMPTY = new Uint8Array(0);
-
-/** Up to this number of bytes, a loop copies faster than creating a view and calling `set`. */
-const SHORT = 64;
+const free: TargetBuffer[] = [];
 
 const ACK = methodId('basic.ack');
 const NACK = methodId('basic.nack');
@@ -32,7 +29,7 @@ export interface OutputSocket {
  */
 export class FrameOutput implements Flushable {
   /** The current output buffer. Callers write frames directly into it after calling `reserve`. */
-  bytes: Uint8Array = EMPTY;
+  target = TargetBuffer.EMPTY;
   private length = 0;
   private dirty = false;
   /** Whether data was sent since this flag was last cleared, in which case no heartbeat is needed. */
@@ -58,9 +55,9 @@ export class FrameOutput implements Flushable {
     return this.socket.writableLength + this.length;
   }
 
-  /** Reserves `length` bytes, which the caller must fill completely. Returns their offset in `bytes`. */
+  /** Reserves `length` bytes, which the caller must fill completely. Returns their offset in `target`. */
   reserve(length: number): number {
-    if (this.length + length > this.bytes.length) this.renew(length);
+    if (this.length + length > this.target.bytes.length) this.renew(length);
     const at = this.length;
     this.length = at + length;
     this.wake();
@@ -76,8 +73,9 @@ export class FrameOutput implements Flushable {
 
   private renew(length: number): void {
     this.write();
-    this.bytes =
-      length > BUFFER_BYTES ? Buffer.allocUnsafeSlow(length) : (free.pop() ?? Buffer.allocUnsafeSlow(BUFFER_BYTES));
+    const pooled = length > BUFFER_BYTES ? undefined : free.pop();
+    this.target =
+      pooled ?? new TargetBuffer(new Uint8Array(Buffer.allocUnsafeSlow(Math.max(length, BUFFER_BYTES)).buffer));
   }
 
   flush(): void {
@@ -88,16 +86,18 @@ export class FrameOutput implements Flushable {
   }
 
   private write(): void {
-    const { bytes, length, socket } = this;
+    const { target, length, socket } = this;
     if (length === 0) return;
-    this.bytes = EMPTY;
+    const { bytes } = target;
+    target.releaseSource();
+    this.target = TargetBuffer.EMPTY;
     this.length = 0;
     this.sent = true;
     if (this.closed) return;
     socket.write(length === bytes.length ? bytes : bytes.subarray(0, length));
     if (socket.writableLength === 0) this.replyBytes = 0;
     // The kernel usually accepts all data synchronously, in which case the buffer can be reused.
-    if (socket.writableLength === 0 && bytes.length === BUFFER_BYTES && free.length < MAX_FREE) free.push(bytes);
+    if (socket.writableLength === 0 && bytes.length === BUFFER_BYTES && free.length < MAX_FREE) free.push(target);
   }
 
   method<Name extends MethodName>(channel: number, name: Name, args: MethodArguments<Name>): void {
@@ -107,33 +107,38 @@ export class FrameOutput implements Flushable {
   frame(type: number, channel: number, payload: Uint8Array): void {
     this.replyBytes += payload.length + FRAME_EXTRA;
     const at = this.reserve(payload.length + FRAME_EXTRA);
-    this.bytes.set(payload, this.head(at, type, channel, payload.length));
-    this.bytes[at + FRAME_HEAD + payload.length] = FRAME_END;
+    this.endFrame(this.target.put(payload, this.head(at, type, channel, payload.length)));
   }
 
   /** Writes a frame header, and returns the offset of the payload. */
   head(at: number, type: number, channel: number, size: number): number {
-    const { bytes } = this;
-    bytes[at] = type;
-    writeU16BE(bytes, at + 1, channel);
-    writeU32BE(bytes, at + 3, size);
+    const { view } = this.target;
+    view.setUint8(at, type);
+    view.setUint16(at + 1, channel);
+    view.setUint32(at + 3, size);
     return at + FRAME_HEAD;
+  }
+
+  /** Writes the frame-end byte, and returns the offset of the next frame. */
+  endFrame(at: number): number {
+    this.target.view.setUint8(at, FRAME_END);
+    return at + 1;
   }
 
   heartbeat(): void {
     const at = this.reserve(HEARTBEAT.length);
-    this.bytes.set(HEARTBEAT, at);
+    this.target.put(HEARTBEAT, at);
   }
 
   /** Writes a publisher confirm: `basic.ack` or `basic.nack`. */
   confirm(channel: number, tag: number, multiple: boolean, taken: boolean): void {
     const at = this.head(this.reserve(FRAME_EXTRA + 13), FRAME_TYPE.method, channel, 13);
-    const { bytes } = this;
+    const { view } = this.target;
     this.replyBytes += FRAME_EXTRA + 13;
-    writeU32BE(bytes, at, taken ? ACK : NACK);
-    writeU64BE(bytes, at + 4, tag);
-    bytes[at + 12] = multiple ? 1 : 0;
-    bytes[at + 13] = FRAME_END;
+    view.setUint32(at, taken ? ACK : NACK);
+    writeU64BE(view, at + 4, tag);
+    view.setUint8(at + 12, multiple ? 1 : 0);
+    this.endFrame(at + 13);
   }
 
   /**
@@ -141,19 +146,17 @@ export class FrameOutput implements Flushable {
    * frame. The caller must have reserved the space.
    */
   content(at: number, channel: number, content: StoredContent, maxBody: number): void {
-    const { bytes } = this;
+    const { target } = this;
     const { bytes: from, propertiesStart, bodyStart, bodyEnd } = content;
     let next = this.head(at, FRAME_TYPE.header, channel, CONTENT.flags + bodyStart - propertiesStart);
     // Write the class ID and a weight of 0.
-    writeU32BE(bytes, next, BASIC_CLASS << 16);
-    writeU64BE(bytes, next + CONTENT.bodySize, bodyEnd - bodyStart);
-    next = copyPart(from, propertiesStart, bodyStart, bytes, next + CONTENT.flags);
-    bytes[next++] = FRAME_END;
+    target.view.setUint32(next, BASIC_CLASS << 16);
+    writeU64BE(target.view, next + CONTENT.bodySize, bodyEnd - bodyStart);
+    next = this.endFrame(target.copy(from, propertiesStart, bodyStart, next + CONTENT.flags));
     for (let start = bodyStart; start < bodyEnd; start += maxBody) {
       const end = Math.min(bodyEnd, start + maxBody);
       next = this.head(next, FRAME_TYPE.body, channel, end - start);
-      next = copyPart(from, start, end, bytes, next);
-      bytes[next++] = FRAME_END;
+      next = this.endFrame(target.copy(from, start, end, next));
     }
   }
 }
@@ -162,11 +165,4 @@ export class FrameOutput implements Flushable {
 export function contentLength({ propertiesStart, bodyStart, bodyEnd }: StoredContent, maxBody: number): number {
   const body = bodyEnd - bodyStart;
   return FRAME_EXTRA + CONTENT.flags + bodyEnd - propertiesStart + Math.ceil(body / maxBody) * FRAME_EXTRA;
-}
-
-/** Copies a range of `from` to offset `at` in `target`, and returns the end offset in `target`. */
-export function copyPart(from: Uint8Array, start: number, end: number, target: Uint8Array, at: number): number {
-  if (end - start > SHORT) target.set(from.subarray(start, end), at);
-  else for (let index = start, to = at; index < end; index++, to++) target[to] = from[index]!;
-  return at + end - start;
 }

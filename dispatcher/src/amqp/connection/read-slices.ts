@@ -1,7 +1,11 @@
-import { type Clock, Timer, type Timers } from '@trunkline/proto';
+import { type SessionContext, Timer } from '@trunkline/proto';
 
-/** Time after which further large reads wait for the next event-loop iteration, in milliseconds. */
-const SLICE_MS = 5;
+/**
+ * Time after which further large reads wait for the next event-loop iteration, in milliseconds. A consumer receives at
+ * most one prefetch window per iteration, so long slices would let a publisher build a backlog that consumers could
+ * otherwise keep up with.
+ */
+const SLICE_MS = 0.2;
 /** A read below this size is decoded at once, so that requests and acknowledgements do not wait behind bursts. */
 const LARGE_READ = 4096;
 
@@ -14,9 +18,10 @@ export class ReadSlices {
   /** The undecoded input of each connection, in round-robin order. */
   private readonly waiting = new Map<SlicedReader, Uint8Array[]>();
   private spent = 0;
+  private isScheduled = false;
   private readonly timer = new Timer({ onTimer: () => this.nextSlice() });
 
-  constructor(private readonly context: { readonly timers: Timers; readonly clock: Clock }) {}
+  constructor(private readonly context: Pick<SessionContext, 'timers' | 'clock' | 'afterInput'>) {}
 
   /** Whether a connection has undecoded input. If so, it should not read more. */
   holds(reader: SlicedReader): boolean {
@@ -40,14 +45,22 @@ export class ReadSlices {
   }
 
   private decode(reader: SlicedReader, chunk: Uint8Array): void {
-    const { timers, clock } = this.context;
-    if (!this.timer.active) timers.start(this.timer, 0);
+    const { clock } = this.context;
+    if (!this.isScheduled) this.schedule();
     const start = clock.now();
     reader.decode(chunk);
     this.spent += clock.now() - start;
   }
 
+  private schedule(): void {
+    const { timers, afterInput } = this.context;
+    this.isScheduled = true;
+    if (afterInput === undefined) timers.start(this.timer, 0);
+    else afterInput(() => this.nextSlice());
+  }
+
   private nextSlice(): void {
+    this.isScheduled = false;
     this.spent = 0;
     for (const reader of this.waiting.keys()) {
       if (this.spent >= SLICE_MS) return;

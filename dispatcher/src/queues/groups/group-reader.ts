@@ -35,7 +35,7 @@ export class GroupReader implements CacheHolder {
       this.fetch(sequence);
       return undefined;
     }
-    const chunk = resident.open();
+    const chunk = resident.open(this.group.queue.host);
     if (chunk !== resident) this.keep([chunk]);
     else if (this.fetched.length > 0) this.keep([]);
     return chunk;

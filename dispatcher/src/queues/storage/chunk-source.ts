@@ -22,7 +22,7 @@ export class ChunkSource {
    * call.
    */
   find(sequence: number): CachedChunk | undefined {
-    return this.cache.find(sequence)?.open();
+    return this.cache.find(sequence)?.open(this.queue.host);
   }
 
   /** Reads less ahead when many groups are lagging, so that they do not evict each other's chunks. */

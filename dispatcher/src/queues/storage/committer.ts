@@ -414,7 +414,7 @@ export class Committer implements Flushable {
 /** Copies the bytes, because the store may transfer them to another thread while consumers still read the chunk. */
 function appendOf({ queue, chunk }: PublishBatch): Commit['append'][number] {
   const bytes = queue.host.allocate(chunk.size);
-  bytes.set(chunk.open().bytes);
+  bytes.set(chunk.open(queue.host).bytes);
   return { queue: queue.id, first: chunk.first, last: chunk.last, bytes };
 }
 

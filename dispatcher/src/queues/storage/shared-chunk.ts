@@ -1,3 +1,4 @@
+import type { Allocator } from '../../core/slabs.js';
 import type { MemoryBudget } from '../../memory/budget.js';
 import type { PageBlock } from '../../memory/page-arena.js';
 import { CachedChunk } from './cached-chunk.js';
@@ -68,8 +69,8 @@ export class SharedChunk {
   }
 
   /** Returns a copy of the messages in the stored format. */
-  open(): CachedChunk {
-    const bytes = new Uint8Array(this.size);
+  open(allocator: Allocator): CachedChunk {
+    const bytes = allocator.allocate(this.size);
     let at = 0;
     for (const part of this.parts) {
       part.copyTo(bytes, at);

@@ -11,19 +11,19 @@ import { HEADER, method, publish } from './raw-client.js';
 
 const LARGE = 8192;
 
-/** Returns slices whose readers take 3 ms for each chunk, and a record of the decoded chunks. */
-function setUp() {
+/** Returns slices whose readers take 0.125 ms for each chunk, and a record of the decoded chunks. */
+function setUp(more = {}) {
   let time = 0;
   const clock = { now: () => time };
   const timers = new Timers(clock);
   const decoded: string[] = [];
   const reader = (name: string) => ({
     decode({ length }: Uint8Array) {
-      time += 3;
+      time += 0.125;
       decoded.push(`${name}:${length}`);
     },
   });
-  return { slices: new ReadSlices({ clock, timers }), timers, decoded, reader };
+  return { slices: new ReadSlices({ clock, timers, ...more }), timers, decoded, reader };
 }
 
 test('decodes the bursts of many connections in turns, and small requests at once', () => {
@@ -49,11 +49,22 @@ test('a small read does not overtake the waiting input of its own connection', (
   assert.ok(!slices.holds(one));
 });
 
+test('the next slice begins as soon as pending input has been read, without a timer delay', () => {
+  const scheduled: (() => void)[] = [];
+  const { slices, decoded, reader } = setUp({ afterInput: (run: () => void) => scheduled.push(run) });
+  for (const name of 'abc') slices.submit(reader(name), new Uint8Array(LARGE));
+  assert.equal(scheduled.length, 1);
+  scheduled.pop()!();
+  assert.deepEqual(decoded, ['a:8192', 'b:8192', 'c:8192']);
+  scheduled.pop()!();
+  assert.equal(scheduled.length, 0, 'nothing is scheduled while no large reads arrive');
+});
+
 test('a connection pauses while its input waits, and publishes that input if the socket closes', async (context) => {
-  // Every reading of this clock takes 5 ms, and its timers never fire, so only the first large read is decoded.
+  // Every reading of this clock takes 5 ms, and no further slice begins, so only the first large read is decoded.
   let time = 0;
   const clock = { now: () => (time += 5) };
-  const settings = { context: { ...nodeContext({ name: 'test' }), clock, timers: new Timers(clock) } };
+  const settings = { context: { ...nodeContext({ name: 'test' }), clock, afterInput() {} } };
   const server = await AmqpTestServer.open(context, {}, settings);
   const queue = new MemoryQueue('q');
   server.broker.queues.set('q', queue);

@@ -1,4 +1,5 @@
 import { encodeMeta, readU32 } from '@trunkline/proto';
+import type { Allocator } from '../../../core/slabs.js';
 import { MIB } from '../../../queues/index.js';
 import { readU16BE } from '../../codec/big-endian.js';
 import { CONTENT, decodeProperties, encodeHeader } from '../../codec/content.js';
@@ -31,7 +32,7 @@ export interface PublisherTerms extends OutcomeListener {
 
 /** Collects consecutive messages with the same route into batches, and passes each batch to its destination queues. */
 export class ChannelPublisher {
-  private readonly run = new PublishRun();
+  private readonly run: PublishRun;
   private readonly properties = new PublishedProperties();
   private readonly returned = new StoredMessages();
   /**
@@ -43,7 +44,10 @@ export class ChannelPublisher {
   constructor(
     private readonly terms: PublisherTerms,
     private readonly port: ChannelPort,
-  ) {}
+    allocator: Allocator,
+  ) {
+    this.run = new PublishRun(allocator);
+  }
 
   /** @throws AmqpError */
   publish(target: Target, content: PublishedContent): void {

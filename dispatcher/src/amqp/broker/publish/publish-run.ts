@@ -1,6 +1,8 @@
-import { Flag, HEADER_BYTES, Type, writeHeader } from '@trunkline/proto';
+import { Flag, HEADER_BYTES, Type, writeResponseHeader } from '@trunkline/proto';
+import type { Allocator } from '../../../core/slabs.js';
 import { AMQP_FORM } from '../../../queues/index.js';
 import { CONTENT } from '../../codec/content.js';
+import { TargetBuffer } from '../../codec/target-buffer.js';
 import type { PublishedContent } from '../ports.js';
 import type { AmqpQueue, PublishedMessages } from '../queues/amqp-queue.js';
 import type { Route } from '../routing/router.js';
@@ -8,8 +10,6 @@ import type { Target } from './publish-target.js';
 
 /** Size of the buffers that published messages are packed into. A larger message gets a dedicated buffer. */
 const SLAB_BYTES = 65_536;
-/** Up to this number of bytes, a loop copies faster than `Uint8Array.set`. */
-const SHORT = 48;
 const NOTHING = new Uint8Array(0);
 
 /**
@@ -17,7 +17,8 @@ const NOTHING = new Uint8Array(0);
  * at once.
  */
 export class PublishRun implements PublishedMessages {
-  buffer: Uint8Array = NOTHING;
+  private slab = TargetBuffer.EMPTY;
+  buffer = this.slab.bytes;
   start = 0;
   end = 0;
   count = 0;
@@ -26,6 +27,8 @@ export class PublishRun implements PublishedMessages {
   mandatory = false;
   target: Target | undefined = undefined;
   route: Route<AmqpQueue> = { queues: [], byHeaders: false, lasting: false };
+
+  constructor(private readonly allocator: Allocator) {}
 
   /** Whether a message can be added to this batch. */
   fits(target: Target, { mandatory, number }: PublishedContent, priority: number): boolean {
@@ -58,18 +61,17 @@ export class PublishRun implements PublishedMessages {
     const { bytes, headerStart, headerEnd, bodyStart, bodyEnd } = content;
     const properties = (header?.length ?? headerEnd - headerStart) - CONTENT.flags;
     const length = HEADER_BYTES + meta.length + encoded.length + properties + bodyEnd - bodyStart;
-    if (!this.hasCapacity(length)) this.takeSlab(length);
-    const { buffer } = this;
-    let at = this.end;
+    if (!this.hasCapacity(length)) this.use(new TargetBuffer(this.allocator.allocate(Math.max(length, SLAB_BYTES))));
+    const { slab } = this;
     const flags = meta.length === 0 ? AMQP_FORM : AMQP_FORM | Flag.TIMED;
-    writeHeader(buffer, at, length, { type: Type.PUBLISH, code: properties, flags, metaLength: meta.length });
-    at = copy(meta, 0, meta.length, buffer, at + HEADER_BYTES);
-    at = copy(encoded, 0, encoded.length, buffer, at);
+    const fields = { type: Type.PUBLISH, code: properties, flags, line: 0, generation: 0, metaLength: meta.length };
+    writeResponseHeader(slab.view, this.end, length, fields);
+    let at = slab.put(encoded, slab.put(meta, this.end + HEADER_BYTES));
     at =
       header === undefined
-        ? copy(bytes, headerStart + CONTENT.flags, headerEnd, buffer, at)
-        : copy(header, CONTENT.flags, header.length, buffer, at);
-    this.end = copy(bytes, bodyStart, bodyEnd, buffer, at);
+        ? slab.copy(bytes, headerStart + CONTENT.flags, headerEnd, at)
+        : slab.put(header.subarray(CONTENT.flags), at);
+    this.end = slab.copy(bytes, bodyStart, bodyEnd, at);
     this.count++;
   }
 
@@ -78,28 +80,20 @@ export class PublishRun implements PublishedMessages {
    * refer to its bytes.
    */
   taken(): void {
+    this.slab.releaseSource();
     // An idle channel must not keep the dedicated buffer of a large message alive.
-    if (this.buffer.length > SLAB_BYTES) {
-      this.buffer = NOTHING;
-      this.end = 0;
-    }
+    if (this.buffer.length > SLAB_BYTES) this.use(TargetBuffer.EMPTY);
     this.start = this.end;
     this.count = 0;
     this.target = undefined;
   }
 
-  private takeSlab(length: number): void {
-    this.buffer = new Uint8Array(Math.max(length, SLAB_BYTES));
+  private use(slab: TargetBuffer): void {
+    this.slab = slab;
+    this.buffer = slab.bytes;
     this.start = 0;
     this.end = 0;
   }
-}
-
-/** Copies a byte range, and returns the end offset in the destination. */
-function copy(from: Uint8Array, start: number, end: number, to: Uint8Array, at: number): number {
-  if (end - start > SHORT) to.set(from.subarray(start, end), at);
-  else for (let index = start; index < end; index++) to[at + index - start] = from[index]!;
-  return at + end - start;
 }
 
 /** Returns an upper bound on the stored size of a message, in bytes. */
