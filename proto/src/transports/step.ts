@@ -2,6 +2,12 @@ import { LONGEST_TURN } from '../sessions/turns.js';
 import { guarded } from './guarded.js';
 import type { Settings } from './settings.js';
 
+/**
+ * Length of the time slice, in milliseconds, once an event-loop iteration has read `stepBytes`. Reading a sender's whole
+ * window at once would leave the receivers' CREDIT messages unread, and the data would have to be buffered for them.
+ */
+const BULK_TURN = 3;
+
 /** A listener or outgoing link that is notified after each group of received batches (a receive step). */
 export interface StepOwner {
   /** Called after a group of received batches has been processed, so that output can be flushed. */
@@ -18,10 +24,12 @@ export class SocketStep {
   private bytes = 0;
   /** Time at which reading started in the current event-loop iteration. */
   private begun = 0;
+  private iterationBytes = 0;
   private scheduled = false;
   private readonly resume: (() => void)[] = [];
   private readonly turn = () => {
     this.scheduled = false;
+    this.iterationBytes = 0;
     this.end();
     // The connection that paused first used most of the previous time slice, so resume it last.
     const [first, ...others] = this.resume.splice(0);
@@ -45,6 +53,7 @@ export class SocketStep {
   /** Call this method with the batch size after processing each batch. */
   took(bytes: number): void {
     this.bytes += bytes;
+    this.iterationBytes += bytes;
     const { stepBatches, stepBytes } = this.settings;
     if (this.batches >= stepBatches || this.bytes >= stepBytes) this.end();
   }
@@ -54,7 +63,8 @@ export class SocketStep {
    * run.
    */
   get overdue(): boolean {
-    return this.scheduled && performance.now() - this.begun > LONGEST_TURN;
+    const slice = this.iterationBytes >= this.settings.stepBytes ? BULK_TURN : LONGEST_TURN;
+    return this.scheduled && performance.now() - this.begun > slice;
   }
 
   /** Calls `resume` in the next event-loop iteration, after timers and other connections have run. */

@@ -92,6 +92,20 @@ test('becomes overdue when the time slice is used up, across several steps', asy
   assert.equal(resumed, 2);
 });
 
+test('has a shorter time slice in an iteration that has read a full step of bytes', async (t) => {
+  const { step, take, pass } = made(t, { stepBatches: 2, stepBytes: 100 });
+  for (let iteration = 0; iteration < 2; iteration++) {
+    for (let count = 0; count < 3; count++) take(33);
+    pass(LONGEST_TURN / 4);
+    assert.equal(step.overdue, false);
+    take(1);
+    assert.equal(step.overdue, true);
+    await nextTurn();
+  }
+  take(1000);
+  assert.equal(step.overdue, false, 'data that is processed quickly does not end the slice');
+});
+
 test('counts an exception from stepEnd and continues with the next step', async (t) => {
   const { take, owner, settings, received } = made(t);
   owner.stepEnd = () => {
