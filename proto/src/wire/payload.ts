@@ -23,6 +23,7 @@ export {
   writeRequest,
   writeUpstream,
 } from './request-payload.js';
+export { type Gap, gap, status } from './status-payload.js';
 
 /** @internal */
 export const hello = codec(trunkline.Hello as never, {
@@ -73,12 +74,6 @@ export type Refused = ReturnType<typeof refused.decode>;
 export const end = tolerant(
   codec(trunkline.End as never, { code: '', message: '', exit: undefined as number | undefined, retryable: false }),
 );
-/** @internal */
-export const status = tolerant(codec(trunkline.Status as never, { state: '', reason: '', source: false }));
-/** @internal */
-export const gap = tolerant(codec(trunkline.Gap as never, { count: 0, first: 0, last: 0, reason: '', request: 0 }));
-/** @internal */
-export type Gap = ReturnType<typeof gap.decode>;
 /** @internal */
 export const notice = codec(trunkline.Notice as never, { ranges: [] as number[], code: '', message: '' });
 /** @internal */

@@ -190,8 +190,8 @@ function fillRequest(request: number, params: Uint8Array | string, terms: Terms,
   writer.text(0x1a, filter).text(0x22, returnHandler).text(0x2a, group).number(0x30, rate).text(0x3a, overflow);
   if (start === undefined) return;
   const from = writer.open(0x42);
-  writer.number(0x08, start.from).number(0x10, start.sequence).block(0x1a, start.epoch);
-  writer.number(0x20, start.count ?? 0).close(from);
+  writer.number(0x08, start.from).u64(0x10, start.sequence).block(0x1a, start.epoch);
+  writer.u64(0x20, start.count ?? 0).close(from);
 }
 
 /** @internal */

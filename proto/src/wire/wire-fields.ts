@@ -152,6 +152,20 @@ export class FieldWriter {
     return this;
   }
 
+  /** Writes a u64 field of up to 2^53-1, unless the value is zero. */
+  u64(tag: number, value: number): this {
+    if (value <= 0xffffffff) return this.number(tag, value);
+    if (!Number.isSafeInteger(value) || !this.fits(MAX_VARINT_BYTES)) {
+      this.odd = true;
+      return this;
+    }
+    this.bytes[this.at++] = tag;
+    let rest = value;
+    for (; rest > 127; rest = Math.floor(rest / 128)) this.bytes[this.at++] = (rest & 127) | 128;
+    this.bytes[this.at++] = rest;
+    return this;
+  }
+
   flag(tag: number, value: boolean): this {
     return this.number(tag, value ? 1 : 0);
   }

@@ -17,11 +17,12 @@ const text = fc.oneof(
   fc.string({ unit: 'grapheme', maxLength: 20 }),
 );
 const u32 = fc.oneof(fc.nat({ max: 300 }), fc.integer({ min: 0, max: 0xffffffff }));
+const u64 = fc.oneof(u32, fc.maxSafeNat());
 const start = fc.record({
   from: fc.constantFrom(0, 1, 2),
-  sequence: fc.oneof(u32, fc.maxSafeNat()),
+  sequence: u64,
   epoch: fc.uint8Array({ maxLength: 140 }),
-  count: fc.oneof(u32, fc.maxSafeNat()),
+  count: u64,
 });
 
 interface Kind {
@@ -69,6 +70,14 @@ const kinds: Record<string, Kind> = {
       { requiredKeys: [] },
     ),
   },
+  Status: {
+    codec: payload.status as payload.Codec<object>,
+    values: fc.record({ state: text, reason: text, source: fc.boolean() }, { requiredKeys: [] }),
+  },
+  Gap: {
+    codec: payload.gap as payload.Codec<object>,
+    values: fc.record({ count: u64, first: u64, last: u64, reason: text, request: u32 }, { requiredKeys: [] }),
+  },
 };
 
 /** Converts byte arrays of any class to plain arrays, for comparison. */
@@ -102,7 +111,25 @@ for (const [name, { codec, values }] of Object.entries(kinds)) {
   test(`${name}: decodes arbitrary bytes like the generated codec`, () => {
     // Bias the input towards bytes that look like field tags.
     const piece = fc.oneof(
-      fc.constantFrom(0x08, 0x0a, 0x10, 0x12, 0x18, 0x1a, 0x20, 0x22, 0x2a, 0x30, 0x3a, 0x42, 0x00, 0x01, 0x02, 0x80),
+      fc.constantFrom(
+        0x08,
+        0x0a,
+        0x10,
+        0x12,
+        0x18,
+        0x1a,
+        0x20,
+        0x22,
+        0x28,
+        0x2a,
+        0x30,
+        0x3a,
+        0x42,
+        0x00,
+        0x01,
+        0x02,
+        0x80,
+      ),
       fc.nat({ max: 255 }),
     );
     const garbage = fc.array(piece, { maxLength: 24 }).map((list) => Uint8Array.from(list));
