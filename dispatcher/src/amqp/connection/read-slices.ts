@@ -1,11 +1,14 @@
 import { type SessionContext, Timer } from '@trunkline/proto';
 
 /**
- * Time after which further large reads wait for the next event-loop iteration, in milliseconds. A consumer receives at
- * most one prefetch window per iteration, so long slices would let a publisher build a backlog that consumers could
- * otherwise keep up with.
+ * Bounds of the time for decoding large reads in one event-loop iteration, in milliseconds. A consumer gets at most its
+ * prefetch count per iteration, so short slices keep a fast publisher from building a backlog. A slice grows with the
+ * previous iteration's other work, so that other traffic cannot starve AMQP publishers.
  */
-const SLICE_MS = 0.2;
+const MIN_SLICE_MS = 0.2;
+const MAX_SLICE_MS = 5;
+/** Allowance for storing and delivering the decoded messages, which must not lengthen the next slice, in milliseconds. */
+const OWN_WORK_MS = 2;
 /** A read below this size is decoded at once, so that requests and acknowledgements do not wait behind bursts. */
 const LARGE_READ = 4096;
 
@@ -17,8 +20,10 @@ export interface SlicedReader {
 export class ReadSlices {
   /** The undecoded input of each connection, in round-robin order. */
   private readonly waiting = new Map<SlicedReader, Uint8Array[]>();
+  private sliceMs = MIN_SLICE_MS;
   private spent = 0;
-  private isScheduled = false;
+  /** Time of the current slice's first large read, or undefined if it has had none. */
+  private startedAt: number | undefined = undefined;
   private readonly timer = new Timer({ onTimer: () => this.nextSlice() });
 
   constructor(private readonly context: Pick<SessionContext, 'timers' | 'clock' | 'afterInput'>) {}
@@ -32,7 +37,7 @@ export class ReadSlices {
     const chunks = this.waiting.get(reader);
     if (chunks !== undefined) chunks.push(chunk);
     else if (chunk.length < LARGE_READ) reader.decode(chunk);
-    else if (this.spent < SLICE_MS) this.decode(reader, chunk);
+    else if (this.spent < this.sliceMs) this.decode(reader, chunk);
     else this.waiting.set(reader, [chunk]);
   }
 
@@ -46,24 +51,26 @@ export class ReadSlices {
 
   private decode(reader: SlicedReader, chunk: Uint8Array): void {
     const { clock } = this.context;
-    if (!this.isScheduled) this.schedule();
     const start = clock.now();
+    if (this.startedAt === undefined) this.begin(start);
     reader.decode(chunk);
     this.spent += clock.now() - start;
   }
 
-  private schedule(): void {
+  private begin(now: number): void {
     const { timers, afterInput } = this.context;
-    this.isScheduled = true;
+    this.startedAt = now;
     if (afterInput === undefined) timers.start(this.timer, 0);
     else afterInput(() => this.nextSlice());
   }
 
   private nextSlice(): void {
-    this.isScheduled = false;
+    const otherWork = this.context.clock.now() - this.startedAt! - this.spent;
+    this.sliceMs = Math.min(MAX_SLICE_MS, Math.max(MIN_SLICE_MS, otherWork - OWN_WORK_MS));
+    this.startedAt = undefined;
     this.spent = 0;
     for (const reader of this.waiting.keys()) {
-      if (this.spent >= SLICE_MS) return;
+      if (this.spent >= this.sliceMs) return;
       this.flush(reader);
     }
   }

@@ -23,7 +23,13 @@ function setUp(more = {}) {
       decoded.push(`${name}:${length}`);
     },
   });
-  return { slices: new ReadSlices({ clock, timers, ...more }), timers, decoded, reader };
+  return {
+    slices: new ReadSlices({ clock, timers, ...more }),
+    timers,
+    decoded,
+    reader,
+    pass: (ms: number) => (time += ms),
+  };
 }
 
 test('decodes the bursts of many connections in turns, and small requests at once', () => {
@@ -58,6 +64,18 @@ test('the next slice begins as soon as pending input has been read, without a ti
   assert.deepEqual(decoded, ['a:8192', 'b:8192', 'c:8192']);
   scheduled.pop()!();
   assert.equal(scheduled.length, 0, 'nothing is scheduled while no large reads arrive');
+});
+
+test('a slice grows with the time that other work takes, up to 5 ms, and shrinks again', () => {
+  const { slices, timers, decoded, reader, pass } = setUp();
+  for (let index = 0; index < 100; index++) slices.submit(reader(`${index}`), new Uint8Array(LARGE));
+  const readsAfter = (otherWork: number) => {
+    decoded.length = 0;
+    pass(otherWork);
+    timers.advance();
+    return decoded.length;
+  };
+  assert.deepEqual([2, 3, 1000, 0].map(readsAfter), [2, 8, 40, 2]);
 });
 
 test('a connection pauses while its input waits, and publishes that input if the socket closes', async (context) => {
