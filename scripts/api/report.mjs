@@ -1,5 +1,5 @@
 // Prints the API report of a built checkout: `node scripts/api/report.mjs [CHECKOUT]`. api/README.md has the format.
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -37,6 +37,21 @@ const program = ts.createProgram([...entries.values()], {
 const checker = program.getTypeChecker();
 const { SymbolFlags } = ts;
 
+const reports = new URL('../../api/', import.meta.url);
+/** The names that a release's report lists, such as `proto.Fifo` and `proto.Fifo#push`. */
+const released = new Set(
+  readdirSync(reports)
+    .filter((file) => /^[0-9a-f]{7,}\.txt$/.test(file))
+    .flatMap((file) => [
+      ...readFileSync(new URL(file, reports), 'utf8').matchAll(/^\w+ ([\w.$]+)(?:<.*?>)?(#[^\s?:]+)?\??: /gm),
+    ])
+    .flatMap(([, name, key = '']) => [name, name + key, name.replace(/\.\w+$/, '')]),
+);
+
+const isInternal = (declared) => declared.getJsDocTags(checker).some((tag) => tag.name === 'internal');
+/** A name is left out if it or its owner is internal, so that the next release does not promise it. */
+const isListed = (name, ...declared) => released.has(name) || !declared.some(isInternal);
+
 /** Every export with its qualified name, including those of namespaces such as `proto.payload`. */
 const exported = [];
 /** The first name under which each symbol is exported. */
@@ -46,6 +61,7 @@ function collect(prefix, module) {
   for (const alias of checker.getExportsOfModule(module).sort((a, b) => (a.name < b.name ? -1 : 1))) {
     const symbol = alias.flags & SymbolFlags.Alias ? checker.getAliasedSymbol(alias) : alias;
     const name = `${prefix}.${alias.name}`;
+    if (!isListed(name, symbol)) continue;
     const isValue = checker.getPropertyOfType(checker.getTypeOfSymbol(module), alias.name) !== undefined;
     if (symbol.flags & SymbolFlags.ValueModule) collect(name, symbol);
     else exported.push({ name, symbol, isValue });
@@ -58,23 +74,26 @@ const printer = new TypePrinter(ts, checker, names);
 
 function* valueLines(name, symbol) {
   const type = checker.getTypeOfSymbol(symbol);
+  const isListedValue = (each) => isListed(`${name}.${each.name}`, symbol, each);
   if (!(symbol.flags & SymbolFlags.Class)) {
     const isTable = type.symbol?.flags & (SymbolFlags.TypeLiteral | SymbolFlags.ObjectLiteral) && !type.aliasSymbol;
     const properties = isTable ? printer.properties(type) : [];
     // String constants are mostly descriptions, whose wording may change.
     const widened = (each) => (each.isStringLiteral() ? 'string' : printer.print(each));
     if (properties.length === 0) yield `value ${name}: ${widened(type)}`;
-    for (const each of properties) yield `value ${name}.${each.name}: ${widened(checker.getTypeOfSymbol(each))}`;
+    for (const each of properties.filter(isListedValue))
+      yield `value ${name}.${each.name}: ${widened(checker.getTypeOfSymbol(each))}`;
     return;
   }
   const { Abstract, NonPublicAccessibilityModifier } = ts.ModifierFlags;
   const isHidden = (node) => node && ts.getCombinedModifierFlags(node) & (Abstract | NonPublicAccessibilityModifier);
   yield `value ${name}: Function`;
   for (const signature of type.getConstructSignatures()) {
-    if (isHidden(signature.declaration) || isHidden(symbol.valueDeclaration)) continue;
+    if (isHidden(signature.declaration) || isHidden(symbol.valueDeclaration) || isInternal(signature)) continue;
     yield `value ${name}: new ${printer.signature(signature, ' =>')}`;
   }
-  for (const each of ownProperties(type)) yield `value ${name}.${each.name}: ${printer.propertyType(each)}`;
+  for (const each of ownProperties(type).filter(isListedValue))
+    yield `value ${name}.${each.name}: ${printer.propertyType(each)}`;
 }
 
 /** Leaves out members inherited from the standard library, such as those of `Error`. */
@@ -108,6 +127,7 @@ function* typeLines(name, symbol) {
     yield `requires ${subject}: ${keys.join(' | ') || 'never'}`;
   }
   for (const each of properties) {
+    if (!isListed(`${name}#${printer.key(each)}`, symbol, each)) continue;
     const key = `${printer.key(each)}${printer.isOptional(each) ? '?' : ''}`;
     yield `${isClass ? 'member' : 'field'} ${subject}#${key}: ${printer.propertyType(each)}`;
   }

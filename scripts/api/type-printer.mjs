@@ -87,7 +87,10 @@ export class TypePrinter {
     }
     if (type.isIntersection()) return type.types.map((part) => this.#operand(part)).join(' & ');
     if (type.flags & TypeFlags.Index) return `keyof ${this.#operand(type.type)}`;
-    if (type.flags & TypeFlags.IndexedAccess) return `${this.#operand(type.objectType)}[${this.print(type.indexType)}]`;
+    if (type.flags & TypeFlags.IndexedAccess) {
+      const index = this.print(type.indexType);
+      return index === 'Internal' ? index : `${this.#operand(type.objectType)}[${index}]`;
+    }
     // A conditional type that depends on a type parameter refers to names that may not be exported.
     if (type.flags & TypeFlags.Conditional) return 'Internal';
     if (!(type.flags & TypeFlags.Object)) return checker.typeToString(type, undefined, ts.TypeFormatFlags.NoTruncation);

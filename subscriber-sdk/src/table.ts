@@ -88,7 +88,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
   readonly #settings: TableSettings<Value>;
   readonly #unlisten: (() => void) | undefined;
 
-  /** Use `client.table` to create a table. */
+  /** @internal Use `client.table` to create a table. */
   constructor(
     /** Service code. */
     readonly code: number,

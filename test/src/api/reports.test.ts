@@ -66,6 +66,19 @@ test('api/current.txt matches the built declarations', requires('typescript-5'),
   assert.deepEqual(stdout.split('\n'), read('api/current.txt').split(/\r?\n/), 'the public API changed: npm run api');
 });
 
+test('api/current.txt can be recorded as a release, and promises no new internal name', async () => {
+  const lines = reportLines('current.txt');
+  assert.deepEqual([...(await incompatible(lines)).keys()], []);
+  const nameOf = (line: string) => subjectOf(line).split(' ')[1]!;
+  const released = new Set(releases.flatMap((release) => reportLines(`${release}.txt`).map(nameOf)));
+  const internal = new Set([...read('api/current.txt').matchAll(/^# @internal (\S+)/gm)].map(([, name]) => name));
+  const added = lines.map(nameOf).filter((name) => !released.has(name));
+  assert.deepEqual(
+    added.filter((name) => internal.has(name.split('#')[0])),
+    [],
+  );
+});
+
 test('every export is in the manual or is tagged as internal or deprecated', () => {
   const pages = [
     ...filesUnder('docs', '.md').filter((path) => !/internals|architecture/.test(path)),
