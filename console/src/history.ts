@@ -44,6 +44,11 @@ export function latest(recording: Recording | undefined, metric: Metric): number
   return recording?.metrics[metric]?.findLast((value) => value !== null) ?? undefined;
 }
 
+/** Returns the newest events of the whole dispatcher, and those that affected the service with this key. */
+export function useServiceEvents(key: string): readonly EventRow[] | undefined {
+  return useEvents(`!(kind in ["provider", "stream", "loss"]) || "${key}" in services`)?.items;
+}
+
 /** Returns the newest events, or the newest that match a filter. */
 export function useEvents(where = ''): GridAnswer<EventRow> | undefined {
   return useView<GridAnswer<EventRow>>({ show: 'events', sort: '-time', where, limit: MAX_EVENTS }, '2s').answer;

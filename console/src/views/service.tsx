@@ -5,7 +5,7 @@ import { Charts } from '../chart.js';
 import { codesOf, serviceKey } from '../columns.js';
 import { act } from '../dispatcher.js';
 import type { GridAnswer } from '../grid.js';
-import { rangeOf, useEvents, useRecording } from '../history.js';
+import { rangeOf, useRecording, useServiceEvents } from '../history.js';
 import { addressOf, type Route } from '../route.js';
 import type { ServiceRow, StreamRow } from '../rows.js';
 import { Tile } from '../status.js';
@@ -24,8 +24,9 @@ export function ServicePage({ route, me }: { readonly route: Route; readonly me:
     limit: 1,
   });
   const row = answer?.items[0];
-  const recording = useRecording(serviceKey({ from, to }), rangeOf(route));
-  const events = useEvents()?.items;
+  const key = serviceKey({ from, to });
+  const recording = useRecording(key, rangeOf(route));
+  const events = useServiceEvents(key);
   if (answer === undefined) return null;
   if (row === undefined) return <p class="empty">Service not found. The configuration may have changed.</p>;
   const { name, subscribers, streams, stale, lost, messagesIn, messagesOut } = row;

@@ -8,6 +8,11 @@ const MAX_EVENTS = 200;
 const MERGE_WINDOW = 60_000;
 const MAX_TEXT = 300;
 
+interface ServiceCodes {
+  readonly from: number;
+  readonly to: number;
+}
+
 export interface TimelineEvent {
   /** Time of the latest occurrence, in milliseconds since the Unix epoch. */
   readonly time: number;
@@ -15,6 +20,8 @@ export interface TimelineEvent {
   readonly kind: 'start' | 'reload' | 'provider' | 'stream' | 'loss' | 'node' | 'memory' | 'store';
   readonly text: string;
   readonly count: number;
+  /** The services whose streams were affected. */
+  readonly services: readonly ServiceCodes[];
 }
 
 /** Recent changes of the dispatcher's state, which the console shows beside its charts. */
@@ -23,13 +30,20 @@ export class Timeline {
 
   constructor(private readonly date: () => number) {}
 
-  add(severity: Severity, kind: TimelineEvent['kind'], description: string): void {
+  add(
+    severity: Severity,
+    kind: TimelineEvent['kind'],
+    description: string,
+    affected: Iterable<ServiceCodes> = [],
+  ): void {
     const events = this.events[severity];
     const time = this.date();
     const text = description.slice(0, MAX_TEXT).toWellFormed();
     const at = events.findLastIndex((event) => event.text === text && time - event.time < MERGE_WINDOW);
     const [repeated] = at < 0 ? [] : events.splice(at, 1);
-    events.push({ time, severity, kind, text, count: (repeated?.count ?? 0) + 1 });
+    const services = new Map(repeated?.services.map((service) => [service.from, service]));
+    for (const { from, to } of affected) services.set(from, { from, to });
+    events.push({ time, severity, kind, text, count: (repeated?.count ?? 0) + 1, services: [...services.values()] });
     if (events.length > MAX_EVENTS) events.shift();
   }
 

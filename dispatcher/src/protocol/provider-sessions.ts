@@ -14,6 +14,7 @@ import type { Provider } from '../providers/provider.js';
 import { SOURCES_PROVIDER } from '../sources/definitions.js';
 import type { Registry } from '../streams/registry.js';
 import type { Configuration } from '../table/configuration.js';
+import type { ServiceDefinition } from '../table/service.js';
 import type { Relay } from './relay/relay.js';
 import type { Relays } from './relay/relays.js';
 
@@ -161,7 +162,10 @@ export class ProviderSessions {
   }
 
   private note(provider: Provider, severity: Severity, what: string): void {
-    if (!provider.isNode) this.core.timeline.add(severity, 'provider', `provider ${provider.label} ${what}`);
+    if (provider.isNode) return;
+    const services = new Set<ServiceDefinition>();
+    for (const { stream } of provider.upstreams) services.add(stream.service.definition);
+    this.core.timeline.add(severity, 'provider', `provider ${provider.label} ${what}`, services);
   }
 
   down(provider: Provider, reason: string): void {

@@ -107,6 +107,17 @@ test('the console during an incident', requires('chromium', 'axe-core', 'curl'),
     },
   );
 
+  await t.test("a service's charts mark its own events and those of the whole dispatcher", async () => {
+    const { core, history } = local.dispatcher;
+    history!.services.pin('1001')!.add(Date.now() - 60_000, { messagesIn: 1 });
+    core.timeline.add('warning', 'reload', 'an event of the dispatcher');
+    core.timeline.add('warning', 'stream', 'an event of this service', [{ from: 1001, to: 1001 }]);
+    core.timeline.add('warning', 'provider', 'an event of another service', [{ from: 1002, to: 1002 }]);
+    await page.go('#/service?from=1001');
+    const chart = `document.querySelector('.chart')?.ariaLabel`;
+    await until(async () => /, with 2 events$/.test(String(await page.run(chart))), 'the charts mark two events');
+  });
+
   await t.test("shows a source's budget and last error", async () => {
     client.subscribe(1002, {}, () => {}).on('waiting', () => {});
     await page.go('#/sources');

@@ -33,11 +33,14 @@ export class StateChanges {
     if (changed(this.stale, totals, stale > 0)) {
       const name = shortName(definition.name);
       const cause = unserved.size > 0 && silent !== '' ? ` without provider ${shortName(silent)}` : '';
-      if (stale > 0) timeline.add('warning', 'stream', `${counted(stale, 'stream')} of ${name} became stale${cause}`);
-      else timeline.add('info', 'stream', `${name} has no more stale streams`);
+      if (stale > 0)
+        timeline.add('warning', 'stream', `${counted(stale, 'stream')} of ${name} became stale${cause}`, [definition]);
+      else timeline.add('info', 'stream', `${name} has no more stale streams`, [definition]);
     }
     if (changed(this.losing, totals, isLosing) && isLosing) {
-      timeline.add('critical', 'loss', `subscribers of ${shortName(definition.name)} are losing responses`);
+      timeline.add('critical', 'loss', `subscribers of ${shortName(definition.name)} are losing responses`, [
+        definition,
+      ]);
     }
   }
 

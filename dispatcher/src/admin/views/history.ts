@@ -1,5 +1,5 @@
 import { writeJson } from '@trunkline/proto';
-import { integer, text } from '../../core/columns.js';
+import { array, integer, text } from '../../core/columns.js';
 import type { TimelineEvent } from '../../core/timeline.js';
 import type { AdminContext } from '../context.js';
 import { rangeKey } from '../history/history.js';
@@ -101,6 +101,9 @@ export const events = {
     kind: text('One of: start, reload, provider, stream, loss, node, memory or store.', ({ kind }) => kind),
     text: text('Description of the event.', ({ text }) => text),
     count: integer('Number of occurrences, each within a minute of the previous one.', ({ count }) => count),
+    services: array('The services whose streams were affected, such as "1001" or "3000-3099".', ({ services }) =>
+      services.map(rangeKey),
+    ),
   },
   all: ({ core }) => core.timeline.newest(),
   key: (event) => event,

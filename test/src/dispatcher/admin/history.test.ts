@@ -128,6 +128,7 @@ test('after a provider is lost, the history shows the drop and the timeline name
   const [stale, lost] = (await ask({ show: 'events' })).items;
   assert.match(`${lost.severity} ${lost.text}`, /^critical provider .* lost, serving 1 stream$/);
   assert.match(stale.text, /^1 stream of quotes became stale without provider/);
+  assert.deepEqual([lost.services, stale.services], [['1'], ['1']]);
   const after = await ask({ show: 'overview' });
   assert.deepEqual([before.state, after.state, after.items[0].severity], ['ok', 'critical', 'critical']);
   for (const { sentence } of [before, after]) assert.match(sentence, /, 3 : 1/);
