@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { posix } from 'node:path';
 import { test } from 'node:test';
 import { filesUnder, read, root } from '../docs/repository.js';
 import { requires } from '../support/requirements.js';
@@ -50,34 +51,52 @@ test('all packages have the same version and license', () => {
   }
 });
 
-test('the tarballs contain the required files and no tests, sources or build artifacts', requires('npm'), async (t) => {
-  const output = await run(
-    t,
-    root,
-    'npm',
-    'pack',
-    '--dry-run',
-    '--json',
-    '--ignore-scripts',
-    '--workspaces',
-    '--include-workspace-root',
-  );
-  const packed = JSON.parse(output) as { name: string; size: number; files: { path: string }[] }[];
-  assert.equal(packed.length, parts.length + 1);
-  for (const { name, size, files } of packed) {
-    const paths = new Set(files.map(({ path }) => path));
-    for (const path of ['LICENSE', 'README.md', 'package.json']) assert.ok(paths.has(path), `${name}: ${path}`);
-    const odd = [...paths].filter((path) =>
-      /(^|\/)(src|test|node_modules)\/|^(?!lib\/).*\.map$|\.tsbuildinfo$/.test(path),
+/** Returns the relative links in a package's pages that lead to no packed file or folder. */
+function deadLinks(name: string, paths: readonly string[]): string[] {
+  const folder = parts.find((part) => part.name === name)?.folder ?? '.';
+  const isPacked = (target: string) => paths.some((path) => `${path}/`.startsWith(posix.join(target, '/')));
+  return paths
+    .filter((path) => path.endsWith('.md'))
+    .flatMap((page) =>
+      [...read(`${folder}/${page}`).matchAll(/\]\((?!\w+:)([^)#\s]+)/g)]
+        .filter(([, link]) => !isPacked(posix.join(posix.dirname(page), link!)))
+        .map(([, link]) => `${page}: ${link}`),
     );
-    assert.deepEqual(odd, [], name);
-    assert.ok(size < 3_000_000, `${name} has ${size} bytes`);
-  }
-  const all = new Set(packed.find(({ name }) => name === 'trunkline')!.files.map(({ path }) => path));
-  for (const path of ['proto/PROTOCOL.md', 'proto/schemas/trunkline.proto', 'config/schema/trunkline.schema.json']) {
-    assert.ok(all.has(path), path);
-  }
-});
+}
+
+test(
+  'the tarballs contain the required and linked files, and no tests, sources or build artifacts',
+  requires('npm'),
+  async (t) => {
+    const output = await run(
+      t,
+      root,
+      'npm',
+      'pack',
+      '--dry-run',
+      '--json',
+      '--ignore-scripts',
+      '--workspaces',
+      '--include-workspace-root',
+    );
+    const packed = JSON.parse(output) as { name: string; size: number; files: { path: string }[] }[];
+    assert.equal(packed.length, parts.length + 1);
+    for (const { name, size, files } of packed) {
+      const paths = new Set(files.map(({ path }) => path));
+      for (const path of ['LICENSE', 'README.md', 'package.json']) assert.ok(paths.has(path), `${name}: ${path}`);
+      const odd = [...paths].filter((path) =>
+        /(^|\/)(src|test|node_modules)\/|^(?!lib\/).*\.map$|\.tsbuildinfo$/.test(path),
+      );
+      assert.deepEqual(odd, [], name);
+      assert.deepEqual(deadLinks(name, [...paths]), [], name);
+      assert.ok(size < 3_000_000, `${name} has ${size} bytes`);
+    }
+    const all = new Set(packed.find(({ name }) => name === 'trunkline')!.files.map(({ path }) => path));
+    for (const path of ['proto/PROTOCOL.md', 'proto/schemas/trunkline.proto', 'config/schema/trunkline.schema.json']) {
+      assert.ok(all.has(path), path);
+    }
+  },
+);
 
 test('no type declaration cites a numbered rule of the protocol', () => {
   const declarations = parts.flatMap(({ folder }) => filesUnder(`${folder}/dist`, '.d.ts'));
