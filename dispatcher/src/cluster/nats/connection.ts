@@ -240,6 +240,8 @@ export class NatsConnection {
       maxReconnectAttempts: -1,
       reconnectTimeWait: RECONNECT_DELAY_MS,
       ignoreAuthErrorAbort: true,
+      // Otherwise every request captures two stack traces in advance.
+      noAsyncTraces: true,
       // The credentials file is reread on every connection, because credentials are rotated before they expire.
       ...(credentialsFile && { authenticator: credsAuthenticator(() => readFileSync(credentialsFile)) }),
       ...(user === undefined ? {} : { user, pass: pass ?? '' }),
