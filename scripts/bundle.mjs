@@ -2,14 +2,18 @@
 // to find, read and link a module, and an idle dispatcher consists of more than 400.
 //
 // All entry points share their chunks, so each module is still evaluated only once. Code behind `import()` stays in
-// chunks of its own, and dependencies stay in `node_modules`.
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { basename, dirname, join, relative, resolve, sep } from 'node:path';
-import { build, transform } from 'esbuild';
-import { realTimers, withRealTimers } from './real-timers.mjs';
+// chunks of its own, and most dependencies stay in `node_modules`.
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path';
+import { transform } from 'esbuild';
+import { rolldown } from 'rolldown';
+import { withRealTimers } from './real-timers.mjs';
 import { manifestOf, packages, root } from './workspaces.mjs';
 
 const output = join(root, 'lib');
+/** Parsers that every start loads, and that consist of many small modules. `lib/LICENSES` holds their notices. */
+const inlined = ['@marcbachmann/cel-js', 'jsonc-parser'];
+const isInlined = (path) => path.startsWith(join(root, 'node_modules', sep));
 
 /** Maps the compiled module of each export to its file in `lib`, for one condition of `exports` in package.json. */
 function exportedAs(condition) {
@@ -25,95 +29,104 @@ function exportedAs(condition) {
   return entries;
 }
 
-const nodeEntries = new Map([
-  ...exportedAs('default'),
+const programs = new Map([
   [join(root, 'cli/dist/main.js'), 'cli.js'],
   [join(root, 'dispatcher/dist/sources/process/main.js'), 'sources-process.js'],
   [join(root, 'dispatcher/dist/stores/sqlite/worker.js'), 'store-worker.js'],
 ]);
+const nodeEntries = new Map([...exportedAs('default'), ...programs]);
 
-/**
- * Adds the real timers, and makes each `new URL('…', import.meta.url)` point to the same file from `lib`, or to the
- * file's bundled form.
- */
-const nodeModules = {
-  name: 'node-modules',
-  setup(bundler) {
-    bundler.onLoad({ filter: /\.js$/ }, ({ path }) => ({
-      contents: withRealTimers(readFileSync(path, 'utf8'), path).replaceAll(
-        /new URL\('([^']+)', import\.meta\.url\)/g,
-        (_, url) => {
-          // The combined package has one manifest, and all workspaces have its version.
-          const target = url === '../package.json' ? join(root, 'package.json') : resolve(dirname(path), url);
-          const moved = nodeEntries.get(target) ?? relative(output, target).replaceAll(sep, '/');
-          return `new URL('${moved}${url.endsWith('/') ? '/' : ''}', import.meta.url)`;
-        },
-      ),
-    }));
-  },
-};
-
-/** An import that esbuild adds for a chunk's side effects. No module has any, and users' bundlers warn about it. */
-const UNUSED_CHUNK = /^import "\.\/chunk-\w+\.js";$/gm;
-
-/**
- * Restores the names of the classes that esbuild has renamed, to `_Name` or `Name2`. Its option `keepNames` would also
- * define a property on every closure that is created, which slows down hot paths.
- */
-function withClassNames(text) {
-  return text.replaceAll(/^var (\w+) = class( _\w+)?( extends .*)? \{$/gm, (line, variable, inner) => {
-    const name = classNames.has(variable) ? variable : variable.replace(/\d+$/, '');
-    return inner === undefined && name === variable ? line : `${line} static name = "${name}";`;
+/** Makes each `new URL('…', import.meta.url)` point to the same file from `lib`, or to the file's bundled form. */
+function withMovedUrls(text, path) {
+  return text.replaceAll(/new URL\('([^']+)', import\.meta\.url\)/g, (_, url) => {
+    // The combined package has one manifest, and all workspaces have its version.
+    const target = url === '../package.json' ? join(root, 'package.json') : resolve(dirname(path), url);
+    const moved = nodeEntries.get(target) ?? relative(output, target).replaceAll(sep, '/');
+    return `new URL('${moved}${url.endsWith('/') ? '/' : ''}', import.meta.url)`;
   });
 }
 
-const classNames = new Set();
-const collectClassNames = {
-  name: 'class-names',
-  setup(bundler) {
-    bundler.onLoad({ filter: /\.js$/ }, ({ path }) => {
-      for (const [, name] of readFileSync(path, 'utf8').matchAll(/^(?:export )?class (\w+)/gm)) classNames.add(name);
-    });
-  },
-};
+/** Loads a compiled module with its source map, which stays valid because no edit moves code to another line. */
+function load(path) {
+  if (!isAbsolute(path) || isInlined(path)) return null;
+  const code = withMovedUrls(withRealTimers(readFileSync(path, 'utf8'), path), path);
+  return { code, map: existsSync(`${path}.map`) ? readFileSync(`${path}.map`, 'utf8') : null };
+}
 
-async function bundle(entries, outdir, options) {
-  const { outputFiles } = await build({
-    entryPoints: [...entries].map(([file, name]) => ({ in: file, out: basename(name, '.js') })),
-    absWorkingDir: root,
-    outdir,
-    bundle: true,
-    splitting: true,
-    format: 'esm',
-    packages: 'external',
-    logLevel: 'warning',
-    write: false,
+/**
+ * Groups the modules by the entry points that import them statically. By default, every `import()` would also split off
+ * the modules that it shares with its importer, although these are already loaded.
+ */
+function groupedBy(entries) {
+  const groups = new Map();
+  const name = (id, graph) => {
+    if (groups.size > 0) return groups.get(id);
+    for (const [entry, file] of entries) {
+      const reached = new Set([entry]);
+      for (const module of reached) {
+        groups.set(module, `${groups.get(module) ?? ''}${file} `);
+        for (const imported of graph.getModuleInfo(module)?.importedIds ?? []) reached.add(imported);
+      }
+    }
+    // A program awaits its imports at the top level, so it must not share a chunk with the modules that they need.
+    for (const program of programs.keys()) groups.delete(program);
+    return groups.get(id);
+  };
+  return { groups: [{ name, debugName: 'entry points' }], includeDependenciesRecursively: false };
+}
+
+async function bundle(entries, dir, platform) {
+  const build = await rolldown({
+    input: Object.fromEntries([...entries].map(([file, name]) => [basename(name, '.js'), file])),
+    cwd: root,
+    platform,
+    external: (id) => !id.startsWith('.') && !isAbsolute(id) && !inlined.some((name) => id.startsWith(name)),
+    resolve: { mainFields: ['module', 'main'] },
+    preserveEntrySignatures: 'allow-extension',
+    treeshake: { moduleSideEffects: isInlined },
+    // The directive "use client" is kept, because it is in an entry point.
+    checks: { moduleLevelDirective: false },
+    plugins: [{ name: 'compiled-modules', load }],
+  });
+  const { output: files } = await build.generate({
+    dir,
+    chunkFileNames: 'chunk-[hash].js',
+    codeSplitting: groupedBy(entries),
+    keepNames: true,
+    minifyInternalExports: false,
     sourcemap: 'inline',
-    sourcesContent: false,
-    ...options,
+    sourcemapExcludeSources: true,
   });
-  mkdirSync(outdir);
-  // Both edits leave the remaining code at its line and column, so the source maps stay valid.
-  await Promise.all(
-    outputFiles.map(({ path, text }) => write(path, withClassNames(text.replaceAll(UNUSED_CHUNK, '')))),
-  );
+  mkdirSync(dir);
+  await Promise.all(files.map((chunk) => write(join(dir, chunk.fileName), chunk)));
 }
+
+/** An import that only fixes the order of chunks. No module has side effects, and users' bundlers warn about it. */
+const UNUSED_CHUNK = /^import "\.\/chunk-[\w-]+\.js";$/gm;
+/** A class expression with a name of its own, which esbuild changes if a variable has the same name. */
+const NAMED_CLASS = /^var \S+ = class (?!extends )(\w+).* \{$/gm;
 
 /**
  * Writes a chunk and its source map. The dispatcher's chunks lose their whitespace, which saves startup time and memory.
  * The others keep the comments that users' bundlers read.
  */
-async function write(path, text) {
-  const minifyWhitespace = text.includes('\n// dispatcher/');
+async function write(path, chunk) {
+  const minifyWhitespace = chunk.moduleIds.some((id) => id.startsWith(join(root, 'dispatcher', sep)));
   const options = { minifyWhitespace, lineLimit: minifyWhitespace ? 160 : 0, sourcemap: true, sourcesContent: false };
+  // Both edits leave the remaining code at its line and column, so the source maps stay valid.
+  const text = chunk.code.replaceAll(UNUSED_CHUNK, '').replaceAll(NAMED_CLASS, '$& static name = "$1";');
   const { code, map } = await transform(text, options);
   writeFileSync(path, `${code}//# sourceMappingURL=${basename(path)}.map\n`);
   writeFileSync(`${path}.map`, map);
 }
 
+function noticeOf(name) {
+  const folder = join(root, 'node_modules', name);
+  const file = readdirSync(folder).find((entry) => entry.startsWith('LICENSE'));
+  return `${name} ${manifestOf(folder).version}\n\n${readFileSync(join(folder, file), 'utf8')}`;
+}
+
 rmSync(output, { recursive: true, force: true });
-await bundle(nodeEntries, output, { platform: 'node', plugins: [collectClassNames, nodeModules] });
-await bundle(exportedAs('browser'), join(output, 'browser'), {
-  platform: 'browser',
-  plugins: [collectClassNames, realTimers],
-});
+await bundle(nodeEntries, output, 'node');
+await bundle(exportedAs('browser'), join(output, 'browser'), 'browser');
+writeFileSync(join(output, 'LICENSES'), inlined.map(noticeOf).join('\n'));

@@ -1,24 +1,31 @@
 import assert from 'node:assert/strict';
-import { readdirSync } from 'node:fs';
+import { appendFileSync, cpSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { temporaryFolder } from '../support/cli-daemon.js';
 import { repository, runScript } from '../support/command.js';
 
 const lib = join(repository, 'lib');
 
-test('the bundles keep the names of classes', async () => {
-  const names: string[] = [];
-  for (const file of readdirSync(lib).filter((name) =>
-    /^(chunk-|(proto|dispatcher|\w+er)\.js).*(?<!\.map)$/.test(name),
-  )) {
-    for (const value of Object.values(await import(pathToFileURL(join(lib, file)).href))) {
-      if (typeof value === 'function' && String(value).startsWith('class')) names.push(value.name);
-    }
+test('the bundles keep the names of classes', async (context) => {
+  // Most classes are private to their chunk, so the test imports a copy that exports them.
+  const copy = join(temporaryFolder(context), 'lib');
+  cpSync(lib, copy, { recursive: true });
+  for (const name of ['package.json', 'node_modules']) symlinkSync(join(repository, name), join(copy, '..', name));
+  const chunks = readdirSync(copy).filter((name) => /^chunk-.*\.js$/.test(name));
+  for (const file of chunks.map((name) => join(copy, name))) {
+    const variables = [...readFileSync(file, 'utf8').matchAll(/(?:^|[;}])var\s([\w$]+)\s*=\s*class\b/gm)];
+    appendFileSync(file, `export const allClasses = [${variables.map(([, name]) => name)}];`);
   }
-  assert.ok(names.includes('TrunklineError') && names.length > 100, names.join());
+  const names: string[] = [];
+  for (const file of chunks) {
+    const { allClasses } = await import(pathToFileURL(join(copy, file)).href);
+    for (const { name } of allClasses) names.push(name);
+  }
+  assert.ok(names.includes('TrunklineError') && names.length > 500, names.join());
   assert.deepEqual(
-    names.filter((name) => /^_|[a-z]\d$/.test(name)),
+    names.filter((name) => /^_|[a-z$]\d$/.test(name)),
     [],
   );
 });
