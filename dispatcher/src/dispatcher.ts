@@ -234,8 +234,11 @@ export class Dispatcher implements AdminContext {
 
   private createHost(userLimits: UserLimits): SessionHost {
     const { context, cluster, configuration } = this.options;
+    const { failures } = this.core;
+    const onMalformed = (fault: string) => failures.note('connection', `ignored a message: ${fault}`);
+    failures.watch('connection', () => this.host.strangers);
     return new SessionHost({
-      context: cluster === undefined ? context : { ...context, isNode: true },
+      context: { ...context, isNode: cluster !== undefined, onMalformed },
       events: this.events,
       maxSessions: configuration.session.maxSessions,
       // Refusing another node would cut its clients off from this node's streams and queues.

@@ -139,7 +139,10 @@ export class Reloader {
       } catch (error) {
         const { code, message } = error as TrunklineError;
         if (code === 'CONFIG_INVALID' || code === 'OPTION_INVALID') throw error;
-        core.log.warn({ home, error: message }, 'reload: the stored queues will be checked only at a takeover');
+        core.log.warn(
+          { failure: 'cluster', home, error: message },
+          'reload: the stored queues will be checked only at a takeover',
+        );
       }
     }
     await measureAges(configuration, queues());

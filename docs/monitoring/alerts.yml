@@ -28,6 +28,15 @@ groups:
           summary: "{{ $value }} requests for {{ $labels.service }} are waiting because no provider is available."
           action: trunkline providers
 
+      - alert: TrunklineProviderDisconnected
+        expr: trunkline_providers_disconnected > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} providers in the configuration of {{ $labels.instance }} are not connected."
+          action: trunkline providers
+
       - alert: TrunklineSourceWithoutRunner
         expr: trunkline_source_active_runners == 0
         for: 1m

@@ -106,8 +106,10 @@ export class AmqpGateway {
   private reject(socket: Socket): void {
     const { core } = this.subject;
     socket.destroy();
-    if (!this.rejections.allows()) return;
-    core.log.warn({ home: this.home() }, 'rejecting AMQP clients: the home node is unavailable');
+    core.log[this.rejections.allows() ? 'warn' : 'debug'](
+      { failure: 'cluster', home: this.home() },
+      'rejecting AMQP clients: the home node is unavailable',
+    );
   }
 
   /** Disconnects the clients whose connections lead to a node that no longer hosts the broker. */

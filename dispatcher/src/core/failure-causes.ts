@@ -121,6 +121,18 @@ export const failureCauses = {
     advice: 'Late subscribers receive incomplete snapshots. Raise the limits of "keep", or "limits.maxKept".',
     command: 'services',
   },
+  gap: {
+    severity: 'warning',
+    what: ['loss of responses before this dispatcher', 'losses of responses before this dispatcher'],
+    advice: 'Subscribers have received a gap. Check the source, the provider or the upstream dispatcher.',
+    command: 'providers',
+  },
+  interruption: {
+    severity: 'info',
+    what: ['stream interruption that may have lost responses', 'stream interruptions that may have lost responses'],
+    advice: 'Subscribers have received a gap. This is expected after a reload, a reconnect or a change of nodes.',
+    command: 'streams',
+  },
   limit: {
     severity: 'warning',
     what: ['rejection at a limit', 'rejections at a limit'],
@@ -132,6 +144,20 @@ export const failureCauses = {
     what: ['request refused', 'requests refused'],
     advice: 'The client has received the reason. Correct its request, or the service.',
     command: 'services --sort -requestsRefused',
+    isRoutine: true,
+  },
+  provider: {
+    severity: 'warning',
+    what: ['stream ended by an error of its provider', 'streams ended by an error of their provider'],
+    advice: "Subscribers have received the reason. Check the provider's log.",
+    command: 'providers',
+    isRoutine: true,
+  },
+  timeout: {
+    severity: 'warning',
+    what: ['HTTP call timed out', 'HTTP calls timed out'],
+    advice: 'Check that the provider is running and answers in time, or allow a longer timeout.',
+    command: 'providers',
     isRoutine: true,
   },
   filter: {

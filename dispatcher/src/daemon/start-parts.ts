@@ -146,10 +146,10 @@ function checkLoaded({ registry, configuration }: Dispatcher, handlers: Handlers
 /** Makes the HTTP listener report readiness until the returned part is closed. */
 function reportReady(http: HttpServer, amqp: AmqpEndpoint | undefined): Part {
   http.remoteApi = amqp?.management;
-  http.otherListenersOpen = true;
+  http.otherListeners = 'open';
   return {
     close() {
-      http.otherListenersOpen = false;
+      http.otherListeners = 'closing';
     },
   };
 }
@@ -190,7 +190,7 @@ async function openHttp(dispatcher: Dispatcher, state: DaemonState): Promise<Htt
   const { helloWithin } = dispatcher.configuration.session;
   const limits = helloWithin === undefined ? httpLimits : { ...httpLimits, requestMs: helloWithin };
   const server = await HttpServer.listen(http, dispatcher, log, limits);
-  server.otherListenersOpen = false;
+  server.otherListeners = 'opening';
   state.httpAddress = server.address;
   log.info({ http: server.address }, 'HTTP port open');
   return server;

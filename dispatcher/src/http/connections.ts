@@ -55,6 +55,8 @@ export class HttpConnections {
     private readonly limits: HttpLimits,
     private readonly processLimit: number | undefined,
     private readonly handle: (request: IncomingMessage, response: ServerResponse) => void,
+    /** Called when a limit closes a connection whose request has not been answered. */
+    private readonly onEvicted: () => void,
   ) {}
 
   /** Whether more requests are in progress than the limit allows. */
@@ -174,17 +176,22 @@ export class HttpConnections {
   }
 
   closeAll(): void {
-    for (const connection of this.all.values()) this.closeFirst([connection]);
+    for (const connection of this.all.values()) this.close(connection);
   }
 
   /** Closes the first connection of the first group that has one. */
   private closeFirst(...groups: Iterable<Connection>[]): void {
     for (const [connection] of groups) {
       if (connection === undefined) continue;
-      this.forget(connection);
-      connection.socket.destroy();
+      if (!this.idle.has(connection)) this.onEvicted();
+      this.close(connection);
       return;
     }
+  }
+
+  private close(connection: Connection): void {
+    this.forget(connection);
+    connection.socket.destroy();
   }
 
   private forget(connection: Connection): void {

@@ -161,6 +161,9 @@ async function addSessions(text: MetricsText, { core, peers, statics }: AdminCon
   const hangs =
     'Number of provider requests unanswered for so long that they no longer count against the concurrency limit.';
   text.add('trunkline_provider_hanging_requests', 'gauge', hangs, [['', hanging]]);
+  const disconnected = [...statics.all()].filter(({ up }) => !up).length;
+  const absent = 'Number of providers and upstream dispatchers in the configuration that are not connected.';
+  text.add('trunkline_providers_disconnected', 'gauge', absent, [['', disconnected]]);
   const ended = [...core.endedSessions].map(([code, count]): MetricSample => [label('code', code), count]);
   text.add('trunkline_sessions_ended_total', 'counter', 'Sessions that ended, by reason code.', ended);
 }

@@ -83,7 +83,8 @@ export class HttpPort {
     limits: HttpLimits,
     log: Log,
   ): Promise<HttpPort> {
-    const connections = new HttpConnections(limits, await connectionLimit(), handlers.request);
+    const onEvicted = () => log.debug({ failure: 'limit' }, 'HTTP connection closed: connection limit reached');
+    const connections = new HttpConnections(limits, await connectionLimit(), handlers.request, onEvicted);
     const port = new HttpPort(tls, connections, limits, log);
     port.server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
       socket.on('error', () => {});

@@ -1,5 +1,6 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { type ErrorCode, TrunklineError, writeJson } from '@trunkline/proto';
+import type { Failures } from '../core/failures.js';
 import { PacedWriter, SLICE_BYTES } from './paced-writer.js';
 
 /** Memory and time limits for HTTP clients. */
@@ -76,6 +77,7 @@ export class HttpResponder {
 
   constructor(
     private readonly limits: HttpLimits,
+    private readonly failures: Failures,
     headers: Readonly<Record<string, string>> = {},
   ) {
     this.headers = { ...common, ...headers };
@@ -101,6 +103,7 @@ export class HttpResponder {
     if (response.destroyed || response.headersSent) return;
     const { length } = body;
     if (length > SMALL_BODY && this.unsent > 0 && this.unsent + length > this.limits.unsentBytes) {
+      this.failures.note('limit', 'too many bytes of HTTP responses wait for slow readers');
       response.writeHead(503, { ...this.headers, 'retry-after': '5', 'content-length': '0' }).end();
       return;
     }

@@ -70,8 +70,8 @@ export class HttpServer {
   private bound = '';
   /** The listener's URL, with the port that was actually bound and the base path. */
   address = '';
-  /** False while the daemon opens or closes the listeners that the dispatcher core does not own, such as AMQP. */
-  otherListenersOpen = true;
+  /** The state of the daemon's listeners that the dispatcher core does not own, such as AMQP. */
+  otherListeners: 'opening' | 'open' | 'closing' = 'open';
 
   private constructor(
     private readonly subject: HttpContext,
@@ -79,8 +79,8 @@ export class HttpServer {
     private readonly limits: HttpLimits,
     private readonly basePath: string,
   ) {
-    this.responder = new HttpResponder(limits);
-    this.metricsResponder = new HttpResponder(limits);
+    this.responder = new HttpResponder(limits, subject.core.failures);
+    this.metricsResponder = new HttpResponder(limits, subject.core.failures);
     this.scrapes = new Scrapes(subject);
     this.locations = new Locations(basePath);
     this.authentication = new HttpAuthentication(subject);
@@ -128,7 +128,19 @@ export class HttpServer {
   }
 
   private get isReady(): boolean {
-    return this.subject.isReady && this.otherListenersOpen && this.subject.isDisplaced !== true;
+    return this.subject.isReady && this.otherListeners === 'open' && this.subject.isDisplaced !== true;
+  }
+
+  /** Clients of earlier releases expect the code SHUTTING_DOWN in each of these cases. */
+  private notReady(): TrunklineError {
+    const { core, isDisplaced } = this.subject;
+    const isStopping = core.stopping || this.otherListeners === 'closing';
+    const state = isStopping
+      ? 'is shutting down'
+      : isDisplaced
+        ? 'has lost its node name to another one'
+        : 'is still starting';
+    return new TrunklineError('SHUTTING_DOWN', `the dispatcher ${state}`, { retryable: true });
   }
 
   /** Checks the Host and Origin headers, and records a refusal in the log and the audit log. */
@@ -166,13 +178,14 @@ export class HttpServer {
 
   /** Returns the reason why a connection must not carry a session, if there is one. */
   private sessionRefusal(request: IncomingMessage): TrunklineError | undefined {
-    const retryable = { retryable: true };
-    if (!this.port.mayStayOpen(request.socket)) return new TrunklineError('DISCONNECTED', AT_FILE_LIMIT, retryable);
-    if (!this.isReady) return new TrunklineError('SHUTTING_DOWN', 'the dispatcher is not ready', retryable);
+    if (!this.port.mayStayOpen(request.socket))
+      return new TrunklineError('DISCONNECTED', AT_FILE_LIMIT, { retryable: true });
+    if (!this.isReady) return this.notReady();
     // If authentication is configured, allow remote connections too, because the session then authenticates the client.
     const { tokens, access } = this.subject.configuration;
     if (tokens.length > 0 || access !== undefined || this.proxies.isLocal(request)) return undefined;
     const message = 'remote and proxied connections require authentication: set "access" or "tokens"';
+    this.subject.core.failures.note('permission', message);
     return new TrunklineError('FORBIDDEN', message);
   }
 
@@ -452,6 +465,7 @@ export class HttpServer {
   private async act(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const refused = checkAction(request);
     if (refused !== undefined) {
+      this.subject.core.failures.note('permission', refused.message);
       this.responder.fail(response, refused.status, 'FORBIDDEN', refused.message);
       return;
     }
@@ -465,7 +479,7 @@ export class HttpServer {
   }
 
   private checkReady(): void {
-    if (!this.isReady) throw new TrunklineError('SHUTTING_DOWN', 'the dispatcher is not ready', { retryable: true });
+    if (!this.isReady) throw this.notReady();
   }
 
   async close(): Promise<void> {

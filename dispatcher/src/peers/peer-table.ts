@@ -50,6 +50,7 @@ export class PeerTable {
     log[levelOf(peer.session)]({ session: peer.id, peer: peer.name, reason: reason.message }, 'session closed');
     endedSessions.set(reason.code, (endedSessions.get(reason.code) ?? 0) + 1);
     if (reason.code === 'SLOW_CONSUMER') this.core.failures.note('slow_subscriber', peer.name);
+    else if (reason.code === 'LIMIT_EXCEEDED') this.core.failures.note('limit', reason.message);
     const returns = reason.retryable && !stopping;
     peer.close(reason.code === 'SESSION_LOST', returns);
     this.former.closed(peer, returns);

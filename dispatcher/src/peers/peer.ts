@@ -10,7 +10,7 @@ import {
   TrunklineError,
   Type,
 } from '@trunkline/proto';
-import { ANYBODY, type Principal } from '../access/access.js';
+import { ANYBODY, NODE, type Principal } from '../access/access.js';
 import type { AuditSubject } from '../access/audit.js';
 import type { LivePrincipal } from '../access/live-principals.js';
 import type { ClientQuota } from '../access/rate-limits.js';
@@ -369,7 +369,7 @@ export class Peer implements TimerOwner {
   refuse(code: number, request: number, refusal: Refusal, isNoted = false): void {
     this.core.counters.refusals++;
     // A node passes the refusal on to its client or retries, and the admin API answers an operator.
-    if (!isNoted && code !== 0 && !UNNOTED.has(refusal.code) && !this.session.peerFeatures.includes('node')) {
+    if (!isNoted && code !== 0 && !UNNOTED.has(refusal.code) && this.principal !== NODE) {
       const cause = refusal.code === 'LIMIT_EXCEEDED' ? 'limit' : 'request';
       this.core.failures.note(cause, refusal.code, code);
     }

@@ -79,6 +79,7 @@ export class OfferMessages {
 
   private refuseOffer(peer: Peer): void {
     const message = `a provider may offer at most ${MAX_OFFERED_CODES} codes and ${MAX_OFFERED_RANGES} ranges`;
+    this.core.failures.note('limit', message);
     peer.refuse(0, 0, { code: 'LIMIT_EXCEEDED', message });
   }
 }

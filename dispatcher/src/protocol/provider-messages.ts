@@ -12,7 +12,7 @@ import {
 import type { Core } from '../core/core.js';
 import { CreditHold, type CreditTaker } from '../peers/outbox/credit-hold.js';
 import type { Peer } from '../peers/peer.js';
-import type { Upstream } from '../providers/upstream.js';
+import { isSuccess, type Upstream } from '../providers/upstream.js';
 import { initialStateLoaded } from '../streams/outdated-keys.js';
 import { ensureSource, reportSource } from '../streams/source-health.js';
 import { Stream } from '../streams/stream.js';
@@ -194,7 +194,9 @@ export class ProviderMessages {
     const { message, exit, retryable } = fields;
     // An unknown code from a newer provider must not look like a successful completion (PROTOCOL.md M-62).
     const code = fields.code === '' ? 'COMPLETED' : knownCode(fields.code, 'REFUSED');
-    upstream.end({ code, message, exit, retryable });
+    const ending = { code, message, exit, retryable };
+    if (!isSuccess(ending)) this.core.failures.note('provider', code, readU32(batch, at + OFFSET.code));
+    upstream.end(ending);
   }
 }
 

@@ -308,7 +308,10 @@ export class Replica implements QueueReplica {
 
   private logFailure(error: unknown): void {
     const { code = 'STORE_FAILED', message } = error as Partial<TrunklineError>;
-    this.options.logger.error({ code, error: message }, 'this node cannot keep its copy of the queues');
+    this.options.logger.error(
+      { failure: 'replication', code, error: message },
+      'this node cannot keep its copy of the queues',
+    );
   }
 
   // ---- Taking over ----

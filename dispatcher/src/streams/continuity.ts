@@ -24,9 +24,14 @@ export class Continuity {
 export const CONTINUOUS: Readonly<Continuity> = new Continuity();
 
 /** Sends GAP to all subscribers. An answer with a gap is never replayed or cached. */
-export function reportGap(stream: Stream, missed: Omit<payload.Gap, 'request'>): void {
+export function reportGap(stream: Stream, missed: Omit<payload.Gap, 'request'>, isCertain = false): void {
   // A pending stream has no accepted subscriber, and its upstream dispatcher states separately whether an answer is whole.
-  if (stream.status !== 'pending') stream.answerLog?.lose();
+  if (stream.status !== 'pending') {
+    const { core, code } = stream;
+    stream.answerLog?.lose();
+    core.failures.note(isCertain ? 'gap' : 'interruption', isCertain ? missed.reason : '', code);
+    if (isCertain) core.lostAt = core.roughNow();
+  }
   announceGap(stream, missed);
 }
 
@@ -56,7 +61,7 @@ export function reportLoss(
   if (count === 0) continuity.uncountedUpTo = last;
   if (stream.history !== undefined) stream.history.dropped = last;
   stream.service.totals.forgotten += count;
-  reportGap(stream, { count, first, last, reason });
+  reportGap(stream, { count, first, last, reason }, count > 0 || reason === 'source');
 }
 
 /** Records that the responses so far cannot be completed to a whole answer, and tells those who have received some. */

@@ -69,6 +69,9 @@ export class Service {
   subscribers = 0;
   /** Label of the provider that most recently caused a stream of this service to become stale. */
   silent = '';
+  /** Label of the provider that was lost last, and when. In a cluster, its streams may then move to other nodes. */
+  lostProvider = '';
+  lostProviderAt = 0;
   /** The service's static providers, in configuration order. */
   private staticProviders: readonly Provider[] = [];
 

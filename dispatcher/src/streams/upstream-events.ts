@@ -42,6 +42,10 @@ export const upstreamEvents: UpstreamEvents = {
     // Send CANCEL, because a provider that withdrew the code may still be running the handler.
     stream.leaveUpstream(upstream, true);
     if (joinsProviders(stream) && provider.relay === undefined) breakAnswer(stream);
+    if (!provider.isNode) {
+      stream.service.lostProvider = provider.label;
+      stream.service.lostProviderAt = stream.core.roughNow();
+    }
     providerLost(stream, reason, provider.label);
     stream.assign([provider]);
   },

@@ -73,6 +73,8 @@ export interface SessionContext {
   /** Whether timers may run only when data arrives, as in a hidden browser tab. */
   readonly mayDelayTimers?: boolean;
   readonly onFault?: FaultListener;
+  /** Called when a session ignores a malformed or unexpected message. */
+  readonly onMalformed?: (fault: string) => void;
   /**
    * Allocates plain Uint8Arrays for messages. The memory may be uninitialized, because every byte is overwritten.
    * Default: zeroed arrays.

@@ -296,6 +296,7 @@ export class Session extends SendingEnd implements TimerOwner {
 
   countFault(fault: HeaderFault | 'payload' | 'unexpected'): void {
     this.faults[fault] = (this.faults[fault] ?? 0) + 1;
+    this.context.onMalformed?.(fault);
   }
 
   /**

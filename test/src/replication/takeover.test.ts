@@ -131,7 +131,9 @@ test('replicated queues move to another node', requires('nats-server'), async (t
   });
 
   await t.test('the node list, the metrics and the problem list show the copies', async () => {
-    await system.problem('d', /node a is missing as a standby/);
+    await system.problem('d', /^node a is lost, and is missing as a standby/);
+    const { items } = await d.query<{ items: { kind: string; node?: string }[] }>({ show: 'overview' });
+    assert.equal(items.filter(({ kind, node }) => kind === 'node' && node === 'a').length, 1);
     const summary = async () => (await d.query<{ sentence: string }>({ show: 'overview' })).sentence;
     await system.until(async () => /; 1 node with problems$/.test(await summary()), 'node a counts once');
     const hasSize = async () =>

@@ -2,7 +2,7 @@ import type { NodeState } from '../../cluster/ports.js';
 import { dateOf, type Moment } from '../../core/columns.js';
 import type { AdminContext } from '../context.js';
 import type { Trouble } from './problems.js';
-import { replicationProblems } from './replication-problems.js';
+import { withReplicationProblems } from './replication-problems.js';
 
 type Description = readonly [what: string, advice: string];
 
@@ -45,7 +45,7 @@ export function nodeProblems({ cluster, homes }: AdminContext, silent: ReadonlyS
   });
   for (const home of homes.others)
     if (!nodes.some(({ node }) => node === home)) problems.push(problemOf(home, HOME_DOWN, 0));
-  return [...replicationProblems(nodes, homes.listed), ...problems];
+  return withReplicationProblems(problems, nodes, homes.listed);
 }
 
 function problemOf(node: string, [what, advice]: Description, since: number): Trouble {

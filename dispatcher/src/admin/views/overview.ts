@@ -2,8 +2,9 @@ import type { Moment } from '../../core/columns.js';
 import type { Severity } from '../../core/timeline.js';
 import type { AdminContext } from '../context.js';
 import { callsSaved, counted, durationText, sharingText } from '../words.js';
+import { mergeProblems, type NodeFindings } from './merged-problems.js';
 import { nodeProblems } from './node-problems.js';
-import { type Findings, findProblems, ProblemList, type Trouble } from './problems.js';
+import { findProblems, type Scan, type Trouble } from './problems.js';
 
 export interface SentencePart {
   readonly text: string;
@@ -57,12 +58,19 @@ const summed = [
 ] as const;
 type Sums = Pick<Overview, (typeof summed)[number]>;
 
-/** One node's figures for the health overview. `lost` is true if any subscriber has lost messages since startup. */
-export type OverviewPart = Sums & Pick<Overview, 'noLossMs' | 'items' | 'total'> & { readonly lost: boolean };
+/** One node's figures for the health overview. */
+export interface OverviewPart extends Sums, Pick<Overview, 'noLossMs' | 'items' | 'total'> {
+  /** Whether any subscriber has lost messages since startup. */
+  readonly lost: boolean;
+  /** The basis of `items` and `total`. Nodes before version 1.0 send and read only those two. */
+  readonly findings?: NodeFindings;
+}
 
 export async function overviewPart(dispatcher: AdminContext): Promise<OverviewPart> {
   const { core, registry, startedAt, cluster } = dispatcher;
-  const { problems: troubles, ...found } = await findProblems(dispatcher, { now: core.now(), date: dispatcher.date() });
+  const scan = await findProblems(dispatcher, { now: core.now(), date: dispatcher.date() });
+  const findings = { ...scan.findings, node: cluster?.self };
+  const { items, total } = mergeProblems([findings]);
   let subscribers = 0;
   let upstreams = 0;
   let saved = 0;
@@ -81,22 +89,18 @@ export async function overviewPart(dispatcher: AdminContext): Promise<OverviewPa
     upstreams,
     saved,
     callsSaved: calls,
-    ...found,
+    ...scan,
+    findings,
     sessions: dispatcher.peers.size,
     noLossMs: Math.round(core.now() - (core.lostAt ?? startedAt)),
     lost: core.lostAt !== undefined,
-    items: cluster === undefined ? troubles : troubles.map((problem) => atNode(problem, cluster.self)),
+    items,
+    total,
   };
 }
 
-function atNode(problem: Trouble, node: string): Trouble {
-  const { text, command, session } = problem;
-  return {
-    ...problem,
-    node,
-    text: `on ${node}: ${text}`,
-    command: session === undefined ? command : `${command} --node ${node}`,
-  };
+function findingsOf({ findings, items, total }: OverviewPart): NodeFindings {
+  return findings ?? { problems: items, omitted: total - items.length, streams: [], lostProviders: [], failures: [] };
 }
 
 /**
@@ -110,13 +114,13 @@ export function overviewOf(
   silent: ReadonlySet<string> = new Set(),
 ): Overview {
   const at: Moment = { now: dispatcher.core.now(), date: dispatcher.date() };
-  const sum = (name: keyof Sums | 'total') => found.reduce((all, part) => all + (part[name] ?? 0), 0);
+  const sum = (name: keyof Sums) => found.reduce((all, part) => all + (part[name] ?? 0), 0);
   const losses = found.filter(({ lost }) => lost).map(({ noLossMs }) => noLossMs);
   const noLossMs = losses.length > 0 ? Math.min(...losses) : Math.max(0, ...found.map((part) => part.noLossMs));
   const numbers = { ...(Object.fromEntries(summed.map((name) => [name, sum(name)])) as Sums), noLossMs };
   const ofNodes = nodeProblems(dispatcher, silent, at);
-  const problemList = new ProblemList();
-  for (const problem of [...ofNodes, ...found.flatMap(({ items }) => items)]) problemList.add(problem);
+  const problemList = mergeProblems(found.map(findingsOf));
+  for (const problem of ofNodes) problemList.add(problem);
   const parts = partsOf(numbers, losses.length > 0);
   if (problemList.items.some(({ kind }) => kind === 'store'))
     parts.push({ text: 'queue store cannot write', alarm: true });
@@ -133,12 +137,12 @@ export function overviewOf(
     date: at.date,
     ...numbers,
     items,
-    total: sum('total') + ofNodes.length,
+    total: problemList.total,
   };
 }
 
 type Numbers = Pick<Overview, 'subscribers' | 'streams' | 'upstreams' | 'stale' | 'noLossMs'> &
-  Pick<Findings, 'unserved' | 'behind'>;
+  Pick<Scan, 'unserved' | 'behind'>;
 
 /**
  * Builds the clauses of the one-line health summary.

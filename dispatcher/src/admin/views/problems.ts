@@ -7,9 +7,9 @@ import type { StoreStatus } from '../../queues/index.js';
 import type { AdminContext } from '../context.js';
 import { bytesText, counted, shortName } from '../words.js';
 import { addConfigurationProblems } from './configuration-problems.js';
-import { addFailureProblems } from './failure-problems.js';
+import { type RecentFailures, recentFailures } from './failure-problems.js';
 import { addQueueProblems } from './queue-problems.js';
-import { findStreamProblems } from './stream-problems.js';
+import { findStreamProblems, type StreamFindings } from './stream-problems.js';
 
 /** Maximum number of problems in an overview. The most severe problems are listed. */
 export const MAX_PROBLEMS = 100;
@@ -108,10 +108,17 @@ export class ProblemList {
   }
 }
 
-/** The result of scanning a dispatcher for problems. */
-export interface Findings {
+/** The problems of one dispatcher. Those that several nodes may share are not worded yet. */
+export interface Findings extends Pick<StreamFindings, 'streams' | 'lostProviders'> {
   readonly problems: readonly Trouble[];
-  readonly total: number;
+  /** Number of further problems, which are less severe. */
+  readonly omitted: number;
+  readonly failures: readonly RecentFailures[];
+}
+
+/** The result of scanning a dispatcher for problems. */
+export interface Scan {
+  readonly findings: Findings;
   /** Number of streams whose provider is unresponsive or disconnected. */
   readonly stale: number;
   /** Number of streams that are waiting for a provider. */
@@ -121,9 +128,9 @@ export interface Findings {
 }
 
 /** Scans the dispatcher for problems, in time slices so that message delivery continues. */
-export async function findProblems(dispatcher: AdminContext, at: Moment): Promise<Findings> {
+export async function findProblems(dispatcher: AdminContext, at: Moment): Promise<Scan> {
   const problemList = new ProblemList();
-  const { core, queues } = dispatcher;
+  const { core, queues, cluster } = dispatcher;
   const explained = new Set<FailureName>();
   const store = await queues.committer.health.status();
   if (store !== undefined && store.state !== 'ok') {
@@ -137,16 +144,18 @@ export async function findProblems(dispatcher: AdminContext, at: Moment): Promis
     problemList.add(auditProblem(auditError));
     explained.add('audit');
   }
-  const { problems, stale, unserved, providers, hasSourceOutage } = await findStreamProblems(dispatcher, at);
-  for (const problem of problems) problemList.add(problem);
-  if (hasSourceOutage) explained.add('source');
-  addAbsent(dispatcher, problemList, providers);
+  const { state, replica } = cluster?.nodes().find(({ self }) => self) ?? {};
+  if (state === 'alone' || state === 'joining') explained.add('cluster');
+  if (replica?.error) explained.add('replication');
+  const { stale, unserved, ...ofStreams } = await findStreamProblems(dispatcher, at);
+  addAbsent(dispatcher, problemList);
   addUnattended(dispatcher, problemList, at);
   const behind = await addSessions(dispatcher, problemList, at);
   await addConfigurationProblems(dispatcher, problemList);
   await addQueueProblems(dispatcher, problemList, at, MAX_PROBLEMS);
-  addFailureProblems(dispatcher, problemList, at, explained);
-  return { problems: problemList.items, total: problemList.total, stale, unserved, behind };
+  const failures = recentFailures(dispatcher, at, explained);
+  const { items: problems, total } = problemList;
+  return { findings: { problems, omitted: total - problems.length, ...ofStreams, failures }, stale, unserved, behind };
 }
 
 function auditProblem(error: string): Trouble {
@@ -198,16 +207,15 @@ function memoryProblem(memory: MemoryBudget, at: Moment): Trouble {
   };
 }
 
-/**
- * Adds a problem for each provider in the configuration that is disconnected, even if another provider has taken over.
- * @param reported The providers that the problems of their streams name already.
- */
-function addAbsent({ statics }: AdminContext, problemList: ProblemList, reported: ReadonlySet<string>): void {
+export const absentText = (label: string): string => `provider ${shortName(label)} is not connected`;
+
+/** Adds a problem for each provider in the configuration that is disconnected, even if another one has taken over. */
+function addAbsent({ statics }: AdminContext, problemList: ProblemList): void {
   for (const { up, label } of statics.all()) {
-    if (up || reported.has(label)) continue;
+    if (up) continue;
     problemList.add({
       kind: 'away',
-      text: `provider ${shortName(label)} is not connected`,
+      text: absentText(label),
       since: 0,
       subscribers: 0,
       messages: 0,

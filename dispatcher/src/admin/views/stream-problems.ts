@@ -14,130 +14,193 @@ const MAX_SELECTED = 20;
 const kinds = ['stale', 'unanswered', 'unserved'] as const;
 type StreamProblemKind = (typeof kinds)[number];
 
-export interface StreamFindings {
-  readonly problems: readonly Trouble[];
-  /** Number of streams whose provider is unresponsive or disconnected. */
-  stale: number;
-  /** Number of streams that are waiting for a provider. */
-  unserved: number;
-  /** The labels of the providers that the problems name. */
-  readonly providers: ReadonlySet<string>;
-  readonly hasSourceOutage: boolean;
+interface CodeRange {
+  readonly name: string;
+  readonly from: number;
+  readonly to: number;
 }
 
-/** The streams that have a problem for the same reason. */
-class AffectedStreams {
-  private subscribers = 0;
-  private readonly counts = { stale: 0, unanswered: 0, unserved: 0 };
-  private readonly services = new Set<Service>();
+interface ExampleStream extends Pick<Stream, 'code' | 'line' | 'reason' | 'isSourceStale'> {
+  readonly params: string;
+  /** Unix time in milliseconds. */
+  readonly since: number;
+}
+
+/** The streams that have a problem for the same reason. Nodes exchange this as JSON. */
+export interface AffectedStreams {
+  /** The label of the provider that is the cause, or an empty string. */
+  readonly provider: string;
+  /** Whether another node owns the streams. That node has the same problem unless it is unreachable. */
+  readonly isRelayed: boolean;
+  subscribers: number;
+  readonly counts: Record<StreamProblemKind, number>;
+  /** Only streams of one provider can belong to several services. */
+  readonly services: CodeRange[];
   /** Of each kind, the stream that has had the problem longest. */
-  private readonly first: Partial<Record<StreamProblemKind, Stream>> = {};
+  readonly first: Partial<Record<StreamProblemKind, ExampleStream>>;
+}
 
-  /** @param provider The label of the provider that is the cause, or an empty string. */
-  constructor(private readonly provider: string) {}
+/** The provider that a service lost last, and when, as Unix time in milliseconds. */
+export type LostProvider = readonly [service: number, label: string, date: number];
 
-  add(kind: StreamProblemKind, stream: Stream): void {
-    this.counts[kind]++;
-    this.subscribers += stream.subscribers;
-    this.services.add(stream.service);
-    if (stream.since < (this.first[kind]?.since ?? Number.POSITIVE_INFINITY)) this.first[kind] = stream;
+export interface StreamFindings {
+  readonly streams: readonly AffectedStreams[];
+  readonly lostProviders: readonly LostProvider[];
+  /** Number of streams whose provider is unresponsive or disconnected. */
+  readonly stale: number;
+  /** Number of streams that are waiting for a provider. */
+  readonly unserved: number;
+}
+
+export const kindOf = ({ counts }: AffectedStreams): StreamProblemKind => kinds.find((kind) => counts[kind] > 0)!;
+export const isSourceOutage = ({ first }: AffectedStreams): boolean => first.stale?.isSourceStale === true;
+
+export function noStreams(provider: string, isRelayed: boolean): AffectedStreams {
+  const counts = { stale: 0, unanswered: 0, unserved: 0 };
+  return { provider, isRelayed, subscribers: 0, counts, services: [], first: {} };
+}
+
+/** Adds the streams of `more` to `sum`. */
+export function addStreams(sum: AffectedStreams, more: AffectedStreams): void {
+  sum.subscribers += more.subscribers;
+  const known = new Set(sum.services.map(({ from }) => from));
+  for (const range of more.services) if (!known.has(range.from)) sum.services.push(range);
+  for (const kind of kinds) {
+    sum.counts[kind] += more.counts[kind];
+    const first = more.first[kind];
+    if (first !== undefined && first.since < (sum.first[kind]?.since ?? Infinity)) sum.first[kind] = first;
   }
+}
 
-  problem(at: Moment): Trouble {
-    const { counts, subscribers } = this;
-    const kind = kinds.find((each) => counts[each] > 0)!;
-    const first = this.first[kind]!;
-    const { code, line } = first;
-    const ranges = [...this.services].map(({ definition }) => definition);
-    const others = counts.stale + counts.unanswered + counts.unserved - counts[kind];
-    const one = counts[kind] === 1 && others === 0;
-    const names = ranges.map(({ name, from, to }) => {
-      return `${shortName(name)} (${one ? code : from === to ? from : `${from}-${to}`})`;
-    });
-    const params = first.params === '' ? '' : ` ${shortName(paramsText(first.params))}`;
-    const what = one ? `${names[0]}${params}` : `${counted(counts[kind], 'stream')} of ${listText(names)}`;
-    const { text, ...remedy } = this.describe(kind, first, what);
-    const where = selectionOf(ranges);
-    return {
-      kind,
-      text: others === 0 ? text : `${text}; ${counted(others, 'more stream waits', 'more streams wait')} for it`,
-      since: dateOf(first.since, at),
-      subscribers,
-      messages: 0,
-      where,
-      command: `trunkline streams --where '${where}'`,
-      ...remedy,
-      ...(ranges.length === 1 && { code }),
-      ...(one && { line }),
-    };
+export function streamProblem(affected: AffectedStreams): Trouble {
+  const { counts, subscribers, services } = affected;
+  const kind = kindOf(affected);
+  const first = affected.first[kind]!;
+  const { code, line, params, since } = first;
+  const others = counts.stale + counts.unanswered + counts.unserved - counts[kind];
+  const one = counts[kind] === 1 && others === 0;
+  const names = services.map(({ name, from, to }) => `${name} (${one ? code : from === to ? from : `${from}-${to}`})`);
+  const what = one ? `${names[0]} ${params}`.trimEnd() : `${counted(counts[kind], 'stream')} of ${listText(names)}`;
+  const { text, ...remedy } = describe(affected, first, what);
+  const where = selectionOf(services);
+  return {
+    kind,
+    text: others === 0 ? text : `${text}; ${counted(others, 'more stream waits', 'more streams wait')} for it`,
+    since,
+    subscribers,
+    messages: 0,
+    where,
+    command: `trunkline streams --where '${where}'`,
+    ...remedy,
+    ...(services.length === 1 && { code }),
+    ...(one && { line }),
+  };
+}
+
+function describe(
+  affected: AffectedStreams,
+  first: ExampleStream,
+  what: string,
+): Pick<Trouble, 'text' | 'advice' | 'severity'> {
+  const kind = kindOf(affected);
+  const provider = shortName(affected.provider);
+  if (kind === 'unserved') {
+    const which = affected.services.length === 1 ? `service ${first.code}` : 'these services';
+    const advice = `Start a provider for ${which}. Waiting subscribers are then served automatically.`;
+    return { text: `${what}: no provider`, advice };
   }
-
-  private describe(
-    kind: StreamProblemKind,
-    first: Stream,
-    what: string,
-  ): Pick<Trouble, 'text' | 'advice' | 'severity'> {
-    const provider = shortName(this.provider);
-    if (kind === 'unserved') {
-      const which = this.services.size === 1 ? `service ${first.code}` : 'these services';
-      const advice = `Start a provider for ${which}. Waiting subscribers are then served automatically.`;
-      return { text: `${what}: no provider`, advice };
-    }
-    if (kind === 'unanswered') {
-      const advice = 'The dispatcher keeps retrying the request. Check whether the provider is overloaded.';
-      return { text: `${what}: no response${provider === '' ? '' : ` from ${provider}`}`, advice };
-    }
-    const text = `${what} ${this.counts.stale === 1 ? 'is' : 'are'} stale, ${first.reason}`;
-    if (first.isSourceStale) {
-      const advice =
-        'The provider is connected, but its source is unavailable. The streams become live when the source recovers.';
-      return { text, advice, severity: 'warning' };
-    }
+  if (kind === 'unanswered') {
+    const advice = 'The dispatcher keeps retrying the request. Check whether the provider is overloaded.';
+    return { text: `${what}: no response${provider === '' ? '' : ` from ${provider}`}`, advice };
+  }
+  const text = `${what} ${affected.counts.stale === 1 ? 'is' : 'are'} stale, ${first.reason}`;
+  if (first.isSourceStale) {
     const advice =
-      'Subscribers see stale data until a provider is available. The dispatcher then resubscribes automatically.';
-    return { text: provider === '' ? text : `${text}: ${provider}`, advice };
+      'The provider is connected, but its source is unavailable. The streams become live when the source recovers.';
+    return { text, advice, severity: 'warning' };
   }
+  const advice =
+    'Subscribers see stale data until a provider is available. The dispatcher then resubscribes automatically.';
+  return { text: provider === '' ? text : `${text}: ${provider}`, advice };
 }
 
 /** Returns a filter for the streams of these services that are not live. */
-function selectionOf(ranges: readonly { readonly from: number; readonly to: number }[]): string {
+function selectionOf(ranges: readonly CodeRange[]): string {
   const notLive = 'status != "live"';
   if (ranges.length > MAX_SELECTED) return notLive;
   const codes = ranges.map(({ from, to }) => (from === to ? `code == ${from}` : `code >= ${from} && code <= ${to}`));
   return `${codes.length === 1 ? codes[0] : `(${codes.join(' || ')})`} && ${notLive}`;
 }
 
+/** Collects the streams of one cause on this node. */
+class StreamGroup {
+  private readonly affected: AffectedStreams;
+  private readonly services = new Set<Service>();
+  private readonly first = new Map<StreamProblemKind, Stream>();
+
+  constructor(provider: string, isRelayed: boolean) {
+    this.affected = noStreams(provider, isRelayed);
+  }
+
+  add(kind: StreamProblemKind, stream: Stream): void {
+    this.affected.counts[kind]++;
+    this.affected.subscribers += stream.subscribers;
+    this.services.add(stream.service);
+    if (stream.since < (this.first.get(kind)?.since ?? Infinity)) this.first.set(kind, stream);
+  }
+
+  finish(at: Moment): AffectedStreams {
+    const { services, first } = this.affected;
+    for (const { definition } of this.services) {
+      services.push({ name: shortName(definition.name), from: definition.from, to: definition.to });
+    }
+    for (const [kind, { code, line, reason, isSourceStale, params, since }] of this.first) {
+      const shown = params === '' ? '' : shortName(paramsText(params));
+      first[kind] = { code, line, reason, isSourceStale, params: shown, since: dateOf(since, at) };
+    }
+    return this.affected;
+  }
+}
+
 /**
  * Finds the streams that are stale, unanswered or without a provider. All streams that one provider fails form one
- * problem, and the others one per service and kind. A stream that another node owns is listed but not counted, because
+ * group, and the others one per service and kind. A stream that another node owns is listed but not counted, because
  * its owner counts it.
  */
-export async function findStreamProblems({ core, registry }: AdminContext, at: Moment): Promise<StreamFindings> {
+export async function findStreamProblems(
+  { core, registry, cluster }: AdminContext,
+  at: Moment,
+): Promise<StreamFindings> {
   const counts = { stale: 0, unserved: 0 };
-  const groups = new Map<string, AffectedStreams>();
-  const providers = new Set<string>();
-  let hasSourceOutage = false;
+  const groups = new Map<string, StreamGroup>();
+  const nodeLabels = new Set(cluster?.nodes().map(({ node }) => `node ${node}`));
   let left = 0;
-  for (const { totals } of registry.allServices()) left += totals.streams.stale + totals.streams.pending;
+  const lostProviders: LostProvider[] = [];
+  for (const { totals, definition, lostProvider, lostProviderAt } of registry.allServices()) {
+    left += totals.streams.stale + totals.streams.pending;
+    if (lostProvider !== '') lostProviders.push([definition.from, lostProvider, dateOf(lostProviderAt, at)]);
+  }
   const visit = (stream: Stream) => {
     const { status, service } = stream;
     if (status === 'live') return false;
     const kind = problemKindOf(stream, at.now);
-    const isRelayed = service.placement?.isRemote(stream.upstreams[0]?.provider) === true;
-    if ((kind === 'stale' || kind === 'unserved') && !isRelayed) counts[kind]++;
+    const { placement } = service;
+    if ((kind === 'stale' || kind === 'unserved') && !placement?.isRemote(stream.upstreams[0]?.provider))
+      counts[kind]++;
     if (kind !== undefined) {
-      const provider = providerOf(kind, stream);
-      const key = provider === '' ? `${kind} ${service.definition.from}` : `provider ${provider}`;
-      if (!groups.has(key)) groups.set(key, new AffectedStreams(provider));
+      const isRelayed = placement?.isHere(stream.code, stream.params) === false;
+      const label = providerOf(kind, stream);
+      // A node that has taken over a stale stream knows only the previous owner, and not the provider that failed.
+      const provider = !isRelayed && nodeLabels.has(label) ? '' : label;
+      const byService = [kind, service.definition.from, stream.isSourceStale, isRelayed, provider];
+      const key = provider === '' || isRelayed ? byService.join() : provider;
+      if (!groups.has(key)) groups.set(key, new StreamGroup(provider, isRelayed));
       groups.get(key)!.add(kind, stream);
-      if (kind === 'stale') providers.add(provider);
-      hasSourceOutage ||= stream.isSourceStale;
     }
     return --left === 0;
   };
   if (left > 0) await core.background.each(registry.allStreams(), visit);
-  const problems = [...groups.values()].map((group) => group.problem(at));
-  return { problems, ...counts, providers, hasSourceOutage };
+  return { streams: [...groups.values()].map((group) => group.finish(at)), lostProviders, ...counts };
 }
 
 function problemKindOf({ status, served, missing, since }: Stream, now: number): StreamProblemKind | undefined {

@@ -540,7 +540,8 @@ export class AmqpConnection
     if (phase === 'closing' || phase === 'closed' || phase === 'header') return;
     const { log, context } = this.settings;
     // Shutdowns and operators force a connection to close, and a failed login is counted through the audit log.
-    const isFailure = this.permissions !== undefined && error.reply !== 'CONNECTION_FORCED';
+    const isLoggedIn = this.permissions !== undefined;
+    const isFailure = error.reply !== 'CONNECTION_FORCED' && (isLoggedIn || error.reply !== 'ACCESS_REFUSED');
     log.warn(
       { ...(isFailure && { failure: 'amqp' }), peer: this.peer, user: this.permissions?.user, error: error.message },
       'AMQP connection closed by the server',

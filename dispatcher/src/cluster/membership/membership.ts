@@ -254,7 +254,7 @@ export class Membership implements LeaseEvents, TimerOwner {
     const { log, cluster } = this.options;
     if (lease === undefined)
       log.warn(
-        { node: cluster.node },
+        { failure: 'cluster', node: cluster.node },
         'evicted from the cluster: the other nodes gave this one up as dead, so it is rejoining',
       );
     this.rejoin();
@@ -276,7 +276,7 @@ export class Membership implements LeaseEvents, TimerOwner {
       return;
     }
     log.error(
-      { node },
+      { failure: 'cluster', node },
       'another dispatcher has the name of this node, which now serves nothing: use unique node names',
     );
     this.own.end();
@@ -324,7 +324,10 @@ export class Membership implements LeaseEvents, TimerOwner {
     if (cluster.alone !== 'stop' || (lost.length === 0 && !hasLostLeases)) return;
     const ms = Math.max(cluster.lease, ...lost.map(({ duration }) => duration));
     this.joinsAfter = Math.max(this.joinsAfter, this.now() + ms);
-    log.warn({ node: cluster.node, ms }, 'leases have vanished from NATS: joining after they have expired');
+    log.warn(
+      { failure: 'cluster', node: cluster.node, ms },
+      'leases have vanished from NATS: joining after they have expired',
+    );
   }
 
   onReset(): void {

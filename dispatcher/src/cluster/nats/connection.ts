@@ -167,7 +167,10 @@ export class NatsConnection {
     const { client } = this;
     if (client === undefined || Math.max(this.options.servers.length, client.info?.connect_urls?.length ?? 0) < 2)
       return;
-    this.log.warn({ server: client.getServer(), purpose: this.options.purpose }, `${reason}: trying another server`);
+    this.log.warn(
+      { failure: 'cluster', server: client.getServer(), purpose: this.options.purpose },
+      `${reason}: trying another server`,
+    );
     this.reconnect(client);
   }
 
@@ -261,15 +264,20 @@ export class NatsConnection {
   private down(reason: string): void {
     if (this.client === undefined) return;
     this.client = undefined;
-    if (!this.closing.signal.aborted) this.log.warn({ reason, purpose: this.options.purpose }, 'no connection to NATS');
+    if (!this.closing.signal.aborted)
+      this.log.warn({ failure: 'cluster', reason, purpose: this.options.purpose }, 'no connection to NATS');
     for (const user of this.users) this.guard(() => user.disconnected(reason));
   }
 
   private logError(trouble: string): void {
-    if (trouble === this.lastError || this.closing.signal.aborted) return;
+    if (this.closing.signal.aborted) return;
+    const level = trouble === this.lastError ? 'debug' : 'warn';
     this.lastError = trouble;
     const { servers, purpose } = this.options;
-    this.log.warn({ servers: servers.map((server) => new URL(server).host), purpose, reason: trouble }, 'NATS');
+    this.log[level](
+      { failure: 'cluster', servers: servers.map((server) => new URL(server).host), purpose, reason: trouble },
+      'NATS',
+    );
   }
 
   /** Logs exceptions from `action`. The NATS client would close its connection if a callback threw. */

@@ -90,8 +90,10 @@ export class LeaseBucket {
       this.hasReplicas = true;
     } catch (error) {
       const reason = (error as Error).message;
-      if (reason !== this.lastError)
-        log.warn({ bucket, replicas, reason }, 'cannot increase the replica count of the lease bucket: retrying');
+      log[reason === this.lastError ? 'debug' : 'warn'](
+        { failure: 'cluster', bucket, replicas, reason },
+        'cannot increase the replica count of the lease bucket: retrying',
+      );
       this.lastError = reason;
     }
   }

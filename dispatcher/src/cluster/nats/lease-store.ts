@@ -162,7 +162,10 @@ export class NatsLeaseStore implements LeaseStore {
   /** Restarts the NATS key-value watch with exponential backoff. */
   private restartWatch(reason: string): void {
     if (this.closed || this.retryTimer !== undefined) return;
-    if (reason !== this.lastError) this.log.warn({ bucket: this.bucket.stream, reason }, 'restarting the lease watch');
+    this.log[reason === this.lastError ? 'debug' : 'warn'](
+      { failure: 'cluster', bucket: this.bucket.stream, reason },
+      'restarting the lease watch',
+    );
     this.lastError = reason;
     this.retryTimer = setTimeout(() => void this.read(), this.backoff);
     this.backoff = Math.min(this.connection.lease * MAX_BACKOFF, this.backoff * 2);

@@ -87,7 +87,7 @@ export class NodeLink {
     const isWrong = this.isMisdirected(this.connection);
     if (isWrong || (this.trial !== undefined && this.isMisdirected(this.trial))) {
       linking.core.log.warn(
-        { node: lease.node, address: best },
+        { failure: 'cluster', node: lease.node, address: best },
         "the node's address leads to another dispatcher: using NATS",
       );
       this.avoidsFor = WRONG_ADDRESS_TICKS;

@@ -24,6 +24,14 @@ export function clientStatus(error: TrunklineError): number {
   return statuses[error.code] ?? statusOf(error.code);
 }
 
+/** An error that the dispatcher has sent to the session of an HTTP request. */
+export class SessionError extends TrunklineError {}
+
+/** Whether the request itself is wrong, as opposed to its credentials, its rate or the state of the dispatcher. */
+export function isInvalidRequest(error: TrunklineError): boolean {
+  return error.code !== 'ABORTED' && [400, 404, 413].includes(clientStatus(error));
+}
+
 export function errorFields({ code, message, retryable, position, exit }: TrunklineError): object {
   return { code, message, retryable, position, exit };
 }
@@ -32,13 +40,13 @@ export function errorFields({ code, message, retryable, position, exit }: Trunkl
 export function refusalOf(batch: Uint8Array, at: number): TrunklineError {
   const { code, message, retryable, position } = payload.readPayload(payload.refused, batch, at);
   const more = { retryable, position: position || undefined };
-  return new TrunklineError(knownCode(code, 'REFUSED'), message || undefined, more);
+  return new SessionError(knownCode(code, 'REFUSED'), message || undefined, more);
 }
 
 /** Decodes an END message. The code of the result is COMPLETED if the stream ended normally. */
 export function endingOf(batch: Uint8Array, at: number): TrunklineError {
   const { code, message, retryable, exit } = payload.readPayload(payload.end, batch, at);
-  return new TrunklineError(knownCode(code || 'COMPLETED', 'REFUSED'), message || undefined, { retryable, exit });
+  return new SessionError(knownCode(code || 'COMPLETED', 'REFUSED'), message || undefined, { retryable, exit });
 }
 
 export const isSuccess = ({ code, exit = 0 }: TrunklineError): boolean =>

@@ -13,7 +13,7 @@ import { jsonOf } from '../query.js';
 import { bodyOf, type HttpLimits, HttpResponder, tokenOf } from '../responses.js';
 import { type AnswerCall, AnswerResponses } from './answer-response.js';
 import { DirectCalls, lingerAfterValue } from './direct-calls.js';
-import { clientStatus, errorFields } from './errors.js';
+import { clientStatus, errorFields, isInvalidRequest, SessionError } from './errors.js';
 import { EventCache, type EventFormat, NDJSON, SSE_BODY, SSE_JSON } from './event-formats.js';
 import { END_ID, type EventId, fromBase64, parseEventId, toBase64 } from './event-id.js';
 import { FlushQueue } from './flush-queue.js';
@@ -91,7 +91,7 @@ export class HttpClients implements StreamServices {
     readonly limits: HttpLimits,
     private readonly gate: ClientGate,
   ) {
-    this.responder = new HttpResponder(limits, VARY);
+    this.responder = new HttpResponder(limits, dispatcher.core.failures, VARY);
     this.authentication = new HttpAuthentication(dispatcher);
     this.direct = new DirectCalls(dispatcher);
     this.answers = new AnswerResponses(this.responder);
@@ -114,8 +114,17 @@ export class HttpClients implements StreamServices {
       if (pending !== undefined) await pending;
     } catch (error) {
       if (!(error instanceof TrunklineError)) throw error;
+      this.noteFailure(route, error);
       this.refuse(response, error, format);
     }
+  }
+
+  /** Counts the errors of the HTTP layer. Sessions, limits and the audit log count their own. */
+  private noteFailure({ verb }: Route, error: TrunklineError): void {
+    if (error instanceof SessionError) return;
+    const { failures } = this.dispatcher.core;
+    if (error.code === 'TIMEOUT') failures.note('timeout', error.message);
+    else if (isInvalidRequest(error)) failures.note(verb === 'publish' ? 'publish' : 'request', error.code);
   }
 
   private identify({ request, address }: Call): Principal | Promise<Principal> {
@@ -141,6 +150,7 @@ export class HttpClients implements StreamServices {
     } else if (encoding !== undefined && encoding.toLowerCase() !== 'identity') {
       this.responder.fail(response, 415, 'OPTION_INVALID', 'Content-Encoding is not supported: send the plain body');
     } else return false;
+    this.dispatcher.core.failures.note('request', 'wrong HTTP method or content type');
     return true;
   }
 
@@ -306,6 +316,7 @@ export class HttpClients implements StreamServices {
     session.close(CALL_OVER);
     const { sequences } = publication;
     const isLines = type === 'application/x-ndjson';
+    if (error?.code === 'TIMEOUT') this.dispatcher.core.failures.note('publish', error.message, code);
     if (error !== undefined) this.refuse(response, error, undefined, isLines ? { sequences } : {});
     else {
       const stored = writeJson(isLines ? { sequences } : { sequence: sequences[0] });

@@ -54,7 +54,9 @@ export class SourceRunner implements Reporter {
   ) {
     this.context = createContext(log, () => this.definition.secrets);
     const { redact } = this.context;
-    provider.on('error', ({ code, message }) => log.error({ code, error: redact(message) }, 'provider error'));
+    provider.on('error', ({ code, message }) =>
+      log.error({ failure: 'source', code, error: redact(message) }, 'provider error'),
+    );
     this.dispatchers = new Dispatchers(this.context, this);
     provider.observeSessions!(this.dispatchers);
   }

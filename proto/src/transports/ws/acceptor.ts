@@ -160,7 +160,11 @@ export class WsAcceptor implements StepOwner {
   gone(link: WsAcceptedLink, received: boolean, fault: string | undefined): void {
     if (fault !== undefined) {
       if (!received) this.settings.counters.refusedHandshakes++;
-      this.warnings.warn('connection aborted', { address: this.address(), reason: fault });
+      this.warnings.warn('connection aborted', {
+        ...(received && { failure: 'connection' }),
+        address: this.address(),
+        reason: fault,
+      });
     }
     if (!received) return;
     this.settings.counters.unreachable++;

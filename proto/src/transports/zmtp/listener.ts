@@ -188,6 +188,7 @@ export class ZmtpListener extends SocketListener<Settings> implements StepOwner 
     if (fault !== undefined) {
       if (!peer.ready) this.settings.counters.refusedHandshakes++;
       this.warnings.warn(peer.ready ? 'connection aborted' : 'handshake refused', {
+        ...(peer.ready && { failure: 'connection' }),
         address: this.address,
         reason: fault,
       });

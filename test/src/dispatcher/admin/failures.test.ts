@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Overview } from '@trunkline/dispatcher';
+import { payload, Type } from '@trunkline/proto';
+import { mergeProblems } from '../../../../dispatcher/dist/admin/views/merged-problems.js';
 import { int, MemoryAmqpBroker, table, text } from '../../support/memory-amqp-broker.js';
-import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
+import { MemoryCluster } from '../../support/memory-cluster.js';
+import { configure, MemoryDispatcher, noHandlers } from '../../support/memory-dispatcher.js';
 import { QUEUE, settled, startQueueSystem, stored } from '../../support/memory-queue-system.js';
 import type { MemorySystem } from '../../support/memory-system.js';
 import { acceptAll, ask } from './operator.js';
@@ -101,4 +104,98 @@ test('one lost provider is one problem, however many services it served', async 
   assert.match(text, /^5 streams of s100 \(100\), s101 \(101\), s102 \(102\) and 2 more are stale, provider left: /);
   assert.match(text, /; 1 more stream waits for it$/);
   assert.deepEqual([subscribers, (await ask(made, { show: 'streams', where })).items.length], [6, 6]);
+});
+
+const totals = ({ dispatcher }: MemoryDispatcher) =>
+  Object.fromEntries(dispatcher.core.failures.all().flatMap(({ name, total }) => (total > 0 ? [[name, total]] : [])));
+
+test("a provider's gap and its error are problems", async () => {
+  const made = await MemoryDispatcher.start([{ code: 100, name: 'quotes' }]);
+  const provider = await made.provider(100);
+  (await made.peer()).request(100, 1);
+  await made.settle();
+  const [request] = provider.take('REQUEST');
+  provider.answer(request!);
+  provider.answer(request!, Type.GAP, payload.gap.encode({ reason: 'source' }));
+  provider.end(request!, { code: 'HANDLER_FAILED' });
+  await made.settle();
+  const overview = await ask<Overview>(made, { show: 'overview' });
+  assert.deepEqual(rows(overview), [
+    'warning: quotes (100): 1 loss of responses before this dispatcher (source)',
+    'info: quotes (100): 1 stream ended by an error of its provider (HANDLER_FAILED)',
+  ]);
+  assert.match(overview.sentence, /last gap 0 s ago/);
+});
+
+test('malformed messages and sessions closed at a limit are counted', async () => {
+  const made = await MemoryDispatcher.start([{ code: 100 }]);
+  const peer = await made.peer();
+  peer.session.send({ type: Type.REQUEST, code: 100 }, Uint8Array.of(0xff));
+  await made.settle();
+  made.sessions[0]!.session.close('LIMIT_EXCEEDED', 'too much', true);
+  await made.settle();
+  assert.deepEqual(totals(made), { connection: 1, limit: 1 });
+});
+
+async function startCluster(services: object[]): Promise<MemoryCluster> {
+  const cluster = new MemoryCluster(configure(services), noHandlers);
+  await (cluster as unknown as { launch(): Promise<void> }).launch();
+  return cluster;
+}
+
+/** Returns the overview of a cluster, whose nodes exchange messages to build it. */
+async function overviewOf(cluster: MemoryCluster): Promise<Overview> {
+  const answer = ask<Overview>(cluster, { show: 'overview' });
+  await cluster.advance(100);
+  return answer;
+}
+
+test('a silent provider is one problem in a cluster, with the subscribers of all nodes', async () => {
+  const codes = [100, 101];
+  const cluster = await startCluster(codes.map((code) => ({ code, name: `s${code}`, probeAfter: '1s' })));
+  const provider = await cluster.provider(...codes);
+  for (const peer of [await cluster.peer(), await cluster.providerPeer()]) {
+    for (const code of codes) peer.request(code, code);
+  }
+  await acceptAll(cluster, provider);
+  await cluster.advance(20_000);
+  const { items, total } = await overviewOf(cluster);
+  assert.deepEqual([total, items.length, items[0]!.subscribers], [1, 1, 4]);
+  assert.match(items[0]!.text, /^on owner: 2 streams of s100 \(100\) and s101 \(101\) are stale, provider silent: /);
+});
+
+test('a cluster lists a cause once, and counts a refusal only at the node of the client', async () => {
+  const cluster = await startCluster([
+    { code: 100, name: 'quotes' },
+    { code: 101, providers: ['tcp://127.0.0.1:7999'] },
+  ]);
+  const provider = await cluster.provider(100);
+  for (const peer of [await cluster.peer(), await cluster.providerPeer()]) peer.request(100, 1);
+  await cluster.settle();
+  provider.refuse(provider.take('REQUEST')[0]!);
+  await cluster.settle();
+  assert.deepEqual(rows(await overviewOf(cluster)), [
+    'warning: on edge and owner: provider tcp://127.0.0.1:7999 is not connected',
+    'info: on edge and owner: quotes (100): 2 requests refused (latest: REFUSED)',
+  ]);
+});
+
+test('the streams of a lost provider stay in its row when another node takes them over', () => {
+  const stale = (code: number, provider: string) => ({
+    provider,
+    isRelayed: false,
+    subscribers: 1,
+    counts: { stale: 1, unanswered: 0, unserved: 0 },
+    services: [{ name: `s${code}`, from: code, to: code }],
+    first: { stale: { code, line: 1, params: '', since: 5, reason: 'provider lost', isSourceStale: false } },
+  });
+  const nothing = { problems: [], omitted: 0, failures: [] };
+  const { items } = mergeProblems([
+    { ...nothing, node: 'a', streams: [stale(1, 'feed')], lostProviders: [[2, 'feed', 5]] },
+    { ...nothing, node: 'b', streams: [stale(2, '')], lostProviders: [[2, 'earlier', 1]] },
+  ]);
+  assert.deepEqual(
+    items.map(({ text }) => text),
+    ['on a and b: 2 streams of s1 (1) and s2 (2) are stale, provider lost: feed'],
+  );
 });

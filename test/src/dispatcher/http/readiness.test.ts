@@ -8,6 +8,7 @@ import { Daemon } from '@trunkline/dispatcher';
 import { pino } from 'pino';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { InProcessDaemon } from '../../support/in-process-daemon.js';
+import { MemoryHttpDispatcher } from '../../support/memory-http-dispatcher.js';
 import { until } from '../../support/wait.js';
 
 const listeners = { http: '127.0.0.1:0', amqp: { address: '127.0.0.1:0' } };
@@ -46,4 +47,16 @@ test('/readyz answers 503 as soon as a shutdown closes the AMQP port', async (t)
   client.destroy();
   await stopped;
   assert.notEqual(status, 200);
+});
+
+test('a dispatcher that is not ready says whether it is starting or shutting down', async (t) => {
+  const port = await MemoryHttpDispatcher.open(t, []);
+  for (const [state, message] of [
+    ['opening', 'the dispatcher is still starting'],
+    ['closing', 'the dispatcher is shutting down'],
+  ] as const) {
+    port.server.otherListeners = state;
+    const { error } = (await port.request('/api/overview')).json<{ error: object }>();
+    assert.deepEqual(error, { code: 'SHUTTING_DOWN', message, retryable: true });
+  }
 });

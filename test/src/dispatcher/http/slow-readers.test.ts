@@ -5,6 +5,7 @@ import * as http from 'node:http';
 import * as https from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
+import { Failures } from '../../../../dispatcher/dist/core/failures.js';
 import { chunkOf, EventSocket, type SocketServices } from '../../../../dispatcher/dist/http/clients/event-socket.js';
 import { FlushQueue } from '../../../../dispatcher/dist/http/clients/flush-queue.js';
 import { LiveResponse } from '../../../../dispatcher/dist/http/live-response.js';
@@ -15,7 +16,7 @@ const SIZE = 48_000_000;
 /** The client reads this many bytes per timeout, which is more than the buffers of the operating system hold. */
 const BYTES_PER_TIMEOUT = 16_000_000;
 const credentials = { cert: readFileSync(CERTIFICATE), key: readFileSync(CERTIFICATE.replace('.pem', '.key')) };
-const responder = new HttpResponder(httpLimits);
+const responder = new HttpResponder(httpLimits, new Failures({ now: () => 0 }));
 
 const senders: Record<string, (response: http.ServerResponse) => void> = {
   'a value': (response) => responder.send(response, 200, 'text/plain', Buffer.alloc(SIZE)),

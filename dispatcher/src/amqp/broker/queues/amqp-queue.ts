@@ -378,10 +378,8 @@ export class AmqpQueue implements QueueDestination {
       return level;
     } catch (error) {
       if (!(error instanceof AmqpError)) throw error;
-      if (!this.lacksCode) {
-        const text = 'all service codes in amqp.codes are in use, so messages are queued with a lower priority';
-        this.host.context.log.warn({ queue: this.place, priority }, text);
-      }
+      const text = 'all service codes in amqp.codes are in use, so messages are queued with a lower priority';
+      this.host.context.log[this.lacksCode ? 'debug' : 'warn']({ failure: 'limit', queue: this.place, priority }, text);
       this.lacksCode = true;
       return this.levels.find((known) => known.priority < priority)!;
     }
