@@ -1,4 +1,5 @@
 import { payload } from '@trunkline/proto';
+import { NODE } from '../access/access.js';
 import type { Peer } from '../peers/peer.js';
 import type { Provider } from '../providers/provider.js';
 import { StreamMember } from './member.js';
@@ -11,7 +12,7 @@ const marksCalls = ({ session }: Peer): boolean => session.peerFeatures.includes
 
 function mayBeUnmarkedCall(peer: Peer, { from }: payload.Start): boolean {
   // An older node chooses the start position itself.
-  return (from === payload.StartFrom.LIVE || peer.session.peerFeatures.includes('node')) && !marksCalls(peer);
+  return (from === payload.StartFrom.LIVE || peer.principal === NODE) && !marksCalls(peer);
 }
 
 /** Remembers a new request if it is a call, or if it may be the call of an older client. */
