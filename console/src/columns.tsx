@@ -241,7 +241,7 @@ export const nodeColumns: readonly GridColumn<NodeRow>[] = [
       differs ? <b class="alarm">differ</b> : state === 'up' && <span class="quiet">same</span>,
   }),
   text('version', 'version', { width: '6rem', from: 900 }),
-  text('commit', 'commit', { width: '9rem', from: 1150 }),
+  text('commit', 'commit', { width: '9rem', from: 1150, value: ({ commit }) => commit.replace(/^(\w{7})\w+/, '$1') }),
   count('share', 'share', {
     from: 800,
     hint: 'percentage of its share of streams that the node has taken over',
