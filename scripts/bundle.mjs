@@ -84,6 +84,8 @@ async function bundle(entries, dir, platform) {
     resolve: { mainFields: ['module', 'main'] },
     preserveEntrySignatures: 'allow-extension',
     treeshake: { moduleSideEffects: isInlined },
+    // Otherwise an entry point also exports the internal names of the chunks that were merged into it.
+    experimental: { chunkOptimization: { mergeCommonChunks: false } },
     // The directive "use client" is kept, because it is in an entry point.
     checks: { moduleLevelDirective: false },
     plugins: [{ name: 'compiled-modules', load }],

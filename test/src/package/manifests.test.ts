@@ -12,7 +12,7 @@ interface Manifest {
   readonly dependencies: Readonly<Record<string, string>>;
   readonly optionalDependencies?: Readonly<Record<string, string>>;
   readonly peerDependencies?: Readonly<Record<string, string>>;
-  readonly exports?: Readonly<Record<string, { readonly default: string }>>;
+  readonly exports?: Readonly<Record<string, { readonly default: string; readonly browser?: string }>>;
 }
 const manifest = (folder: string): Manifest => JSON.parse(read(`${folder}/package.json`));
 const whole = manifest('.');
@@ -38,6 +38,21 @@ test('the combined package has the same exports and dependencies as the workspac
     const needed = parts.flatMap((part) => Object.entries(part[kind] ?? {}));
     const others = needed.filter(([name]) => !name.startsWith('@trunkline/'));
     assert.deepEqual(whole[kind] ?? {}, Object.fromEntries(others), kind);
+  }
+});
+
+test('each bundle exports the same names as the module of its workspace', async () => {
+  const namesIn = async (path: string) => Object.keys(await import(new URL(`../../../${path}`, import.meta.url).href));
+  for (const { folder, name, exports = {} } of parts) {
+    for (const [path, targets] of Object.entries(exports)) {
+      const bundles = whole.exports![name.replace('@trunkline', '.') + path.slice(1)] ?? whole.exports![path]!;
+      for (const condition of ['default', 'browser'] as const) {
+        const bundle = bundles[condition];
+        if (bundle === undefined) continue;
+        const module = `${folder}/${targets[condition] ?? targets.default}`;
+        assert.deepEqual(await namesIn(bundle), await namesIn(module), bundle);
+      }
+    }
   }
 });
 
