@@ -201,11 +201,22 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
    * state.
    */
   private readonly delivery: LaneDelivery | undefined = undefined;
+  private readonly visibleKeys: VisibleKeys | undefined = undefined;
+  /** Byte offset of the first message in the current batch that matched the filter. */
+  firstHit = 0;
+  private hitEnd = 0;
+  private hits = 0;
+  hitBytes = 0;
+  // A matching response touches only the fields above. Keep them together, because each lane is a CPU cache miss.
+  /**
+   * Positions at which non-matching messages interrupt the matching ones. Each pair holds the end offset of one
+   * matching span and the start offset of the next.
+   */
+  private breaks: number[] | undefined = undefined;
   /** Whether each response goes to only one subscriber. */
   private readonly exclusive: boolean = false;
   private timer: Timer | undefined = undefined;
   private closed = false;
-  private readonly visibleKeys: VisibleKeys | undefined = undefined;
   /**
    * The share of a subscriber group's responses that this cluster node delivers. Set while the group also has members
    * on other nodes.
@@ -213,16 +224,6 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
   share: GroupShare | undefined = undefined;
   /** The resume position that was last sent to the subscribers in a POSITION message. */
   notedPosition = 0;
-  /** Byte offset of the first message in the current batch that matched the filter. */
-  firstHit = 0;
-  private hitEnd = 0;
-  /**
-   * Positions at which non-matching messages interrupt the matching ones. Each pair holds the end offset of one
-   * matching span and the start offset of the next.
-   */
-  private breaks: number[] | undefined = undefined;
-  private hits = 0;
-  hitBytes = 0;
 
   constructor(
     stream: Stream,
