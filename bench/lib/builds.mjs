@@ -9,8 +9,9 @@ export const BASE = 'base';
 const OWN = fileURLToPath(new URL('../..', import.meta.url));
 const running = new AsyncLocalStorage();
 
-/** Returns the root of the checkout that the calling scenario measures. */
-export const checkout = () => running.getStore()?.root ?? OWN;
+/** Returns the root of the checkout that the calling scenario measures, or undefined unless builds are compared. */
+export const comparedCheckout = () => running.getStore()?.root;
+export const checkout = () => comparedCheckout() ?? OWN;
 export const cliProgram = () => join(checkout(), 'cli/bin/trunkline.js');
 
 /** Lets the other build run until its own next turn. Call this before each window, while the caller has no load. */

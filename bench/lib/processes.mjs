@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join, resolve as resolvePath } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { checkout } from './builds.mjs';
+import { comparedCheckout } from './builds.mjs';
 
 const workerFile = fileURLToPath(new URL('./worker.mjs', import.meta.url));
 /** Folders where Debian installs servers, which are not on the PATH of ordinary users. */
@@ -144,7 +144,7 @@ export class Worker {
   constructor(role) {
     this.#role = role;
     const execArgv = ['--max-old-space-size=8192', ...profiling(role)];
-    this.#child = fork(workerFile, [role, checkout()], { execArgv, detached: true });
+    this.#child = fork(workerFile, [role, comparedCheckout() ?? ''], { execArgv, detached: true });
     workers.add(this);
     this.#child.on('message', ({ id, value, error }) => {
       const call = this.#calls.get(id);

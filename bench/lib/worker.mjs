@@ -1,12 +1,12 @@
-// Entry point of every client process: `node worker.mjs ROLE CHECKOUT`. Calls the functions of one role on request, and
+// Entry point of every client process: `node worker.mjs ROLE [CHECKOUT]`. Calls the functions of one role on request, and
 // exits with the benchmark.
 import { register } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { checkout } from './builds.mjs';
 
 const [name, root] = process.argv.slice(2);
-if (root !== checkout()) {
+// Both builds of a comparison use the hooks, because registering them changes a client's speed by up to a fifth.
+if (root) {
   register('./checkout-hooks.mjs', import.meta.url, {
     data: { parentURL: pathToFileURL(join(root, 'package.json')).href },
   });

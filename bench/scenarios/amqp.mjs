@@ -49,6 +49,7 @@ const flow = {
         for (const { name, ...shape } of shapes) {
           // Warm up, because new processes are slow until the JIT compiler has run.
           if (round === 0) await setup.endToEnd({ ...shape, size: SIZE, ms: warmMs });
+          await turn();
           byRow[name] = await setup.endToEnd({ ...shape, size: SIZE, ms });
         }
         return byRow;

@@ -45,9 +45,9 @@ const scenario = {
     const names = bench.quick ? ['one', 'keys'] : Object.keys(cases);
     const rounds = [];
     for (let round = 0; round < bench.rounds; round++) {
-      await turn();
       const result = {};
       for (const name of names) {
+        await turn();
         const rate = await measureCase(cases[name], times);
         result[`${name}Us`] = 1e6 / rate;
       }

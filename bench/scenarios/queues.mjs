@@ -19,7 +19,10 @@ function scenario({ name, systems, shapes, measure }) {
       const results = await interleave(bench, (system) => QueueSetup.open(system), {
         async measure(setup) {
           const byRow = {};
-          for (const shape of shapes) byRow[shape.name] = await measure(setup, shape, bench.quick);
+          for (const shape of shapes) {
+            await turn();
+            byRow[shape.name] = await measure(setup, shape, bench.quick);
+          }
           return byRow;
         },
       });
