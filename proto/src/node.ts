@@ -20,7 +20,7 @@ export function systemUptime(): Uptime {
   run ??= readBootId();
   // Take the larger of two uptime sources, because each can be too low: `os.uptime` restarts with some containers, and
   // `process.hrtime` pauses while the machine sleeps.
-  const ms = Math.max(os.uptime() * 1000, process.platform === 'linux' ? process.hrtime()[0] * 1000 : 0);
+  const ms = Math.max(os.uptime() * 1000, process.platform === 'linux' ? Number(process.hrtime.bigint()) / 1e6 : 0);
   return { ms, run };
 }
 

@@ -23,7 +23,7 @@ export interface QueueHost {
   /** Allocates a buffer that may be uninitialized. */
   allocate(bytes: number): Uint8Array;
   /**
-   * Returns the time used for message ages, delays and TTLs, in ms since the Unix epoch. Never decreases, even if the
+   * Returns the time used for message ages, delays and TTLs, in ms since the Unix epoch. Does not decrease when the
    * system clock is set back.
    */
   time(): number;

@@ -2,10 +2,12 @@ import type { Clock, Log, Uptime } from '@trunkline/proto';
 import { RecordReader, RecordWriter } from './storage/record-bytes.js';
 
 /**
- * Minimum interval between saves of the queue clock (the clock for delays and TTLs), in ms. After a restart, the clock
- * continues at least this far ahead of its saved value.
+ * Minimum interval between saves of the queue clock (the clock for delays and TTLs), in ms. Stored messages can be this
+ * much newer than the saved value.
  */
 const STEP = 1000;
+/** Largest error of a downtime that is measured by the system uptime, in ms. Linux reports it in steps of 10 ms. */
+const UPTIME_ERROR = 12;
 /** Shortest system suspend that is detected, in ms. Some systems report their uptime only in whole seconds. */
 const MIN_SLEEP = 5000;
 /** A warning is logged if the system date turns out to have been wrong by at least this much, in ms. */
@@ -24,9 +26,17 @@ export interface TimeSources {
   readonly log: Log;
 }
 
+/** Returns the time since the queue clock was saved, from the differences in system date and, if known, in uptime. */
+function downtime(byDate: number, byUptime: number | undefined): number {
+  if (byUptime === undefined) return byDate < 0 ? STEP : byDate;
+  // The date is more precise, so the error does not grow with the number of restarts.
+  return byDate >= 0 && Math.abs(byDate - byUptime) <= UPTIME_ERROR ? byDate : byUptime;
+}
+
 /**
- * The clock for message ages, delays and TTLs, in ms. Starts at the system date for a new store, never decreases and
- * ignores changes of the date. Downtime is measured by the system uptime, or by the date if the machine rebooted.
+ * The clock for message ages, delays and TTLs, in ms. Starts at the system date for a new store and ignores changes of
+ * the date. Downtime is measured by the system uptime, or by the date after a reboot or on another machine. If that date
+ * is behind, the clock can continue up to `STEP` before the time of the newest message.
  */
 export class QueueTime {
   /** Offset of the queue clock from the process's monotonic clock, in ms. */
@@ -102,7 +112,7 @@ export class QueueTime {
     this.leads = leads.length > 0 ? leads : [{ from: 0, lead: then - time }];
     const up = uptime?.();
     const isSameRun = up !== undefined && run !== '' && up.run === run && up.ms >= ms;
-    const passed = Math.max(STEP, isSameRun ? up.ms - ms : date() - then);
+    const passed = downtime(date() - then, isSameRun ? up.ms - ms : undefined);
     this.assumedDowntime = isSameRun ? 0 : passed;
     this.offset = time + passed - clock.now();
     this.storedLead = this.lead;

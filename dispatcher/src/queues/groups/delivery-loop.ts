@@ -163,9 +163,9 @@ export class DeliveryLoop {
   }
 
   /** Returns the times at which a message becomes due and expires for this group. */
-  private timesOf(bytes: Uint8Array, at: number): { due: number; expires: number } {
+  private timesOf(bytes: Uint8Array, at: number, now = this.group.queue.time()): { due: number; expires: number } {
     const { queue, rules } = this.group;
-    const times = timesOf(bytes, at, queue.options.messageTtl);
+    const times = timesOf(bytes, at, queue.options.messageTtl, now);
     if (rules.expireHead && times.expires === times.due + 1) times.expires = times.due;
     return times;
   }
@@ -248,8 +248,8 @@ export class DeliveryLoop {
     const { messageTtl } = queue.options;
     if (!this.isWanted(bytes, at, sequence)) return false;
     if (messageTtl === 0 && !isTimed(bytes, at)) return true;
-    const { due, expires } = this.timesOf(bytes, at);
     const now = queue.time();
+    const { due, expires } = this.timesOf(bytes, at, now);
     return due <= now && (now < expires || (rules.expireHead && sequence >= queue.arriving));
   }
 

@@ -78,10 +78,18 @@ export function isForGroup(bytes: Uint8Array, at: number, group: string): boolea
   return (bytes[at + OFFSET.flags]! & REDRIVEN) === 0 || metaOf(bytes, at)?.attrs.redriveGroup === group;
 }
 
-/** Returns the times at which a message becomes deliverable and expires. `messageTtl` is the queue's default TTL. */
-export function timesOf(bytes: Uint8Array, at: number, messageTtl: number): { due: number; expires: number } {
+/**
+ * Returns the times at which a message becomes deliverable and expires. `messageTtl` is the queue's default TTL. A
+ * message that was stored after `now`, by a machine whose date was ahead, counts as stored now.
+ */
+export function timesOf(
+  bytes: Uint8Array,
+  at: number,
+  messageTtl: number,
+  now: number,
+): { due: number; expires: number } {
   const { ttlMs = Number.POSITIVE_INFINITY, delayMs = 0 } = (isTimed(bytes, at) && metaOf(bytes, at)) || NO_META;
-  const time = storedAt(bytes, at);
+  const time = Math.min(storedAt(bytes, at), now);
   return { due: time + delayMs, expires: time + Math.min(ttlMs, messageTtl || Number.POSITIVE_INFINITY) };
 }
 

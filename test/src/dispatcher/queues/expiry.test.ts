@@ -76,6 +76,7 @@ test('the TTL counts from the time of storage across a restart and a changed mes
   const { world } = await start(10_000);
   await world.store('a');
   await world.advance(2000);
+  world.date += 2000;
   await world.crash();
   const group = world.queue.groupSet.ensure('amqp', RULES);
   await world.settle();

@@ -1,6 +1,8 @@
 // Tests message expiry and delays when the system date is wrong or changes, or the machine reboots or is suspended.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { silentLog } from '@trunkline/proto';
+import { QueueTime } from '../../../../dispatcher/dist/queues/queue-time.js';
 import { Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.js';
 
 const HOUR = 3_600_000;
@@ -44,6 +46,41 @@ test('after a reboot, measures the downtime by the system date (F56)', async () 
   const world = await start();
   assert.deepEqual(await restart(world, HOUR / 2, 0, 'second'), ['short']);
   assert.deepEqual(await restart(world, HOUR, 0, 'third'), ['later']);
+});
+
+for (const [where, runOf] of [
+  ['on one machine', () => 'first'],
+  ['on different machines', (round: number) => `machine ${round}`],
+  ['on a system without a boot ID', () => ''],
+] as const) {
+  test(`the queue clock keeps time over quick restarts ${where}`, () => {
+    const began = 1_700_000_000_000;
+    let now = 0;
+    let record: Uint8Array | undefined;
+    for (let round = 0; round < 50; round++) {
+      const time = new QueueTime({
+        clock: { now: () => now },
+        date: () => began + now,
+        // Linux reports the uptime in steps of 10 ms.
+        uptime: () => ({ ms: now - (now % 10), run: runOf(round) }),
+        log: silentLog,
+      });
+      if (record !== undefined) time.restore(record);
+      assert.equal(time.now(), began + now, `round ${round}`);
+      now += 7;
+      record = time.takeRecord();
+      now += 33 * round;
+    }
+  });
+}
+
+test('a message with a TTL is not overtaken at a machine whose date is slightly behind', async () => {
+  const world = await start();
+  await world.advance(900);
+  world.publish(['expiring'], 3, new Confirms(), 'p', { ttlMs: HOUR });
+  world.publish(['plain'], 4, new Confirms(), 'p');
+  await world.settle();
+  assert.deepEqual(await restart(world, 1000, -900, 'second'), ['short', 'expiring', 'plain']);
 });
 
 test('stores a date change on an idle dispatcher, so that the next reboot measures downtime correctly (F56)', async () => {
