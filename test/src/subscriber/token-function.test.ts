@@ -15,10 +15,12 @@ test('calls the token function for each session and retries when it fails', asyn
   const client = await connect(local.address, { ...quiet, token });
   t.after(() => client.close());
   assert.equal(asked, 1);
+  // The client is disconnected only for a random backoff delay, which can be shorter than a polling interval.
+  const states: string[] = [];
+  client.on('state', (state) => void states.push(state));
   [...local.dispatcher.host.all()][0]!.lost('given up');
-  await until(() => client.state === 'disconnected', 'the client is disconnected');
-  await until(() => client.state === 'connected', 'the client has reconnected with the third token');
-  assert.equal(asked, 3);
+  await until(() => states.includes('connected'), 'the client has reconnected with the third token');
+  assert.deepEqual([states, asked], [['disconnected', 'connected'], 3]);
 });
 
 test('the connect timeout reports why the token function failed, and the function may be synchronous', async (t) => {
