@@ -11,7 +11,7 @@ export interface Statement {
   setReadBigInts(enabled: boolean): void;
 }
 
-/** The methods common to all versions of `DatabaseSync`. SQLite errors carry the extended result code in `errcode`. */
+/** The methods common to all versions of `DatabaseSync`. Most SQLite errors carry the result code in `errcode`. */
 export interface Database {
   exec(sql: string): void;
   prepare(sql: string): Statement;

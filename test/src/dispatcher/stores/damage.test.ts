@@ -104,7 +104,7 @@ test('rejects a directory in place of the database file, and a file in place of 
   await rejects(opened(context, file).open(), 'STORE_FAILED');
 });
 
-test('rejects the store or reports the lost range when a page is zeroed (every 10th page)', (context) =>
+test('rejects the store or reports the lost range when a page is zeroed (the first pages and every 10th)', (context) =>
   everyPage(context, 10));
 
 test('rejects the store or reports the lost range when the database is truncated', async (context) => {

@@ -140,12 +140,15 @@ export async function checkDamagedStore(context: TestContext, directory: string)
   return lost;
 }
 
-/** Zeroes every `step`-th database page, each in a separate copy of the store, and checks the outcome. */
+/** Number of pages at the start of a database that hold the schema and the roots of the first tables. */
+const ROOT_PAGES = 10;
+
+/** Zeroes the first pages and then every `step`-th, each in a separate copy of the store, and checks the outcome. */
 export async function everyPage(context: TestContext, step: number): Promise<void> {
   const directory = await closedStore(context);
   const pages = statSync(databaseOf(directory)).size / PAGE;
   const outcomes = new Map<string, number>();
-  for (let page = 0; page < pages; page += step) {
+  for (let page = 0; page < pages; page += page < ROOT_PAGES ? 1 : step) {
     const damaged = snapshot(context, directory);
     change(databaseOf(damaged), (bytes) => void bytes.fill(0, page * PAGE, (page + 1) * PAGE));
     const lost = await checkDamagedStore(context, damaged);
