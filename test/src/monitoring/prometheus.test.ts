@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect as connectProvider } from '@trunkline/publisher';
@@ -10,6 +8,7 @@ import { connect } from '@trunkline/subscriber';
 import { failureCauses } from '../../../dispatcher/dist/core/failure-causes.js';
 import { logOf, startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { RunningCommand, repository } from '../support/command.js';
+import { freePort } from '../support/process-system.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
@@ -91,15 +90,6 @@ test('the runbook has an entry for every alert and every cause of failure', () =
   const missing = [...alerts, ...Object.keys(failureCauses)].filter((name) => !runbook.includes(`| \`${name}\` |`));
   assert.deepEqual(missing, []);
 });
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as { port: number };
-  server.close();
-  await once(server, 'close');
-  return port;
-}
 
 /** Starts Prometheus with the shipped configuration, changed to scrape the dispatcher every second. */
 async function startPrometheus(context: TestContext, http: string): Promise<string> {

@@ -1,3 +1,4 @@
+import { createSocket } from 'node:dgram';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -22,9 +23,20 @@ const START_LIMIT = 60_000;
 /** Returns a transport with a short reconnect backoff, so that tests recover quickly from restarts. */
 export const quickTransport = () => new ZmtpTransport({ reconnectMs: 50, reconnectMaxMs: 150 });
 
+/** Reserves a port number among all test processes by binding it for UDP until this process exits. */
+function reserve(port: number): Promise<boolean> {
+  const socket = createSocket('udp4').unref();
+  return new Promise((resolve) => {
+    socket.once('error', () => socket.close(() => resolve(false)));
+    socket.bind(port, '127.0.0.1', () => resolve(true));
+  });
+}
+
+/** Returns an unused TCP port. No other test receives it, even while nothing listens on it. */
 export async function freePort(): Promise<number> {
   for (;;) {
     const port = FIRST_PORT + Math.floor(Math.random() * PORTS);
+    if (!(await reserve(port))) continue;
     const server = createServer();
     const free = await new Promise<boolean>((resolve) => {
       server.once('error', () => resolve(false));
