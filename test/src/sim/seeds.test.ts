@@ -25,3 +25,7 @@ test('a seed replays identically and a different seed gives a different trace', 
     assert.notEqual(other.fingerprint, first.fingerprint);
   }
 });
+
+test('the AMQP ledger waits for the second of two quick requeues of a message (seed 1108)', async () => {
+  assert.equal((await simulate(1108)).failure, undefined);
+});

@@ -221,6 +221,8 @@ export class AmqpLedger {
       return;
     }
     kept.place = 'unsure';
+    // The deadline of an earlier requeue must not apply to this one.
+    this.returning = this.returning.filter((each) => each.kept !== kept);
     this.returning.push({ kept, due: this.world.now + CLOSING });
   }
 

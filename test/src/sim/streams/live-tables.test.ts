@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SubscriptionEntry } from '../../../../subscriber-sdk/dist/subscriptions/subscription-entry.js';
 import { patch } from '../patch.js';
-import { assertTablesAgree } from './live-tables.js';
+import { assertTablesAgree, simulateTables } from './live-tables.js';
 
 test('live tables agree with the model of streams in 15 seeds', async () => {
   const totals = await assertTablesAgree(15);
@@ -12,4 +12,8 @@ test('live tables agree with the model of streams in 15 seeds', async () => {
 test('the model detects a live table that ignores gaps', async (t) => {
   t.after(patch(SubscriptionEntry, 'gap', (self, original, args) => (self.isTable ? undefined : original(...args))));
   await assert.rejects(assertTablesAgree(100), /and the source has|lastPerKey/);
+});
+
+test('the model allows an old value without `removals` after a relay role has hidden its key (seed 39)', async () => {
+  assert.equal((await simulateTables(39)).failure, undefined);
 });

@@ -318,13 +318,18 @@ export class Model {
 
   private wrongKey(view: View): string | undefined {
     const passes = (value: Value) => this.passesNow(view, value);
+    const { userRole } = this.settings(view.reader.tier);
+    const claims = view.reader.tokens.at(-1)!;
+    const passesOwn = (value: Value) => userRole.accepts(value, claims) && view.filter.accepts(value, NO_CLAIMS);
     const source = this.tableOf(view.stream);
     return [...source.keys(), ...view.table.keys()].find((key) => {
       const [has, current] = [view.table.get(key), source.get(key)];
       if (current !== undefined && passes(current)) return has !== current;
       if (has === undefined) return false;
-      const hasLeftFilter = this.valuesOf(view.stream, key).some((value) => value.id > has.id && !passes(value));
-      return view.removals || !passes(has) || !hasLeftFilter;
+      const later = this.valuesOf(view.stream, key).filter((value) => value.id > has.id);
+      const hasLeft = (filter: (value: Value) => boolean) => filter(has) && !later.every(filter);
+      // A key that has left the reader's own filter stays without `removals`, even if a relay's role hides it afterwards.
+      return view.removals || !(hasLeft(passes) || hasLeft(passesOwn));
     });
   }
 
