@@ -38,13 +38,14 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
   member.removeRequest(request);
   stream.join(dedicated);
   peer.requests.set(request, dedicated);
+  // Start the new subscription paused. The caller then applies the flow-control limit that the client asked for. Pausing
+  // can shrink the buffers of other slow subscribers, so it must precede the listing of the backlog.
+  peer.flow({ request, room: 0, held: 0, open: false });
   const waiting = entriesOf(member);
   accept(dedicated, request, waiting);
   // Add the copied backlog to the new subscription's delivery count, so that gaps are still reported exactly
   // (PROTOCOL.md §18.4).
   if (counter !== undefined) counter.count += liveCount(waiting);
-  // Start the new subscription paused. The caller then applies the flow-control limit that the client asked for.
-  peer.flow({ request, room: 0, held: 0, open: false });
   for (const entry of waiting) {
     if (entry instanceof SnapshotEntry) {
       if (isUnread(entry, request)) dedicated.sendSnapshot((entry.take() as StreamSnapshot).reassign(dedicated));
@@ -65,6 +66,7 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
     else if (hold === undefined) dedicated.sendDirect(copy, 0, copy.length, count);
     else dedicated.queueHeld(copy, count, hold);
   }
+  peer.slow?.requestLeft(member, request);
 }
 
 /** Whether the entry is an unfinished snapshot for the given request. */

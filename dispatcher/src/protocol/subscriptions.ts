@@ -144,12 +144,13 @@ export class Subscriptions {
       const message = `the session is already in group ${lane.options.group} with overflow ${other.overflow}`;
       throw new TrunklineError('OVERFLOW_NOT_ALLOWED', message);
     }
+    const variant = other.overflow === overflow ? '' : overflow;
+    const shared = variant === '' ? other : lane.stream.findLane({ ...lane.options, variant })?.find(peer);
     // A throttled subscription would slow down the new request.
-    const isSlow = peer.slow?.get(other) !== undefined;
+    const isSlow = shared !== undefined && peer.slow?.get(shared) !== undefined;
     // Filling in default params can make two different requests of a relay identical, but the relay still needs a
     // separate subscription for each.
-    if (isSlow || (admission === this.clients && peer.isDownstream)) return dedicatedVariant(request);
-    return other.overflow === overflow ? '' : overflow;
+    return isSlow || (admission === this.clients && peer.isDownstream) ? dedicatedVariant(request) : variant;
   }
 
   private join(member: StreamMember): void {

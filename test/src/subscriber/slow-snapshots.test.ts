@@ -119,6 +119,23 @@ test('a subscription stalled in its snapshot neither blocks identical ones nor l
   stage.checkDone();
 });
 
+test('a stalled subscription does not block an identical one beside a third with another overflow policy', async () => {
+  const stage = await Stage.start();
+  const { system } = stage;
+  const whole = [...values('old'), `${KEYS} kept`];
+  stage.read(100, false);
+  await system.advance(1000);
+  const slow = stage.read(100, true, { overflow: 'latest' });
+  await system.advance(1000);
+  const quick = stage.read(100, false, { overflow: 'latest' });
+  await system.advance(1000);
+  assert.deepEqual(quick.got, whole);
+  slow.open();
+  await system.advance(5000);
+  assert.deepEqual(slow.got, whole);
+  stage.checkDone();
+});
+
 test('releases the snapshot of a slow subscription when it closes', async () => {
   const stage = await Stage.start();
   const { system } = stage;

@@ -85,7 +85,7 @@ export class SlowSubscribers implements OutboxLimit {
     this.drainOne(subscriber, slow);
   }
 
-  /** Removes the limit of a cancelled request, which may unblock the subscriber's other requests. */
+  /** Removes the limit of a cancelled or moved request, which may unblock the subscriber's other requests. */
   requestLeft(subscriber: Subscriber, request: number): void {
     const slow = this.subscribers.get(subscriber);
     if (slow === undefined) return;
