@@ -15,6 +15,9 @@ const { LIVE, AFTER } = payload.StartFrom;
 /** Marks a loss of an unknown number of responses. */
 const UNKNOWN = Number.POSITIVE_INFINITY;
 
+/** Length of the role filter's hash at the end of an epoch (PROTOCOL.md §28.4). */
+export const ROLE_HASH_BYTES = 4;
+
 type Loss = Omit<payload.Gap, 'reason' | 'request'>;
 
 /**
@@ -108,7 +111,7 @@ function epochOf(member: StreamMember, roleFilter: string): Uint8Array {
   if (roleFilter === '') return epoch;
   // A relay that asks for removals holds a state, even if this dispatcher does not.
   if (history?.isState !== true && answerLog === undefined && !(member.isRelay && stream.needsRemovals)) return epoch;
-  const extended = new Uint8Array(epoch.length + 4);
+  const extended = new Uint8Array(epoch.length + ROLE_HASH_BYTES);
   extended.set(epoch);
   writeU32(extended, epoch.length, hashOf(roleFilter));
   return extended;

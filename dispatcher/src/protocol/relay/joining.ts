@@ -24,12 +24,15 @@ export function joinUpstream(stream: Stream, { answer, partial, table }: Accepta
 /** Applies the acceptance of a stream that has been served before. */
 export function rejoinUpstream(stream: Stream, { answer, partial, table }: Acceptance, how: Continuation): void {
   const { history, hasBegun } = stream;
-  if (how === 'lost') reportLoss(stream, 0);
+  const isLost = how === 'lost' || how === 'refiltered';
+  // The new filter may hide retained keys, and an upstream dispatcher without a table cannot say which.
+  if (how === 'refiltered' && table === false) history?.forgetKeys(stream.sequence);
+  if (isLost) reportLoss(stream, 0);
   if (how !== 'continued') beginRun(stream);
   const log = stream.answerLog;
   // Only an upstream dispatcher that logs the answer too reports a new run that began while this one was away.
   if (log?.isWhole && (partial || (answer !== true && log.count > 0))) {
-    if (how === 'lost') log.lose();
+    if (isLost) log.lose();
     else reportUnknownGap(stream);
   }
   if (partial) stream.ensureContinuity().hasJoinedLate = true;

@@ -1,6 +1,7 @@
 import { keyBytes, payload } from '@trunkline/proto';
 import type { Missing, Upstream } from '../../providers/upstream.js';
 import { reportLoss, reportUnknownGap } from '../../streams/continuity.js';
+import { ROLE_HASH_BYTES } from '../../streams/snapshot.js';
 import { streamOf } from '../../streams/upstream-events.js';
 import type { Resync } from './resync.js';
 
@@ -12,8 +13,9 @@ const { KEPT, LIVE, AFTER } = payload.StartFrom;
  * - `continued`: they follow them, or the upstream dispatcher reports what is missing.
  * - `restarted`: they come from another stream, which starts with its current state.
  * - `lost`: they come from another stream, and responses may have been lost without being reported.
+ * - `refiltered`: as `lost`, and the relay's role has a new filter.
  */
-export type Continuation = 'continued' | 'restarted' | 'lost';
+export type Continuation = 'continued' | 'restarted' | 'lost' | 'refiltered';
 
 /** A subscription at an upstream dispatcher, with its position in that dispatcher's stream. */
 export class RelayRequest {
@@ -88,6 +90,7 @@ export class RelayRequest {
     // stream that has had no responses at all, neither before nor after the restart.
     const isLost = this.mayHaveMissed || (isOther && this.sequence + joined > 0);
     const isContinued = this.epoch === epoch;
+    const hasOtherRole = isOther && this.epoch.slice(-ROLE_HASH_BYTES) !== epoch.slice(-ROLE_HASH_BYTES);
     if (isOther) this.sequence = 0;
     this.generation = this.id;
     this.epoch = epoch;
@@ -95,7 +98,8 @@ export class RelayRequest {
     this.stale = status === 'stale' && !source;
     this.count = count;
     if (!snapshot) this.sequence = joined;
-    return isLost ? 'lost' : isContinued ? 'continued' : 'restarted';
+    if (isLost) return hasOtherRole && this.isFiltered ? 'refiltered' : 'lost';
+    return isContinued ? 'continued' : 'restarted';
   }
 
   /** An upstream dispatcher counts a relay's responses only if the relay's role has a filter. */

@@ -14,6 +14,12 @@ test('the model detects a live table that ignores gaps', async (t) => {
   await assert.rejects(assertTablesAgree(100), /and the source has|lastPerKey/);
 });
 
-test('the model allows an old value without `removals` after a relay role has hidden its key (seed 39)', async () => {
-  assert.equal((await simulateTables(39)).failure, undefined);
-});
+for (const [seed, what] of [
+  [39, 'the model allows an old value without `removals` after a relay role has hidden its key'],
+  [112, 'a relay does not keep the keys of its former role when several providers serve the stream'],
+  [713, 'a throttled subscription does not starve an identical one'],
+] as const) {
+  test(`${what} (seed ${seed})`, async () => {
+    assert.equal((await simulateTables(seed)).failure, undefined);
+  });
+}
