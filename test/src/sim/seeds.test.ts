@@ -26,6 +26,12 @@ test('a seed replays identically and a different seed gives a different trace', 
   }
 });
 
-test('the AMQP ledger waits for the second of two quick requeues of a message (seed 1108)', async () => {
-  assert.equal((await simulate(1108)).failure, undefined);
-});
+for (const [seed, what] of [
+  [1108, 'two quick requeues of an AMQP message'],
+  [1835, 'a slow subscriber that is disconnected during a shutdown'],
+  [1932, 'an answer that exceeds the outbox'],
+] as const) {
+  test(`the checkers allow ${what} (seed ${seed})`, async () => {
+    assert.equal((await simulate(seed)).failure, undefined);
+  });
+}

@@ -27,7 +27,8 @@ export class Flow extends Checker {
       // The outbox counts as blocking until it is empty, because it can still hold responses of an ended stream.
       else if (!outbox.waiting) this.blocking.delete(outbox);
       const blocking = this.blocking.has(outbox);
-      const live = outbox.bytes - outbox.controlBytes;
+      // Answers have a larger limit of their own (M-157).
+      const live = outbox.bytes - outbox.controlBytes - outbox.reservedBytes;
       const bounded = blocking || live <= outboxBytes;
       this.check(bounded, () => `outbox of ${name}: ${live} bytes of responses, at most ${outboxBytes}`);
       this.check(!stuck, () => `outbox of ${name}: not drained despite a credit of ${session.credit}`);
@@ -38,7 +39,7 @@ export class Flow extends Checker {
   /** Checks the separate outboxes of subscriptions whose handlers are slow. */
   private checkSlowSubscribers(name: string, slow: SlowSubscribers, outboxBytes: number): void {
     for (const [{ code, overflow }, { port, outbox }] of slow.entries()) {
-      const { bytes, controlBytes } = outbox;
+      const { bytes, controlBytes, reservedBytes } = outbox;
       const what = () =>
         `slow subscription ${code} of ${name}: ${bytes} bytes queued, limit ${slow.outboxBytes}, credit ${port.credit}`;
       this.check(bytes >= 0 && (outbox.waiting || bytes === 0), what);
@@ -46,7 +47,7 @@ export class Flow extends Checker {
       // The limit shrinks when another subscription becomes slow, but data that is already queued must not end the
       // session.
       const most = overflow === 'disconnect' ? outboxBytes : slow.outboxBytes;
-      this.check(overflow === 'block' || bytes - controlBytes <= most, what);
+      this.check(overflow === 'block' || bytes - controlBytes - reservedBytes <= most, what);
     }
   }
 

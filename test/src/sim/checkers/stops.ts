@@ -48,6 +48,8 @@ export class Stops extends Checker {
   private delivered(handle: Handle, { damaged, shared, missed, ledger, joined, seen }: Segment): void {
     const { mode, overflow } = handle.options;
     if (!handle.wanted || damaged || shared || missed > 0 || mode !== 'broadcast' || overflow === 'latest') return;
+    // The overflow policy `disconnect` reports its loss to the subscriber, as a gap does.
+    if (handle.lastStatus?.reason.includes('fell behind')) return;
     const absent = ledger?.entries
       .slice(joined)
       .find(({ sequence, body }) => handle.matches(body) && !seen.has(sequence));
