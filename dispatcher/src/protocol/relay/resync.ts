@@ -136,13 +136,15 @@ export class Resync {
   }
 }
 
-/** Gives up on a retained state that cannot be fetched again. Snapshots then come with a gap. */
+/**
+ * Gives up on a retained state that cannot be fetched again. Snapshots then come with a gap. Current subscribers need one
+ * even if the state was incomplete before, because they have received the keys that were evicted.
+ */
 function markIncomplete(stream: Stream): void {
   const history = stream.history!;
-  const isNews = !history.isIncomplete;
   history.needsResync = false;
   history.markIncomplete(stream.sequence);
-  if (isNews) reportUnknownGap(stream);
+  reportUnknownGap(stream);
 }
 
 /** Returns the responses in `fresh` that differ from the retained ones, and the retained keys that it lacks. */

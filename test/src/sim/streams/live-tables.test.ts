@@ -18,6 +18,7 @@ for (const [seed, what] of [
   [39, 'the model allows an old value without `removals` after a relay role has hidden its key'],
   [112, 'a relay does not keep the keys of its former role when several providers serve the stream'],
   [713, 'a throttled subscription does not starve an identical one'],
+  [4644, 'a relay that has evicted keys reports responses that it missed during a failover'],
 ] as const) {
   test(`${what} (seed ${seed})`, async () => {
     assert.equal((await simulateTables(seed)).failure, undefined);
