@@ -61,6 +61,16 @@ for (const { what, terms = { slow: true }, break: breakIt, finds, from } of case
   });
 }
 
+for (const [seed, terms, what] of [
+  [189, { slow: true }, "a node reports a loss inside the ring that it fetches from a stream's new owner"],
+  [226, {}, 'a node that is stopped while cut off from NATS releases its streams before they are taken over'],
+  [131, {}, 'a node that is cut off from NATS as it starts joins later'],
+] as const) {
+  test(`${what} (seed ${seed})`, async () => {
+    assert.ok((await new ClusterSimulation(seed, terms).run()) > 100);
+  });
+}
+
 /**
  * Cuts a node off from NATS while its time-sliced tasks make no progress. Returns the largest number of upstream
  * subscriptions that one request had at the same time.

@@ -94,6 +94,7 @@ export class SimLeaseStore implements LeaseStore {
   hasWritten = false;
   /** Number of wipes of the store that the node knows of. */
   private wipes = 0;
+  private hasLoaded = false;
   private closed = false;
   /** Index of the next log entry to deliver to the node. */
   private next = 0;
@@ -111,11 +112,18 @@ export class SimLeaseStore implements LeaseStore {
 
   open(events: LeaseEvents): void {
     this.events = events;
-    this.arrive(() => {
-      events.onConnected();
-      this.load(events);
-      this.reportAbsent();
-    });
+    this.arrive(() => this.connect(events));
+  }
+
+  private connect(events: LeaseEvents): void {
+    events.onConnected();
+    if (this.hasLoaded) {
+      this.reloadIfWiped();
+      return;
+    }
+    this.hasLoaded = true;
+    this.load(events);
+    this.reportAbsent();
   }
 
   private load(events: LeaseEvents): void {
@@ -175,10 +183,7 @@ export class SimLeaseStore implements LeaseStore {
   restore(): void {
     if (!this.isCut) return;
     this.isCut = false;
-    this.arrive(() => {
-      this.events?.onConnected();
-      if (this.events !== undefined) this.reloadIfWiped();
-    });
+    this.arrive(() => this.events && this.connect(this.events));
     this.pump();
   }
 

@@ -369,7 +369,7 @@ export class Membership implements LeaseEvents, TimerOwner {
     const now = this.now();
     // After a process pause, the lease renewals of other nodes are still unread. Do not evict those nodes.
     if (this.fence.tick(now)) this.nodes.restartTimeouts();
-    const isFenced = this.state === 'member' && this.fence.isFenced(now);
+    const isFenced = this.state !== 'joining' && this.fence.isFenced(now);
     if (isFenced !== this.wasFenced) {
       this.wasFenced = isFenced;
       if (isFenced)
@@ -398,7 +398,10 @@ export class Membership implements LeaseEvents, TimerOwner {
     return new Promise((resolve) => {
       this.onLeft = resolve;
       if (this.state !== 'member' || !this.connected) {
+        const mustRelease = this.mayOwn && this.options.cluster.alone === 'stop';
         this.finishLeaving();
+        // No handover is possible, and the other nodes take the streams over after the grace period.
+        if (mustRelease) this.ownersChanged();
         return;
       }
       this.move('leaving');

@@ -1,7 +1,7 @@
 import { Flag, OFFSET, type payload, readU32, readU53, singleMessage, Type } from '@trunkline/proto';
 import type { Ending, Upstream } from '../../providers/upstream.js';
 import { endOne } from '../../streams/announcements.js';
-import { reportGap } from '../../streams/continuity.js';
+import { reportGap, reportLoss } from '../../streams/continuity.js';
 import type { SpecialLane } from '../../streams/lane.js';
 import type { StreamMember } from '../../streams/member.js';
 import type { StreamClusterState } from '../../streams/placement.js';
@@ -153,13 +153,24 @@ export class ClusteredStream implements StreamClusterState {
     let last = start;
     for (let at = start; at < end; at += readU32(buffer, at)) last = at;
     const sequence = readU53(buffer, last + OFFSET.sequence);
-    if (isOtherTerm(readU53(buffer, start + OFFSET.sequence), sequence)) {
-      // A snapshot can contain responses from two successive owner nodes. Deliver the responses one by one, so that the
-      // owner change is reported at the right position.
+    const first = readU53(buffer, start + OFFSET.sequence);
+    // A ring replaces nothing, so a missing sequence number is a loss.
+    const isRing = this.stream.history?.isState === false;
+    if (isOtherTerm(first, sequence) || (isRing && sequence - first >= count)) {
+      // A snapshot can span a loss or a change of owner. Deliver its responses one by one, so that either is reported at
+      // the right position.
       for (let at = start; at < end; at += readU32(buffer, at)) this.receive(buffer, at, at + readU32(buffer, at), 1);
       return;
     }
+    if (isRing && first > this.stream.sequence + 1) this.loseUpTo(first - 1);
     this.reach(sequence, count);
     this.stream.deliver(buffer, start, end, count);
+  }
+
+  /** Reports the responses of the current owner node that are missing up to a sequence number. */
+  private loseUpTo(last: number): void {
+    const { stream } = this;
+    this.reach(last - (last % TERM));
+    if (last > stream.sequence && stream.status !== 'pending') reportLoss(stream, 0, 'history', last);
   }
 }
