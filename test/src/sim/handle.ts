@@ -121,7 +121,7 @@ export class Handle {
   /** The subscription's filter and its role's filter, which together distinguish the lanes of a stream. */
   get filterText(): string {
     const { filter, required } = this.options;
-    return `${filter?.text ?? ''} ${required?.text ?? ''}`;
+    return `${filter?.text ?? ''} ${required?.text ?? ''}`.trim();
   }
 
   matches(body: Body): boolean {

@@ -27,6 +27,7 @@ test('a seed replays identically and a different seed gives a different trace', 
 });
 
 for (const [seed, what] of [
+  [245, 'a group whose members have the same filter from different origins'],
   [1108, 'two quick requeues of an AMQP message'],
   [1835, 'a slow subscriber that is disconnected during a shutdown'],
   [1932, 'an answer that exceeds the outbox'],

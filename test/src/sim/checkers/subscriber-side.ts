@@ -351,8 +351,7 @@ export class Sequences extends Checker {
     const groups = new Map<string, Handle[]>();
     for (const handle of this.sim.handles) {
       if (handle.options.mode !== 'group') continue;
-      const key = `${handle.segment?.epoch} ${handle.options.group} ${handle.filterText}`;
-      groups.set(key, [...(groups.get(key) ?? []), handle]);
+      groups.set(handle.laneKey, [...(groups.get(handle.laneKey) ?? []), handle]);
     }
     for (const group of groups.values()) this.shared(group);
   }
