@@ -8,8 +8,7 @@ test('50,000 queues cost the same per queue as 5,000, and restart within 400 MiB
   const many = await measure(t, 50_000);
   assertLinear(few, many);
   assert.ok(many.residentMiB <= 400, `${many.residentMiB} MiB after the restart`);
-  // Compare with an empty dispatcher, so that the limit does not depend on the speed of the machine. The ratio
-  // varies between 5 and 6 beside other load.
+  // Compare with an empty dispatcher, so that the limit does not depend on the speed of the machine.
   const empty = Math.max(few.emptyStart, many.emptyStart);
-  assert.ok(many.restart <= 7 * empty, `a restart takes ${many.restart} s of CPU time, an empty start ${empty} s`);
+  assert.ok(many.restart <= 5 * empty, `a restart takes ${many.restart} s of CPU time, an empty start ${empty} s`);
 });
