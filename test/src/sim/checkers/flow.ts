@@ -8,6 +8,9 @@ import type { Wire } from '../network.js';
 import { limits } from '../scenario.js';
 import { Checker, peersOf } from './checker.js';
 
+/** Answers may take this multiple of the outbox's size in addition (M-157). */
+const ANSWER_FACTOR = 16;
+
 /** Checks that outboxes stay within their size limit and that all credit is returned. */
 export class Flow extends Checker {
   readonly name = 'flow';
@@ -27,8 +30,12 @@ export class Flow extends Checker {
       // The outbox counts as blocking until it is empty, because it can still hold responses of an ended stream.
       else if (!outbox.waiting) this.blocking.delete(outbox);
       const blocking = this.blocking.has(outbox);
-      // Answers have a larger limit of their own (M-157).
-      const live = outbox.bytes - outbox.controlBytes - outbox.reservedBytes;
+      const { reservedBytes } = outbox;
+      this.check(
+        reservedBytes <= ANSWER_FACTOR * outboxBytes,
+        () => `outbox of ${name}: ${reservedBytes} answer bytes`,
+      );
+      const live = outbox.bytes - outbox.controlBytes - reservedBytes;
       const bounded = blocking || live <= outboxBytes;
       this.check(bounded, () => `outbox of ${name}: ${live} bytes of responses, at most ${outboxBytes}`);
       this.check(!stuck, () => `outbox of ${name}: not drained despite a credit of ${session.credit}`);
@@ -44,6 +51,7 @@ export class Flow extends Checker {
         `slow subscription ${code} of ${name}: ${bytes} bytes queued, limit ${slow.outboxBytes}, credit ${port.credit}`;
       this.check(bytes >= 0 && (outbox.waiting || bytes === 0), what);
       this.check(!outbox.waiting || port.credit <= 0 || port.state !== 'open', what);
+      this.check(reservedBytes <= ANSWER_FACTOR * outboxBytes, what);
       // The limit shrinks when another subscription becomes slow, but data that is already queued must not end the
       // session.
       const most = overflow === 'disconnect' ? outboxBytes : slow.outboxBytes;
