@@ -17,7 +17,7 @@ export const RUN_OVERHEAD = 128;
  */
 const SHARED_CHUNK_BYTES = 65_536;
 /** Number of destination queues from which a fan-out takes turns with all other publishes as a whole. */
-const WIDE_FAN_OUT = 16;
+export const WIDE_FAN_OUT = 16;
 
 /** The messages of one queue that are written in one commit. */
 export interface PublishBatch {

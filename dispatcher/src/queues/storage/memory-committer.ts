@@ -4,6 +4,8 @@ import type { Queue } from '../queue.js';
 
 /** Time after which storing and delivering pauses for one event-loop iteration, in milliseconds. */
 const SLICE_MS = 8;
+/** The same for the queues of wide fan-outs, whose slices follow one another for a long time. */
+const WIDE_SLICE_MS = 4;
 const CHUNK_BYTES = MIB;
 const CHUNK_MESSAGES = 2048;
 
@@ -50,7 +52,7 @@ export class MemoryCommitter {
         queue.host.fault(error);
       }
       this.spent = this.clock.now() - start;
-      if (this.spent < SLICE_MS) continue;
+      if (this.spent < (this.wide === undefined ? WIDE_SLICE_MS : SLICE_MS)) continue;
       this.spent = 0;
       this.timers.start(this.pause, 0);
       return;

@@ -71,6 +71,18 @@ test('publishes overtake a blocked one of their connection, unless they share a 
   assert.deepEqual([await client.drain('audit'), client.connection.blockedReason], ['first second', undefined]);
 });
 
+test('a worker whose wide fan-out is blocked can still acknowledge', async () => {
+  const { broker, client, endAlarm } = await startAlarm();
+  for (let index = 0; index < 300; index++) await client.bind('amq.fanout', await client.queue(`q${index}`));
+  await client.bind('amq.fanout', 'backlog');
+  client.send('amq.fanout', '', 'news');
+  client.channel.flush();
+  await broker.settle();
+  assert.deepEqual([client.connection.blockedReason, client.connection.congested], ['low on memory', false]);
+  await endAlarm();
+  assert.deepEqual(client.confirmed, [1]);
+});
+
 test('a large message for a durable queue is read although blocked messages have used their share', async () => {
   const { broker, producer, client } = await startAlarm();
   await client.queue('orders', { durable: true });

@@ -10,6 +10,11 @@ import type { PublishSource } from './publish-backlog.js';
 /** Maximum memory for one connection's publishes that are not stored yet, in bytes. */
 const MAX_UNCONFIRMED = 8 * MIB;
 /**
+ * Maximum number of unfinished appends of one connection's wide fan-outs to in-memory queues. They are limited by CPU
+ * time, so reading further ahead gains no throughput, and the decoding delays other clients.
+ */
+const MAX_WIDE_APPENDS = 256;
+/**
  * During an alarm, the dispatcher keeps reading a connection until this many published bytes are waiting. A worker that
  * publishes a few results can therefore still acknowledge messages, which frees memory.
  */
@@ -26,6 +31,7 @@ const LOW_MEMORY = 'low on memory';
 /** Tracks the memory that one connection's publishes use, and decides whether the connection may read its socket. */
 export class ConnectionFlow implements PublishSource, LargeMessageSender {
   private unconfirmedBytes = 0;
+  private wideAppends = 0;
   private heldBytes = 0;
   private incomingBytes = 0;
   private unreadBytes = 0;
@@ -68,21 +74,25 @@ export class ConnectionFlow implements PublishSource, LargeMessageSender {
   /** Whether the connection must stop reading. If so, `port.resume` follows later. */
   get congested(): boolean {
     this.hasRead = true;
-    this.paused = this.exceeds(MAX_UNCONFIRMED);
+    this.paused = this.exceeds(1);
     this.notify();
     return this.paused;
   }
 
-  private exceeds(maxUnconfirmed: number): boolean {
-    const { memory, largeMessages } = this.backpressure;
-    if (this.unconfirmedBytes > maxUnconfirmed || this.heldBytes > MAX_HELD) return true;
+  /** @param share The fraction of the limits on unfinished publishes that applies. */
+  private exceeds(share: number): boolean {
+    const { memory, largeMessages, storeFailure } = this.backpressure;
+    if (this.unconfirmedBytes > MAX_UNCONFIRMED * share || this.heldBytes > MAX_HELD) return true;
+    // A blocked fan-out takes no time, and may be waiting for this connection's acknowledgements.
+    const isBlocked = this.blockedRuns > 0 || storeFailure !== undefined;
+    if (this.wideAppends > MAX_WIDE_APPENDS * share && !isBlocked) return true;
     if (this.heldBytes > 0 && memory.blocked.bytes > memory.limit * ALL_HELD) return true;
     return this.incomingBytes > LARGE && !largeMessages.mayContinue(this);
   }
 
   /** Resumes a paused connection once its backlog has halved, and tells the client whether it is blocked. */
   review(): void {
-    const resumes = this.paused && !this.exceeds(MAX_UNCONFIRMED / 2);
+    const resumes = this.paused && !this.exceeds(1 / 2);
     if (resumes) this.paused = false;
     this.notify();
     if (resumes) this.port.resume();
@@ -133,6 +143,11 @@ export class ConnectionFlow implements PublishSource, LargeMessageSender {
     if (change < 0) this.review();
   }
 
+  /** Adjusts the number of unfinished appends of wide fan-outs. Takes effect with the next call of `unconfirmed`. */
+  fanningOut(change: number): void {
+    this.wideAppends += change;
+  }
+
   held(change: number): void {
     this.heldBytes += change;
     if (change < 0) this.review();
@@ -140,7 +155,7 @@ export class ConnectionFlow implements PublishSource, LargeMessageSender {
 
   blocked(change: number): void {
     this.blockedRuns += change;
-    this.notify();
+    this.review();
   }
 
   /** Adjusts the bytes buffered for incomplete messages and uncommitted transactions. */

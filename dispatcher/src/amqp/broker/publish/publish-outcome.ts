@@ -1,4 +1,5 @@
 import type { Confirm, PublishRefusal } from '../../../queues/index.js';
+import { WIDE_FAN_OUT } from '../../../queues/publish/publish-buffer.js';
 import type { ChannelPort } from '../ports.js';
 import type { AmqpQueue, PublishedMessages } from '../queues/amqp-queue.js';
 import type { ConnectionFlow } from './connection-flow.js';
@@ -19,6 +20,8 @@ export interface OutcomeListener {
 export class PublishOutcome implements Confirm, ScheduledRun {
   readonly cost: number;
   private readonly confirms: boolean;
+  /** Whether the batch goes to many queues, none of which waits for the disk. */
+  private readonly isWideInMemory: boolean;
   private open: number;
   private isDelayed = false;
 
@@ -30,8 +33,15 @@ export class PublishOutcome implements Confirm, ScheduledRun {
   ) {
     this.cost = costOf(messages.end - messages.start, queues.length);
     this.confirms = messages.number > 0;
+    this.isWideInMemory = queues.length >= WIDE_FAN_OUT && queues.every(({ isInMemory }) => isInMemory);
     this.open = messages.count;
-    channel.unconfirmed(this.cost);
+    this.count(1);
+  }
+
+  private count(sign: 1 | -1): void {
+    const { channel, queues } = this;
+    if (this.isWideInMemory) channel.flow.fanningOut(sign * queues.length);
+    channel.unconfirmed(sign * this.cost);
   }
 
   get confirm(): Confirm {
@@ -71,6 +81,6 @@ export class PublishOutcome implements Confirm, ScheduledRun {
     const { backpressure } = this.channel.flow;
     if (this.isDelayed) backpressure.delayedRuns--;
     backpressure.scheduler.completed(this.cost);
-    this.channel.unconfirmed(-this.cost);
+    this.count(-1);
   }
 }

@@ -1,7 +1,7 @@
 import { type Clock, Timer, type Timers } from '@trunkline/proto';
 import { lackMemory, type MemoryBudget } from '../../../memory/budget.js';
 import { type Confirm, MIB, SharedConfirm } from '../../../queues/index.js';
-import { RUN_OVERHEAD } from '../../../queues/publish/publish-buffer.js';
+import { RUN_OVERHEAD, WIDE_FAN_OUT } from '../../../queues/publish/publish-buffer.js';
 import { SharedMessages } from '../../../queues/storage/shared-chunk.js';
 import type { AmqpQueue, PublishedMessages } from '../queues/amqp-queue.js';
 import { Job, PublishBacklog, type PublishSource, type ScheduledRun } from './publish-backlog.js';
@@ -9,8 +9,8 @@ import { Job, PublishBacklog, type PublishSource, type ScheduledRun } from './pu
 /** Maximum number of appends to queues per time slice. */
 const SLICE_APPENDS = 16_384;
 /** Time after which a slice ends early, in milliseconds. Appends are much slower until V8 has optimized them. */
-const SLICE_MS = 5;
-/** Number of appends of one fan-out between two readings of the clock. */
+const SLICE_MS = 2;
+/** Maximum number of appends of a wide fan-out between two readings of the clock. */
 const APPENDS_PER_READING = 128;
 /** Maximum memory for messages that queues have accepted but not yet stored, over all connections, in bytes. */
 const MAX_DISPATCHED = 64 * MIB;
@@ -184,10 +184,12 @@ export class PublishScheduler {
     // Hold a reference during the fan-out, because the first queues may release the messages before the last queue gets
     // them.
     if (job.next === 0) messages.shared?.retain();
-    const start = queues.length > APPENDS_PER_READING ? this.clock.now() - this.spent : 0;
-    for (; job.next < queues.length && this.appendsLeft > 0; this.appendsLeft--) {
+    const isTimed = queues.length >= WIDE_FAN_OUT;
+    const start = isTimed ? this.clock.now() - this.spent : 0;
+    while (job.next < queues.length && this.appendsLeft > 0) {
+      this.appendsLeft--;
       queues[job.next++]!.publish(messages, confirm);
-      if (job.next % APPENDS_PER_READING !== 0 || job.next === queues.length) continue;
+      if (!isTimed || (job.next % APPENDS_PER_READING !== 0 && job.next < queues.length)) continue;
       this.spent = this.clock.now() - start;
       if (this.spent > SLICE_MS) this.appendsLeft = 0;
     }

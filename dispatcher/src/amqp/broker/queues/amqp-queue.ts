@@ -102,6 +102,11 @@ export class AmqpQueue implements QueueDestination {
     return this.host.context.queues;
   }
 
+  /** Without a data directory, a durable queue is kept in memory like all other state. */
+  get isInMemory(): boolean {
+    return !this.durable || this.engine.store === undefined;
+  }
+
   get place(): string {
     return describeResource('queue', this.name, this.host.name);
   }
@@ -147,12 +152,11 @@ export class AmqpQueue implements QueueDestination {
   }
 
   private addLevel(priority: number): PriorityLevel {
-    const { name, host, durable } = this;
+    const { name, host } = this;
     const code = host.context.takeCode(this.place);
     const label = priority === 0 ? name : `${name} (priority ${priority})`;
     const amqp = priority === 0 ? { vhost: host.name, name } : undefined;
-    // Without a data directory, a durable queue is kept in memory like all other state.
-    const storage = durable && this.engine.store !== undefined ? 'disk' : 'memory';
+    const storage = this.isInMemory ? 'memory' : 'disk';
     this.engine.add({ code, name: label, options: this.optionsFor(storage), amqp });
     return this.attach(priority, this.engine.entry(code)!);
   }

@@ -64,3 +64,39 @@ test('closing a channel delivers its in-flight publishes and releases backpressu
   assert.equal(await other.drain('q'), 'sent');
   assert.equal(one.connection.congested, false);
 });
+
+for (const { queues, durable, pauses } of [
+  { queues: 300, durable: false, pauses: true },
+  { queues: 16, durable: false, pauses: true },
+  { queues: 15, durable: false, pauses: false },
+  { queues: 300, durable: true, pauses: false },
+]) {
+  const destinations = `${queues} ${durable ? 'durable' : 'transient'} queues`;
+  test(`${pauses ? 'stops' : 'continues'} reading during a burst to ${destinations}`, async () => {
+    const world = await MemoryAmqpBroker.start();
+    const one = world.connect();
+    for (let index = 0; index < queues; index++)
+      await one.bind('amq.fanout', await one.queue(`q${index}`, { durable }));
+    // Messages with different routing keys do not share a batch.
+    for (let index = 0; index < 20; index++) one.send('amq.fanout', `key ${index}`, 'news');
+    one.channel.flush();
+    assert.equal(one.connection.congested, pauses);
+    await world.advance(100);
+    assert.deepEqual(
+      [world.events, one.confirmed.length, one.connection.congested],
+      [pauses ? ['resume'] : [], 20, false],
+    );
+  });
+}
+
+test('a wide fan-out that waits for a full store does not stop the connection from reading', async () => {
+  const world = await MemoryAmqpBroker.start();
+  const one = world.connect();
+  for (let index = 0; index < 300; index++) await one.bind('amq.fanout', await one.queue(`q${index}`));
+  await one.queue('disk', { durable: true });
+  world.queues.disk.behaviour.capacity = 0;
+  await one.fill('disk', 'first');
+  one.send('amq.fanout', '', 'news');
+  one.channel.flush();
+  assert.deepEqual([one.confirmed, one.connection.congested], [[], false]);
+});

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { DeliveredMessages, DeliveryOrigin } from '../../../../../dispatcher/dist/amqp/broker/ports.js';
+import { PublishBuffer } from '../../../../../dispatcher/dist/queues/publish/publish-buffer.js';
 import { Queue } from '../../../../../dispatcher/dist/queues/queue.js';
 import { ack, int, MemoryAmqpBroker, table } from '../../../support/memory-amqp-broker.js';
 
@@ -122,5 +123,23 @@ for (const durable of [false, true]) {
     await caller.fill('own', 'ping');
     const { queue } = world.queues.queues.named('/', 'own')!;
     assert.ok([0, 1].includes(stored.mock.calls.findIndex((call) => call.this === queue)));
+  });
+}
+
+for (const queues of [16, 400]) {
+  test(`a burst of small batches to ${queues} queues yields when its time slice has ended`, async (context) => {
+    const world = await MemoryAmqpBroker.start();
+    const burst = world.connect();
+    for (const name of numbers(queues)) await burst.bind('amq.fanout', await burst.queue(name));
+    const appends = context.mock.method(PublishBuffer.prototype, 'append');
+    const { clock } = world.queues.queues;
+    const now = clock.now.bind(clock);
+    // Each append takes 10 µs.
+    context.mock.method(clock, 'now', () => now() + appends.mock.callCount() / 100);
+    for (const key of numbers(20)) burst.send('amq.fanout', key, 'news');
+    burst.channel.flush();
+    assert.equal(appends.mock.callCount(), queues === 16 ? 208 : 256);
+    for (let round = 0; round < 100 && burst.confirmed.length < 20; round++) await world.advance(10);
+    assert.equal(burst.confirmed.length, 20);
   });
 }
