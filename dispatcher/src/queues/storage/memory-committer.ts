@@ -4,8 +4,14 @@ import type { Queue } from '../queue.js';
 
 /** Time after which storing and delivering pauses for one event-loop iteration, in milliseconds. */
 const SLICE_MS = 8;
-/** The same for the queues of wide fan-outs, whose slices follow one another for a long time. */
-const WIDE_SLICE_MS = 4;
+/**
+ * The first slice of a wide fan-out, in milliseconds. Slices grow to `SLICE_MS` while a burst lasts, so a short burst
+ * hardly delays other clients, and a long one loses little time to pauses.
+ */
+const FIRST_WIDE_SLICE_MS = 1;
+const SLICE_GROWTH = 1 + 1 / 64;
+/** A burst has ended when no slice has been used up for this time, in milliseconds. */
+const BURST_GAP_MS = 100;
 const CHUNK_BYTES = MIB;
 const CHUNK_MESSAGES = 2048;
 
@@ -18,6 +24,8 @@ export class MemoryCommitter {
    * beyond.
    */
   private spent = 0;
+  private sliceMs = SLICE_MS;
+  private pausedAt = Number.NEGATIVE_INFINITY;
   private readonly pause = new Timer({ onTimer: () => this.run() });
 
   constructor(
@@ -37,7 +45,9 @@ export class MemoryCommitter {
   }
 
   private runSlice(): void {
-    const start = this.clock.now() - this.spent;
+    const now = this.clock.now();
+    const start = now - this.spent;
+    if (this.wide === undefined && now - this.pausedAt > BURST_GAP_MS) this.sliceMs = FIRST_WIDE_SLICE_MS;
     for (const queue of this.queues) {
       this.queues.delete(queue);
       if (this.wide !== undefined && queue.publishBuffer.isWideFanOut) {
@@ -52,7 +62,9 @@ export class MemoryCommitter {
         queue.host.fault(error);
       }
       this.spent = this.clock.now() - start;
-      if (this.spent < (this.wide === undefined ? WIDE_SLICE_MS : SLICE_MS)) continue;
+      if (this.spent < this.sliceMs) continue;
+      this.pausedAt = start + this.spent;
+      this.sliceMs = Math.min(SLICE_MS, this.sliceMs * SLICE_GROWTH);
       this.spent = 0;
       this.timers.start(this.pause, 0);
       return;

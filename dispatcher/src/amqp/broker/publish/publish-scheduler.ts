@@ -9,7 +9,7 @@ import { Job, PublishBacklog, type PublishSource, type ScheduledRun } from './pu
 /** Maximum number of appends to queues per time slice. */
 const SLICE_APPENDS = 16_384;
 /** Time after which a slice ends early, in milliseconds. Appends are much slower until V8 has optimized them. */
-const SLICE_MS = 2;
+const SLICE_MS = 5;
 /** Maximum number of appends of a wide fan-out between two readings of the clock. */
 const APPENDS_PER_READING = 128;
 /** Maximum memory for messages that queues have accepted but not yet stored, over all connections, in bytes. */

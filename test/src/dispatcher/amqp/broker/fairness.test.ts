@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Timers } from '@trunkline/proto';
 import type { DeliveredMessages, DeliveryOrigin } from '../../../../../dispatcher/dist/amqp/broker/ports.js';
 import { PublishBuffer } from '../../../../../dispatcher/dist/queues/publish/publish-buffer.js';
 import { Queue } from '../../../../../dispatcher/dist/queues/queue.js';
+import { MemoryCommitter } from '../../../../../dispatcher/dist/queues/storage/memory-committer.js';
 import { ack, int, MemoryAmqpBroker, table } from '../../../support/memory-amqp-broker.js';
 
 const QUEUES = ['a', 'b', 'c'];
@@ -134,8 +136,8 @@ for (const queues of [16, 400]) {
     const appends = context.mock.method(PublishBuffer.prototype, 'append');
     const { clock } = world.queues.queues;
     const now = clock.now.bind(clock);
-    // Each append takes 10 µs.
-    context.mock.method(clock, 'now', () => now() + appends.mock.callCount() / 100);
+    // Each append takes 25 µs.
+    context.mock.method(clock, 'now', () => now() + appends.mock.callCount() / 40);
     for (const key of numbers(20)) burst.send('amq.fanout', key, 'news');
     burst.channel.flush();
     assert.equal(appends.mock.callCount(), queues === 16 ? 208 : 256);
@@ -143,3 +145,35 @@ for (const queues of [16, 400]) {
     assert.equal(burst.confirmed.length, 20);
   });
 }
+
+test('the time slices of a wide fan-out start short, grow during a burst and start short again', () => {
+  let now = 0;
+  let stored = 0;
+  const clock = { now: () => now };
+  const timers = new Timers(clock);
+  const committer = new MemoryCommitter(clock, timers, new MemoryCommitter(clock, timers));
+  const publishBuffer = { isWideFanOut: true, hasPending: false, takeBatch: () => ({}) };
+  const store = () => {
+    stored++;
+    now += 1 / 8;
+  };
+  /** Returns the number of queues stored in each slice. */
+  const burst = (queues: number) => {
+    stored = 0;
+    for (let index = 0; index < queues; index++) committer.add({ publishBuffer, stored: store } as unknown as Queue);
+    committer.run();
+    const slices = [stored];
+    while (stored < queues) {
+      const before = stored;
+      now++;
+      timers.advance();
+      slices.push(stored - before);
+    }
+    return slices;
+  };
+  const long = burst(10_000);
+  assert.deepEqual([long[0], Math.max(...long)], [8, 64]);
+  now += 1000;
+  timers.advance();
+  assert.ok(Math.max(...burst(40)) <= 9);
+});
