@@ -13,10 +13,10 @@ import { startDetour, startSite } from './site.js';
 
 /* Tests of real pages in Chromium. The tests share one browser, because starting the browser is the slowest step. */
 
-/**
- * Heartbeat interval in milliseconds. A page times out after three intervals, which is long enough on a busy machine.
- */
+/** Heartbeat interval in milliseconds. */
 const HEARTBEAT = 500;
+/** The dispatcher runs in the test process, which a busy machine can stall for seconds. Pages must not give up on it. */
+const LIVENESS_FACTOR = 40;
 
 /**
  * Page script that subscribes to service 1001 and records messages in `got`, gaps in `gaps` and state changes in
@@ -24,7 +24,7 @@ const HEARTBEAT = 500;
  */
 const watching = (address: string) => `(async () => {
   const { connect } = await import('/trunkline.js');
-  globalThis.client = await connect('${address}', { limits: { heartbeat: ${HEARTBEAT} } });
+  globalThis.client = await connect('${address}', { limits: { heartbeat: ${HEARTBEAT}, livenessFactor: ${LIVENESS_FACTOR} } });
   [globalThis.got, globalThis.gaps, globalThis.states] = [[], [], []];
   client.on('state', (state) => states.push(state));
   const subscription = client.subscribe(1001, {}, (message) => void got.push(message.json()));
@@ -121,7 +121,7 @@ test('web pages', requires('chromium'), async (t) => {
     await first.run(hide);
     const session = pageSession()!;
     const before = session.messagesIn;
-    // If heartbeats depended on the page's timers, the session would time out after three intervals.
+    // If heartbeats depended on the page's timers, none would arrive.
     await until(
       () => session.messagesIn >= before + 6 || session.state === 'closed',
       'several heartbeats have arrived',

@@ -108,10 +108,12 @@ class BrowserLink implements Link {
 
   private receive(data: unknown): void {
     this.receivedAt = Date.now();
+    if (data instanceof ArrayBuffer) {
+      this.events.onBatch(this, new Uint8Array(data));
+      this.events.onStepEnd?.();
+    }
+    // Run timers last, or an overdue heartbeat check would end the session although the peer has just sent data.
     this.wake();
-    if (!(data instanceof ArrayBuffer)) return;
-    this.events.onBatch(this, new Uint8Array(data));
-    this.events.onStepEnd?.();
   }
 
   private ended(code: number): void {
