@@ -89,6 +89,20 @@ for (const { queues, durable, pauses } of [
   });
 }
 
+test('a connection may have 256 unfinished appends of wide fan-outs, and no more', async () => {
+  const world = await MemoryAmqpBroker.start();
+  const one = world.connect();
+  for (let index = 0; index < 16; index++) await one.bind('amq.fanout', await one.queue(`q${index}`));
+  for (let batches = 1; batches <= 17; batches++) {
+    one.send('amq.fanout', '', 'news');
+    one.channel.flush();
+    assert.equal(one.connection.congested, batches === 17);
+  }
+  assert.equal(world.connect().connection.congested, false);
+  await world.advance(100);
+  assert.deepEqual([one.confirmed.length, one.connection.congested], [17, false]);
+});
+
 test('a wide fan-out that waits for a full store does not stop the connection from reading', async () => {
   const world = await MemoryAmqpBroker.start();
   const one = world.connect();
