@@ -9,10 +9,11 @@ import type { SessionContext } from './session-types.js';
 const MIN_HEARTBEAT = 10;
 const MAX_LIVENESS = 2 ** 30;
 /**
- * Tolerance for a late heartbeat check, as a fraction of the heartbeat timeout. If the check runs later than this, the
- * local process was probably paused and has unread input. The peer's timeout is then extended by the same fraction.
+ * Final part of the heartbeat timeout, as a fraction. It starts with a check of its own and always runs in full, so a
+ * process that was paused reads its pending input before it times out the peer. It is repeated if the process is
+ * paused for its whole length.
  */
-const LATE = 1 / 3;
+const GRACE = 1 / 3;
 /** Slowest transfer rate assumed when the heartbeat timeout is extended for a large batch, in bytes per millisecond. */
 const MIN_SPEED = 256;
 /**
@@ -20,6 +21,8 @@ const MIN_SPEED = 256;
  * `patience` (the time until that peer's session ends).
  */
 const OTHERS_WAIT = 1 / 3;
+
+const graceOf = (allowed: number) => Math.round(allowed * GRACE);
 
 interface LivenessOwner {
   readonly link: Link;
@@ -57,9 +60,9 @@ export class Liveness implements TimerOwner {
   ) {}
 
   begin(heartbeatMs: number): void {
-    const { timers, limits } = this.context;
+    const { limits } = this.context;
     this.allowed = Math.min(MAX_LIVENESS, Math.max(MIN_HEARTBEAT, heartbeatMs) * limits.livenessFactor);
-    timers.start(this.timer, this.allowed);
+    this.received();
   }
 
   end(): void {
@@ -81,10 +84,11 @@ export class Liveness implements TimerOwner {
     const allowed = this.allowed + (waits ? this.announced : 0);
     const { patience = 0 } = limits;
     const silence = Math.min(now - lastReceived, link.partSilence?.() ?? Number.POSITIVE_INFINITY);
-    if (silence < allowed) {
-      timers.start(timer, allowed - silence);
-    } else if (now - timer.deadline > allowed * LATE) {
-      timers.start(timer, allowed * LATE);
+    const grace = graceOf(allowed);
+    if (silence < allowed - grace) {
+      timers.start(timer, allowed - grace - silence);
+    } else if (silence < allowed || now - timer.deadline >= grace) {
+      timers.start(timer, grace);
     } else if (silence < patience && !this.doubted) {
       timers.start(timer, patience - silence);
       session.becomeBusy();
@@ -93,10 +97,10 @@ export class Liveness implements TimerOwner {
     }
   }
 
-  /** Restarts the heartbeat timeout when an unresponsive peer responds again. */
+  /** Starts the heartbeat timeout, when the session opens or an unresponsive peer responds again. */
   received(): void {
     this.doubted = false;
-    this.context.timers.start(this.timer, this.allowed);
+    this.context.timers.start(this.timer, this.allowed - graceOf(this.allowed));
   }
 
   /**
@@ -106,7 +110,7 @@ export class Liveness implements TimerOwner {
   doubt(): void {
     if (!this.session.busy || this.doubted) return;
     this.doubted = true;
-    this.context.timers.start(this.timer, this.allowed * LATE);
+    this.context.timers.start(this.timer, graceOf(this.allowed));
   }
 
   /**

@@ -197,6 +197,25 @@ test('times out a peer after exactly livenessFactor times its heartbeat interval
   assert.equal(pair.world.timers.size, 0);
 });
 
+test('a process that was paused reads pending input before it times out its peer', async () => {
+  for (let silence = 0; silence < 200; silence += 33) {
+    for (let pause = 10; pause <= 700; pause += 10) {
+      const pair = await new Pair(new MemoryRuntime(), { heartbeat: 100_000 }).open({ heartbeatMs: 100 });
+      await pair.world.advance(silence);
+      // After a pause, the event loop runs overdue timers before it reads from sockets.
+      pair.world.time += pause;
+      pair.world.timers.advance();
+      // The peer may have been paused too, so its next batch arrives a little later.
+      await pair.world.advance(50);
+      pair.peer.link.send(response('sign of life'));
+      await pair.world.advance(299);
+      assert.equal(pair.session.state, 'open', `paused for ${pause} ms after ${silence} ms of silence`);
+      await pair.world.advance(2);
+      assert.equal(pair.closed?.code, 'SESSION_LOST');
+    }
+  }
+});
+
 test('clamps a heartbeat interval of 1 ms or 2^32-1 ms in WELCOME', async () => {
   const none = await new Pair(new MemoryRuntime(), { heartbeat: 100_000 }).open({ heartbeatMs: 1 });
   await none.world.advance(29);
