@@ -66,6 +66,7 @@ const MAX_UNSENT = 1024 * 1024;
 const MAX_DEFERRED = 1024 * 1024;
 /** Number of heartbeat intervals without traffic after which a client is considered dead. */
 const MISSED_HEARTBEATS = 2;
+const CHECKS_PER_HEARTBEAT = 2;
 
 /** Timer kinds, which distinguish the connection's timers in `onTimer`. */
 const TIMEOUT = 0;
@@ -99,7 +100,11 @@ export class AmqpConnection
   private readonly timeout = new Timer(this, TIMEOUT);
   private readonly heartbeats = new Timer(this, HEARTBEAT);
   private readonly probes = new Timer(this, PROBE);
-  private lastReceived: number;
+  /**
+   * Number of heartbeat checks since data last arrived. Counting checks instead of time keeps a pause of this process
+   * from counting against the client.
+   */
+  private silentChecks = 0;
   /** Whether reading from the socket is paused. */
   paused = false;
   private consumersWait = false;
@@ -122,14 +127,13 @@ export class AmqpConnection
     private readonly over: (connection: AmqpConnection) => void,
     private readonly slices = new ReadSlices(settings.context),
   ) {
-    const { flusher, timers, clock } = settings.context;
+    const { flusher, timers } = settings.context;
     this.output = new FrameOutput(
       socket,
       flusher,
       () => this.channels.writeConfirms(),
       () => this.drained(),
     );
-    this.lastReceived = clock.now();
     timers.start(this.timeout, HANDSHAKE_MS);
     socket.on('data', (chunk) => this.guard(() => this.receive(chunk)));
     socket.on('drain', () => this.guard(() => this.drained()));
@@ -188,7 +192,7 @@ export class AmqpConnection
   }
 
   private decodeFrames(chunk: Uint8Array): void {
-    this.lastReceived = this.settings.context.clock.now();
+    this.silentChecks = 0;
     try {
       const rest = this.header === undefined ? chunk : this.readHeader(this.header, chunk);
       if (rest.length > 0) this.decoder.read(rest);
@@ -324,7 +328,7 @@ export class AmqpConnection
     this.maxBody = frameMax - FRAME_EXTRA;
     this.decoder.maxFrame = frameMax;
     this.heartbeat = heartbeat * 1000;
-    if (heartbeat > 0) this.settings.context.timers.start(this.heartbeats, this.heartbeat / 2);
+    if (heartbeat > 0) this.settings.context.timers.start(this.heartbeats, this.heartbeat / CHECKS_PER_HEARTBEAT);
     this.transition('open');
   }
 
@@ -493,15 +497,15 @@ export class AmqpConnection
 
   private beat(): void {
     const { context, log } = this.settings;
-    const silence = context.clock.now() - this.lastReceived;
-    if (!this.paused && silence > this.heartbeat * MISSED_HEARTBEATS) {
-      log.warn({ failure: 'amqp', peer: this.peer, silence: Math.round(silence) }, 'AMQP client missed its heartbeats');
+    if (!this.paused && ++this.silentChecks > MISSED_HEARTBEATS * CHECKS_PER_HEARTBEAT) {
+      const silence = this.heartbeat * MISSED_HEARTBEATS;
+      log.warn({ failure: 'amqp', peer: this.peer, silence }, 'AMQP client missed its heartbeats');
       this.socket.destroy();
       return;
     }
     if (!this.output.sent) this.output.heartbeat();
     this.output.sent = false;
-    context.timers.start(this.heartbeats, this.heartbeat / 2);
+    context.timers.start(this.heartbeats, this.heartbeat / CHECKS_PER_HEARTBEAT);
   }
 
   // ---- Closing ----

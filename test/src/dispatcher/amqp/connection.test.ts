@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { nodeContext } from '@trunkline/proto/connect';
 import { ANYBODY } from '../../../../dispatcher/dist/access/access.js';
 import type { MethodArguments } from '../../../../dispatcher/dist/amqp/codec/methods.js';
 import { encodeTable } from '../../../../dispatcher/dist/amqp/codec/table.js';
 import type { AmqpSettings } from '../../../../dispatcher/dist/amqp/connection/connection-settings.js';
 import { AmqpTestServer } from '../../support/amqp-test-server.js';
+import { MemoryRuntime } from '../../support/memory-link.js';
 import { until } from '../../support/wait.js';
 import { frame, HEADER, method, publish, RawClient, text } from './raw-client.js';
 
@@ -214,6 +216,33 @@ test('sends heartbeats to an idle client, and disconnects it after two missed he
   await client.expect('connection.open-ok');
   await until(() => client.frames.some(({ type }) => type === 8), 'a heartbeat arrives');
   await client.end();
+});
+
+test('does not count a pause of the dispatcher as missed heartbeats of a client', async (context) => {
+  const world = new MemoryRuntime();
+  const virtual = { ...nodeContext({ name: 'test' }), clock: world.clock, timers: world.timers };
+  const server = await AmqpTestServer.open(context, {}, { context: virtual });
+  const client = await RawClient.connect(server.port);
+  context.after(() => client.socket.destroy());
+  await client.login('guest', 'guest');
+  await client.expect('connection.tune');
+  client.send(
+    method(0, 'connection.tune-ok', { ...TUNE, heartbeat: 1 }),
+    method(0, 'connection.open', { virtualHost: '/' }),
+  );
+  await client.expect('connection.open-ok');
+  const connected = () => server.listener.connections.size === 1;
+
+  client.send(method(1, 'channel.open', {}));
+  // After a pause, the event loop runs overdue timers before it reads from sockets.
+  world.time += 60_000;
+  world.timers.advance();
+  await client.expect('channel.open-ok');
+
+  await world.advance(2499);
+  assert.ok(connected());
+  await world.advance(1);
+  await until(() => !connected(), 'the silent client is disconnected');
 });
 
 test('sends connection.close with 320 to every client on shutdown', async (context) => {
