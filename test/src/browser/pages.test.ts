@@ -13,10 +13,10 @@ import { startDetour, startSite } from './site.js';
 
 /* Tests of real pages in Chromium. The tests share one browser, because starting the browser is the slowest step. */
 
-/** Heartbeat interval in milliseconds. */
+/**
+ * Heartbeat interval in milliseconds. A page times out after three intervals, which is long enough on a busy machine.
+ */
 const HEARTBEAT = 500;
-/** The dispatcher runs in the test process, which a busy machine can stall for seconds. Pages must not give up on it. */
-const LIVENESS_FACTOR = 40;
 
 /**
  * Page script that subscribes to service 1001 and records messages in `got`, gaps in `gaps` and state changes in
@@ -24,7 +24,7 @@ const LIVENESS_FACTOR = 40;
  */
 const watching = (address: string) => `(async () => {
   const { connect } = await import('/trunkline.js');
-  globalThis.client = await connect('${address}', { limits: { heartbeat: ${HEARTBEAT}, livenessFactor: ${LIVENESS_FACTOR} } });
+  globalThis.client = await connect('${address}', { limits: { heartbeat: ${HEARTBEAT} } });
   [globalThis.got, globalThis.gaps, globalThis.states] = [[], [], []];
   client.on('state', (state) => states.push(state));
   const subscription = client.subscribe(1001, {}, (message) => void got.push(message.json()));
@@ -88,40 +88,13 @@ test('web pages', requires('chromium'), async (t) => {
     await second.run('client.close()');
   });
 
-  await t.test('a page can provide a service', async () => {
-    await second.run(`(async () => {
-      const { connectProvider } = await import('/trunkline.js');
-      globalThis.provider = await connectProvider('${ws}', { token: async () => 'fetched' });
-      provider.provide(1002, ({ params }) => ({ hello: params.name }));
-    })()`);
-    const client = await connect(local.address, quiet);
-    const answer = await client.request(1002, { params: { name: 'Ada' } });
-    assert.deepEqual(answer.json(), { hello: 'Ada' });
-    await client.close();
-    await second.run('provider.close()');
-  });
-
-  await t.test('a page renews its token within the session', async (t) => {
-    const key = new SigningKey('one');
-    const jwt = { jwksUrl: `${(await KeyServer.start(t, key)).url}/keys`, audience: 'trunkline' };
-    const listen = [{ address: 'ws://127.0.0.1:0', origins: [site] }];
-    const secured = await InProcessDaemon.start(t, [], { listen, access: { roles: { viewer: {} }, jwt } });
-    const tokens = [key.sign({ exp: Date.now() / 1000 }), key.sign()];
-    await second.run(`(async () => {
-      const { connect } = await import('/trunkline.js');
-      const tokens = ${JSON.stringify(tokens)};
-      globalThis.client = await connect('${secured.address}', { token: async () => tokens.shift() });
-    })()`);
-    const [peer] = secured.dispatcher.peers.values();
-    await until(() => peer!.principal.proof === tokens[1], 'the first session has the second token');
-    await second.run('client.close()');
-  });
-
+  // The tests that count state changes come first. Later tests start a second dispatcher in this process, which can
+  // pause the first one, and a visible page rightly reconnects after a long pause.
   await t.test('a hidden page with suspended timers keeps its session', async () => {
     await first.run(hide);
     const session = pageSession()!;
     const before = session.messagesIn;
-    // If heartbeats depended on the page's timers, none would arrive.
+    // If heartbeats depended on the page's timers, the session would time out after three intervals.
     await until(
       () => session.messagesIn >= before + 6 || session.state === 'closed',
       'several heartbeats have arrived',
@@ -151,6 +124,35 @@ test('web pages', requires('chromium'), async (t) => {
     await until(async () => (await second.run('states.at(-1)')) === 'connected', 'the page has reconnected');
     await reaches(second);
     assert.deepEqual(await second.run('[got.slice(-2), gaps]'), [[5, 6], []]);
+  });
+
+  await t.test('a page can provide a service', async () => {
+    await second.run(`(async () => {
+      const { connectProvider } = await import('/trunkline.js');
+      globalThis.provider = await connectProvider('${ws}', { token: async () => 'fetched' });
+      provider.provide(1002, ({ params }) => ({ hello: params.name }));
+    })()`);
+    const client = await connect(local.address, quiet);
+    const answer = await client.request(1002, { params: { name: 'Ada' } });
+    assert.deepEqual(answer.json(), { hello: 'Ada' });
+    await client.close();
+    await second.run('provider.close()');
+  });
+
+  await t.test('a page renews its token within the session', async (t) => {
+    const key = new SigningKey('one');
+    const jwt = { jwksUrl: `${(await KeyServer.start(t, key)).url}/keys`, audience: 'trunkline' };
+    const listen = [{ address: 'ws://127.0.0.1:0', origins: [site] }];
+    const secured = await InProcessDaemon.start(t, [], { listen, access: { roles: { viewer: {} }, jwt } });
+    const tokens = [key.sign({ exp: Date.now() / 1000 }), key.sign()];
+    await second.run(`(async () => {
+      const { connect } = await import('/trunkline.js');
+      const tokens = ${JSON.stringify(tokens)};
+      globalThis.client = await connect('${secured.address}', { token: async () => tokens.shift() });
+    })()`);
+    const [peer] = secured.dispatcher.peers.values();
+    await until(() => peer!.principal.proof === tokens[1], 'the first session has the second token');
+    await second.run('client.close()');
   });
 
   await t.test('rejects a page from an origin that is not allowed', async () => {
