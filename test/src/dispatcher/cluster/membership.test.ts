@@ -157,6 +157,16 @@ const rows: readonly [string, string, string][] = [
     `abc ${ALL}`,
   ],
   [
+    'a node that leaves while it is cut off releases its streams before another node takes them over',
+    'start a b, wait 6000, cut b, wait 100, leave b, wait 9000',
+    `a ${ALL}`,
+  ],
+  [
+    'a node that is cut off while it is leaving releases its streams before another node takes them over',
+    'start a b, wait 6000, leave b, cut b, wait 9000',
+    `a ${ALL}`,
+  ],
+  [
     'a short outage of the lease store changes no owners',
     'start a b, wait 6000, cut a b, wait 300, mend a b, wait 1000',
     `ab ${ALL}`,
