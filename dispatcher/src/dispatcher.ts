@@ -287,6 +287,7 @@ export class Dispatcher implements AdminContext {
     let isUsable = false;
     try {
       isUsable = mayUseStore(contents, this.configuration, this.core.log);
+      this.reloader.ignoresStore = !isUsable;
     } finally {
       if (!isUsable) {
         this.activeQueues = this.createQueues(undefined);

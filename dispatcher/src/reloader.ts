@@ -1,6 +1,6 @@
 import { TrunklineError } from '@trunkline/proto';
 import type { Authenticator } from './access/authenticator.js';
-import type { ReloadOptions, ReloadReport } from './admin/context.js';
+import type { ConfigurationState, ReloadOptions, ReloadReport } from './admin/context.js';
 import type { Cluster } from './cluster/cluster.js';
 import type { Core } from './core/core.js';
 import type { Handlers } from './handlers/handlers.js';
@@ -51,11 +51,12 @@ interface Transition extends ReloadOptions {
 }
 
 /** Owns the active configuration of a dispatcher, and validates and applies replacements for it. */
-export class Reloader {
-  /** The settings of the active configuration that are not applied, because they conflict with stored queues. */
+export class Reloader implements ConfigurationState {
   conflicts: readonly Conflict[] = [];
-  /** The Unix time in ms at which a reload was refused, unless a later reload has succeeded. */
   refusedAt: number | undefined = undefined;
+  awaitingRestart: readonly string[] = [];
+  warnings = 0;
+  ignoresStore = false;
   private active: Configuration;
   private activeHomes: QueueHomes;
 
@@ -178,6 +179,7 @@ export class Reloader {
     const { diff, queues: changed } = this.plan(configuration, options);
     application.handlers = handlers.application;
     this.active = withRestartSettings(configuration, this.active);
+    this.awaitingRestart = diff.restart;
     const queueCodes = new Set([...queues().all()].map(({ declaration }) => declaration.code));
     const { homes } = this;
     const before: CodeUse = { table: registry.table, isQueue: (code) => queueCodes.has(code) || homes.has(code) };

@@ -192,6 +192,15 @@ groups:
           summary: The dispatcher at {{ $labels.instance }} has refused its configuration file, and may fail to restart.
           action: trunkline reload --dry-run
 
+      - alert: TrunklineConfigurationNotApplied
+        expr: trunkline_configuration_problems{kind=~"restart|conflict"} > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: The dispatcher at {{ $labels.instance }} has not applied all of its configuration ({{ $labels.kind }}).
+          action: trunkline reload --dry-run
+
       - alert: TrunklineVersionsDiffer
         expr: count by (job) (count by (job, version) (trunkline_info)) > 1
         for: 1h

@@ -87,7 +87,7 @@ export interface AdminContext {
   readonly readQueueOptions: (given: unknown) => QueueOptions;
   /** The active configuration. */
   readonly configuration: Configuration;
-  readonly reloader: { readonly refusedAt: number | undefined; readonly conflicts: readonly Conflict[] };
+  readonly reloader: ConfigurationState;
   /**
    * Reloads the configuration file. With `dryRun`, reports the changes without applying them.
    * @throws TrunklineError CONFIG_INVALID, or OPTION_INVALID if the dispatcher was started without a file.
@@ -95,4 +95,21 @@ export interface AdminContext {
   reloadFile(dryRun?: boolean, options?: ReloadOptions): Promise<ReloadReport>;
   /** Closes a session permanently. Returns false if the session does not exist. */
   kick(id: number): boolean;
+}
+
+/**
+ * How the configuration in effect falls short of the one that was written.
+ * @internal
+ */
+export interface ConfigurationState {
+  /** The Unix time in ms at which a reload was refused, unless a later reload has succeeded. */
+  readonly refusedAt: number | undefined;
+  /** The settings of the active configuration that are not applied, because they conflict with stored queues. */
+  readonly conflicts: readonly Conflict[];
+  /** The names of the changed settings that only a restart can apply. */
+  readonly awaitingRestart: readonly string[];
+  /** Number of warnings about the active configuration. */
+  readonly warnings: number;
+  /** Whether the data directory is not used, because it holds a former copy of the replicated queues. */
+  readonly ignoresStore: boolean;
 }

@@ -48,6 +48,7 @@ export class Daemon {
     private readonly parts: Parts,
   ) {
     this.dispatcher = running.dispatcher;
+    this.dispatcher.reloader.warnings = snapshot.loaded.warnings.length;
     const watcher = new FileWatcher(
       () => this.snapshot.keyFiles,
       (paths) => this.reloads.run(() => this.renewKeyFiles(paths)),
@@ -170,6 +171,7 @@ export class Daemon {
     this.plan(configuration, options);
     const report = this.running.reload(configuration, options);
     this.snapshot = snapshot;
+    this.dispatcher.reloader.warnings = snapshot.loaded.warnings.length;
     this.dispatcher.core.timeline.add('info', 'reload', 'configuration reloaded');
     await this.parts.reload(this.dispatcher.configuration);
     await this.dispatcher.core.bulkTasks.settled();

@@ -8,6 +8,7 @@ import { sourceFigures } from '../sources/view.js';
 import type { Service } from '../streams/services.js';
 import { buildCommit, dispatcherVersion } from '../version.js';
 import { addCertificates } from './certificate-metrics.js';
+import { addConfiguration } from './configuration-metrics.js';
 import { type EventLoopDelay, quantiles } from './event-loop-delay.js';
 import { LabelledMetrics, labelsFor, MAX_LABELS, type Metric, metricsOf, OTHERS } from './labelled-metrics.js';
 import { label, type MetricSample, MetricsText, type MetricType } from './metrics-text.js';
@@ -79,6 +80,7 @@ export class Metrics {
     await addCertificates(text, dispatcher.configuration);
     addMemory(text, dispatcher);
     addFailures(text, dispatcher);
+    await addConfiguration(text, dispatcher);
     addProcess(text, dispatcher, this.delay, await openFiles());
     return text.toString();
   }
@@ -211,7 +213,7 @@ function addFailures(text: MetricsText, { core }: AdminContext): void {
 
 function addProcess(
   text: MetricsText,
-  { core, reloader, transportCounters }: AdminContext,
+  { core, transportCounters }: AdminContext,
   delay: EventLoopDelay,
   files: number | undefined,
 ): void {
@@ -222,8 +224,6 @@ function addProcess(
     ['', delay.sum, '_sum'],
     ['', delay.count, '_count'],
   ]);
-  const isRefused = reloader.refusedAt === undefined ? 0 : 1;
-  one('trunkline_reload_refused', 'gauge', '1 if the last configuration reload was refused, otherwise 0.', isRefused);
   one(
     'trunkline_refusals_total',
     'counter',

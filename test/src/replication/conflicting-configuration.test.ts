@@ -9,7 +9,8 @@ test(
   'a standby refuses a reload that its home refuses, and a takeover keeps the stored queues',
   requires('nats-server'),
   async () => {
-    const settings = { services: [queue(1)], amqp: { address: '127.0.0.1:0' }, cluster: { home: ['a', 'b'] } };
+    const listeners = { http: '127.0.0.1:0', amqp: { address: '127.0.0.1:0' } };
+    const settings = { ...listeners, services: [queue(1)], cluster: { home: ['a', 'b'] } };
     await using cluster = await ReplicatedCluster.create(settings);
     const a = await cluster.start('a');
     await cluster.roles({ a: 'home' });
@@ -34,6 +35,8 @@ test(
     await cluster.roles({ b: 'home' });
     await cluster.problem('b', /code 1 is not fully applied/);
     await cluster.problem('b', /code 2 is not fully applied/);
+    const metrics = await (await fetch(`${cluster.http('b')}/metrics`)).text();
+    assert.match(metrics, /^trunkline_configuration_problems\{kind="conflict"\} 2$/m);
     assert.deepEqual([await cluster.depth('b', 1), await cluster.depth('b', 2)], [5, 0]);
   },
 );

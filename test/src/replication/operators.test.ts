@@ -59,6 +59,17 @@ test('replicated queues survive their operators', requires('nats-server'), async
     for (const { err } of [queues, services]) assert.match(err, /the replicated queues have no home node/);
   });
 
+  await t.test('a node that is no longer listed reports that it does not use its former copy', async () => {
+    await system.stop('b');
+    await system.configure('b', { home: ['a'] });
+    await b.startDispatcher();
+    await system.problem('b', /data directory is not used/);
+    const metrics = await (await fetch(`${system.http('b')}/metrics`)).text();
+    assert.match(metrics, /^trunkline_configuration_problems\{kind="unused_store"\} 1$/m);
+    await system.stop('b');
+    await system.start('b');
+  });
+
   await t.test('a copy is backed up while NATS is down, but only for a client that accepts its age', async () => {
     await system.nats.kill();
     await assert.rejects(b.query({ do: 'startBackup' }), { code: 'STORE_LOCKED', message: /may be behind/ });

@@ -1,8 +1,8 @@
 import type { AdminContext } from '../context.js';
-import { counted, shortName } from '../words.js';
+import { counted, listText, shortName } from '../words.js';
 import type { ProblemList } from './problems.js';
 
-/** Adds problems for a refused reload, for settings that are not applied, and for orphaned queues. */
+/** Adds problems for a refused reload, settings that are not applied, warnings about the file, and orphaned queues. */
 export async function addConfigurationProblems(dispatcher: AdminContext, problemList: ProblemList): Promise<void> {
   const { core, queues, cluster, homes, reloader } = dispatcher;
   const common = { since: 0, subscribers: 0, messages: 0 };
@@ -15,6 +15,36 @@ export async function addConfigurationProblems(dispatcher: AdminContext, problem
       text: 'the last reload was refused, so the previous configuration is still active',
       advice: 'The log has the reason. Correct the file and reload it, because a restart may fail too.',
       command: `trunkline reload --dry-run${atNode}`,
+    });
+  }
+  if (reloader.awaitingRestart.length > 0) {
+    problemList.add({
+      ...common,
+      kind: 'configuration',
+      text: `a restart is needed to apply the changes to ${listText(reloader.awaitingRestart)}`,
+      advice: 'The previous values are still active. Restart the dispatcher, or undo the changes and reload.',
+      command: `trunkline reload --dry-run${atNode}`,
+    });
+  }
+  if (reloader.warnings > 0) {
+    // The warnings quote the configuration, which a user with only the right "view" may not read.
+    problemList.add({
+      ...common,
+      kind: 'configuration',
+      severity: 'info',
+      text: `the configuration has ${counted(reloader.warnings, 'warning')}`,
+      advice: "The dispatcher's log has the details. To see them again, check the configuration file.",
+      command: 'trunkline check',
+    });
+  }
+  if (reloader.ignoresStore) {
+    problemList.add({
+      ...common,
+      kind: 'configuration',
+      severity: 'info',
+      text: 'the data directory is not used, because it contains a former copy of the replicated queues',
+      advice: 'Empty the data directory, or list the node in "cluster.home" again. Then restart the node.',
+      command: 'trunkline nodes',
     });
   }
   for (const { code, message } of reloader.conflicts) {

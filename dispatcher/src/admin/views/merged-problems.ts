@@ -1,6 +1,6 @@
 import { listText } from '../words.js';
 import { addFailures, failureProblem, type RecentFailures } from './failure-problems.js';
-import { absentText, type Findings, ProblemList, type Trouble } from './problems.js';
+import { absentText, type Findings, ProblemList, type Trouble, type TroubleKind } from './problems.js';
 import {
   type AffectedStreams,
   addStreams,
@@ -14,6 +14,9 @@ import {
 export interface NodeFindings extends Findings {
   readonly node?: string | undefined;
 }
+
+/** The kinds of problem for which the same text on several nodes means the same cause. */
+const sharedKinds = new Set<TroubleKind>(['away', 'configuration']);
 
 /** One cause, with the nodes that report it. */
 interface Merged<T> {
@@ -40,13 +43,13 @@ export function mergeProblems(found: readonly NodeFindings[]): ProblemList {
   for (const { value, nodes } of streams) list.add(atNodes(streamProblem(value), nodes));
   const affected = streams.map(({ value }) => value);
   const named = new Set(affected.flatMap((each) => (kindOf(each) === 'stale' ? absentText(each.provider) : [])));
-  const absent = new Causes<Trouble>();
+  const shared = new Causes<Trouble>();
   const failures = new Causes<RecentFailures | undefined>();
   for (const { node, problems, omitted, failures: recent } of found) {
     list.total += omitted;
     for (const problem of problems) {
-      if (problem.kind !== 'away') list.add(atNodes(problem, new Set([node])));
-      else if (!named.has(problem.text)) absent.at(problem.text, node, problem);
+      if (!sharedKinds.has(problem.kind)) list.add(atNodes(problem, new Set([node])));
+      else if (!named.has(problem.text)) shared.at(problem.text, node, problem);
     }
     for (const each of recent) {
       if (isExplained(each, affected)) continue;
@@ -54,7 +57,7 @@ export function mergeProblems(found: readonly NodeFindings[]): ProblemList {
       merged.value = merged.value === undefined ? each : addFailures(merged.value, each);
     }
   }
-  for (const { value, nodes } of absent.byKey.values()) list.add(atNodes(value, nodes));
+  for (const { value, nodes } of shared.byKey.values()) list.add(atNodes(value, nodes));
   for (const { value, nodes } of failures.byKey.values()) list.add(atNodes(failureProblem(value!), nodes));
   return list;
 }

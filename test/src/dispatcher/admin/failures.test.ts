@@ -180,6 +180,26 @@ test('a cluster lists a cause once, and counts a refusal only at the node of the
   ]);
 });
 
+test('a configuration problem of several nodes is one row', () => {
+  const on = (node: string, text: string) => {
+    const problem = {
+      kind: 'configuration',
+      text,
+      since: 0,
+      subscribers: 0,
+      messages: 0,
+      advice: '',
+      command: '',
+    } as const;
+    return { node, problems: [problem], omitted: 0, failures: [], streams: [], lostProviders: [] };
+  };
+  const { items } = mergeProblems([on('a', 'restart'), on('b', 'conflict'), on('c', 'restart')]);
+  assert.deepEqual(
+    items.map(({ text }) => text),
+    ['on a and c: restart', 'on b: conflict'],
+  );
+});
+
 test('the streams of a lost provider stay in its row when another node takes them over', () => {
   const stale = (code: number, provider: string) => ({
     provider,
