@@ -1,13 +1,16 @@
 import { spawn } from 'node:child_process';
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join, relative } from 'node:path';
 import { Hosts } from '../cluster/hosts.js';
 import { RunningCommand, repository } from '../support/command.js';
 import { CURRENT_NATS, SERVER_PATH } from '../support/requirements.js';
 
+/** The whole installation is mounted, because some builds of Node.js load shared libraries from it. */
+const NODE_PREFIX = dirname(dirname(process.execPath));
+
 /** The contents of the images, by path in the container. The host's libraries replace those of the base image. */
 const IMAGE: Readonly<Record<string, string>> = {
-  '/bin/node': process.execPath,
+  '/opt/node': NODE_PREFIX,
   '/bin/nats-server': CURRENT_NATS,
   '/opt/trunkline/node_modules/trunkline': repository,
   ...Object.fromEntries(['/usr', '/lib', '/lib64'].filter(existsSync).map((path) => [path, path])),
@@ -56,11 +59,12 @@ export class Containers implements AsyncDisposable {
     const names = Object.entries(this.containers).map(([host, { aliases = [] }]) =>
       [this.hosts.ip(host), host, ...aliases].join(' '),
     );
-    const programs = { '/bin/node': '', '/bin/nats-server': '' };
+    const programs = { '/bin/nats-server': '' };
     for (const [path, text] of Object.entries({ ...files, ...programs, '/etc/hosts': `${names.join('\n')}\n` })) {
       mkdirSync(dirname(root + path), { recursive: true });
       writeFileSync(root + path, text);
     }
+    symlinkSync(join('/opt/node', relative(NODE_PREFIX, process.execPath)), `${root}/bin/node`);
     for (const path of [...Object.keys(IMAGE), ...volumes, '/proc']) {
       if (!existsSync(root + path)) mkdirSync(root + path, { recursive: true });
     }

@@ -173,7 +173,8 @@ test('malformed and oversized messages do not stop the source', async (t) => {
   const { feed, watch, hasTopics } = await startFeed(t, { maxBody: '100KiB' });
   const seen = watch('A');
   await hasTopics('A');
-  const deep = `{"channel":"ticker","data":[{"symbol":"A","t":${'['.repeat(40_000)}${']'.repeat(40_000)}}]}`;
+  // Node.js 26 encodes any depth, but keeping a number as written takes the source's own encoder.
+  const deep = `{"channel":"ticker","data":[{"symbol":"A","t":${'['.repeat(40_000)}1.0${']'.repeat(40_000)}}]}`;
   for (const text of ['pong', 'null', '{"channel":"ticker","data":7}', deep]) feed.send(text);
   feed.update();
   await until(() => seen.texts.at(-1)?.includes('9007199254740993') === true, 'the update has arrived');
