@@ -27,9 +27,11 @@ class Filled {
   }
 
   async reload(services: object[], discard = false): Promise<void> {
-    const { reloader } = this.dispatcher;
-    await settled(this.system, reloader.prepare(file(...services)));
-    reloader.apply(file(...services), noHandlers, { discard });
+    const { reloader, configuration } = this.dispatcher;
+    // In a cluster, a file without the section would be reported as needing a restart.
+    const next = { ...file(...services), ...(configuration.cluster && { cluster: configuration.cluster }) };
+    await settled(this.system, reloader.prepare(next));
+    reloader.apply(next, noHandlers, { discard });
     await this.system.advance(2000);
   }
 
