@@ -8,6 +8,8 @@ import { RecordReader, RecordWriter } from './storage/record-bytes.js';
 const STEP = 1000;
 /** Largest error of a downtime that is measured by the system uptime, in ms. Linux reports it in steps of 10 ms. */
 const UPTIME_ERROR = 12;
+/** Tolerated error of a downtime that is measured by the date, after a reboot or on another machine, in ms. */
+const DATE_ERROR = 10_000;
 /** Shortest system suspend that is detected, in ms. Some systems report their uptime only in whole seconds. */
 const MIN_SLEEP = 5000;
 /** A warning is logged if the system date turns out to have been wrong by at least this much, in ms. */
@@ -39,6 +41,8 @@ function downtime(byDate: number, byUptime: number | undefined): number {
  * is behind, the clock can continue up to `STEP` before the time of the newest message.
  */
 export class QueueTime {
+  /** How far the restored clock may be behind the time that the previous process had reached, in ms. */
+  maxLag = 0;
   /** Offset of the queue clock from the process's monotonic clock, in ms. */
   private offset: number;
   /** System uptime minus the monotonic clock, in ms. Grows while the machine is suspended. */
@@ -114,6 +118,7 @@ export class QueueTime {
     const isSameRun = up !== undefined && run !== '' && up.run === run && up.ms >= ms;
     const passed = downtime(date() - then, isSameRun ? up.ms - ms : undefined);
     this.assumedDowntime = isSameRun ? 0 : passed;
+    this.maxLag = isSameRun ? UPTIME_ERROR : DATE_ERROR;
     this.offset = time + passed - clock.now();
     this.storedLead = this.lead;
     this.noteDate(ROUNDING);

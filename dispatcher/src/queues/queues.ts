@@ -249,7 +249,7 @@ export class Queues implements QueueHost {
     const { time } = restorer;
     if (time !== undefined) restorer.decoded(TIME_RECORD, () => this.queueTime.restore(time));
     for (const damage of contents.damages) this.addDamage(damage);
-    for (const { queue, declaration } of restorer.restore()) {
+    for (const { queue, declaration } of restorer.restore(this.queueTime.maxLag)) {
       this.enter({ queue, declaration, served: servesDeclared && declaration.by !== 'configuration', recorded: true });
     }
     this.foreign = restorer.foreign;

@@ -57,6 +57,8 @@ export class Restorer {
   readonly orphans: string[] = [];
   /** Records that belong to other modules than the queue engine. */
   readonly foreign: RecordSet;
+  /** The latest queue time at which the previous process may have delivered a message. Set by `restore`. */
+  private stoppedBy = 0;
 
   constructor(
     private readonly host: QueueHost,
@@ -93,7 +95,9 @@ export class Restorer {
     }
   }
 
-  restore(): Restored[] {
+  /** @param clockLag How far the queue clock may be behind that of the previous process, in ms. */
+  restore(clockLag: number): Restored[] {
+    this.stoppedBy = this.host.time() + clockLag;
     const { queues, damages } = this.contents;
     const stored = new Map(queues.map((each) => [each.queue, each]));
     const broken = new Map<number, Damage>();
@@ -222,7 +226,7 @@ export class Restorer {
     const next = Math.min(head.next, last + 1);
     const reserved = Math.min(head.reserved, last);
     const states = new MessageStates(Math.min(head.position, last));
-    const delivered = head.active ? this.host.time() : Number.NEGATIVE_INFINITY;
+    const delivered = head.active ? this.stoppedBy : Number.NEGATIVE_INFINITY;
     for (const [index, page] of pages) states.restorePage(index, page, last, delivered);
     // With `maxDeliveries: 1`, treat a message that may have been delivered as undelivered. Otherwise it could be
     // dead-lettered without ever reaching a consumer.
