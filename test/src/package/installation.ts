@@ -7,6 +7,9 @@ import { logOf, temporaryFolder } from '../support/cli-daemon.js';
 import { RunningCommand, repository, runScript } from '../support/command.js';
 import { copyRepository } from '../support/repository-copy.js';
 
+/** Despite `--ignore-scripts`, `npm pack` of npm 10 runs `prepare`, which would replace the build under other tests. */
+export const NO_SCRIPTS = ['--ignore-scripts', '--script-shell=true'];
+
 /** Runs a program, asserts that it exits with 0, and returns its standard output. */
 export async function run(context: TestContext, folder: string, program: string, ...args: string[]): Promise<string> {
   const running = new RunningCommand(spawn(program, args, { cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] }));
@@ -72,7 +75,7 @@ export class Installation {
 export async function packBuilt(context: TestContext): Promise<string> {
   // A plain `tsc -b` emits `@trunkline/*` imports, but the combined package needs relative paths.
   await run(context, repository, process.execPath, 'scripts/imports.mjs', 'paths');
-  return pack(context, repository, '--ignore-scripts');
+  return pack(context, repository, ...NO_SCRIPTS);
 }
 
 /** Packs workspaces from the current build. Packing rewrites imports, so it works on a copy. */

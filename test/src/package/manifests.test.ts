@@ -3,7 +3,7 @@ import { posix } from 'node:path';
 import { test } from 'node:test';
 import { filesUnder, read, root } from '../docs/repository.js';
 import { requires } from '../support/requirements.js';
-import { run } from './installation.js';
+import { NO_SCRIPTS, run } from './installation.js';
 
 interface Manifest {
   readonly name: string;
@@ -90,7 +90,7 @@ test(
       'pack',
       '--dry-run',
       '--json',
-      '--ignore-scripts',
+      ...NO_SCRIPTS,
       '--workspaces',
       '--include-workspace-root',
     );
