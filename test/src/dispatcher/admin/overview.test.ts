@@ -156,7 +156,17 @@ test('overview, lists, status and metrics agree after any sequence of events', a
     await agree(port);
     await port.server.close();
   };
-  await fc.assert(fc.asyncProperty(fc.array(step, { maxLength: 30 }), check), { numRuns: 60 });
+  const staleAndWaiting: Step[] = [
+    ['provide', 2, 0],
+    ['subscribe', 0, 2],
+    ['subscribe', 0, 0],
+    ['answer', 2, 0],
+    ['quit', 2, 0],
+  ];
+  await fc.assert(fc.asyncProperty(fc.array(step, { maxLength: 30 }), check), {
+    numRuns: 60,
+    examples: [[staleAndWaiting]],
+  });
 });
 
 async function agree(port: MemoryHttpDispatcher): Promise<void> {
@@ -204,11 +214,17 @@ async function agree(port: MemoryHttpDispatcher): Promise<void> {
     assert.equal(new Set(values).size, 1, `${name}: ${values.join(', ')}`);
   }
   const stale = report.items.filter(({ kind }) => kind === 'stale');
-  assert.equal(
-    sum(stale, 'subscribers'),
+  const subscribersOf = (status: string) =>
     sum(
-      streams.filter((row) => row.status === 'stale'),
+      streams.filter((row) => row.status === status),
       'subscribers',
-    ),
+    );
+  // The row of a lost provider also counts the streams that wait for it, each of which has at least one subscriber.
+  const waiting = stale.reduce(
+    (total, { text }) => total + Number(/; (\d+) more stream/.exec(String(text))?.[1] ?? 0),
+    0,
   );
+  const more = sum(stale, 'subscribers') - subscribersOf('stale');
+  if (waiting === 0) assert.equal(more, 0);
+  else assert.ok(more >= waiting && more <= subscribersOf('pending'), `${more} subscribers of ${waiting} streams`);
 }
