@@ -33,7 +33,7 @@ export async function addConfigurationProblems(dispatcher: AdminContext, problem
       kind: 'configuration',
       severity: 'info',
       text: `the configuration has ${counted(reloader.warnings, 'warning')}`,
-      advice: "The dispatcher's log has the details. To see them again, check the configuration file.",
+      advice: `The dispatcher's log has the details, and "trunkline check" prints them for the configuration file.`,
       command: 'trunkline check',
     });
   }
