@@ -214,17 +214,10 @@ async function agree(port: MemoryHttpDispatcher): Promise<void> {
     assert.equal(new Set(values).size, 1, `${name}: ${values.join(', ')}`);
   }
   const stale = report.items.filter(({ kind }) => kind === 'stale');
-  const subscribersOf = (status: string) =>
-    sum(
-      streams.filter((row) => row.status === status),
-      'subscribers',
-    );
-  // The row of a lost provider also counts the streams that wait for it, each of which has at least one subscriber.
-  const waiting = stale.reduce(
-    (total, { text }) => total + Number(/; (\d+) more stream/.exec(String(text))?.[1] ?? 0),
-    0,
-  );
-  const more = sum(stale, 'subscribers') - subscribersOf('stale');
-  if (waiting === 0) assert.equal(more, 0);
-  else assert.ok(more >= waiting && more <= subscribersOf('pending'), `${more} subscribers of ${waiting} streams`);
+  // The row of a lost provider also counts the streams of its service that wait for a provider.
+  const serviceOf = ({ code }: Row) => (code === 103 ? 'one' : 'some');
+  const staleServices = new Set(streams.filter(({ status }) => status === 'stale').map(serviceOf));
+  const isAffected = (row: Row) =>
+    row.status === 'stale' || (row.reason === 'no provider' && staleServices.has(serviceOf(row)));
+  assert.equal(sum(stale, 'subscribers'), sum(streams.filter(isAffected), 'subscribers'));
 }
