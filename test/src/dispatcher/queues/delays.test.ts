@@ -62,16 +62,18 @@ test('a delayed message delivered just before a crash is flagged as redelivered 
   );
 });
 
-for (const behind of [1, 999, 4000, 9000]) {
+for (const behind of [1, 999, 4000, 9000, 10_000]) {
   test(`a delivered delayed message is flagged as redelivered on a machine whose date is ${behind} ms behind`, async () => {
     const world = await MemoryQueueEngine.start({ ackTimeout: 0 });
     const one = world.consume('g', 10);
-    const began = world.runtime.clock.now();
-    world.publish(['delivered'], 1, new Confirms(), 'p', { delayMs: 9000 });
+    world.publish(['delivered'], 1, new Confirms(), 'p', { delayMs: 12_000 });
     world.publish(['not due'], 2, new Confirms(), 'p', { delayMs: 30_000 });
     await world.settle();
-    while (one.got.length === 0) await world.runtime.advance(1);
-    world.date += world.runtime.clock.now() - began - behind;
+    while (one.got.length === 0) {
+      await world.runtime.advance(1);
+      world.date = world.queue.time();
+    }
+    world.date -= behind;
     await world.crash();
     const next = world.consume('g', 10);
     await world.advance(40_000);
