@@ -13,7 +13,7 @@ const exceptions = reportLines('exceptions.txt');
 const mentions = (text: string, name: string) => new RegExp(`\`[^\`\n]*\\b${name}\\b[^\`\n]*\``).test(text);
 
 test('there is an API report for every release', () => {
-  for (const release of ['2d09149', '974b0e0', '310997f1']) assert.ok(releases.includes(release), release);
+  for (const release of ['2d09149', '974b0e0', '310997f1', 'c347545b']) assert.ok(releases.includes(release), release);
 });
 
 for (const release of releases) {
