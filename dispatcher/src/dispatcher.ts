@@ -56,7 +56,7 @@ import { type QueueOptions, Queues } from './queues/index.js';
 import type { Store } from './queues/storage/store.js';
 import { Reloader } from './reloader.js';
 import { standalone } from './standalone.js';
-import { providersOfCalls } from './streams/calls.js';
+import { providersOfCalls } from './streams/answers/calls.js';
 import { type ExchangePort, Recorder } from './streams/recorder.js';
 import { Registry } from './streams/registry.js';
 import { CodeOwners } from './table/code-owners.js';

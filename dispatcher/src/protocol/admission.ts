@@ -3,8 +3,8 @@ import type { Core } from '../core/core.js';
 import { compileJoined, type Filter } from '../filters/index.js';
 import type { FormerPeers } from '../peers/former-peers.js';
 import type { Peer } from '../peers/peer.js';
-import { BROADCAST, groupOf, type LaneOptions, PLAIN } from '../streams/lane.js';
-import { StreamMember } from '../streams/member.js';
+import { BROADCAST, groupOf, type LaneOptions, PLAIN } from '../streams/delivery/lane.js';
+import { StreamMember } from '../streams/delivery/member.js';
 import type { Service } from '../streams/services.js';
 import type { Overflow } from '../table/service.js';
 

@@ -2,11 +2,11 @@ import type { Principal } from '../access/access.js';
 import { RecentMap } from '../access/recent-map.js';
 import type { Core } from '../core/core.js';
 import { compileJoined, type Filter } from '../filters/index.js';
-import { BROADCAST } from '../streams/lane.js';
+import { BROADCAST } from '../streams/delivery/lane.js';
+import { passes } from '../streams/delivery/visible-keys.js';
 import type { Registry } from '../streams/registry.js';
+import { isTombstone } from '../streams/retained/tombstones.js';
 import type { Service } from '../streams/services.js';
-import { isTombstone } from '../streams/tombstones.js';
-import { passes } from '../streams/visible-keys.js';
 import { admitRead } from './user-limits.js';
 
 /** Bounds the compiled filters that are kept between calls: about 4,000 short ones. */

@@ -2,11 +2,11 @@ import { OFFSET, payload, readU32, readU53, Type, writeU32 } from '@trunkline/pr
 import { GapEntry, type OutboxEntry } from '../peers/outbox/outbox-entry.js';
 import { SnapshotEntry } from '../peers/outbox/snapshot-queue.js';
 import type { Peer } from '../peers/peer.js';
-import type { Lane } from '../streams/lane.js';
-import { StreamMember } from '../streams/member.js';
-import { epochFor } from '../streams/snapshot.js';
-import { StreamSnapshot } from '../streams/stream-snapshot.js';
-import { acceptedStatus } from '../streams/stream-status.js';
+import type { Lane } from '../streams/delivery/lane.js';
+import { StreamMember } from '../streams/delivery/member.js';
+import { epochFor } from '../streams/delivery/snapshot.js';
+import { StreamSnapshot } from '../streams/delivery/stream-snapshot.js';
+import { acceptedStatus } from '../streams/status/stream-status.js';
 
 /** Handles FLOW, with which a client throttles one request whose handlers are slow (PROTOCOL.md §20). */
 export function receiveFlow(peer: Peer, batch: Uint8Array, at: number): void {

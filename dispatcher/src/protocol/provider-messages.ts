@@ -13,11 +13,11 @@ import type { Core } from '../core/core.js';
 import { CreditHold, type CreditTaker } from '../peers/outbox/credit-hold.js';
 import type { Peer } from '../peers/peer.js';
 import { isSuccess, type Upstream } from '../providers/upstream.js';
-import { initialStateLoaded } from '../streams/outdated-keys.js';
-import { ensureSource, reportSource } from '../streams/source-health.js';
+import { initialStateLoaded } from '../streams/retained/outdated-keys.js';
+import { ensureSource, reportSource } from '../streams/status/source-health.js';
+import { forwardLiveReport } from '../streams/status/stream-status.js';
+import { streamOf } from '../streams/status/upstream-events.js';
 import { Stream } from '../streams/stream.js';
-import { forwardLiveReport } from '../streams/stream-status.js';
-import { streamOf } from '../streams/upstream-events.js';
 
 /** Handles messages from providers: responses, replies to requests, and probes. */
 export class ProviderMessages {

@@ -2,9 +2,9 @@ import type { Principal } from '../access/access.js';
 import type { PrincipalHolder } from '../access/live-principals.js';
 import type { AccessRole } from '../access/role.js';
 import type { Peer } from '../peers/peer.js';
-import { endOne } from '../streams/announcements.js';
-import { groupOf } from '../streams/lane.js';
-import { StreamMember } from '../streams/member.js';
+import { endOne } from '../streams/delivery/announcements.js';
+import { groupOf } from '../streams/delivery/lane.js';
+import { StreamMember } from '../streams/delivery/member.js';
 
 /** Applies changed permissions to an open session. */
 export class SessionAccess implements PrincipalHolder {

@@ -2,9 +2,9 @@ import { OFFSET, payload, readU32, readU53, type Session, sameBytes, TrunklineEr
 import type { Core } from '../core/core.js';
 import type { FormerPeers } from '../peers/former-peers.js';
 import type { Peer } from '../peers/peer.js';
-import { noteCall } from '../streams/calls.js';
-import { groupOf, type Lane, type LaneOptions } from '../streams/lane.js';
-import { StreamMember } from '../streams/member.js';
+import { noteCall } from '../streams/answers/calls.js';
+import { groupOf, type Lane, type LaneOptions } from '../streams/delivery/lane.js';
+import { StreamMember } from '../streams/delivery/member.js';
 import type { Registry } from '../streams/registry.js';
 import type { Service } from '../streams/services.js';
 import type { Stream } from '../streams/stream.js';

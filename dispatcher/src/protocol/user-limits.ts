@@ -6,8 +6,8 @@ import type { Core } from '../core/core.js';
 import { StreamUsage, type User } from '../core/users.js';
 import type { FormerPeers } from '../peers/former-peers.js';
 import { Peer } from '../peers/peer.js';
+import { StreamMember } from '../streams/delivery/member.js';
 import { dropIdle } from '../streams/linger.js';
-import { StreamMember } from '../streams/member.js';
 import type { Stream } from '../streams/stream.js';
 
 const LIMITED = { maxSessions: 'sessions', maxSubscriptions: 'subscriptions', maxStreams: 'streams' } as const;

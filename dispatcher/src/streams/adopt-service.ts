@@ -1,11 +1,11 @@
-import { reportUnknownGap } from './continuity.js';
-import type { History } from './history.js';
-import { lacksRemovals, reportEvictedKeys } from './outdated-keys.js';
-import { createHistory, isHistoryOf } from './retention.js';
+import type { History } from './retained/history.js';
+import { lacksRemovals, reportEvictedKeys } from './retained/outdated-keys.js';
+import { createHistory, isHistoryOf } from './retained/retention.js';
 import type { Service } from './services.js';
-import { watchSource } from './source-health.js';
+import { reportUnknownGap } from './status/continuity.js';
+import { watchSource } from './status/source-health.js';
+import { providerLost, SOURCE_CHANGED, updateStatus } from './status/stream-status.js';
 import type { Stream } from './stream.js';
-import { providerLost, SOURCE_CHANGED, updateStatus } from './stream-status.js';
 
 /**
  * Attaches a stream to its service after a reload. Returns true if an upstream subscription had to be closed.

@@ -1,7 +1,7 @@
 import { Timer, Type } from '@trunkline/proto';
 import type { StreamUsage } from '../core/users.js';
 import type { Ending, Upstream } from '../providers/upstream.js';
-import type { StreamMember } from './member.js';
+import type { StreamMember } from './delivery/member.js';
 import type { Stream } from './stream.js';
 
 /**

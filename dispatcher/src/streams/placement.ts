@@ -1,6 +1,6 @@
 import type { payload } from '@trunkline/proto';
 import type { Provider } from '../providers/provider.js';
-import type { StreamMember } from './member.js';
+import type { StreamMember } from './delivery/member.js';
 import type { Stream } from './stream.js';
 
 /** Decides which cluster node holds the upstream subscription of a request. Absent in a standalone dispatcher. */

@@ -8,9 +8,9 @@ import type { Provider } from '../providers/provider.js';
 import { ForwardingTable } from '../table/forwarding-table.js';
 import type { ServiceDefinition } from '../table/service.js';
 import { adoptService } from './adopt-service.js';
-import { Notices } from './notices.js';
 import type { Placement } from './placement.js';
 import { Service, type ServiceOwner } from './services.js';
+import { Notices } from './status/notices.js';
 import { Stream } from './stream.js';
 
 /**

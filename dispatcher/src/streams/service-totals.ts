@@ -1,6 +1,6 @@
 import type { UpstreamCounts } from '../providers/upstream.js';
+import type { StreamStatus } from './status/stream-status.js';
 import type { Stream } from './stream.js';
-import type { StreamStatus } from './stream-status.js';
 
 const noUpstreams = (): UpstreamCounts => ({ queued: 0, requested: 0, waiting: 0, live: 0, stale: 0, closed: 0 });
 const running = ({ queued, requested, waiting, live, stale }: UpstreamCounts): number =>

@@ -15,13 +15,13 @@ import type { Provider } from '../providers/provider.js';
 import type { Upstream } from '../providers/upstream.js';
 import { changedFields } from '../table/configuration-diff.js';
 import type { ServiceDefinition } from '../table/service.js';
-import { AnswerCache } from './answer-cache.js';
+import { AnswerCache } from './answers/answer-cache.js';
 import { Leftovers } from './linger.js';
 import type { Placement } from './placement.js';
 import { ServiceTotals } from './service-totals.js';
-import type { SourceHealth } from './source-health.js';
+import type { SourceHealth } from './status/source-health.js';
+import { upstreamEvents } from './status/upstream-events.js';
 import type { Stream } from './stream.js';
-import { upstreamEvents } from './upstream-events.js';
 
 const NO_PROVIDERS: readonly Provider[] = [];
 

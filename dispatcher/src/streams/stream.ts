@@ -2,23 +2,23 @@ import { OFFSET, type payload, readU32, type TimerOwner, writeU53 } from '@trunk
 import type { Core } from '../core/core.js';
 import type { Provider } from '../providers/provider.js';
 import { type Ending, type Missing, Upstream, type UpstreamOwner } from '../providers/upstream.js';
-import { endAll } from './announcements.js';
-import { AnswerLog } from './answer-log.js';
-import { CONTINUOUS, Continuity } from './continuity.js';
-import type { History, Replaced } from './history.js';
-import { BROADCAST, Lane, type LaneOptions, laneKey, type SpecialLane } from './lane.js';
+import { AnswerLog } from './answers/answer-log.js';
+import { endAll } from './delivery/announcements.js';
+import { BROADCAST, Lane, type LaneOptions, laneKey, type SpecialLane } from './delivery/lane.js';
+import type { StreamMember } from './delivery/member.js';
+import { sendSnapshot } from './delivery/snapshot.js';
+import { SpecialLanes } from './delivery/special-lanes.js';
 import { holdTime, Linger, lingerTime } from './linger.js';
-import type { StreamMember } from './member.js';
-import { missingOf } from './notices.js';
-import { OutdatedKeys } from './outdated-keys.js';
 import type { StreamClusterState } from './placement.js';
-import type { ResponseSource } from './response-source.js';
-import { createHistory } from './retention.js';
+import type { History, Replaced } from './retained/history.js';
+import { OutdatedKeys } from './retained/outdated-keys.js';
+import type { ResponseSource } from './retained/response-source.js';
+import { createHistory } from './retained/retention.js';
 import type { Service } from './services.js';
-import { sendSnapshot } from './snapshot.js';
-import type { SourceHealth } from './source-health.js';
-import { SpecialLanes } from './special-lanes.js';
-import type { StreamStatus } from './stream-status.js';
+import { CONTINUOUS, Continuity } from './status/continuity.js';
+import { missingOf } from './status/notices.js';
+import type { SourceHealth } from './status/source-health.js';
+import type { StreamStatus } from './status/stream-status.js';
 
 /** Rarely used stream state, allocated lazily to keep typical streams small. */
 class StreamExtras {

@@ -13,11 +13,11 @@ import { Subscriptions } from '../../../dispatcher/dist/protocol/subscriptions.j
 import { Pacer, Prober } from '../../../dispatcher/dist/providers/pacer.js';
 import type { Provider } from '../../../dispatcher/dist/providers/provider.js';
 import { Upstream } from '../../../dispatcher/dist/providers/upstream.js';
-import { DeliveryCounter } from '../../../dispatcher/dist/streams/delivery-counter.js';
-import { HistoryReader } from '../../../dispatcher/dist/streams/history-reader.js';
-import { SpecialLane } from '../../../dispatcher/dist/streams/lane.js';
-import { StreamMember } from '../../../dispatcher/dist/streams/member.js';
+import { DeliveryCounter } from '../../../dispatcher/dist/streams/delivery/delivery-counter.js';
+import { SpecialLane } from '../../../dispatcher/dist/streams/delivery/lane.js';
+import { StreamMember } from '../../../dispatcher/dist/streams/delivery/member.js';
 import { Registry } from '../../../dispatcher/dist/streams/registry.js';
+import { HistoryReader } from '../../../dispatcher/dist/streams/retained/history-reader.js';
 import { Stream } from '../../../dispatcher/dist/streams/stream.js';
 import { ProviderSession } from '../../../publisher-sdk/dist/provider-session.js';
 import { Delivery } from '../../../subscriber-sdk/dist/subscriptions/delivery.js';

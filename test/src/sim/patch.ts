@@ -1,5 +1,5 @@
 import { OFFSET } from '@trunkline/proto';
-import { StreamMember } from '../../../dispatcher/dist/streams/member.js';
+import { StreamMember } from '../../../dispatcher/dist/streams/delivery/member.js';
 
 type Call = (...args: unknown[]) => unknown;
 

@@ -1,6 +1,6 @@
 import { encodeParams } from '@trunkline/proto';
 import { counter, flag, integer, paramsText, text } from '../../core/columns.js';
-import { StreamMember } from '../../streams/member.js';
+import { StreamMember } from '../../streams/delivery/member.js';
 import type { Stream } from '../../streams/stream.js';
 import type { AdminContext } from '../context.js';
 import { type Fields, type Inputs, invalid } from '../input.js';

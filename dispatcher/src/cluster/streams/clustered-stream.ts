@@ -1,13 +1,13 @@
 import { Flag, OFFSET, type payload, readU32, readU53, singleMessage, Type } from '@trunkline/proto';
 import type { Ending, Upstream } from '../../providers/upstream.js';
-import { endOne } from '../../streams/announcements.js';
-import { reportGap, reportLoss } from '../../streams/continuity.js';
-import type { SpecialLane } from '../../streams/lane.js';
-import type { StreamMember } from '../../streams/member.js';
+import { endOne } from '../../streams/delivery/announcements.js';
+import type { SpecialLane } from '../../streams/delivery/lane.js';
+import type { StreamMember } from '../../streams/delivery/member.js';
 import type { StreamClusterState } from '../../streams/placement.js';
 import type { Recorder } from '../../streams/recorder.js';
+import { reportGap, reportLoss } from '../../streams/status/continuity.js';
+import { markBoundary } from '../../streams/status/stream-status.js';
 import type { Stream } from '../../streams/stream.js';
-import { markBoundary } from '../../streams/stream-status.js';
 import { isNode } from '../node-credentials.js';
 import { GroupShares } from './group-shares.js';
 import { NodeProvider } from './node-provider.js';

@@ -1,7 +1,7 @@
 import { Timer, type TimerOwner } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 import type { Upstream } from '../../providers/upstream.js';
-import { hasCall } from '../../streams/calls.js';
+import { hasCall } from '../../streams/answers/calls.js';
 import type { Stream } from '../../streams/stream.js';
 import { requestHash } from '../membership/owner-table.js';
 import { joinedRanges, MAX_RANGES } from '../membership/served-codes.js';

@@ -1,7 +1,7 @@
 import { payload, singleMessage, Type } from '@trunkline/proto';
 import type { Upstream } from '../../providers/upstream.js';
-import { type GroupShare, SpecialLane } from '../../streams/lane.js';
-import type { StreamMember } from '../../streams/member.js';
+import { type GroupShare, SpecialLane } from '../../streams/delivery/lane.js';
+import type { StreamMember } from '../../streams/delivery/member.js';
 import type { StreamClusterState } from '../../streams/placement.js';
 import type { Stream } from '../../streams/stream.js';
 import { NodeProvider } from './node-provider.js';

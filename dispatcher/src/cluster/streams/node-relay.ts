@@ -2,8 +2,8 @@ import { Flag, OFFSET, payload, readU32, readU53, type Session, Type } from '@tr
 import { Relay } from '../../protocol/relay/relay.js';
 import { type Continuation, RelayRequest } from '../../protocol/relay/relay-request.js';
 import type { Upstream } from '../../providers/upstream.js';
-import { reportLoss, reportUnknownGap } from '../../streams/continuity.js';
-import { discardKeys } from '../../streams/outdated-keys.js';
+import { discardKeys } from '../../streams/retained/outdated-keys.js';
+import { reportLoss, reportUnknownGap } from '../../streams/status/continuity.js';
 import type { Stream } from '../../streams/stream.js';
 import { type ClusteredStream, clustered, isOtherTerm } from './clustered-stream.js';
 

@@ -1,8 +1,8 @@
 import { OFFSET, payload, readU32, readU53, TrunklineError } from '@trunkline/proto';
 import type { Peer } from '../../peers/peer.js';
 import { type Admission, unknownService } from '../../protocol/admission.js';
-import { PLAIN } from '../../streams/lane.js';
-import { StreamMember } from '../../streams/member.js';
+import { PLAIN } from '../../streams/delivery/lane.js';
+import { StreamMember } from '../../streams/delivery/member.js';
 import { clustered, NOT_OWNER } from './clustered-stream.js';
 import { BLOCKING_LANE } from './node-relay.js';
 

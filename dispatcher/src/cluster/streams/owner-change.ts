@@ -1,7 +1,7 @@
-import { hasCall } from '../../streams/calls.js';
+import { hasCall } from '../../streams/answers/calls.js';
 import type { Placement } from '../../streams/placement.js';
+import { providerLost } from '../../streams/status/stream-status.js';
 import type { Stream } from '../../streams/stream.js';
-import { providerLost } from '../../streams/stream-status.js';
 import { clustered } from './clustered-stream.js';
 import { NodeRelay } from './node-relay.js';
 

@@ -1,6 +1,6 @@
 // What an upstream dispatcher's ACCEPTED means for the answer and the retained state of the local stream.
 import type { payload } from '@trunkline/proto';
-import { beginRun, reportLoss, reportUnknownGap } from '../../streams/continuity.js';
+import { beginRun, reportLoss, reportUnknownGap } from '../../streams/status/continuity.js';
 import type { Stream } from '../../streams/stream.js';
 import type { Continuation } from './relay-request.js';
 

@@ -1,8 +1,8 @@
 import { keyBytes, payload } from '@trunkline/proto';
 import type { Missing, Upstream } from '../../providers/upstream.js';
-import { reportLoss, reportUnknownGap } from '../../streams/continuity.js';
-import { ROLE_HASH_BYTES } from '../../streams/snapshot.js';
-import { streamOf } from '../../streams/upstream-events.js';
+import { ROLE_HASH_BYTES } from '../../streams/delivery/snapshot.js';
+import { reportLoss, reportUnknownGap } from '../../streams/status/continuity.js';
+import { streamOf } from '../../streams/status/upstream-events.js';
 import type { Resync } from './resync.js';
 
 const NO_EPOCH = new Uint8Array(0);

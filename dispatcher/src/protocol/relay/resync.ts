@@ -11,13 +11,13 @@ import {
   writeU32,
 } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
-import { reportUnknownGap } from '../../streams/continuity.js';
-import type { History } from '../../streams/history.js';
-import { deleteKeys, inject, reportEvictedKeys } from '../../streams/outdated-keys.js';
-import { createHistory, isHistoryOf } from '../../streams/retention.js';
+import type { History } from '../../streams/retained/history.js';
+import { deleteKeys, inject, reportEvictedKeys } from '../../streams/retained/outdated-keys.js';
+import { createHistory, isHistoryOf } from '../../streams/retained/retention.js';
+import { isTombstone } from '../../streams/retained/tombstones.js';
+import { reportUnknownGap } from '../../streams/status/continuity.js';
+import { streamOf } from '../../streams/status/upstream-events.js';
 import type { Stream } from '../../streams/stream.js';
-import { isTombstone } from '../../streams/tombstones.js';
-import { streamOf } from '../../streams/upstream-events.js';
 import type { RelayRequest } from './relay-request.js';
 
 /** Time between a loss and the repeated request, in ms. It limits the snapshots that an overloaded link must carry. */

@@ -4,10 +4,10 @@ import type { Core } from '../../core/core.js';
 import { hashOf } from '../../core/hash.js';
 import type { Peer } from '../../peers/peer.js';
 import type { Upstream } from '../../providers/upstream.js';
-import { StreamMember } from '../../streams/member.js';
+import { StreamMember } from '../../streams/delivery/member.js';
 import type { DemandListener, Service } from '../../streams/services.js';
+import { streamOf } from '../../streams/status/upstream-events.js';
 import type { Stream } from '../../streams/stream.js';
-import { streamOf } from '../../streams/upstream-events.js';
 
 /** Maximum number of users that are reported per stream. Each of them gives the stream its turns. */
 const MAX_USERS = 16;

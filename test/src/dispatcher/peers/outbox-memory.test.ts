@@ -4,7 +4,7 @@ import { HEADER_BYTES, OFFSET, readU32, readU53, Type, writeHeader } from '@trun
 import fc from 'fast-check';
 import { Outbox } from '../../../../dispatcher/dist/peers/outbox/outbox.js';
 import { compactEntries, OutboxEntry } from '../../../../dispatcher/dist/peers/outbox/outbox-entry.js';
-import type { StreamMember } from '../../../../dispatcher/dist/streams/member.js';
+import type { StreamMember } from '../../../../dispatcher/dist/streams/delivery/member.js';
 import type { Overflow } from '../../../../dispatcher/dist/table/service.js';
 
 const unlimitedMemory = { outboxes: { add() {}, isFrozen: false } };

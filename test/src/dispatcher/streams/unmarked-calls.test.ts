@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { payload } from '@trunkline/proto';
 import { ANYBODY, NODE } from '../../../../dispatcher/dist/access/access.js';
-import { noteCall } from '../../../../dispatcher/dist/streams/calls.js';
+import { noteCall } from '../../../../dispatcher/dist/streams/answers/calls.js';
 
 const { LIVE, AFTER } = payload.StartFrom;
 

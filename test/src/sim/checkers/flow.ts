@@ -2,7 +2,7 @@ import type { Dispatcher } from '@trunkline/dispatcher';
 import type { Session } from '@trunkline/proto';
 import type { Outbox } from '../../../../dispatcher/dist/peers/outbox/outbox.js';
 import type { SlowSubscribers } from '../../../../dispatcher/dist/peers/outbox/slow-subscribers.js';
-import type { Lane } from '../../../../dispatcher/dist/streams/lane.js';
+import type { Lane } from '../../../../dispatcher/dist/streams/delivery/lane.js';
 import type { SimProcess } from '../../support/simulated-runtime.js';
 import type { Wire } from '../network.js';
 import { limits } from '../scenario.js';

@@ -1,13 +1,13 @@
 import { type payload, Type } from '@trunkline/proto';
 import { AccessRole } from '../../../../dispatcher/dist/access/role.js';
 import { Relay } from '../../../../dispatcher/dist/protocol/relay/relay.js';
-import { AnswerLog } from '../../../../dispatcher/dist/streams/answer-log.js';
-import { History } from '../../../../dispatcher/dist/streams/history.js';
-import { KeyRemovals } from '../../../../dispatcher/dist/streams/key-removals.js';
+import { AnswerLog } from '../../../../dispatcher/dist/streams/answers/answer-log.js';
+import { KeyRemovals } from '../../../../dispatcher/dist/streams/delivery/key-removals.js';
+import { VisibleKeys } from '../../../../dispatcher/dist/streams/delivery/visible-keys.js';
 import { Leftovers } from '../../../../dispatcher/dist/streams/linger.js';
-import { OutdatedKeys } from '../../../../dispatcher/dist/streams/outdated-keys.js';
+import { History } from '../../../../dispatcher/dist/streams/retained/history.js';
+import { OutdatedKeys } from '../../../../dispatcher/dist/streams/retained/outdated-keys.js';
 import { Stream } from '../../../../dispatcher/dist/streams/stream.js';
-import { VisibleKeys } from '../../../../dispatcher/dist/streams/visible-keys.js';
 import { SubscriptionEntry } from '../../../../subscriber-sdk/dist/subscriptions/subscription-entry.js';
 import type { Canary } from '../canaries.js';
 import { dropMessages, patch } from '../patch.js';

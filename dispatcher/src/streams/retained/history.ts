@@ -1,11 +1,11 @@
 import { readU32 } from '@trunkline/proto';
-import type { Filter } from '../filters/index.js';
-import type { MemoryAccount } from '../memory/budget.js';
-import type { Keep } from '../table/service.js';
+import type { Filter } from '../../filters/index.js';
+import type { MemoryAccount } from '../../memory/budget.js';
+import type { Keep } from '../../table/service.js';
+import { passes } from '../delivery/visible-keys.js';
 import { HistoryReader, HistoryReaders } from './history-reader.js';
 import type { ResponseSource } from './response-source.js';
 import { RetainedResponse } from './retained-response.js';
-import { passes } from './visible-keys.js';
 
 /** Heap size of a retained response's objects, in bytes. */
 const RESPONSE_OVERHEAD = 256;

@@ -1,8 +1,8 @@
 import { type ErrorCode, Fifo, payload, type Session, Timer, type TimerOwner, Type } from '@trunkline/proto';
-import type { Core } from '../core/core.js';
-import type { Missing, Upstream } from '../providers/upstream.js';
-import type { StreamMember } from './member.js';
-import type { Stream } from './stream.js';
+import type { Core } from '../../core/core.js';
+import type { Missing, Upstream } from '../../providers/upstream.js';
+import type { StreamMember } from '../delivery/member.js';
+import type { Stream } from '../stream.js';
 
 /**
  * Interval between checks for requests that have no provider, in ms. The first check skips a new request, so

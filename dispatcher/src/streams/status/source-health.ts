@@ -1,9 +1,9 @@
 import { Timer, type TimerOwner } from '@trunkline/proto';
-import type { Provider } from '../providers/provider.js';
-import type { Ending, Upstream } from '../providers/upstream.js';
-import { backoffDelay } from '../queues/index.js';
+import type { Provider } from '../../providers/provider.js';
+import type { Ending, Upstream } from '../../providers/upstream.js';
+import { backoffDelay } from '../../queues/index.js';
+import type { Stream } from '../stream.js';
 import { reportLoss } from './continuity.js';
-import type { Stream } from './stream.js';
 import { providerLost, SOURCE_CHANGED, updateStatus } from './stream-status.js';
 
 /** Maximum length of a reason that comes from a provider, in characters. */

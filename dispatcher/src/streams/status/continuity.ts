@@ -1,7 +1,7 @@
 // Events that interrupt a stream's responses: losses before they reach this dispatcher, and new runs of the handler.
 import type { payload } from '@trunkline/proto';
-import { announceGap, NOWHERE } from './announcements.js';
-import type { Stream } from './stream.js';
+import { announceGap, NOWHERE } from '../delivery/announcements.js';
+import type { Stream } from '../stream.js';
 
 /** Where a stream's responses are not continuous. Allocated with the first such place. */
 export class Continuity {

@@ -1,12 +1,12 @@
 import { Flag, messageKey, OFFSET, payload, readU53, singleMessage, Type, writeU32, writeU53 } from '@trunkline/proto';
-import type { Missed } from '../peers/outbox/recipient.js';
-import type { Snapshot } from '../peers/outbox/snapshot-source.js';
+import type { Missed } from '../../peers/outbox/recipient.js';
+import type { Snapshot } from '../../peers/outbox/snapshot-source.js';
+import type { AnswerLog } from '../answers/answer-log.js';
+import type { ResponseReader } from '../retained/response-source.js';
+import { isTombstone, tombstoneFor } from '../retained/tombstones.js';
 import { NOWHERE } from './announcements.js';
-import type { AnswerLog } from './answer-log.js';
 import type { Lane } from './lane.js';
 import type { StreamMember } from './member.js';
-import type { ResponseReader } from './response-source.js';
-import { isTombstone, tombstoneFor } from './tombstones.js';
 import { passes } from './visible-keys.js';
 
 /** Sends earlier responses to one subscription, as its filter shows them. */

@@ -1,11 +1,11 @@
 import { Timer, type TimerOwner } from '@trunkline/proto';
-import type { Core } from '../core/core.js';
-import { TextMap } from '../core/text-map.js';
-import { type Ending, isSuccess } from '../providers/upstream.js';
+import type { Core } from '../../core/core.js';
+import { TextMap } from '../../core/text-map.js';
+import { type Ending, isSuccess } from '../../providers/upstream.js';
+import { AnswerReplay } from '../delivery/stream-snapshot.js';
+import { CACHED, updateStatus } from '../status/stream-status.js';
+import type { Stream } from '../stream.js';
 import type { AnswerLog } from './answer-log.js';
-import type { Stream } from './stream.js';
-import { AnswerReplay } from './stream-snapshot.js';
-import { CACHED, updateStatus } from './stream-status.js';
 
 /** Maximum number of expired answers that are removed per event-loop iteration. */
 const MAX_EXPIRED_PER_TURN = 10_000;

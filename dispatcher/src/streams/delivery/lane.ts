@@ -1,10 +1,10 @@
 import { Flag, OFFSET, readU32, readU53, Timer, type TimerOwner, TrunklineError, writeU32 } from '@trunkline/proto';
-import type { Filter } from '../filters/index.js';
-import type { LaneDelivery, LaneView, ReturnHandler, ReturnOptions } from '../handlers/handlers.js';
-import type { Peer } from '../peers/peer.js';
+import type { Filter } from '../../filters/index.js';
+import type { LaneDelivery, LaneView, ReturnHandler, ReturnOptions } from '../../handlers/handlers.js';
+import type { Peer } from '../../peers/peer.js';
+import type { Stream } from '../stream.js';
 import type { StreamMember } from './member.js';
 import { MemberList } from './member-list.js';
-import type { Stream } from './stream.js';
 import { VisibleKeys } from './visible-keys.js';
 
 export interface LaneOptions extends ReturnOptions {

@@ -1,9 +1,9 @@
 import { payload } from '@trunkline/proto';
-import { NODE } from '../access/access.js';
-import type { Peer } from '../peers/peer.js';
-import type { Provider } from '../providers/provider.js';
-import { StreamMember } from './member.js';
-import type { Stream } from './stream.js';
+import { NODE } from '../../access/access.js';
+import type { Peer } from '../../peers/peer.js';
+import type { Provider } from '../../providers/provider.js';
+import { StreamMember } from '../delivery/member.js';
+import type { Stream } from '../stream.js';
 
 // A call is a request whose client waits for one result. A shutdown waits for calls, but not for subscriptions.
 

@@ -1,8 +1,8 @@
 // How a stream reacts to the events of its upstream subscriptions: status, failover, retry and completion.
-import { isSuccess, type Upstream, type UpstreamEvents } from '../providers/upstream.js';
+import { isSuccess, type Upstream, type UpstreamEvents } from '../../providers/upstream.js';
+import type { Stream } from '../stream.js';
 import { beginRun, breakAnswer } from './continuity.js';
 import { ensureSource, mayRetry, watchSource } from './source-health.js';
-import type { Stream } from './stream.js';
 import { ANSWERED, BOUNDARY, providerLost, RESTART, updateStatus } from './stream-status.js';
 
 /** Returns the stream that an upstream subscription serves. */

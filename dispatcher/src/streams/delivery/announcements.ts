@@ -1,10 +1,10 @@
 // The control messages that a stream sends to its subscribers: GAP and END. Each lane first delivers its delayed
 // responses, so that the message arrives in order.
 import { type Header, payload, singleMessage, Type } from '@trunkline/proto';
-import { type Ending, isSuccess } from '../providers/upstream.js';
+import { type Ending, isSuccess } from '../../providers/upstream.js';
+import type { Stream } from '../stream.js';
 import type { Lane } from './lane.js';
 import type { StreamMember } from './member.js';
-import type { Stream } from './stream.js';
 
 /** GAP fields for a loss whose size and position are both unknown, such as evicted keys. */
 export const NOWHERE = { count: 0, first: 0, last: 0 };

@@ -1,11 +1,11 @@
 import { type Header, OFFSET, payload, readU32, readU53, Type } from '@trunkline/proto';
-import type { LaneMember } from '../handlers/handlers.js';
-import type { CreditHold } from '../peers/outbox/credit-hold.js';
-import type { OutboxEntry } from '../peers/outbox/outbox-entry.js';
-import type { Missed, Subscriber } from '../peers/outbox/recipient.js';
-import type { Snapshot } from '../peers/outbox/snapshot-source.js';
-import type { Peer } from '../peers/peer.js';
-import type { Overflow } from '../table/service.js';
+import type { LaneMember } from '../../handlers/handlers.js';
+import type { CreditHold } from '../../peers/outbox/credit-hold.js';
+import type { OutboxEntry } from '../../peers/outbox/outbox-entry.js';
+import type { Missed, Subscriber } from '../../peers/outbox/recipient.js';
+import type { Snapshot } from '../../peers/outbox/snapshot-source.js';
+import type { Peer } from '../../peers/peer.js';
+import type { Overflow } from '../../table/service.js';
 import { gapMessage, NOWHERE } from './announcements.js';
 import { DeliveryCounter } from './delivery-counter.js';
 import type { Lane } from './lane.js';

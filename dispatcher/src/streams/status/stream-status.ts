@@ -2,9 +2,9 @@
 // its facts in the upstream subscriptions or in `SourceHealth`, and then calls `updateStatus`.
 
 import { payload, singleMessage, Type } from '@trunkline/proto';
-import { relaysOf, sendToRelay } from './announcements.js';
-import type { StreamMember } from './member.js';
-import type { Stream } from './stream.js';
+import { relaysOf, sendToRelay } from '../delivery/announcements.js';
+import type { StreamMember } from '../delivery/member.js';
+import type { Stream } from '../stream.js';
 
 export type StreamStatus = 'pending' | 'live' | 'stale';
 

@@ -1,6 +1,6 @@
 import { OFFSET, readU32, readU53 } from '@trunkline/proto';
-import type { AnswerHolder, ReadCache } from '../memory/read-cache.js';
-import { MAX_SKIPPED, type ResponseReader, type ResponseSource } from './response-source.js';
+import type { AnswerHolder, ReadCache } from '../../memory/read-cache.js';
+import { MAX_SKIPPED, type ResponseReader, type ResponseSource } from '../retained/response-source.js';
 
 /** Estimated memory overhead of an answer and of each batch of responses in it, in bytes. */
 const ANSWER_OVERHEAD = 300;

@@ -1,10 +1,10 @@
 // The implementations of the service option `keep`.
 import { Fifo, Flag, messageKey, OFFSET, readU32 } from '@trunkline/proto';
-import type { Filter } from '../filters/index.js';
-import type { Keep } from '../table/service.js';
+import type { Filter } from '../../filters/index.js';
+import type { Keep } from '../../table/service.js';
+import { passes } from '../delivery/visible-keys.js';
 import { History, type Replaced } from './history.js';
 import type { RetainedResponse } from './retained-response.js';
-import { passes } from './visible-keys.js';
 
 /**
  * Creates the buffer of retained responses for a `keep` option, or returns undefined for mode `none`.

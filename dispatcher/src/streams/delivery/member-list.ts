@@ -1,4 +1,4 @@
-import type { Peer } from '../peers/peer.js';
+import type { Peer } from '../../peers/peer.js';
 import type { StreamMember } from './member.js';
 
 /** Number of subscribers from which lookups use a map instead of a linear search. */

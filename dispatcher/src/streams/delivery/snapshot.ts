@@ -1,14 +1,14 @@
 import { messageKey, OFFSET, payload, readU53, sameBytes, Type, writeU32 } from '@trunkline/proto';
-import { hashOf } from '../core/hash.js';
+import { hashOf } from '../../core/hash.js';
+import { lacksRemovals } from '../retained/outdated-keys.js';
+import type { ResponseSource } from '../retained/response-source.js';
+import { isTombstone } from '../retained/tombstones.js';
+import { acceptedStatus } from '../status/stream-status.js';
+import type { Stream } from '../stream.js';
 import { NOWHERE } from './announcements.js';
 import { groupOf, type Lane, type SpecialLane } from './lane.js';
 import type { StreamMember } from './member.js';
-import { lacksRemovals } from './outdated-keys.js';
-import type { ResponseSource } from './response-source.js';
-import type { Stream } from './stream.js';
 import { StreamSnapshot } from './stream-snapshot.js';
-import { acceptedStatus } from './stream-status.js';
-import { isTombstone } from './tombstones.js';
 import { passes } from './visible-keys.js';
 
 const { LIVE, AFTER } = payload.StartFrom;

@@ -1,12 +1,12 @@
 import { readU32 } from '@trunkline/proto';
-import type { Core } from '../core/core.js';
-import { FilterIndex } from '../filters/index.js';
-import { MessageInput } from '../filters/message-input.js';
-import type { Replaced } from './history.js';
+import type { Core } from '../../core/core.js';
+import { FilterIndex } from '../../filters/index.js';
+import { MessageInput } from '../../filters/message-input.js';
+import type { Replaced } from '../retained/history.js';
+import type { Stream } from '../stream.js';
 import { KeyRemovals } from './key-removals.js';
 import { BROADCAST, type LaneOptions, laneKey, SpecialLane } from './lane.js';
 import { Positions } from './positions.js';
-import type { Stream } from './stream.js';
 
 /**
  * Size of the shared buffers into which filtered responses are copied, equal to the maximum batch size. The copies are

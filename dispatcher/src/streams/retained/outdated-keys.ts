@@ -1,7 +1,7 @@
 import { Flag, joinBytes, Timer, type TimerOwner, Type } from '@trunkline/proto';
-import { relaysOf, sendToRelay } from './announcements.js';
-import { reportUnknownGap } from './continuity.js';
-import type { Stream } from './stream.js';
+import { relaysOf, sendToRelay } from '../delivery/announcements.js';
+import { reportUnknownGap } from '../status/continuity.js';
+import type { Stream } from '../stream.js';
 import { tombstone } from './tombstones.js';
 
 /** Time to wait for a restarted provider to resend more keys before the remaining retained keys are deleted, in ms. */

@@ -1,11 +1,11 @@
 import { readU32 } from '@trunkline/proto';
-import { FilterIndex } from '../filters/index.js';
-import { MessageInput } from '../filters/message-input.js';
+import { FilterIndex } from '../../filters/index.js';
+import { MessageInput } from '../../filters/message-input.js';
+import type { Replaced } from '../retained/history.js';
+import { isTombstone, tombstoneFor } from '../retained/tombstones.js';
+import type { Stream } from '../stream.js';
 import { announceLaneGap, NOWHERE } from './announcements.js';
-import type { Replaced } from './history.js';
 import type { SpecialLane } from './lane.js';
-import type { Stream } from './stream.js';
-import { isTombstone, tombstoneFor } from './tombstones.js';
 import { passes, type Visibility } from './visible-keys.js';
 
 const input = new MessageInput();
