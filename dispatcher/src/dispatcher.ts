@@ -525,6 +525,7 @@ export class Dispatcher implements AdminContext {
     this.sourceRunners.closed(peer);
     this.queueMessages.blocked.closed(peer);
     if (reason.code === 'SHUTTING_DOWN') this.drain?.count(peer);
+    if (!reason.retryable) this.subscriptions.closed(peer);
     this.peerTable.closed(peer, reason);
     this.clustering.closed(peer, reason.code === 'SESSION_LOST');
     const { provider } = peer;
@@ -561,6 +562,9 @@ export class Dispatcher implements AdminContext {
         return;
       case Type.IDLE:
         this.subscriptions.idle(peer, batch, at);
+        return;
+      case Type.DETACH:
+        this.subscriptions.detach(peer, batch, at);
         return;
       case Type.STATUS:
         if (readU32(batch, at + OFFSET.code) === 0) this.sourceRunners.report(peer, batch, at);

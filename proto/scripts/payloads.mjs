@@ -7,7 +7,11 @@
 const FREQUENT = ['Cancel', 'Accepted', 'Status', 'Gap'];
 
 /** Flags of protocol extensions, which a decoded payload has only if they are set. */
-const OPTIONAL = { Accepted: ['answer', 'partial', 'table'], Status: ['restart', 'report'] };
+const OPTIONAL = {
+  Accepted: ['answer', 'partial', 'table', 'loading'],
+  Status: ['restart', 'report'],
+  End: ['hidden'],
+};
 
 /** Frequent payloads whose bytes are read as a string with one character per byte, by `readKeyedNAME`. */
 const KEYED = ['Accepted'];

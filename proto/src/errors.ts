@@ -116,3 +116,11 @@ export function incompleteAnswer(reason: string): TrunklineError {
       : ['SESSION_LOST', 'responses were lost, or the provider started over'];
   return new TrunklineError(code, `the answer is incomplete: ${cause}`, { retryable: true });
 }
+
+/**
+ * The error for a call whose last response a filter has withheld (PROTOCOL.md §28.1).
+ * @internal
+ */
+export function hiddenResult(): TrunklineError {
+  return new TrunklineError('FORBIDDEN', "the role's filter hides the final response");
+}

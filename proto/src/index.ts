@@ -1,7 +1,7 @@
 export { integer, shown, text } from './checks.js';
 export { closest } from './closest.js';
 export { Emitter, type EventMap, isThenable } from './emitter.js';
-export { type ErrorCode, errorCodes, incompleteAnswer, knownCode, TrunklineError } from './errors.js';
+export { type ErrorCode, errorCodes, hiddenResult, incompleteAnswer, knownCode, TrunklineError } from './errors.js';
 export { type FaultListener, reportFault } from './fault.js';
 export { Fifo } from './fifo.js';
 export type * from './globals.js';
@@ -56,6 +56,7 @@ export {
   isData,
   isKnownType,
   isNewerGeneration,
+  LoadPhase,
   MAX_SEQUENCE,
   metaStart,
   OFFSET,

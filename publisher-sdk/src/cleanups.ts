@@ -1,5 +1,5 @@
 import { type Log, Timer, type Timers } from '@trunkline/proto';
-import type { ProviderSubscription } from './subscription.js';
+import type { ProviderSubscription } from './provider-subscription.js';
 
 /** Time for which a new handler waits for an old one that may never settle its promise, in milliseconds. */
 const CLEANUP_TIMEOUT = 5000;

@@ -1,7 +1,6 @@
 import {
   DataMessage,
   FIRST_APPLICATION_TYPE,
-  Flag,
   HEADER_BYTES,
   IdMap,
   isNewerGeneration,
@@ -13,15 +12,18 @@ import {
   readU32,
   readU53,
   type Session,
-  singleMessage,
+  Timer,
   type Timers,
   TrunklineError,
   Type,
   type WaitingEvent,
+  writeHeader,
 } from '@trunkline/proto';
+import { type Backlog, Backlogs } from './backlogs.js';
 import type { Cleanups } from './cleanups.js';
+import { ProviderSubscription } from './provider-subscription.js';
 import type { Registration } from './registrations.js';
-import { ProviderSubscription } from './subscription.js';
+import type { Sender } from './sender.js';
 
 /**
  * Sends a reply to an application-defined message. The reply copies the message's type, service code and line ID (its
@@ -58,6 +60,9 @@ interface Addressed {
 const ENDED_LINES = 1024;
 /** Maximum number of entries in one OFFER. */
 const MAX_OFFER_ENTRIES = 1000;
+const SLAB_BYTES = 64 * 1024;
+/** Time for which a closing provider waits for credit for its buffered responses, in milliseconds. */
+const FLUSH_PATIENCE = 5000;
 
 const UNSUBSCRIBED = new TrunklineError('ABORTED', 'the last subscriber left');
 
@@ -66,7 +71,15 @@ const encoder = new MessageEncoder();
 /** @internal A provider's state for one session: the subscriptions that this dispatcher has requested. */
 export class ProviderSession {
   readonly subscriptions = new IdMap<ProviderSubscription>();
-  readonly waiting = new Set<ProviderSubscription>();
+  /** The subscriptions that wait for credit. */
+  readonly waiting = new Set<Sender>();
+  readonly backlogs: Backlogs;
+  /** Counts the event-loop turns that `watchTurn` has been called in. */
+  turn = 0;
+  private readonly turnTimer = new Timer({ onTimer: () => this.turn++ });
+  private slab = new Uint8Array(0);
+  /** Set while the provider is closing and waits for its backlogs. */
+  private onProgress: (() => void) | undefined = undefined;
   /** Reused for every data message, to avoid an allocation on the hot path. */
   private readonly header = { type: 0, flags: 0, code: 0, line: 0, generation: 0, metaLength: 0 };
   /**
@@ -80,8 +93,10 @@ export class ProviderSession {
   constructor(
     readonly session: Session,
     private readonly side: ProviderSide,
-    private readonly timers: Timers,
-  ) {}
+    readonly timers: Timers,
+  ) {
+    this.backlogs = new Backlogs(session);
+  }
 
   // ---- Messages to the dispatcher ----
 
@@ -101,19 +116,15 @@ export class ProviderSession {
     this.session.send({ type, code, line, generation }, bytes);
   }
 
-  /**
-   * Tells the dispatcher that the provider has sent a response for every message key of the stream. The dispatcher can
-   * then discard the responses that it retains for any other keys.
-   */
-  loaded({ code, line, generation }: ProviderSubscription): void {
-    if (!this.session.peerFeatures.includes('keys')) return;
-    const flags = Flag.SNAPSHOT | Flag.SNAPSHOT_END;
-    this.session.sendEncoded(singleMessage({ type: Type.RESPONSE, flags, code, line, generation }));
+  /** Whether the dispatcher supports a protocol extension. */
+  takes(feature: Session['peerFeatures'][number]): boolean {
+    return this.session.peerFeatures.includes(feature);
   }
 
-  /** Whether the dispatcher accepts reports about a provider's source (PROTOCOL.md §26). */
-  get takesSourceReports(): boolean {
-    return this.session.peerFeatures.includes('source');
+  /** Returns the number of the current event-loop turn, and makes sure that it changes after that turn. */
+  watchTurn(): number {
+    if (!this.turnTimer.active) this.timers.start(this.turnTimer, 0);
+    return this.turn;
   }
 
   hasCredit(): boolean {
@@ -164,12 +175,90 @@ export class ProviderSession {
     return true;
   }
 
-  /** Wakes the subscriptions that are waiting for credit. Returns whether there were any. */
+  /**
+   * Encodes a response into a buffer of its own.
+   * @throws TrunklineError BODY_INVALID, META_INVALID or MESSAGE_TOO_LARGE.
+   */
+  encodeResponse({ code, line, generation }: Addressed, flags: number, body: unknown, meta: Partial<Meta>): Uint8Array {
+    const length = this.encode(body, meta);
+    // Sharing a slab is several times faster than a buffer for each small message, and takes half the memory.
+    if (this.slab.length < length) this.slab = new Uint8Array(Math.max(length, SLAB_BYTES));
+    const message = this.slab.subarray(0, length);
+    this.slab = this.slab.subarray(length);
+    const { metaLength } = encoder;
+    writeHeader(message, 0, length, {
+      type: Type.RESPONSE,
+      flags: flags | encoder.flags,
+      code,
+      line,
+      generation,
+      metaLength,
+    });
+    encoder.write(message, HEADER_BYTES);
+    return message;
+  }
+
+  buffer(backlog: Backlog, message: Uint8Array): void {
+    this.backlogs.push(backlog, message);
+    // Ask for a call of `onCredit`, as in `write`.
+    if (this.session.credit <= 0) this.session.reserveData(0);
+  }
+
+  /** Sends buffered responses, and wakes the subscriptions that are waiting for credit. Returns whether there were any. */
   onCredit(): boolean {
-    const waiting = [...this.waiting];
-    this.waiting.clear();
-    for (const subscription of waiting) subscription.drain();
-    return waiting.length > 0;
+    const { backlogs, session } = this;
+    const isShared = this.waiting.size + backlogs.size > 0;
+    if (backlogs.size > 0) {
+      // Leave half of the credit to waiting handlers and publishes, and send the rest after they have had their turn.
+      backlogs.send(session.credit / 2);
+      void Promise.resolve()
+        .then(() => {})
+        .then(() => this.sendBacklogs());
+    }
+    this.wake();
+    return isShared;
+  }
+
+  private sendBacklogs(): void {
+    this.backlogs.send(0);
+    this.wake();
+    this.onProgress?.();
+  }
+
+  private wake(): void {
+    if (!this.hasCredit()) return;
+    for (const sender of [...this.waiting]) {
+      if (sender.backlog !== undefined) continue;
+      this.waiting.delete(sender);
+      sender.wake();
+    }
+  }
+
+  /** Resolves when the buffered responses have been sent, or the dispatcher has stopped taking them. */
+  flushed(): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = new Timer({ onTimer: () => this.discardBacklogs() });
+      this.onProgress = () => {
+        if (this.backlogs.size > 0) this.timers.start(timer, FLUSH_PATIENCE);
+        else {
+          this.timers.stop(timer);
+          resolve();
+        }
+      };
+      this.onProgress();
+    });
+  }
+
+  discardBacklogs(): void {
+    this.backlogs.discardAll();
+    this.onProgress?.();
+  }
+
+  private discardBacklog(line: number): void {
+    const backlog = this.backlogs.of(line);
+    if (backlog === undefined) return;
+    this.backlogs.discard(backlog);
+    this.onProgress?.();
   }
 
   // ---- Messages from the dispatcher ----
@@ -218,18 +307,23 @@ export class ProviderSession {
       else if (before.accepted) this.send(Type.ACCEPTED, before);
       return;
     }
+    // The handler has ended the subscription, but its last responses are still buffered.
+    if (type === Type.PROBE && this.backlogs.of(line)?.generation === generation)
+      this.session.send({ type: Type.PROBE_REPLY, code: readU32(batch, at + OFFSET.code), line, generation });
     const ended = this.ended.get(line) ?? this.endedEarlier.get(line);
     if (ended !== undefined && !isNewerGeneration(generation, ended)) return;
     const request = this.session.decode(payload.upstreamKey, batch, at);
     if (request === undefined) return;
     const code = readU32(batch, at + OFFSET.code);
+    this.discardBacklog(line);
     before?.finish(new TrunklineError('ABORTED', 'the dispatcher resubscribed'));
     const registration = this.side.find(code);
     if (registration === undefined) {
       this.notProvided({ code, line, generation });
       return;
     }
-    const subscription = new ProviderSubscription(this, registration, code, line, generation, request.key);
+    const isTable = readU53(batch, at + OFFSET.sequence) === 1;
+    const subscription = new ProviderSubscription(this, registration, code, line, generation, request.key, isTable);
     this.subscriptions.set(line, subscription);
     this.side.counted(code, 1);
     this.side.cleanups.start(subscription);
@@ -237,10 +331,13 @@ export class ProviderSession {
   }
 
   private receiveCancel(batch: Uint8Array, at: number): void {
-    const subscription = this.subscriptions.get(readU32(batch, at + OFFSET.line));
-    const generation = readU32(batch, at + OFFSET.generation);
-    if (subscription === undefined || isNewerGeneration(subscription.generation, generation)) return;
-    subscription.finish(UNSUBSCRIBED);
+    const line = readU32(batch, at + OFFSET.line);
+    const subscription = this.subscriptions.get(line);
+    const current = subscription ?? this.backlogs.of(line);
+    if (current === undefined || isNewerGeneration(current.generation, readU32(batch, at + OFFSET.generation))) return;
+    this.discardBacklog(line);
+    if (readU53(batch, at + OFFSET.sequence) === 1) subscription?.abandon(UNSUBSCRIBED);
+    else subscription?.finish(UNSUBSCRIBED);
   }
 
   /**
@@ -297,13 +394,13 @@ export class ProviderSession {
 
   forget(subscription: ProviderSubscription): void {
     const { code, line } = subscription;
-    this.waiting.delete(subscription);
     if (this.subscriptions.get(line) === subscription) this.subscriptions.delete(line);
     this.side.counted(code, -1);
   }
 
   stopping(subscription: ProviderSubscription): void {
-    this.side.cleanups.stopping(subscription, this.timers);
+    if (subscription.isDetached) this.stopped(subscription);
+    else this.side.cleanups.stopping(subscription, this.timers);
   }
 
   stopped(subscription: ProviderSubscription): void {
@@ -323,6 +420,7 @@ export class ProviderSession {
   /** Ends all subscriptions of this session. */
   finish(reason: TrunklineError): void {
     for (const subscription of [...this.subscriptions.values()]) subscription.finish(reason);
+    this.timers.stop(this.turnTimer);
   }
 
   /**
@@ -333,6 +431,7 @@ export class ProviderSession {
     this.offer([registration], Type.WITHDRAW);
     for (const subscription of [...this.subscriptions.values()]) {
       if (subscription.registration !== registration) continue;
+      this.discardBacklog(subscription.line);
       this.notProvided(subscription);
       subscription.finish(reason);
     }

@@ -140,7 +140,7 @@ export class Provider implements AsyncDisposable {
     const { events } = this;
     this.side = {
       cleanups: new Cleanups(this.log),
-      find: (code) => this.registrations.find(code),
+      find: (code) => (this.state === 'closed' ? undefined : this.registrations.find(code)),
       report: (error) => this.report(error),
       waiting: (waiting) => {
         if (!events.emit('waiting', waiting)) this.log.warn({ code: waiting.code }, waiting.message);
@@ -200,8 +200,9 @@ export class Provider implements AsyncDisposable {
   /** @internal Sends the figures of the built-in sources to every connected dispatcher (PROTOCOL.md §26). */
   reportSources(sources: readonly payload.SourceFigures[]): void {
     const bytes = payload.sourceReport.encode({ sources: sources.slice(0, payload.MAX_REPORTED_SOURCES) });
-    for (const { session, takesSourceReports } of this.sessions.values()) {
-      if (takesSourceReports && bytes.length < session.peerMaxMessage / 2) session.send({ type: Type.STATUS }, bytes);
+    for (const session of this.sessions.keys()) {
+      if (session.peerFeatures.includes('source') && bytes.length < session.peerMaxMessage / 2)
+        session.send({ type: Type.STATUS }, bytes);
     }
   }
 
@@ -428,6 +429,7 @@ export class Provider implements AsyncDisposable {
     if (provided === undefined) return;
     this.sessions.delete(session);
     this.observer?.lost(session);
+    provided.discardBacklogs();
     provided.finish(reason);
     this.publishing.lost(session);
     const [next] = this.sessions.keys();
@@ -455,8 +457,8 @@ export class Provider implements AsyncDisposable {
   }
 
   /**
-   * Closes the provider: ends all subscriptions, withdraws all handlers and rejects unconfirmed publishes. The
-   * connection closes unless a client shares it. Never rejects, may be called in any state, and leaves nothing that
+   * Closes the provider: ends all subscriptions, sends their buffered responses, withdraws all handlers and rejects
+   * unconfirmed publishes. The connection closes unless a client shares it. Never rejects, may be called in any state, and leaves nothing that
    * keeps the process alive.
    */
   close(): Promise<void> {
@@ -474,6 +476,8 @@ export class Provider implements AsyncDisposable {
 
   private async leave(): Promise<void> {
     this.finish(new TrunklineError('CLOSED', 'the provider was closed'));
+    const busy = [...this.sessions.values()].filter(({ backlogs }) => backlogs.size > 0);
+    if (busy.length > 0) await Promise.all(busy.map((session) => session.flushed()));
     for (const session of this.sessions.values()) session.offer(this.registrations.all(), Type.WITHDRAW);
     this.sessions.clear();
     for (const dispose of this.disposals.reverse()) {

@@ -8,6 +8,10 @@ export interface Registration {
   readonly from: number;
   readonly to: number;
   readonly handler: Handler;
+  /** The codes for which the handler has marked the end of its keys, and whether it did so after it had returned. */
+  readonly marks: Map<number, boolean>;
+  /** Whether the handler has waited for `drained` during its initial responses, so that they need no large buffer. */
+  waitsForCredit: boolean;
 }
 
 const LAST_CODE = 0xffffffff;
@@ -29,7 +33,7 @@ export class Registrations {
         'OPTION_INVALID',
         `a service code must be an integer 1..${LAST_CODE}, not ${from === to ? shown(from) : `${shown(from)} to ${shown(to)}`}`,
       );
-    const registration = { from, to, handler };
+    const registration = { from, to, handler, marks: new Map(), waitsForCredit: false };
     if (from === to) {
       if (this.single.has(from)) throw new TrunklineError('HANDLER_EXISTS', `service ${from} already has a handler`);
       this.single.set(from, registration);

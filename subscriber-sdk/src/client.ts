@@ -121,7 +121,7 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
       () => subscriptions.reserve(),
       (request) => subscriptions.release(request),
     );
-    this.#calls = new Calls(subscriptions, (code) =>
+    this.#calls = new Calls(subscriptions, connection.context.clock, (code) =>
       this.#state === 'connected' ? subscriptions.missing.get(code) : connection.missing,
     );
     this.#role = {
@@ -251,7 +251,7 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
   /**
    * Sends a request and resolves with its final response. If the stream completes successfully without a
    * final response, as with `trunkline provide`, the last response is used. Concurrent identical requests share one
-   * subscription. A request is retried after a reconnect.
+   * call, until one of them times out. A request is retried after a reconnect.
    * @throws TrunklineError TIMEOUT, ABORTED, CLOSED, OPTION_INVALID, PARAMS_INVALID, or the error with which the
    * request was refused or the stream ended.
    */

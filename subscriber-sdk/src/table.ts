@@ -12,11 +12,12 @@ import { messageOf } from '@trunkline/proto/internal/thrown';
 import { Events } from './events.js';
 import type { Message } from './message.js';
 import type { TableSettings } from './options.js';
-import { type EndEvent, isSuccess, type Subscription } from './subscriptions/subscription.js';
+import { isSameValue } from './same-value.js';
+import { type EndEvent, isSuccess, loadListeners, type Subscription } from './subscriptions/subscription.js';
 
 /**
  * Status of a table:
- * - `loading`: the first snapshot has not arrived yet.
+ * - `loading`: the table has not been complete yet. It may already hold some of its keys.
  * - `live`: the table is complete, and a responsive provider keeps it current.
  * - `stale`: the table holds the last known values, which may be outdated or incomplete. It recovers automatically.
  * - `ended`: the table no longer changes.
@@ -25,7 +26,7 @@ export type TableStatus = 'loading' | 'live' | 'stale' | 'ended';
 
 /** Events of a `Table`, with the arguments that their listeners receive. */
 export interface TableEvents {
-  /** Keys were set or deleted. Changes that arrive together are reported together. A new snapshot reports all keys. */
+  /** Keys were set or deleted. Changes that arrive together are reported together. A new state reports only its differences. */
   change: readonly [keys: ReadonlySet<string>];
   /** The status or its reason changed. */
   status: readonly [status: TableStatus, reason: string];
@@ -52,23 +53,29 @@ const LONGEST_DELAY = 30_000;
 /** The backoff starts over once a subscription has lasted this many milliseconds without trouble. */
 const STABLE_AFTER = 10_000;
 const LOST = 'responses were lost, or the dispatcher does not retain all keys';
+const UNDECODED = 'some values cannot be decoded';
 
 /** Ends a table. Only the client uses this function. */
 export let endTable: (table: Table<unknown>, error: TrunklineError, failed: boolean) => void;
 
 /**
- * A read-only map from each key of a stream to its latest value, created with `client.table`. After a gap or a
- * reconnect, the table fetches a new snapshot, and keeps its previous contents until that snapshot is complete.
+ * A read-only map from each key of a stream to its latest value, created with `client.table`. After a gap, a
+ * reconnect or a restart of the provider, the table keeps its previous contents until the new state is complete.
  */
 export class Table<Value = unknown> extends Events<TableEvents> implements ReadonlyMap<string, Value>, AsyncDisposable {
   #rows = new Map<string, Value>();
-  /** Receives the responses. It differs from `#rows` until the current subscription's snapshot is complete. */
+  /** Receives the responses. It differs from `#rows` while a new state is incomplete. */
   #target = this.#rows;
   #hasLoaded = false;
+  #hasSnapshot = false;
+  /** Whether the provider has yet to send its whole state. */
+  #isLoading = false;
   #awaitsResponse = false;
   /** The keys of `#target` whose latest value could not be decoded. */
   readonly #undecoded = new Set<string>();
   #hasGap = false;
+  /** Whether a gap has followed the snapshot, so that only another subscription can complete the new state. */
+  #isTorn = false;
   /** Why the current subscription is not live. Empty if it is. */
   #outage = '';
   /** Why the table ended. */
@@ -119,10 +126,11 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
   /** Human-readable reason why the table is not `live`. It is empty while the table is `live`, and may be while it is `loading`. */
   get reason(): string {
     if (this.#end !== undefined) return this.#end.message;
-    if (this.#outage !== '' || !this.#hasLoaded) return this.#outage;
+    if (this.#outage !== '') return this.#outage;
     if (this.#hasGap) return LOST;
+    if (!this.#hasLoaded) return '';
     if (this.#target !== this.#rows) return 'waiting for the current state';
-    return this.#undecoded.size === 0 ? '' : 'some values cannot be decoded';
+    return this.#undecoded.size === 0 ? '' : UNDECODED;
   }
 
   /** The failure that ended the table. Undefined if the stream completed or the application closed the table. */
@@ -199,11 +207,15 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     this.#target = new Map();
     this.#undecoded.clear();
     this.#hasGap = false;
+    this.#isTorn = false;
+    this.#hasSnapshot = false;
+    this.#isLoading = false;
     this.#awaitsResponse = false;
     context.timers.stop(this.#retry);
     subscription.on('accepted', ({ snapshot }) => {
-      subscription.once('snapshot', () => this.#loaded(snapshot));
+      subscription.once('snapshot', () => this.#snapshotEnded(snapshot));
     });
+    loadListeners.set(subscription, (isLoading) => this.#load(isLoading));
     subscription.on('waiting', ({ code, message }) => {
       this.#setOutage(message);
       if (!this.hasListener('status')) this.log.warn({ code }, message);
@@ -233,6 +245,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
   #apply(message: Message): void {
     const { key } = message;
     const target = this.#target;
+    const rows = this.#rows;
     const undecoded = this.#undecoded;
     if (this.#owner.isLatestOnly && !message.removed) this.#forgetEarlier();
     if (undecoded.size > 0) undecoded.delete(key);
@@ -251,8 +264,11 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     if (target.size + undecoded.size > maxKeys) {
       this.#finish(new TrunklineError('LIMIT_EXCEEDED', `the table has more than ${maxKeys} keys (maxKeys)`), true);
     }
-    if (this.#awaitsResponse) this.#loaded(true);
-    if (target !== this.#rows) return;
+    if (this.#awaitsResponse) {
+      this.#awaitsResponse = false;
+      this.#review();
+    }
+    if (target !== rows) return;
     this.#changed.add(key);
     this.#notify();
   }
@@ -261,18 +277,43 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     this.#target.clear();
     this.#undecoded.clear();
     this.#hasGap = false;
+    this.#isTorn = false;
     this.#owner.context.timers.stop(this.#retry);
   }
 
-  #loaded(hasSnapshot: boolean): void {
+  #snapshotEnded(hasSnapshot: boolean): void {
+    this.#hasSnapshot = true;
     // A service that retains nothing sends no snapshot. The previous value stays, as stale, until the next response.
     this.#awaitsResponse = this.#owner.isLatestOnly && !hasSnapshot;
-    if (this.#awaitsResponse) return;
-    for (const key of this.#rows.keys()) this.#changed.add(key);
-    for (const key of this.#target.keys()) this.#changed.add(key);
-    this.#rows = this.#target;
-    this.#hasLoaded = true;
+    this.#review();
+  }
+
+  #load(isLoading: boolean): void {
+    this.#isLoading = isLoading;
+    if (isLoading && this.#hasLoaded && this.#target === this.#rows) this.#target = new Map(this.#rows);
+    this.#review();
+  }
+
+  /** Shows the new state once it is complete. A table that has nothing to keep shows the keys as they arrive. */
+  #review(): void {
+    if (this.#hasSnapshot && !this.#awaitsResponse) {
+      const isWhole = !this.#isLoading && !this.#isTorn;
+      if (isWhole || (!this.#hasLoaded && this.#rows.size === 0)) this.#showTarget();
+      if (isWhole) this.#hasLoaded = true;
+    }
     this.#notify();
+  }
+
+  #showTarget(): void {
+    const rows = this.#rows;
+    const target = this.#target;
+    if (target === rows) return;
+    for (const key of rows.keys()) if (!target.has(key)) this.#changed.add(key);
+    for (const [key, value] of target) {
+      if (rows.has(key) && isSameValue(rows.get(key), value)) target.set(key, rows.get(key)!);
+      else this.#changed.add(key);
+    }
+    this.#rows = target;
   }
 
   #setOutage(reason: string): void {
@@ -282,6 +323,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
 
   #lost(error?: TrunklineError): void {
     this.#hasGap = true;
+    this.#isTorn = this.#hasSnapshot;
     this.#retryLater();
     this.#notify();
     if (error !== undefined) this.report(error);
@@ -292,9 +334,17 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     if (retryable) {
       this.#setOutage(message);
       this.#retryLater();
-    } else if (isSuccess(end) && (this.#hasGap || (this.#target !== this.#rows && !this.#awaitsResponse))) {
-      this.#finish(incompleteAnswer('history'), true);
-    } else this.#finish(new TrunklineError(code, message, { exit }), !isSuccess(end));
+    } else if (!isSuccess(end)) this.#finish(new TrunklineError(code, message, { exit }), true);
+    else if (this.#hasGap || !this.#hasSnapshot) this.#finish(incompleteAnswer('history'), true);
+    else {
+      // A stream that has completed has sent its whole state.
+      if (!this.#awaitsResponse) this.#showTarget();
+      const isWhole = this.#undecoded.size === 0;
+      this.#finish(
+        isWhole ? new TrunklineError(code, message, { exit }) : new TrunklineError('BODY_INVALID', UNDECODED),
+        !isWhole,
+      );
+    }
   }
 
   #retryLater(): void {

@@ -51,6 +51,8 @@ export class Filter {
    * Never throws.
    */
   readonly residual: Predicate | undefined = undefined;
+  /** @internal The only keys that can match, if the filter names them. A snapshot then needs no scan. */
+  readonly keys?: readonly string[] | undefined;
 
   /** @internal Use `FilterCompiler.acquire` to create a filter. */
   constructor(
@@ -60,7 +62,9 @@ export class Filter {
     rest: Evaluate | undefined,
     onError: (text: string) => void,
     usesOnlyKey = false,
+    keys?: readonly string[],
   ) {
+    this.keys = keys;
     this.usesOnlyKey = usesOnlyKey;
     this.text = text;
     this.usesBody = usesBody;
@@ -208,7 +212,31 @@ function compileTree(text: string, root: ASTNode, onError: (text: string) => voi
   const rest = conjuncts.filter((node) => node !== indexed).map((node) => compile(node, []));
   const evaluate = rest.length > 1 ? every(rest) : rest[0];
   const usesOnlyKey = !mentions(root, ['tag', 'attrs', 'body']);
-  return new Filter(text, mentions(root, ['body']), indexed && equalityOf(indexed), evaluate, onError, usesOnlyKey);
+  const index = indexed && equalityOf(indexed);
+  return new Filter(text, mentions(root, ['body']), index, evaluate, onError, usesOnlyKey, keysOf(conjuncts));
+}
+
+/** Returns the fewest keys to which one of the conditions limits a message, if any condition does. */
+function keysOf(conjuncts: readonly ASTNode[]): string[] | undefined {
+  let fewest: string[] | undefined;
+  for (const conjunct of conjuncts) {
+    const alternatives = chain(conjunct, '||').map(namedKeys);
+    if (alternatives.includes(undefined)) continue;
+    const keys = [...new Set(alternatives.flat() as string[])];
+    if (fewest === undefined || keys.length < fewest.length) fewest = keys;
+  }
+  return fewest;
+}
+
+/** Recognizes `key == "X"` and `key in ["X", "Y"]`. */
+function namedKeys(node: ASTNode): string[] | undefined {
+  const equality = equalityOf(node);
+  if (equality !== undefined) return equality.field === 'key' ? [equality.value] : undefined;
+  if (node.op !== 'in') return undefined;
+  const [name, list] = node.args;
+  if (name.op !== 'id' || name.args !== 'key' || list.op !== 'list') return undefined;
+  const keys = list.args.map((item) => (item.op === 'value' ? item.args : undefined));
+  return keys.every((key) => typeof key === 'string') ? keys : undefined;
 }
 
 /** Recognizes `key == "X"` and `tag == "X"`, with the operands in either order. */

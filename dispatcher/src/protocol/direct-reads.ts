@@ -1,3 +1,4 @@
+import { OFFSET, readU53 } from '@trunkline/proto';
 import type { Principal } from '../access/access.js';
 import { RecentMap } from '../access/recent-map.js';
 import type { Core } from '../core/core.js';
@@ -12,6 +13,8 @@ import { admitRead } from './user-limits.js';
 /** Bounds the compiled filters that are kept between calls: about 4,000 short ones. */
 const FILTER_CHARACTERS = 256 * 1024;
 const FILTER_OVERHEAD = 64;
+
+export const selectsOneKey = (filter: Filter | undefined): boolean => filter?.keys?.length === 1;
 
 /** A request for one response. */
 export interface Read {
@@ -54,12 +57,21 @@ export class DirectReads {
     const stream = this.registry.find(read.code, read.params);
     if (stream?.service !== read.service || stream.status === 'pending' || stream.answerLog !== undefined) return;
     if (!this.isAllowed(reader, read)) return;
-    const message = stream.history?.newestValue(this.filterOf(reader, read));
-    if (message === undefined || !admitRead(this.core, reader, read, stream)) return;
+    const { history, completeness } = stream;
+    const filter = this.filterOf(reader, read);
+    const message = history?.newestValue(filter);
+    if (message === undefined) return;
+    // The value of one key is current once the provider has sent it, even if other keys are still loading.
+    const isCurrent =
+      !completeness!.isLoading || (selectsOneKey(filter) && readU53(message, OFFSET.sequence) > history!.restartedAt);
+    const isStale = stream.status === 'stale' || !isCurrent;
+    // Wait for the first complete state, unless the provider is unavailable.
+    if (!isCurrent && !completeness!.wasComplete && stream.status === 'live') return;
+    if (!admitRead(this.core, reader, read, stream)) return;
     stream.ensureLinger().renew(Math.max(linger, read.service.definition.linger));
     stream.messagesOut++;
     this.count(read.service, message);
-    return { message, isStale: stream.status === 'stale' };
+    return { message, isStale };
   }
 
   /** Returns the last response of a cached answer. */

@@ -13,7 +13,7 @@ import type { Core } from '../core/core.js';
 import { CreditHold, type CreditTaker } from '../peers/outbox/credit-hold.js';
 import type { Peer } from '../peers/peer.js';
 import { isSuccess, type Upstream } from '../providers/upstream.js';
-import { initialStateLoaded } from '../streams/retained/outdated-keys.js';
+import { keysMarked, responsesLost } from '../streams/retained/completeness.js';
 import { ensureSource, reportSource } from '../streams/status/source-health.js';
 import { forwardLiveReport } from '../streams/status/stream-status.js';
 import { streamOf } from '../streams/status/upstream-events.js';
@@ -50,7 +50,7 @@ export class ProviderMessages {
     if (!isMarker) streamOf(upstream).source?.heard(session.lastReceived, upstream);
     upstream.answerReceived(session.lastReceived);
     if (isMarker) {
-      initialStateLoaded(streamOf(upstream));
+      keysMarked(streamOf(upstream), upstream);
       session.consume(end - start);
       return;
     }
@@ -128,6 +128,9 @@ export class ProviderMessages {
         else if (type === Type.GAP) this.gap(peer, batch, at);
         else this.status(peer, batch, at);
         return;
+      case Type.LOAD:
+        this.load(peer, batch, at);
+        return;
       case Type.SYNC:
         if (peer.provider === undefined) peer.session.countFault('unexpected');
         else peer.provider.cancelsRead = Math.min(peer.provider.cancels, readU53(batch, at + OFFSET.sequence));
@@ -153,7 +156,16 @@ export class ProviderMessages {
     const upstream = this.find(peer, batch, at);
     if (upstream === undefined) return;
     upstream.answerReceived(peer.session.lastReceived);
-    ensureSource(streamOf(upstream)).gap(peer.session.lastReceived);
+    const stream = streamOf(upstream);
+    responsesLost(stream, upstream, () => ensureSource(stream).gap(peer.session.lastReceived));
+  }
+
+  /** Handles LOAD, which follows the provider's answer to the request (PROTOCOL.md §31). */
+  private load(peer: Peer, batch: Uint8Array, at: number): void {
+    const upstream = this.find(peer, batch, at);
+    if (upstream === undefined) return;
+    upstream.answerReceived(peer.session.lastReceived);
+    streamOf(upstream).completeness?.report(upstream, readU53(batch, at + OFFSET.sequence));
   }
 
   /** Handles PROBE or PROBE_REPLY: marks the upstream subscription as alive and calls the service's probe listener. */

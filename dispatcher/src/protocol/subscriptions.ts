@@ -3,6 +3,7 @@ import type { Core } from '../core/core.js';
 import type { FormerPeers } from '../peers/former-peers.js';
 import type { Peer } from '../peers/peer.js';
 import { noteCall } from '../streams/answers/calls.js';
+import { callerLeaves, callOutlasted } from '../streams/answers/detaching.js';
 import { groupOf, type Lane, type LaneOptions } from '../streams/delivery/lane.js';
 import { StreamMember } from '../streams/delivery/member.js';
 import type { Registry } from '../streams/registry.js';
@@ -59,7 +60,19 @@ export class Subscriptions {
 
   cancel(peer: Peer, session: Session, batch: Uint8Array, at: number): void {
     const fields = session.decode(payload.cancel, batch, at);
-    if (fields !== undefined) peer.cancel(fields.request);
+    if (fields === undefined) return;
+    callerLeaves(peer, fields.request);
+    peer.cancel(fields.request);
+  }
+
+  /** Handles DETACH, with which a client reports that a call has outlasted a caller. */
+  detach(peer: Peer, batch: Uint8Array, at: number): void {
+    callOutlasted(peer, readU32(batch, at + OFFSET.line));
+  }
+
+  /** Called when a client has ended its session for good. */
+  closed(peer: Peer): void {
+    for (const request of peer.calls?.keys() ?? []) callerLeaves(peer, request);
   }
 
   /** Handles IDLE from a relay or cluster node, which reports whether it has subscribers for a request. */
@@ -104,11 +117,12 @@ export class Subscriptions {
     if (peer.principal.role.hasLimits) this.limitUser(peer, service, code, fields.key, options);
     const stream = this.stream(peer, service, code, fields.key);
     const other = stream.findLane(options)?.find(peer);
-    const variant = other === undefined ? '' : this.variantBeside(other, overflow, request, admission);
+    const variant = other === undefined ? '' : this.variantBeside(other, overflow, request);
     if (fields.removals) stream.askForRemovals();
     noteResumption(stream, start);
     countRequest(stream, service);
     const lane = this.lane(stream, variant === '' ? options : { ...options, variant });
+    if (options.filter !== undefined && (fields.call || peer.isDownstream)) stream.specialLanes!.tracksResult = true;
     const waits = stream.status === 'pending';
     const pending = waits ? copyStart(start) : undefined;
     let member = lane.find(peer);
@@ -136,7 +150,7 @@ export class Subscriptions {
    * the subscription `other`, or else an empty string.
    * @throws TrunklineError OVERFLOW_NOT_ALLOWED
    */
-  private variantBeside(other: StreamMember, overflow: Overflow, request: number, admission: Admission): string {
+  private variantBeside(other: StreamMember, overflow: Overflow, request: number): string {
     const { peer, lane } = other;
     if (lane.isGroup) {
       if (other.overflow === overflow) return '';
@@ -148,9 +162,9 @@ export class Subscriptions {
     const shared = variant === '' ? other : lane.stream.findLane({ ...lane.options, variant })?.find(peer);
     // A throttled subscription would slow down the new request.
     const isSlow = shared !== undefined && peer.slow?.get(shared) !== undefined;
-    // Filling in default params can make two different requests of a relay identical, but the relay still needs a
-    // separate subscription for each.
-    return isSlow || (admission === this.clients && peer.isDownstream) ? dedicatedVariant(request) : variant;
+    // Another dispatcher needs a separate subscription for each of its streams. Two of them can have the same request
+    // if default params have been filled in, or if one is detached.
+    return isSlow || peer.isDownstream ? dedicatedVariant(request) : variant;
   }
 
   private join(member: StreamMember): void {

@@ -19,6 +19,8 @@ export interface RelayPort {
   closed(upstream: Upstream, cancel: boolean): void;
   /** Tells the upstream dispatcher whether the stream is open without subscribers. */
   sendIdle(upstream: Upstream, isIdle: boolean): void;
+  /** Tells the upstream dispatcher that the stream's call has outlasted a caller. */
+  sendDetach(upstream: Upstream): void;
   /** Fetches the upstream dispatcher's snapshot again, because the stream's retained state is outdated. */
   resync(upstream: Upstream): void;
   /** Whether the stream needs the option `removals`, and the upstream dispatcher filters its request without it. */

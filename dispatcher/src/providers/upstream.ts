@@ -25,6 +25,8 @@ export interface Ending {
   readonly message: string;
   readonly retryable?: boolean;
   readonly exit?: number | undefined;
+  /** Whether the filter of an upstream dispatcher has withheld the last response. */
+  readonly hidden?: boolean | undefined;
 }
 
 export const isSuccess = ({ code, exit = 0 }: Pick<Ending, 'code' | 'exit'>): boolean =>
@@ -37,6 +39,8 @@ export interface UpstreamOwner {
   readonly line: number;
   /** The stream's params, with one character per byte. */
   readonly params: string;
+  readonly isTable: boolean;
+  readonly isDetached: boolean;
   readonly service: {
     readonly definition: ServiceDefinition;
     readonly probeListener: ProbeListener | undefined;
@@ -223,8 +227,10 @@ export class Upstream extends Timer {
       else relay.probe(this);
       return;
     }
-    this.provider.session?.sendWritten(
-      { type, code: stream.code, line: stream.line, generation },
+    const { session } = this.provider;
+    const sequence = stream.isTable && session?.peerFeatures.includes('load') ? 1 : 0;
+    session?.sendWritten(
+      { type, code: stream.code, line: stream.line, generation, sequence },
       payload.writeUpstream(stream.params),
     );
   }
@@ -405,7 +411,9 @@ export class Upstream extends Timer {
     else if (cancel && this.sent) {
       const { stream, generation } = this;
       this.provider.cancels++;
-      this.provider.session?.send({ type: Type.CANCEL, code: stream.code, line: stream.line, generation });
+      const { session } = this.provider;
+      const sequence = stream.isDetached && session?.peerFeatures.includes('detach') ? 1 : 0;
+      session?.send({ type: Type.CANCEL, code: stream.code, line: stream.line, generation, sequence });
     }
     this.leaveWindow();
   }

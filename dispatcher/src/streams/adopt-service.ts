@@ -1,3 +1,4 @@
+import { LoadPhase } from '@trunkline/proto';
 import type { History } from './retained/history.js';
 import { lacksRemovals, reportEvictedKeys } from './retained/outdated-keys.js';
 import { createHistory, isHistoryOf } from './retained/retention.js';
@@ -39,6 +40,7 @@ export function adoptService(stream: Stream, service: Service, rehandled: Readon
   for (const upstream of outdated) stream.leaveUpstream(upstream, true);
   if (outdated.length > 0) providerLost(stream, 'provider removed from the table', outdated[0]!.provider.label);
   if (lacksState) fetchState(stream);
+  stream.completeness?.review();
   if (!stream.served || service.sendHandler.joins) stream.assign();
   for (const upstream of stream.upstreams) upstream.retime();
   if (stream.hasLiveUpstream) watchSource(stream);
@@ -74,6 +76,7 @@ function adoptRetention(stream: Stream): boolean {
   }
   before?.report(retained, 0);
   stream.history = history;
+  if (history !== undefined && stream.completeness === undefined) beginCompleteness(stream);
   if (!isSameMode) for (const { keys } of stream.allLanes()) keys?.reset();
   // A subscriber's table would no longer learn of the keys that a restarted provider omits.
   if (!isSameMode && before?.keep.mode === 'lastPerKey' && stream.isAskedForRemovals) reportUnknownGap(stream);
@@ -82,6 +85,17 @@ function adoptRetention(stream: Stream): boolean {
   if (before === undefined) return true;
   if (isSameMode) return before.isIncomplete && !isTighter(history, before);
   return keep.mode === 'lastPerKey' && (before.keep.mode === 'last' || before.dropped > 0);
+}
+
+/** Waits for the state of a running stream that has begun to retain responses. */
+function beginCompleteness(stream: Stream): void {
+  const completeness = stream.ensureCompleteness();
+  for (const upstream of stream.upstreams) {
+    if (upstream.state !== 'live' && upstream.state !== 'stale') continue;
+    completeness.begin(upstream);
+    // The provider was not asked to report on its handler, which may have returned long ago.
+    completeness.report(upstream, LoadPhase.RETURNED);
+  }
 }
 
 /** Whether the limits of a buffer leave no more room than those of its predecessor. */
@@ -100,6 +114,7 @@ function fetchState(stream: Stream): void {
   }
   // A new run of the handler is as complete as the first run of a new stream.
   if (stream.served) return;
+  stream.completeness!.invalidate();
   reportEvictedKeys(stream);
   history.markComplete(stream.sequence);
 }

@@ -37,6 +37,12 @@ export type Overflow = 'dropOldest' | 'latest' | 'disconnect' | 'block';
 /** @internal */
 export const overflows: readonly Overflow[] = ['dropOldest', 'latest', 'disconnect', 'block'];
 
+/**
+ * Default of the service option `loadWait`, in ms.
+ * @internal
+ */
+export const LOAD_WAIT = 3000;
+
 /** Number of keys retained per stream when `"keep": "lastPerKey"` specifies no limit. */
 const LAST_PER_KEY = 10_000;
 
@@ -174,6 +180,11 @@ export const serviceOptions = {
   )
     .default('0s')
     .convert(unlessZero),
+  loadWait: durationOrZero(
+    'How long a table waits for the keys of a provider that is not known to [mark their end](providers.md#complete-state). Use `"0s"` for a provider that sends only changes.',
+  )
+    .default('3s')
+    .convert((ms) => (ms === LOAD_WAIT ? undefined : ms)),
 };
 
 /** Options that a live service cannot inherit from `defaults`. */

@@ -53,7 +53,7 @@ export interface SharedHistory {
   /** Returns the stream's epoch. The bytes are valid until the next call. */
   epochOf(stream: Pick<Stream, 'code' | 'params'>): Uint8Array;
   isEpochOf(stream: Pick<Stream, 'code' | 'params'>, epoch: Uint8Array): boolean;
-  closed(stream: Stream): void;
+  closed(stream: Pick<Stream, 'sequence'>): void;
   /** Records that a subscriber resumes at `sequence`, which may be ahead of this node. */
   reached(stream: Stream, sequence: number): void;
   /** Returns the highest sequence number at which a subscriber has resumed ahead of this node, or 0. */

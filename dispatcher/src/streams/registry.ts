@@ -13,6 +13,9 @@ import { Service, type ServiceOwner } from './services.js';
 import { Notices } from './status/notices.js';
 import { Stream } from './stream.js';
 
+/** Sequence numbers that are set aside for the further responses of a detached stream in a cluster. */
+const DETACHED_RESPONSES = 2 ** 16;
+
 /**
  * The effect of a reload on services and streams. Streams are updated in time slices, so the counts are final only
  * after that work has finished.
@@ -32,6 +35,7 @@ export class Registry implements ServiceOwner {
   onStreamClosed: (stream: Stream) => void = () => {};
   /** Receives the responses of recorded services. Assigned by `Recorder`. */
   record: ServiceOwner['record'] = () => {};
+  recordRemovals: ServiceOwner['recordRemovals'] = () => {};
   placement: Placement | undefined = undefined;
   readonly notices: Notices;
   /** The current forwarding table, which is replaced on reload. */
@@ -40,6 +44,7 @@ export class Registry implements ServiceOwner {
   /** Services by their forwarding table entry, for the lookup on every request. */
   private byDefinition = new Map<ServiceDefinition, Service>();
   private readonly streams = new Map<number, TextMap<Stream>>();
+  private readonly detached = new Set<Stream>();
 
   constructor(
     private readonly core: Core,
@@ -87,6 +92,12 @@ export class Registry implements ServiceOwner {
     return this.streams.get(code)?.get(params);
   }
 
+  /** Returns the streams of a request, including the detached ones. */
+  allWith(code: number, params: string): Stream[] {
+    const found = [this.find(code, params) ?? [], ...this.detached].flat();
+    return found.filter((stream) => stream.code === code && stream.params === params);
+  }
+
   /** Creates a stream. The caller must add the first member and call `assign`. */
   open(service: Service, code: number, params: string): Stream {
     const stream = new Stream(service, code, params);
@@ -101,10 +112,23 @@ export class Registry implements ServiceOwner {
     return stream;
   }
 
+  /** Lets a stream run on for its current subscribers, while `find` no longer returns it. */
+  detach(stream: Stream): void {
+    const byParams = this.streams.get(stream.code)!;
+    byParams.delete(stream.params);
+    stream.isDetached = true;
+    this.detached.add(stream);
+    byParams.set(keyOf(stream), stream);
+    // The next stream of the request must not reuse this stream's sequence numbers, because both have the same epoch.
+    this.placement?.history.closed({ sequence: stream.sequence + DETACHED_RESPONSES });
+  }
+
   streamClosed(stream: Stream): void {
     const byParams = this.streams.get(stream.code);
-    if (byParams?.get(stream.params) !== stream) return;
-    byParams.delete(stream.params);
+    const key = keyOf(stream);
+    if (byParams?.get(key) !== stream) return;
+    byParams.delete(key);
+    if (stream.isDetached) this.detached.delete(stream);
     if (byParams.size === 0) this.streams.delete(stream.code);
     stream.service.streams--;
     stream.service.totals.leave(stream, this.core.roughNow());
@@ -228,6 +252,8 @@ export class Registry implements ServiceOwner {
       else if (service.update(definition, handlers, this.provider)) rehandled.add(service);
     }
     this.indexServices(definitions);
+    // A range must not keep the answers of a code that has its own entry now, because that entry may be removed again.
+    for (const service of this.services.values()) service.answers?.keepCodes((code) => this.service(code) === service);
     const applied = { removed, ended: 0, moved: 0 };
     this.core.bulkTasks.each(this.allStreams(), (stream) => {
       const service = this.service(stream.code);
@@ -243,6 +269,9 @@ export class Registry implements ServiceOwner {
     return applied;
   }
 }
+
+/** Params have one character per byte, so no params equal the key of a detached stream. */
+const keyOf = ({ isDetached, line, params }: Stream): string => (isDetached ? `\u0100${line}` : params);
 
 function nameOf(definition: ServiceDefinition): string {
   return definition.from === definition.to ? `${definition.from}` : `${definition.from}-${definition.to}`;

@@ -18,17 +18,22 @@ import type { ServiceDefinition } from '../table/service.js';
 import { AnswerCache } from './answers/answer-cache.js';
 import { Leftovers } from './linger.js';
 import type { Placement } from './placement.js';
+import type { Marking } from './retained/load.js';
 import { ServiceTotals } from './service-totals.js';
 import type { SourceHealth } from './status/source-health.js';
 import { upstreamEvents } from './status/upstream-events.js';
 import type { Stream } from './stream.js';
 
+/** Maximum number of codes of a range whose markings are remembered. */
+const MAX_MARKINGS = 10_000;
 const NO_PROVIDERS: readonly Provider[] = [];
 
 /** The registry as seen by a service. Receives events about the service's streams. */
 export interface ServiceOwner {
   /** Assigns streams to cluster nodes. Undefined in a standalone dispatcher. */
   readonly placement: Placement | undefined;
+  /** Makes equal requests open another stream. */
+  detach(stream: Stream): void;
   /** Called after a stream has closed. */
   streamClosed(stream: Stream): void;
   /**
@@ -38,6 +43,8 @@ export interface ServiceOwner {
   streamWaits(stream: Stream): void;
   /** Receives consecutive responses from a service that is recorded into a queue or exchange. */
   record(stream: Stream, buffer: Uint8Array, start: number, end: number): void;
+  /** Records tombstones for the keys that a node has deleted without them, because it does not own the stream. */
+  recordRemovals(stream: Stream, keys: readonly string[]): void;
 }
 
 /** Follows who subscribes to the streams of a service with a source. */
@@ -57,6 +64,8 @@ export class Service {
    * The health of each stream's data source. It is stored here so that streams without this state use no memory for it.
    */
   readonly sources = new Map<Stream, SourceHealth>();
+  /** The service codes whose providers are known to mark the end of their keys. */
+  readonly markings = new Map<number, Marking>();
   readonly totals = new ServiceTotals();
   readonly upstreamEvents = upstreamEvents;
   readonly leftovers = new Leftovers();
@@ -123,6 +132,19 @@ export class Service {
   private findProviders(provider: (address: string) => Provider): void {
     const { providers } = this.definition;
     this.staticProviders = providers === 'dynamic' ? [] : providers.map(provider);
+  }
+
+  noteMarking(code: number, marking: Marking): void {
+    if (this.markings.size < MAX_MARKINGS || this.markings.has(code)) this.markings.set(code, marking);
+  }
+
+  /** Called when a provider that was known to mark the end of its keys has not done so. */
+  forgetMarking(code: number): void {
+    this.markings.delete(code);
+    this.core.log.warn(
+      { service: code },
+      'the provider has not marked the end of its keys: call loaded() in every handler',
+    );
   }
 
   /** Counts keys that a stream evicted from its retained responses. Logs a warning only once per service. */

@@ -3,13 +3,14 @@ import type { Core } from '../core/core.js';
 import type { Provider } from '../providers/provider.js';
 import { type Ending, type Missing, Upstream, type UpstreamOwner } from '../providers/upstream.js';
 import { AnswerLog } from './answers/answer-log.js';
-import { endAll } from './delivery/announcements.js';
+import { endAll, loadMessage } from './delivery/announcements.js';
 import { BROADCAST, Lane, type LaneOptions, laneKey, type SpecialLane } from './delivery/lane.js';
 import type { StreamMember } from './delivery/member.js';
-import { sendSnapshot } from './delivery/snapshot.js';
+import { sendSnapshot, startsLoading } from './delivery/snapshot.js';
 import { SpecialLanes } from './delivery/special-lanes.js';
 import { holdTime, Linger, lingerTime } from './linger.js';
 import type { StreamClusterState } from './placement.js';
+import { Completeness } from './retained/completeness.js';
 import type { History, Replaced } from './retained/history.js';
 import { OutdatedKeys } from './retained/outdated-keys.js';
 import type { ResponseSource } from './retained/response-source.js';
@@ -27,6 +28,7 @@ class StreamExtras {
   /** True while the stream is recorded, which keeps it open without subscribers. */
   pinned = false;
   isAskedForRemovals = false;
+  isDetached = false;
   special: SpecialLanes | undefined = undefined;
   linger: Linger | undefined = undefined;
   outdatedKeys: OutdatedKeys | undefined = undefined;
@@ -58,6 +60,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
   messagesOut = 0;
   members = 0;
   history: History | undefined = undefined;
+  /** Undefined if the stream has never retained responses. */
+  completeness: Completeness | undefined = undefined;
   /** Head of the linked list of upstream subscriptions. Most streams have exactly one. */
   private upstream: Upstream | undefined = undefined;
   private readonly serial: number;
@@ -78,6 +82,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.serial = core.nextStreamSerial();
     this.since = core.roughNow();
     this.history = createHistory(definition.keep, definition.limits.maxKept, 0);
+    if (this.history !== undefined) this.ensureCompleteness();
     if (service.answers !== undefined) this.beginAnswer();
   }
 
@@ -134,6 +139,15 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.linger?.stop();
   }
 
+  /** Whether the stream serves only the subscribers that it has. Equal requests then open another stream. */
+  get isDetached(): boolean {
+    return this.extras?.isDetached === true;
+  }
+
+  set isDetached(isDetached: boolean) {
+    this.ensureExtras().isDetached = isDetached;
+  }
+
   private ensureExtras(): StreamExtras {
     this.extras ??= new StreamExtras();
     return this.extras;
@@ -178,6 +192,10 @@ export class Stream implements TimerOwner, UpstreamOwner {
     const extras = this.ensureExtras();
     extras.special ??= new SpecialLanes(this);
     return extras.special.get(options);
+  }
+
+  get specialLanes(): SpecialLanes | undefined {
+    return this.extras?.special;
   }
 
   get laneCount(): number {
@@ -273,6 +291,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.statusAt = -1;
     sendSnapshot(member, request, start, isDuplicate);
     this.extras?.cluster?.accepted(member, start);
+    if (this.completeness?.isLoading === false && startsLoading(member))
+      member.sendControl(loadMessage(member.lane, false));
   }
 
   /** Accepts the requests that were waiting for the stream's first status. */
@@ -353,6 +373,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     upstream.sibling = undefined;
     upstream.close(cancel);
     this.source?.report(upstream, undefined);
+    this.completeness?.left(upstream);
   }
 
   /** Whether another cluster node owns the stream and assigns its sequence numbers. */
@@ -393,6 +414,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     if (this.status === 'pending') return;
     this.plain?.deliver(buffer, start, end, count);
     extras?.special?.deliver(buffer, start, end, count, replaced);
+    if (this.completeness?.isLoading === true) this.completeness.received();
   }
 
   /** Whether the stream retains the last response per key. */
@@ -447,6 +469,16 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return extras.continuity;
   }
 
+  ensureCompleteness(): Completeness {
+    this.completeness ??= new Completeness(this);
+    return this.completeness;
+  }
+
+  /** Whether the keys that a provider has not sent again are about to be deleted. */
+  get isDeletingKeys(): boolean {
+    return this.extras?.outdatedKeys?.isWaiting === true;
+  }
+
   ensureOutdatedKeys(): OutdatedKeys {
     const extras = this.ensureExtras();
     extras.outdatedKeys ??= new OutdatedKeys(this);
@@ -468,6 +500,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.core.lines.release(this.line);
     this.extras?.linger?.stop();
     this.extras?.outdatedKeys?.stop();
+    this.completeness?.close();
     this.history?.report(this.core.memory.retained, 0);
     this.extras?.special?.close();
     for (const upstream of this.upstreams) this.leaveUpstream(upstream, true);

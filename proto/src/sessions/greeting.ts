@@ -30,6 +30,8 @@ export const FEATURES = [
   'tables',
   'runners',
   'calls',
+  'load',
+  'detach',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 

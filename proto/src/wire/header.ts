@@ -74,6 +74,18 @@ export const Type = {
   TIMESTAMP: 57,
   RENEW: 58,
   EXPIRY: 59,
+  LOAD: 60,
+  DETACH: 61,
+} as const;
+/**
+ * What a LOAD message reports in its `sequence` field (PROTOCOL.md §31).
+ * @internal
+ */
+export const LoadPhase = {
+  COMPLETE: 0,
+  LOADING: 1,
+  /** The provider's handler has returned without sending a key. */
+  RETURNED: 2,
 } as const;
 /** @internal */
 export const FIRST_APPLICATION_TYPE = 128;

@@ -1,5 +1,7 @@
 import {
   aborted,
+  type Clock,
+  hiddenResult,
   incompleteAnswer,
   integer,
   onAbort,
@@ -16,6 +18,8 @@ import type { SubscriptionTable } from './subscription-table.js';
 
 const DEFAULT_TIMEOUT = 30_000;
 const MAX_TIMEOUT = 2 ** 31 - 1;
+/** A caller that aborts sooner than this, in milliseconds, has merely lost interest. */
+const MIN_WAIT = 1000;
 
 /** One caller of `client.request`. */
 class Waiter implements TimerOwner {
@@ -31,7 +35,15 @@ class Waiter implements TimerOwner {
 
   onTimer(): void {
     const text = `no final response within ${this.timeout} ms: ${this.call.obstacle}`;
+    this.call.outlasted();
     this.call.cancel(this, new TrunklineError('TIMEOUT', text, { retryable: true }));
+  }
+
+  abort(error: TrunklineError): void {
+    // A signal can be the caller's own timeout, as with `AbortSignal.timeout`.
+    const waited = this.timeout - (this.timer.deadline - this.call.now);
+    if (waited >= MIN_WAIT || (error.cause as Error | undefined)?.name === 'TimeoutError') this.call.outlasted();
+    this.call.cancel(this, error);
   }
 }
 
@@ -68,8 +80,22 @@ class Call implements SubscriptionInput {
       const waiter = new Waiter(this, timeout, resolve, reject);
       this.waiters.add(waiter);
       this.calls.table.timers.start(waiter.timer, timeout);
-      if (signal !== undefined) waiter.unlisten = onAbort(signal, () => this.cancel(waiter, aborted(signal)));
+      if (signal !== undefined) waiter.unlisten = onAbort(signal, () => waiter.abort(aborted(signal)));
     });
+  }
+
+  get now(): number {
+    return this.calls.clock.now();
+  }
+
+  /** The call may hang, so later callers get a new one, here and at the dispatcher. */
+  outlasted(): void {
+    this.calls.table.detach(this.entry);
+    this.detached();
+  }
+
+  detached(): void {
+    this.calls.stopSharing(this);
   }
 
   /** Rejects one caller, and cancels the request if it was the last. */
@@ -82,7 +108,9 @@ class Call implements SubscriptionInput {
     this.waiters.delete(waiter);
     this.calls.table.timers.stop(waiter.timer);
     waiter.unlisten?.();
-    if (this.waiters.size === 0) this.calls.finished(this);
+    if (this.waiters.size > 0) return waiter;
+    this.calls.size--;
+    this.calls.stopSharing(this);
     return waiter;
   }
 
@@ -138,6 +166,8 @@ class Call implements SubscriptionInput {
 
   kept(): void {}
 
+  load(): void {}
+
   waiting(): boolean {
     return false;
   }
@@ -146,13 +176,14 @@ class Call implements SubscriptionInput {
     this.fail(error);
   }
 
-  ended(error: TrunklineError): void {
+  ended(error: TrunklineError, isHidden: boolean): void {
     const { doubt, last } = this;
     if (this.waiters.size === 0) return;
     if (!isSuccess(error)) this.fail(error);
     // The stream had sent its last response before this request joined, so the request starts a new stream.
     else if (doubt === JOINED_LATE) this.send();
     else if (doubt !== undefined) this.fail(incompleteAnswer(doubt.reason));
+    else if (last !== undefined && isHidden) this.fail(hiddenResult());
     // A provider that streams a command's output cannot know in advance which line is the last.
     else if (last !== undefined) this.answer(last);
     else this.fail(error);
@@ -166,20 +197,20 @@ class Call implements SubscriptionInput {
 
 /**
  * Implements `client.request` as a subscription that ends with its first final response (PROTOCOL.md §28.1). Concurrent
- * identical requests share one subscription.
+ * identical requests share one subscription, until it has outlasted one of them.
  */
 export class Calls {
+  /** The calls that a further caller may join. */
   private readonly calls = new Map<string, Call>();
+  /** Number of calls in progress. */
+  size = 0;
 
   constructor(
     readonly table: SubscriptionTable,
+    readonly clock: Clock,
     /** Returns the reason why requests for a service code are pending, if known. */
     readonly missing: (code: number) => string | undefined,
   ) {}
-
-  get size(): number {
-    return this.calls.size;
-  }
 
   /** @throws TrunklineError OPTION_INVALID, PARAMS_INVALID or ABORTED. */
   request(code: number, options: RequestOptions): Promise<Message> {
@@ -193,12 +224,14 @@ export class Calls {
     if (call === undefined) {
       call = new Call(this, key, fields);
       this.calls.set(key, call);
+      this.size++;
       call.send();
     }
     return call.wait(timeout, signal);
   }
 
-  finished(call: Call): void {
-    this.calls.delete(call.key);
+  /** Lets no further caller join a call. */
+  stopSharing(call: Call): void {
+    if (this.calls.get(call.key) === call) this.calls.delete(call.key);
   }
 }

@@ -3,6 +3,7 @@ import {
   HEADER_BYTES,
   IdMap,
   knownCode,
+  LoadPhase,
   type Log,
   OFFSET,
   payload,
@@ -114,6 +115,11 @@ export class SubscriptionTable implements EntryOwner {
     } else session.sendWritten({ type: Type.REQUEST, code }, written);
   }
 
+  /** Reports that a call has outlasted a caller, so that the dispatcher lets no later caller join it. */
+  detach({ code, request }: SubscriptionEntry): void {
+    if (this.session?.peerFeatures.includes('detach')) this.session.send({ type: Type.DETACH, code, line: request });
+  }
+
   private refuseLocally(entry: SubscriptionEntry, error: TrunklineError): void {
     this.remove(entry, false);
     // Refuse in a microtask, so that the caller of `subscribe` can add listeners first.
@@ -217,13 +223,21 @@ export class SubscriptionTable implements EntryOwner {
         });
         return true;
       }
+      case Type.LOAD: {
+        const isLoading = readU53(batch, at + OFFSET.sequence) === LoadPhase.LOADING;
+        this.each(batch, at, (entry) => entry.input.load(isLoading));
+        return true;
+      }
+      case Type.DETACH:
+        this.entries.get(readU32(batch, at + OFFSET.line))?.input.detached?.();
+        return true;
       case Type.NOTICE:
         return this.notice(session, batch, at);
       case Type.END: {
         // Every FINAL response is followed by an END, for a line that the response has already closed.
         if (!this.lines.has(readU32(batch, at + OFFSET.line))) return true;
         const end = session.decode(payload.end, batch, at);
-        if (end !== undefined) this.each(batch, at, (entry) => this.end(entry, endError(end)));
+        if (end !== undefined) this.each(batch, at, (entry) => this.end(entry, endError(end), end.hidden));
         return true;
       }
       default:
@@ -275,12 +289,12 @@ export class SubscriptionTable implements EntryOwner {
     for (const entry of [...line.entries]) if (!entry.over) call(entry);
   }
 
-  private end(entry: SubscriptionEntry, error: TrunklineError): void {
+  private end(entry: SubscriptionEntry, error: TrunklineError, isHidden = false): void {
     entry.reportGap();
     if (!entry.over && isSuccess(error)) entry.reportPartialAnswer();
     if (entry.over) return;
     this.remove(entry, false);
-    entry.input.ended((isSuccess(error) && entry.incompleteness) || error);
+    entry.input.ended((isSuccess(error) && entry.incompleteness) || error, isHidden);
   }
 
   private accepted(session: Session, batch: Uint8Array, at: number): void {
@@ -312,6 +326,7 @@ export class SubscriptionTable implements EntryOwner {
     if (entry.begin(answer) || (entry.gapDue && !this.exact)) Promise.resolve().then(() => entry.reportGap());
     const generation = readU32(batch, at + OFFSET.generation);
     const { snapshot, resumed, status } = answer;
+    if (answer.loading) entry.input.load(true);
     entry.input.accepted(
       { sequence, epoch, generation, snapshot, resumed },
       status === 'stale' ? 'stale' : 'live',

@@ -127,11 +127,16 @@ export interface SubscriptionInput {
   kept(count: number, sequence: number): void;
   status(state: 'live' | 'stale', reason: string, generation: number): void;
   gap(gap: GapEvent): void;
+  /** Called when the stream's retained state becomes incomplete or complete (PROTOCOL.md §31). */
+  load(isLoading: boolean): void;
+  /** Called when later callers must not join the request (PROTOCOL.md §32). */
+  detached?(): void;
   /** Emits the `waiting` event. Returns false if the event has no listener. */
   waiting(waiting: WaitingEvent): boolean;
   disconnected(reason: string): void;
   refused(error: TrunklineError): void;
-  ended(error: TrunklineError): void;
+  /** @param isHidden Whether a filter has withheld the stream's last response. */
+  ended(error: TrunklineError, isHidden: boolean): void;
   /**
    * Ends the subscription locally and drops buffered messages. If `failed` is true, `for await` loops throw the error.
    */
@@ -167,6 +172,9 @@ const transitions: Record<SubscriptionState, readonly SubscriptionState[]> = {
 
 export const isSuccess = ({ code, exit = 0 }: Pick<EndEvent, 'code' | 'exit'>): boolean =>
   code === 'COMPLETED' || (code === 'EXITED' && exit === 0);
+
+/** The tables' listeners for the completeness of a stream's state, which are called in order with the events. */
+export const loadListeners = new WeakMap<Subscription, (isLoading: boolean) => void>();
 
 /** Returns the internal interface of a subscription. Only the client uses this function. */
 export let inputOf: (subscription: Subscription) => SubscriptionInput;
@@ -370,6 +378,11 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     gap(gap: GapEvent): void {
       const { subscription } = this;
       this.event(() => subscription.emit('gap', gap));
+    }
+
+    load(isLoading: boolean): void {
+      const listener = loadListeners.get(this.subscription);
+      if (listener !== undefined) this.event(() => listener(isLoading));
     }
 
     waiting(waiting: WaitingEvent): boolean {

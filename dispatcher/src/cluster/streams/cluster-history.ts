@@ -61,7 +61,7 @@ export class ClusterHistory implements SharedHistory {
   }
 
   /** Remembers the sequence number of a closed stream, so that reopening the stream never reuses a number. */
-  closed({ sequence }: Stream): void {
+  closed({ sequence }: Pick<Stream, 'sequence'>): void {
     if (sequence > this.highest) this.highest = sequence;
   }
 

@@ -118,6 +118,7 @@ export class ClusteredStream implements StreamClusterState {
 
   /** Continues the stream after `sequence` with a new upstream subscription. */
   restartAt(sequence: number): void {
+    this.stream.completeness?.invalidate();
     this.interrupt(sequence);
     if (this.stream.history !== undefined) this.stream.history.dropped = sequence;
   }

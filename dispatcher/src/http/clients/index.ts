@@ -5,6 +5,7 @@ import type { AdminContext } from '../../admin/context.js';
 import type { Destination, MemoryAccount } from '../../memory/budget.js';
 import type { Peer } from '../../peers/peer.js';
 import { ClientAdmission, unknownService } from '../../protocol/admission.js';
+import { StreamMember } from '../../streams/delivery/member.js';
 import type { Service } from '../../streams/services.js';
 import { HttpAuthentication } from '../authentication.js';
 import { PREFLIGHT_VARY, VARY } from '../cors.js';
@@ -20,10 +21,11 @@ import { FlushQueue } from './flush-queue.js';
 import { LocalSession, labelOf } from './local-session.js';
 import { invalidOption, type Options } from './options.js';
 import { BODY_TYPES, type BodyType, metaOf, Publication } from './publish.js';
+import { RequestAnswer } from './request-answer.js';
 import type { Route } from './routes.js';
-import { SingleAnswer } from './single-answer.js';
 import { beginStream, disconnection, StreamResponse, type StreamServices } from './stream-response.js';
 import { resolveTarget } from './targets.js';
+import { ValueAnswer } from './value-answer.js';
 
 /** Maximum size of the body of a publish, in bytes. */
 const MAX_PUBLISH_BODY = 16 * 1024 * 1024;
@@ -237,7 +239,14 @@ export class HttpClients implements StreamServices {
       return;
     }
     session.linger = this.linger;
-    new StreamResponse(this, session, response, { code, key: `${code} ${paramsKey(params)}`, format, after });
+    const isFromStart = after === undefined && from === KEPT && options.text('group') === '';
+    new StreamResponse(this, session, response, {
+      code,
+      key: `${code} ${paramsKey(params)}`,
+      format,
+      after,
+      isFromStart,
+    });
     session.send(message);
   }
 
@@ -283,19 +292,22 @@ export class HttpClients implements StreamServices {
   private async subscribe(call: Call, single: SingleCall, body?: Buffer): Promise<void> {
     const { options } = call;
     const { isValue } = single;
-    const { session, code, service } = await this.open(call);
+    const { session, peer, code, service } = await this.open(call);
     const params = isValue
       ? options.params(service?.paramsSchema?.rule)
       : paramsOf(call, body ?? (await this.readParams(call, service)), service);
     const from = isValue ? payload.StartFrom.KEPT : payload.StartFrom.LIVE;
     const start = { from, sequence: 0, epoch: NO_EPOCH };
-    const message = requestMessage(session, code, { params, filter: options.text('filter').trim(), start, call: true });
+    const filter = options.text('filter').trim();
+    const message = requestMessage(session, code, { params, filter, start, call: true });
     // A lingering stream that retains nothing would make the next caller wait for a change.
     if (isValue && service?.definition.keep.mode !== 'none') {
       session.linger = lingerAfterValue(this.dispatcher.configuration, code);
     }
-    const verb = isValue ? 'value' : 'request';
-    const { result } = new SingleAnswer(session, { verb, code, message, timeoutMs: single.timeout });
+    const request = { code, message, timeoutMs: single.timeout };
+    const { result } = isValue
+      ? new ValueAnswer(session, { ...request, hasOwnFilter: filter !== '', filter: () => filterOf(peer) })
+      : new RequestAnswer(session, request);
     this.answers.send(single, await result.finally(() => session.close(CALL_OVER)));
   }
 
@@ -359,6 +371,12 @@ function paramsOf({ request, options }: Call, body: Buffer, service: Service | u
   if (body.length === 0) return options.params(service?.paramsSchema?.rule);
   if (options.hasParams) throw new TrunklineError('PARAMS_INVALID', 'params are in both the body and the URL');
   return bodyTypeOf(request) === 'application/json' ? encodeParams(jsonOf('the body', body)) : body;
+}
+
+/** Returns the filter of a session's only subscription. */
+function filterOf({ requests }: Peer) {
+  const member = requests.get(1);
+  return member instanceof StreamMember ? member.lane.options.filter : undefined;
 }
 
 function requestMessage(session: LocalSession, code: number, fields: Partial<payload.Request>): Uint8Array {

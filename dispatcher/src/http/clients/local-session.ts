@@ -20,7 +20,7 @@ const WINDOW = 256 * 1024;
 const CREDIT_STEP = 32 * 1024;
 /** The heartbeat interval to announce, in ms. The link reports its own liveness, so no heartbeat is ever sent. */
 const HEARTBEAT = 3_600_000;
-const FEATURES = ['notice', 'verbs', 'position', 'source', 'ids', 'again', 'answers', 'tables', 'calls'];
+const FEATURES = ['notice', 'verbs', 'position', 'source', 'ids', 'again', 'answers', 'tables', 'calls', 'load'];
 const NONCE_BYTES = 9;
 
 /** Receives the messages of a session. The methods are called while the dispatcher flushes, and must not reenter it. */

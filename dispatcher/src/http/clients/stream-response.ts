@@ -1,5 +1,15 @@
 import type { ServerResponse } from 'node:http';
-import { Flag, incompleteAnswer, OFFSET, payload, readU32, readU53, TrunklineError, Type } from '@trunkline/proto';
+import {
+  Flag,
+  incompleteAnswer,
+  LoadPhase,
+  OFFSET,
+  payload,
+  readU32,
+  readU53,
+  TrunklineError,
+  Type,
+} from '@trunkline/proto';
 import type { HttpResponder } from '../responses.js';
 import { endingOf, errorFields, isSuccess, refusalOf } from './errors.js';
 import type { EventCache, EventFormat } from './event-formats.js';
@@ -9,6 +19,7 @@ import type { LocalSession, SessionListener } from './local-session.js';
 
 /** Time for which the status line is held back, so that a refusal can still be an error status, in ms. */
 const ANSWER_MS = 1000;
+const LOADING = 'waiting for the current state';
 const SNAPSHOT_FLAGS = Flag.SNAPSHOT | Flag.SNAPSHOT_END;
 
 /** The objects that all streams of a listener share. */
@@ -25,6 +36,13 @@ export interface StreamRequest {
   readonly key: string;
   readonly format: EventFormat;
   readonly after: EventId | undefined;
+  /** Whether the client wants every response: it does not resume, start with live responses or join a group. */
+  readonly isFromStart: boolean;
+}
+
+interface Status {
+  readonly state: string;
+  readonly reason: string;
 }
 
 /** Turns the messages of one subscription into the events of an HTTP response, and tracks where the client resumes. */
@@ -56,6 +74,14 @@ export class StreamResponse implements SessionListener {
   private loss: string | undefined = undefined;
   /** Number of snapshot responses so far. Undefined outside the snapshot. */
   private snapshotCount: number | undefined = undefined;
+  /** The status that the dispatcher has reported last. */
+  private status: Status = { state: 'pending', reason: '' };
+  private isTable = false;
+  private isLoading = false;
+  /** Whether the client has had a complete state, in this response or in the one that it resumes. */
+  private hasLoaded: boolean;
+  /** Whether the client has asked for a stream from its start, and joined midway one that retains nothing. */
+  private hasMissedStart = false;
 
   constructor(
     private readonly services: StreamServices,
@@ -64,6 +90,7 @@ export class StreamResponse implements SessionListener {
     private readonly request: StreamRequest,
   ) {
     session.listen(this);
+    this.hasLoaded = request.after !== undefined;
     this.nonce = toBase64(session.nonce);
     this.waitingFor = `the provider of service ${request.code} has not responded`;
     this.timer = setTimeout(() => this.reportWaiting(), ANSWER_MS).unref();
@@ -117,8 +144,9 @@ export class StreamResponse implements SessionListener {
     else if (type === Type.POSITION) this.moved(readU53(batch, at + OFFSET.sequence));
     else if (type === Type.STATUS) {
       const { state, reason } = payload.readPayload(payload.status, batch, at);
-      this.event('status', { state, reason });
-    } else if (type === Type.NOTICE) {
+      this.reportStatus({ state, reason });
+    } else if (type === Type.LOAD) this.load(readU53(batch, at + OFFSET.sequence) === LoadPhase.LOADING);
+    else if (type === Type.NOTICE) {
       this.waitingFor = payload.readPayload(payload.notice, batch, at).message;
       if (this.socket !== undefined) this.reportWaiting();
     }
@@ -138,13 +166,30 @@ export class StreamResponse implements SessionListener {
     this.isResuming = after?.epoch === this.epoch;
     if (after !== undefined && this.isResuming) this.position = after.sequence;
     if (this.position > this.joined) this.floor = this.position;
-    this.event('status', { state: status, reason });
+    this.isTable = accepted.table === true;
+    this.isLoading = this.isTable && accepted.loading === true;
+    this.hasMissedStart = this.isPartial && !snapshot && this.request.isFromStart;
+    this.reportStatus({ state: status, reason });
     // The dispatcher reports the losses within an epoch. It cannot know what the client missed in an earlier epoch.
     if (after !== undefined && !this.isResuming && after.sequence + this.joined > 0) this.unknownGap();
     this.snapshotCount = 0;
     if (snapshot) return;
     this.advance(this.joined);
     this.endSnapshot(0);
+  }
+
+  /** A table is not `live` while its state is incomplete. */
+  private reportStatus(status: Status): void {
+    this.status = status;
+    if (!this.isLoading) this.hasLoaded = true;
+    const isIncomplete = this.isLoading && status.state === 'live';
+    this.event('status', isIncomplete ? { state: this.hasLoaded ? 'stale' : 'pending', reason: LOADING } : status);
+  }
+
+  private load(isLoading: boolean): void {
+    if (!this.isTable || isLoading === this.isLoading) return;
+    this.isLoading = isLoading;
+    if (this.status.state === 'live') this.reportStatus({ state: 'live', reason: '' });
   }
 
   private unknownGap(): void {
@@ -244,7 +289,9 @@ export class StreamResponse implements SessionListener {
   /** Ends the response after the stream has ended. After a retryable end, an `EventSource` reconnects. */
   private finish(ending: TrunklineError): void {
     const completesAnswer = this.isAnswer && isSuccess(ending);
-    if (completesAnswer && this.isPartial && this.loss === undefined) this.unknownGap();
+    // A download that has joined an earlier one must not look whole.
+    const lacksStart = completesAnswer ? this.isPartial : this.hasMissedStart && isSuccess(ending);
+    if (lacksStart && this.loss === undefined) this.unknownGap();
     const loss = completesAnswer ? this.loss : undefined;
     // An answer cannot be completed by resuming it, so the client has to start a new request itself.
     this.event(

@@ -82,9 +82,10 @@ export class OutboxEntry {
     entry.older = this;
   }
 
-  /** Whether the entry is an ACCEPTED message. */
-  get isAnswer(): boolean {
-    return this.count === 0 && this.buffer[this.start + OFFSET.type] === Type.ACCEPTED;
+  /** Whether the entry is an ACCEPTED or a LOAD message, which both speak for the responses before them. */
+  get isBarrier(): boolean {
+    const type = this.buffer[this.start + OFFSET.type];
+    return this.count === 0 && (type === Type.ACCEPTED || type === Type.LOAD);
   }
 }
 

@@ -356,9 +356,9 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     if (!this.waiting) this.waitingSince = this.core.roughNow();
     this.append(entry, this.snapshots.has(entry.member));
     this.account(entry, entry.bytes);
-    // Responses queued before an ACCEPTED message must no longer be replaced by newer ones, because the delivery count
-    // in that message already includes them.
-    if (entry.isAnswer) this.latest.delete(entry.member);
+    // Earlier responses must no longer be replaced by newer ones, because the delivery count of ACCEPTED or the complete
+    // state of LOAD already includes them.
+    if (entry.isBarrier) this.latest.delete(entry.member);
   }
 
   private account({ member, count, hold, isReserved }: OutboxEntry, bytes: number): void {

@@ -48,6 +48,12 @@ export class RelayRequest {
   resync: 'requested' | Resync | undefined = undefined;
   /** Whether the request was made with the option `removals`. Repeating the request does not change its options. */
   hasRemovals = false;
+  /** Whether the upstream dispatcher's LOAD messages speak for the state that this stream retains. */
+  takesLoad = false;
+  /** Whether the upstream dispatcher has yet to report its state as complete. */
+  isLoading = false;
+  /** Whether the snapshot is all that an upstream dispatcher without LOAD messages can supply of the state. */
+  isLoadedBySnapshot = false;
   /** Code of the last NOTICE about this request from the upstream dispatcher. */
   notice: Missing = '';
   /** True after a failover from another provider, when an unknown number of responses may have been missed. */

@@ -16,12 +16,14 @@ import type { Peer } from '../../peers/peer.js';
 import type { RelayPort } from '../../providers/provider.js';
 import type { Ending, Missing, Upstream } from '../../providers/upstream.js';
 import { hasCall } from '../../streams/answers/calls.js';
-import { initialStateLoaded } from '../../streams/retained/outdated-keys.js';
+import { detachedUpstream } from '../../streams/answers/detaching.js';
+import { keysMarked, responsesLost } from '../../streams/retained/completeness.js';
 import { noteSource, reportSource } from '../../streams/status/source-health.js';
 import { BOUNDARY, forwardLiveReport, markBoundary, updateStatus } from '../../streams/status/stream-status.js';
 import { streamOf } from '../../streams/status/upstream-events.js';
 import type { ProviderMessages } from '../provider-messages.js';
 import { joinUpstream, rejoinUpstream } from './joining.js';
+import { beginLoad, followLoad, snapshotLoaded } from './loading.js';
 import { RelayRequest } from './relay-request.js';
 import { Resync, Resyncs } from './resync.js';
 
@@ -151,6 +153,12 @@ export class Relay implements RelayPort {
     session.send({ type: Type.IDLE, code: stream.code, line: generation, sequence: isIdle ? 1 : 0 });
   }
 
+  sendDetach({ generation, stream }: Upstream): void {
+    const { session } = this.peer ?? {};
+    if (session?.peerFeatures.includes('detach') && this.requests.has(generation))
+      session.send({ type: Type.DETACH, code: stream.code, line: generation });
+  }
+
   /** Returns the overflow policy to request upstream, which is `block` if that is the service's default. */
   protected overflowOf({ stream }: Upstream): string {
     return stream.service.definition.overflow[0] === 'block' ? 'block' : '';
@@ -212,8 +220,9 @@ export class Relay implements RelayPort {
   }
 
   resync(upstream: Upstream): void {
-    const { history } = streamOf(upstream);
+    const { history, completeness } = streamOf(upstream);
     if (history?.isState) history.needsResync = true;
+    completeness?.review();
     const request = this.requests.get(upstream.generation);
     if (request !== undefined) this.resyncs.schedule(request);
   }
@@ -234,6 +243,11 @@ export class Relay implements RelayPort {
       case Type.IDLE:
         this.dropped(this.requests.get(readU32(batch, at + OFFSET.line)));
         return;
+      case Type.DETACH: {
+        const request = this.requests.get(readU32(batch, at + OFFSET.line));
+        if (request !== undefined) detachedUpstream(streamOf(request.upstream));
+        return;
+      }
       case Type.ROUTES: {
         const routes = session.decode(payload.routes, batch, at);
         if (routes !== undefined) this.routing.received(this, routes);
@@ -268,11 +282,11 @@ export class Relay implements RelayPort {
       const gap = session.decode(payload.gap, batch, at);
       if (gap === undefined || (gap.request !== 0 && gap.request !== request.id)) return;
       if (request.resync instanceof Resync) request.resync.missed();
-      else {
-        // A node's first request always has a gap up to the start of the current run, which does not affect the answer.
-        if (gap.last === 0 || gap.reason !== 'history') streamOf(upstream).answerLog?.lose();
-        if (request.missed(gap)) this.resync(upstream);
-      }
+      else if (gap.reason === 'source') responsesLost(streamOf(upstream), upstream, () => this.missed(request, gap));
+      else this.missed(request, gap);
+    } else if (type === Type.LOAD) {
+      followLoad(request, readU53(batch, at + OFFSET.sequence));
+      this.resyncs.schedule(request);
     } else if (type === Type.POSITION) {
       if (!request.reading) request.moveTo(readU53(batch, at + OFFSET.sequence));
     } else if (type === Type.END) {
@@ -286,8 +300,14 @@ export class Relay implements RelayPort {
       }
       upstream.answerReceived(session.lastReceived);
       const code = end.code === '' ? 'COMPLETED' : knownCode(end.code, 'REFUSED');
-      upstream.end({ code, message: end.message, exit: end.exit, retryable: end.retryable });
+      upstream.end({ code, message: end.message, exit: end.exit, retryable: end.retryable, hidden: end.hidden });
     } else session.countFault('unexpected');
+  }
+
+  private missed(request: RelayRequest, gap: payload.Gap): void {
+    // A node's first request always has a gap up to the start of the current run, which does not affect the answer.
+    if (gap.last === 0 || gap.reason !== 'history') streamOf(request.upstream).answerLog?.lose();
+    if (request.missed(gap)) this.resync(request.upstream);
   }
 
   private status(session: Session, request: RelayRequest, status: ReturnType<typeof payload.status.decode>): void {
@@ -338,6 +358,7 @@ export class Relay implements RelayPort {
       ? { answer: answer.answer === true, partial: answer.partial === true, table: answer.table === true }
       : { partial: joined > 0 && !answer.resumed };
     if (isNew) joinUpstream(stream, acceptance);
+    beginLoad(request, answer, acceptance.partial);
     request.owesStatus = request.stale && stream.status === 'stale';
     // New subscribers are accepted only after the upstream dispatcher has sent its whole snapshot. Existing subscribers
     // receive that snapshot as ordinary responses.
@@ -346,6 +367,7 @@ export class Relay implements RelayPort {
     // A stale stream may have failed over to another upstream dispatcher.
     if (!this.requests.has(request.id)) return;
     if (!isNew) rejoinUpstream(stream, acceptance, continuation);
+    if (!answer.snapshot) snapshotLoaded(request);
     this.resyncs.schedule(request);
   }
 
@@ -427,9 +449,10 @@ export class Relay implements RelayPort {
     const stream = streamOf(request.upstream);
     if (request.resync instanceof Resync) this.resyncs.end(request, request.resync);
     // Outside a snapshot, the marker is the provider's end-of-keys marker.
-    else if (!request.reading) initialStateLoaded(stream);
+    else if (!request.reading) keysMarked(stream, request.upstream);
     else {
       request.complete(sequence);
+      snapshotLoaded(request);
       this.answered(session, request);
     }
   }

@@ -38,7 +38,8 @@ export class Resyncs implements TimerOwner {
 
   /** Schedules the repetition of an accepted request, if its stream needs it. */
   schedule(request: RelayRequest): void {
-    if (request.line === 0 || !streamOf(request.upstream).history?.needsResync) return;
+    // The snapshot of a dispatcher that is still loading would lack keys. Its LOAD message schedules the request again.
+    if (request.line === 0 || request.isLoading || !streamOf(request.upstream).history?.needsResync) return;
     this.due.add(request);
     if (!this.timer.active) this.core.context.timers.start(this.timer, DELAY);
   }
@@ -52,7 +53,7 @@ export class Resyncs implements TimerOwner {
   private repeat(request: RelayRequest): void {
     const stream = streamOf(request.upstream);
     if (!stream.history?.needsResync) return;
-    if (request.reading) this.schedule(request);
+    if (request.reading || request.isLoading) this.schedule(request);
     else if (this.send(request)) request.resync = 'requested';
     else markIncomplete(stream);
   }
@@ -68,6 +69,7 @@ export class Resyncs implements TimerOwner {
 
   end(request: RelayRequest, resync: Resync): void {
     resync.apply();
+    streamOf(request.upstream).completeness?.review();
     this.stop(request);
     this.schedule(request);
   }
@@ -122,6 +124,7 @@ export class Resync {
         reportEvictedKeys(stream);
       }
     } else if (changed.length > 0 || (isComplete && (absent.length > 0 || history.isIncomplete))) {
+      if (isComplete) stream.service.owner.recordRemovals(stream, absent);
       fresh.inherit(history, stream.sequence);
       history.report(stream.core.memory.retained, 0);
       stream.history = fresh;
@@ -145,6 +148,7 @@ function markIncomplete(stream: Stream): void {
   history.needsResync = false;
   history.markIncomplete(stream.sequence);
   reportUnknownGap(stream);
+  stream.completeness?.review();
 }
 
 /** Returns the responses in `fresh` that differ from the retained ones, and the retained keys that it lacks. */

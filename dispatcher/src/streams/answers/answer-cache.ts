@@ -38,10 +38,12 @@ export class AnswerCache implements TimerOwner {
     private readonly lifetime: number,
   ) {}
 
-  /** Starts serving the stream's answer, if it is whole and the provider has ended the stream successfully. */
+  /** Starts serving the stream's answer, if it is whole and live, and the provider has ended the stream successfully. */
   complete(stream: Stream, ending: Ending): void {
     const { code, params, answerLog: log } = stream;
     if (log?.destination !== this || !log.isWhole || log.count === 0 || !isSuccess(ending)) return;
+    // A stale answer would be served as live, and a detached one is older than any other.
+    if (stream.status === 'stale' || (stream.isDetached && this.unexpired(stream) !== undefined)) return;
     this.invalidate(code, params);
     const answer = { code, params, log, ending, expiresAt: this.core.now() + this.lifetime };
     log.retain();
@@ -74,7 +76,7 @@ export class AnswerCache implements TimerOwner {
   lastResponse(request: Pick<Stream, 'code' | 'params'>): Uint8Array | undefined {
     const answer = this.unexpired(request);
     // An answer that did not begin its stream would have to be renumbered.
-    if (answer?.log.dropped !== 0) return undefined;
+    if (answer?.log.dropped !== 0 || answer.ending.hidden) return undefined;
     answer.last ??= answer.log.lastResponse();
     return answer.last;
   }
@@ -85,6 +87,9 @@ export class AnswerCache implements TimerOwner {
     if (answer === undefined) return false;
     const { log, ending } = answer;
     stream.generation = this.core.nextGeneration();
+    // The responses look live, but make up a state only once all of them have arrived.
+    stream.ensureCompleteness();
+    if (stream.specialLanes !== undefined) stream.specialLanes.result = log.lastResponse();
     updateStatus(stream, CACHED);
     for (const lane of stream.allLanes()) {
       if (lane.delaysResponses) new AnswerReplay(lane.members[0]!, log).passTo(lane);
@@ -104,6 +109,11 @@ export class AnswerCache implements TimerOwner {
     const answers = candidates.filter((answer): answer is Answer => answer?.code === code);
     for (const answer of answers) this.remove(answer);
     return answers.length;
+  }
+
+  /** Removes the answers of all codes that fail a test. */
+  keepCodes(isKept: (code: number) => boolean): void {
+    for (const answer of this.byAge) if (!isKept(answer.code)) this.remove(answer);
   }
 
   private remove(answer: Answer): void {

@@ -18,8 +18,10 @@ function mayBeUnmarkedCall(peer: Peer, { from }: payload.Start): boolean {
 /** Remembers a new request if it is a call, or if it may be the call of an older client. */
 export function noteCall(peer: Peer, { request, call, start }: payload.Request): void {
   if (call !== true && !mayBeUnmarkedCall(peer, start)) return;
-  peer.calls ??= new Set();
-  peer.calls.add(request);
+  peer.calls ??= new Map();
+  // The departure of another dispatcher, or of a reader of retained values, says nothing about the call.
+  const isCaller = call === true && start.from === payload.StartFrom.LIVE && !peer.isDownstream;
+  peer.calls.set(request, isCaller ? peer.core.roughNow() : Number.POSITIVE_INFINITY);
 }
 
 /** The request of an older client counts only until the first response, because it may be an endless subscription. */
@@ -41,7 +43,7 @@ export function hasCall(stream: Stream): boolean {
 export function providersOfCalls(peers: Iterable<Peer>): Set<Provider> {
   const providers = new Set<Provider>();
   for (const peer of peers) {
-    for (const request of peer.calls ?? []) {
+    for (const request of peer.calls?.keys() ?? []) {
       const member = peer.requests.get(request);
       if (!(member instanceof StreamMember) || !isAwaited(peer, member.lane.stream)) continue;
       for (const { state, provider } of member.lane.stream.upstreams) if (state === 'live') providers.add(provider);

@@ -1,7 +1,8 @@
 // The control messages that a stream sends to its subscribers: GAP and END. Each lane first delivers its delayed
 // responses, so that the message arrives in order.
-import { type Header, payload, singleMessage, Type } from '@trunkline/proto';
+import { type Header, LoadPhase, payload, singleMessage, Type } from '@trunkline/proto';
 import { type Ending, isSuccess } from '../../providers/upstream.js';
+import { hidesResult } from '../answers/results.js';
 import type { Stream } from '../stream.js';
 import type { Lane } from './lane.js';
 import type { StreamMember } from './member.js';
@@ -42,12 +43,29 @@ export function sendToRelay(member: StreamMember, header: Pick<Header, 'type' | 
   member.sendControl(singleMessage({ ...header, code, line: member.lane.line, generation, sequence }, bytes));
 }
 
+/** Tells the subscribers that follow the retained state whether it is complete (PROTOCOL.md §31). */
+export function announceLoad(stream: Stream, isLoading: boolean): void {
+  for (const lane of stream.allLanes()) {
+    const members = lane.members.filter((member) => member.answered && member.takesLoad);
+    if (members.length === 0) continue;
+    lane.flush();
+    const message = loadMessage(lane, isLoading);
+    for (const member of members) member.sendControl(message);
+  }
+}
+
+export function loadMessage({ stream, line }: Lane, isLoading: boolean): Uint8Array {
+  const sequence = isLoading ? LoadPhase.LOADING : LoadPhase.COMPLETE;
+  return singleMessage({ type: Type.LOAD, code: stream.code, line, sequence });
+}
+
 /** Ends the subscriptions of all of a stream's subscribers, and refuses their pending requests. */
 export function endAll(stream: Stream, ending: Ending): void {
   for (const lane of [...stream.allLanes()]) {
     lane.flush();
-    const message = endMessage(lane, ending, false);
-    const extended = ending.retryable ? endMessage(lane, ending, true) : undefined;
+    const hidden = isSuccess(ending) && (ending.hidden === true || hidesResult(lane));
+    const message = endMessage(lane, ending, { hidden });
+    const extended = ending.retryable ? endMessage(lane, ending, { retryable: true }) : undefined;
     for (const member of [...lane.members]) {
       remove(member, ending, extended !== undefined && member.takesSource ? extended : message);
     }
@@ -56,15 +74,21 @@ export function endAll(stream: Stream, ending: Ending): void {
 
 export function endOne(member: StreamMember, ending: Ending): void {
   member.lane.flush();
-  remove(member, ending, endMessage(member.lane, ending, ending.retryable === true && member.takesSource));
+  remove(
+    member,
+    ending,
+    endMessage(member.lane, ending, { retryable: ending.retryable === true && member.takesSource }),
+  );
 }
 
-function endMessage({ line, stream }: Lane, { code: reason, message, exit }: Ending, retryable: boolean): Uint8Array {
+function endMessage(
+  { line, stream }: Lane,
+  { code: reason, message, exit }: Ending,
+  { retryable = false, hidden = false },
+): Uint8Array {
   const { code, generation, sequence } = stream;
-  const isUsual = reason === 'COMPLETED' && message === '' && exit === undefined && !retryable;
-  const bytes = isUsual
-    ? COMPLETED
-    : payload.end.encode({ code: reason, message, exit, ...(retryable && { retryable }) });
+  const isUsual = reason === 'COMPLETED' && message === '' && exit === undefined && !retryable && !hidden;
+  const bytes = isUsual ? COMPLETED : payload.end.encode({ code: reason, message, exit, retryable, hidden });
   return singleMessage({ type: Type.END, code, line, generation, sequence }, bytes);
 }
 

@@ -291,6 +291,13 @@ export class StreamMember implements LaneMember, Subscriber {
     return this.peer.isDownstream && this.peer.session.peerFeatures.includes('tables');
   }
 
+  /** Whether the client is told when the retained state is complete (PROTOCOL.md §31). */
+  get takesLoad(): boolean {
+    const { session, isDownstream } = this.peer;
+    const followsState = isDownstream || this.lane.stream.isAskedForRemovals || session.link.http !== undefined;
+    return followsState && session.peerFeatures.includes('load');
+  }
+
   /** Whether the client supports POSITION messages and GAP messages addressed to a single request. */
   get takesPositions(): boolean {
     return this.peer.session.peerFeatures.includes('position');

@@ -71,7 +71,8 @@ export function sendSnapshot(member: StreamMember, request: number, start: paylo
     source: bySource,
     answer: answer && takesAnswers,
     partial: partial && takesAnswers,
-    table: stream.isTable && (member.isRelay || stream.isAskedForRemovals),
+    table: stream.isTable && (member.isRelay || stream.isAskedForRemovals || member.takesLoad),
+    loading: startsLoading(member) && !isDuplicate,
   });
   member.sendAnswer({ type: Type.ACCEPTED, code, line: lane.line, generation, sequence }, accepted);
   if (loss !== undefined) sendLoss(member, request, loss);
@@ -85,8 +86,17 @@ export function sendSnapshot(member: StreamMember, request: number, start: paylo
   const conflates = resuming && lane.replaces && repeatsKeys && (start.count ?? 0) > 0;
   const only = conflates ? newestOf(lane, source, after) : undefined;
   // Subscribers resume at any node, so another node needs the tombstones from the start.
-  const reader = source.read(after, after > 0 || isNode);
+  const reader = source.read(after, after > 0 || isNode, lane.options.filter?.keys);
   member.sendSnapshot(new StreamSnapshot(member, reader, { request, after, late, repeatsKeys, only }));
+}
+
+/**
+ * Whether a subscriber is to wait for LOAD. Another dispatcher always is, because its own copy of the state is complete
+ * only after everything that follows ACCEPTED.
+ */
+export function startsLoading(member: StreamMember): boolean {
+  const { completeness } = member.lane.stream;
+  return completeness !== undefined && (completeness.isLoading || member.isRelay) && member.takesLoad;
 }
 
 /** Whether a relay with a table resumes from before a new run, whose omitted keys get no tombstones here. */

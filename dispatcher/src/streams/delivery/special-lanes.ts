@@ -2,6 +2,7 @@ import { readU32 } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 import { FilterIndex } from '../../filters/index.js';
 import { MessageInput } from '../../filters/message-input.js';
+import { lastResult } from '../answers/results.js';
 import type { Replaced } from '../retained/history.js';
 import type { Stream } from '../stream.js';
 import { KeyRemovals } from './key-removals.js';
@@ -22,6 +23,10 @@ const input = new MessageInput();
  * options.
  */
 export class SpecialLanes {
+  /** Whether a filtered subscriber is a call or another dispatcher, which needs to know if it misses the result. */
+  tracksResult = false;
+  /** The last response so far, if `tracksResult` is set. */
+  result: Uint8Array | undefined = undefined;
   private readonly byKey = new Map<string, SpecialLane>();
   private filtered: FilterIndex<SpecialLane> | undefined = undefined;
   /** Undefined unless a filter reads more than the key. */
@@ -128,7 +133,11 @@ export class SpecialLanes {
     const { core } = this.stream;
     const { filter } = lane.options;
     this.byKey.delete(lane.key);
-    if (this.byKey.size === 0) this.positions.stop();
+    if (this.byKey.size === 0) {
+      this.positions.stop();
+      this.tracksResult = false;
+      this.result = undefined;
+    }
     core.lines.release(lane.line);
     if (filter === undefined) {
       this.unfiltered.delete(lane);
@@ -144,6 +153,7 @@ export class SpecialLanes {
   /** Runs the filters on consecutive responses and delivers each response to the matching subscribers. */
   deliver(buffer: Uint8Array, start: number, end: number, count: number, replaced: Replaced | undefined): void {
     if (this.byKey.size === 0) return;
+    if (this.tracksResult) this.result = lastResult(buffer, start, end) ?? this.result;
     if (!this.positions.due) this.positions.start();
     for (const lane of this.unfiltered) lane.deliverCopy(buffer, start, end, count);
     if (this.removals !== undefined) this.removals.deliver(buffer, start, end, replaced);

@@ -4,7 +4,7 @@ import type { MemoryAccount } from '../../memory/budget.js';
 import type { Keep } from '../../table/service.js';
 import { passes } from '../delivery/visible-keys.js';
 import { HistoryReader, HistoryReaders } from './history-reader.js';
-import type { ResponseSource } from './response-source.js';
+import type { ResponseReader, ResponseSource } from './response-source.js';
 import { RetainedResponse } from './retained-response.js';
 
 /** Heap size of a retained response's objects, in bytes. */
@@ -28,7 +28,7 @@ export abstract class History implements ResponseSource {
   protected bytes = 0;
   private reported = 0;
   private readers: HistoryReaders | undefined = undefined;
-  /** Sequence number after which the current run of the provider's handler began. */
+  /** Sequence number after which the provider began to send its state again, in a new run or after a loss. */
   restartedAt = 0;
   /** Sequence number at which a part of the current state was last found missing, or 0 if none is missing. */
   protected incompleteAt = 0;
@@ -109,7 +109,7 @@ export abstract class History implements ResponseSource {
     if (this.incompleteAt <= after) this.incompleteAt = 0;
   }
 
-  read(after: number, resumes: boolean): HistoryReader {
+  read(after: number, resumes: boolean, _keys?: readonly string[]): ResponseReader {
     return new HistoryReader(this, after, this.newest?.sequence ?? 0, resumes || this.showsRemovals);
   }
 
@@ -212,8 +212,8 @@ export abstract class History implements ResponseSource {
     return [];
   }
 
-  /** Deletes the retained keys up to a sequence number without tombstones. Returns false if there were none. */
-  forgetKeys(_last: number): boolean {
-    return false;
+  /** Deletes the retained keys up to a sequence number without tombstones, and returns them. */
+  forgetKeys(_last: number): string[] {
+    return [];
   }
 }

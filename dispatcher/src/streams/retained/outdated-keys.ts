@@ -27,6 +27,10 @@ export class OutdatedKeys implements TimerOwner {
     this.stream.core.context.timers.start(this.timer, SETTLED_AFTER);
   }
 
+  get isWaiting(): boolean {
+    return this.timer.active;
+  }
+
   stop(): void {
     this.stream.core.context.timers.stop(this.timer);
   }
@@ -34,10 +38,13 @@ export class OutdatedKeys implements TimerOwner {
   onTimer(): void {
     const { stream } = this;
     // After another failover, the next provider has yet to send its initial state.
-    if (stream.history?.restartedAt !== this.restartedAt || !stream.served) return;
-    const keys = outdatedKeys(stream);
-    if (keys.length < this.left) this.wait(keys.length);
-    else deleteOutdated(stream, keys);
+    if (stream.history?.restartedAt === this.restartedAt) {
+      const keys = outdatedKeys(stream);
+      if (!stream.served) stream.completeness?.invalidate();
+      else if (keys.length < this.left) this.wait(keys.length);
+      else deleteOutdated(stream, keys);
+    }
+    stream.completeness?.review();
   }
 }
 
@@ -110,6 +117,8 @@ export function inject(stream: Stream, responses: readonly Uint8Array[]): void {
  * tombstones, so its subscribers receive a gap.
  */
 export function discardKeys(stream: Stream, upTo: number): void {
-  if (stream.history?.forgetKeys(upTo)) reportUnknownGap(stream);
+  const keys = stream.history?.forgetKeys(upTo) ?? [];
+  if (keys.length > 0) reportUnknownGap(stream);
+  stream.service.owner.recordRemovals(stream, keys);
   stream.history?.markComplete(upTo);
 }

@@ -8,8 +8,9 @@ export interface ResponseSource {
   /**
    * Returns a reader for the current responses with a sequence number above `after`.
    * @param resumes True if the subscriber may already know keys, and so needs the tombstones too.
+   * @param keys The only keys that the subscriber can receive, if they are known. Others may then be left out.
    */
-  read(after: number, resumes: boolean): ResponseReader;
+  read(after: number, resumes: boolean, keys?: readonly string[]): ResponseReader;
   /** Calls `each` for every response with a sequence number above `after`. */
   visit(after: number, each: (message: Uint8Array) => void): void;
 }

@@ -4,7 +4,12 @@ import type { Filter } from '../../filters/index.js';
 import type { Keep } from '../../table/service.js';
 import { passes } from '../delivery/visible-keys.js';
 import { History, type Replaced } from './history.js';
+import { ListReader } from './list-reader.js';
+import type { ResponseReader } from './response-source.js';
 import type { RetainedResponse } from './retained-response.js';
+
+/** Maximum number of keys that are looked up in one step. More keys need the time slices of a scan. */
+const MAX_LOOKED_UP = 1024;
 
 /**
  * Creates the buffer of retained responses for a `keep` option, or returns undefined for mode `none`.
@@ -122,9 +127,21 @@ class LastPerKeyHistory extends History {
   }
 
   override newestValue(filter: Filter | undefined): Uint8Array | undefined {
-    if (filter?.index?.field !== 'key') return super.newestValue(filter);
-    const found = this.byKey.get(filter.index.value);
-    return found?.isRemoval === false && passes(filter, found.message) ? found.message : undefined;
+    if (filter?.keys === undefined || filter.keys.length > MAX_LOOKED_UP) return super.newestValue(filter);
+    let newest: RetainedResponse | undefined;
+    for (const key of filter.keys) {
+      const found = this.byKey.get(key);
+      if (found?.isRemoval !== false || (newest !== undefined && newest.sequence > found.sequence)) continue;
+      if (passes(filter, found.message)) newest = found;
+    }
+    return newest?.message;
+  }
+
+  override read(after: number, resumes: boolean, keys?: readonly string[]): ResponseReader {
+    if (keys === undefined || keys.length > Math.min(this.size, MAX_LOOKED_UP)) return super.read(after, resumes);
+    const found = keys.flatMap((key) => this.byKey.get(key) ?? []);
+    const wanted = found.filter(({ sequence, isRemoval }) => sequence > after && (resumes || !isRemoval));
+    return new ListReader(wanted.sort((one, other) => one.sequence - other.sequence));
   }
 
   override keysUpTo(last: number): string[] {
@@ -135,10 +152,10 @@ class LastPerKeyHistory extends History {
     return keys;
   }
 
-  override forgetKeys(last: number): boolean {
+  override forgetKeys(last: number): string[] {
     const keys = this.keysUpTo(last);
     for (const key of keys) this.forget(this.byKey.get(key)!);
-    return keys.length > 0;
+    return keys;
   }
 }
 

@@ -69,15 +69,21 @@ export function breakAnswer(stream: Stream): void {
   if ((stream.answerLog?.count ?? 0) > 0) reportUnknownGap(stream);
 }
 
+/** Records that the provider is about to send its state again. Retained keys that it omits then become outdated. */
+export function outdateKeys(stream: Stream): void {
+  const { history, hasBegun } = stream;
+  if (history !== undefined) history.restartedAt = stream.sequence;
+  if (hasBegun && stream.isTable) stream.ensureContinuity().hasUnconfirmedKeys = true;
+}
+
 /**
  * Records that the provider's handler starts over. Its responses form a new answer, and retained keys that it does not
  * send again become outdated. Returns true if the stream has had responses.
  */
 export function beginRun(stream: Stream): boolean {
-  const { history, answerLog, hasBegun } = stream;
-  if (history !== undefined) history.restartedAt = stream.sequence;
+  const { answerLog, hasBegun } = stream;
+  outdateKeys(stream);
   if (hasBegun && stream.needsRemovals) stream.ensureContinuity().restartedAt = stream.sequence;
-  if (hasBegun && stream.isTable) stream.ensureContinuity().hasUnconfirmedKeys = true;
   if (answerLog !== undefined && (answerLog.count > 0 || !answerLog.isWhole)) {
     breakAnswer(stream);
     stream.beginAnswer();

@@ -53,6 +53,11 @@ export class SourceHealth implements TimerOwner {
     return reported;
   }
 
+  /** Whether the provider of an upstream subscription reports its source as unavailable. */
+  isDown(upstream: Upstream): boolean {
+    return this.reports?.has(upstream) === true;
+  }
+
   private get silenceReason(): string {
     return `no response for ${(this.stream.service.definition.staleAfter ?? 0) / 1000} s`;
   }
@@ -204,6 +209,15 @@ export function noteSource(stream: Stream, upstream: Upstream, reason: string | 
 export function reportSource(stream: Stream, upstream: Upstream, reason: string | undefined): void {
   noteSource(stream, upstream, reason);
   updateStatus(stream, SOURCE_CHANGED);
+}
+
+/** Requests a stream again, so that the provider's handler sends the state that a loss has made incomplete. */
+export function refetch(stream: Stream, upstream: Upstream): void {
+  if (stream.core.stopping) return;
+  stream.leaveUpstream(upstream, true);
+  ensureSource(stream);
+  updateStatus(stream, { kind: 'retry', reason: 'fetching the state again after a loss' });
+  stream.assign();
 }
 
 /** Whether the service option `retry` applies after an upstream subscription has ended and has left the stream. */

@@ -1,7 +1,7 @@
 // How a stream reacts to the events of its upstream subscriptions: status, failover, retry and completion.
 import { isSuccess, type Upstream, type UpstreamEvents } from '../../providers/upstream.js';
 import type { Stream } from '../stream.js';
-import { beginRun, breakAnswer } from './continuity.js';
+import { beginRun, breakAnswer, reportUnknownGap } from './continuity.js';
 import { ensureSource, mayRetry, watchSource } from './source-health.js';
 import { ANSWERED, BOUNDARY, providerLost, RESTART, updateStatus } from './stream-status.js';
 
@@ -15,6 +15,7 @@ export const upstreamEvents: UpstreamEvents = {
   live(upstream, isNewRun) {
     const stream = streamOf(upstream);
     const isAdded = joinsProviders(stream) && upstream.provider.relay === undefined;
+    if (isNewRun) stream.completeness?.begin(upstream);
     const isRestart = isNewRun && !isAdded && beginRun(stream);
     const event = isRestart ? RESTART : stream.generation === upstream.generation ? ANSWERED : BOUNDARY;
     stream.generation = upstream.generation;
@@ -33,7 +34,9 @@ export const upstreamEvents: UpstreamEvents = {
   },
 
   waits(upstream) {
-    streamOf(upstream).reviewNotice();
+    const stream = streamOf(upstream);
+    stream.reviewNotice();
+    stream.completeness?.left(upstream);
   },
 
   lost(upstream, reason) {
@@ -63,6 +66,8 @@ export const upstreamEvents: UpstreamEvents = {
     }
     const retries = !isFinal && mayRetry(stream, upstream, ending);
     if (isFinal || (!stream.served && !retries)) {
+      // A table that has subscribed since the gap must not complete without the lost responses.
+      if (stream.completeness?.hasLoss && stream.isTable && stream.isAskedForRemovals) reportUnknownGap(stream);
       service.answers?.complete(stream, ending);
       stream.end(ending);
       return;

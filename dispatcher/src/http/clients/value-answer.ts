@@ -1,0 +1,105 @@
+import { Flag, hiddenResult, LoadPhase, messageKey, OFFSET, type payload, readU53, Type } from '@trunkline/proto';
+import type { Filter } from '../../filters/index.js';
+import { selectsOneKey } from '../../protocol/direct-reads.js';
+import type { StreamMessage } from './event-formats.js';
+import type { LocalSession } from './local-session.js';
+import { SingleAnswer, type SingleRequest } from './single-answer.js';
+
+export interface ValueRequest extends SingleRequest {
+  readonly hasOwnFilter: boolean;
+  /** Returns the filter of the accepted request, including that of the role. */
+  filter(): Filter | undefined;
+}
+
+/** Number of the newest values that are remembered. */
+const MAX_VALUES = 16;
+
+/** Waits for the newest value of a complete state, or for the first response of a stream that has no value. */
+export class ValueAnswer extends SingleAnswer {
+  /** The values by key, oldest first, because a tombstone can make an earlier value the newest. */
+  private readonly values = new Map<string, StreamMessage>();
+  private isInSnapshot = false;
+  private isLoading = false;
+  private isTable = false;
+  /** Whether the filter selects one key of a stream that is not an answer. */
+  private isOneKey = false;
+  /** Whether the provider has sent `last` since the request was accepted. */
+  private isCurrent = false;
+  /** Whether a value may exist although `last` is undefined. */
+  private mayLackValue = false;
+  private isDue = false;
+  private isFiltered = false;
+
+  constructor(
+    session: LocalSession,
+    protected override readonly request: ValueRequest,
+  ) {
+    super(session, request);
+  }
+
+  override control(type: number, batch: Uint8Array, at: number): void {
+    if (type === Type.LOAD) this.isLoading = readU53(batch, at + OFFSET.sequence) === LoadPhase.LOADING;
+    else if (type === Type.GAP) this.mayLackValue = true;
+    super.control(type, batch, at);
+    this.decideSoon();
+  }
+
+  protected override accepted(accepted: payload.Accepted): void {
+    super.accepted(accepted);
+    const filter = this.request.filter();
+    this.isInSnapshot = accepted.snapshot;
+    this.isLoading = accepted.loading === true;
+    this.isTable = accepted.table === true && accepted.answer !== true;
+    this.isOneKey = this.isTable && selectsOneKey(filter);
+    this.isFiltered = filter !== undefined;
+  }
+
+  protected override take(message: StreamMessage): void {
+    if ((message.flags & Flag.SNAPSHOT_END) !== 0) this.isInSnapshot = false;
+    else {
+      const key = messageKey(message.batch, message.at);
+      this.values.delete(key);
+      if (!message.removed) this.values.set(key, message);
+      // Holding every value of a large table would also hold its batches.
+      if (this.values.size > MAX_VALUES) {
+        this.values.delete(this.values.keys().next().value!);
+        this.mayLackValue = true;
+      }
+      this.last = message.removed ? [...this.values.values()].at(-1) : message;
+      this.isCurrent = !message.snapshot;
+    }
+    this.decideSoon();
+  }
+
+  /** Decides after the messages that have arrived together, of which only the newest is the value. */
+  private decideSoon(): void {
+    if (this.isDue) return;
+    this.isDue = true;
+    queueMicrotask(() => {
+      this.isDue = false;
+      if (!this.isSettled && !this.isInSnapshot && this.status !== 'pending') this.decide();
+    });
+  }
+
+  private decide(): void {
+    const { isLoading, status } = this;
+    if (this.last !== undefined) {
+      if (!isLoading || status === 'stale' || (this.isOneKey && this.isCurrent)) this.answer();
+    } else if (this.isTable && this.isFiltered && !isLoading && status === 'live' && !this.mayLackValue) this.answer();
+  }
+
+  protected override completed(isHidden: boolean): void {
+    if (this.last === undefined && this.doubt !== undefined) this.retryOrFail(this.doubt);
+    else if (isHidden && this.last !== undefined && !this.request.hasOwnFilter) this.closed(hiddenResult());
+    else this.answer();
+  }
+
+  protected override timedOut(): void {
+    if (this.last !== undefined && !this.isInSnapshot) this.answer('stale');
+    else {
+      // A stream that has been accepted may only be quiet, and lingers for the next caller.
+      if (this.status === 'pending') this.detach();
+      this.timeOut('value');
+    }
+  }
+}

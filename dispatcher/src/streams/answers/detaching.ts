@@ -1,0 +1,61 @@
+// A call that has outlasted a caller may hang, and one that began before an invalidation may be outdated. Its stream is
+// then detached: it runs on for those who wait, and later callers start a new call (PROTOCOL.md §32).
+import { Type } from '@trunkline/proto';
+import type { Peer } from '../../peers/peer.js';
+import { StreamMember } from '../delivery/member.js';
+import type { Stream } from '../stream.js';
+
+/** A caller that leaves sooner than this, in ms, and reports no timeout, has merely lost interest. */
+const MIN_WAIT = 1000;
+
+const takesDetach = ({ session }: Peer): boolean => session.peerFeatures.includes('detach');
+
+/** Called before a request is removed without a result. */
+export function callerLeaves(peer: Peer, request: number): void {
+  const since = peer.calls?.get(request);
+  if (since !== undefined && peer.core.roughNow() - since >= MIN_WAIT) callOutlasted(peer, request);
+}
+
+/** Handles a client's report that the call of a request has outlasted a caller. */
+export function callOutlasted(peer: Peer, request: number): void {
+  const member = peer.requests.get(request);
+  if (!(member instanceof StreamMember)) return;
+  const { stream } = member.lane;
+  if (!isCall(stream, member) || !detach(stream)) return;
+  for (const upstream of stream.upstreams) upstream.provider.relay?.sendDetach(upstream);
+}
+
+/** Handles an upstream dispatcher's report that it has detached the stream. */
+export function detachedUpstream(stream: Stream): void {
+  if (isCall(stream, undefined)) detach(stream);
+}
+
+/** Whether a stream is working towards a result, as opposed to an endless stream that subscribers must keep sharing. */
+function isCall(stream: Stream, reporter: StreamMember | undefined): boolean {
+  if (stream.answerLog !== undefined || stream.status === 'pending') return true;
+  for (const { members } of stream.allLanes()) {
+    for (const member of members) {
+      if (member === reporter && member.peer.isDownstream) continue;
+      for (const request of member.requests()) if (member.peer.calls?.has(request) !== true) return false;
+    }
+  }
+  return true;
+}
+
+/** Detaches a stream that a provider is working on, and tells the clients that share calls themselves. */
+export function detach(stream: Stream): boolean {
+  if (stream.isDetached || stream.pinned || !stream.served) return false;
+  // An older owner node cannot serve two streams of one request to the same node.
+  const [upstream] = stream.upstreams;
+  if (stream.isNumberedElsewhere && upstream!.provider.session?.peerFeatures.includes('detach') !== true) return false;
+  stream.service.owner.detach(stream);
+  for (const { members } of stream.allLanes()) {
+    for (const member of members) {
+      const { peer, code } = member;
+      if (!takesDetach(peer)) continue;
+      for (const line of member.requests())
+        if (peer.isDownstream || peer.calls?.has(line)) peer.session.send({ type: Type.DETACH, code, line });
+    }
+  }
+  return true;
+}

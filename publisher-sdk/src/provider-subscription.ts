@@ -1,0 +1,500 @@
+import {
+  decodeParams,
+  type ErrorCode,
+  Flag,
+  type Header,
+  isThenable,
+  keyBytes,
+  LoadPhase,
+  payload,
+  shown,
+  singleMessage,
+  TrunklineError,
+  Type,
+  text,
+} from '@trunkline/proto';
+import { type Deferred, deferred } from './deferred.js';
+import { handlerFailure, isReason } from './handler-failure.js';
+import type { ProviderSession } from './provider-session.js';
+import type { Registration } from './registrations.js';
+import { isResponse } from './response.js';
+import { Sender } from './sender.js';
+import type { EndOptions, RespondOptions, Subscription } from './subscription.js';
+
+type State = 'starting' | 'accepted' | 'over';
+const transitions: Record<State, readonly State[]> = {
+  starting: ['accepted', 'over'],
+  accepted: ['over'],
+  over: [],
+};
+
+/** What is known about a subscription, packed into one number because a provider may have a million of them. */
+const Fact = {
+  /** The dispatcher retains the last response per key, and follows the load of these keys (PROTOCOL.md §31). */
+  TABLE: 1,
+  RESPONDED: 2,
+  KEYED: 4,
+  RETURNED: 8,
+  MARKED: 16,
+  GAP: 32,
+  /** A built-in source reports its own loads and losses. */
+  MANAGED: 64,
+  ANNOUNCED: 128,
+  /** The dispatcher has started, or will start, another call of the request without waiting for this one. */
+  DETACHED: 256,
+} as const;
+
+/** Maximum number of codes of a range for which a handler's marks are remembered. */
+const MAX_MARKED_CODES = 10_000;
+const MAX_REASON = 256;
+const FINAL: RespondOptions = Object.freeze({ final: true });
+/** The usual end of a request. Capturing a stack trace for each would take a third of the time of a call. */
+const COMPLETED = new TrunklineError('COMPLETED');
+const NO_OPTIONS: RespondOptions = Object.freeze({});
+
+/** @internal The provider's side of one stream in one session. */
+export class ProviderSubscription implements Subscription {
+  private state: State = 'starting';
+  private reason: TrunklineError | undefined = undefined;
+  private cleanup: (() => unknown) | undefined = undefined;
+  private controller: AbortController | undefined = undefined;
+  private probing: Deferred | undefined = undefined;
+  private sender: Sender | undefined = undefined;
+  private flags = 0;
+  /** The event-loop turn in which the running handler last called a method that returns a boolean. */
+  private calledIn = -1;
+  /** Number of unsettled promises of the handler and its cleanup function. */
+  private running = 0;
+  /** Whether the handler has returned a generator or another async iterable. */
+  isGenerator = false;
+
+  constructor(
+    private readonly peer: ProviderSession,
+    readonly registration: Registration,
+    readonly code: number,
+    readonly line: number,
+    readonly generation: number,
+    /**
+     * The params as a string with one character per byte, which takes a tenth of the memory of a Uint8Array. They are
+     * decoded on each access, because most handlers read them at most once.
+     */
+    private readonly key: string,
+    isTable: boolean,
+  ) {
+    if (isTable) this.flags = Fact.TABLE;
+  }
+
+  private has(facts: number): boolean {
+    return (this.flags & facts) !== 0;
+  }
+
+  /** Whether the handler may still be sending its initial responses. */
+  get isLoading(): boolean {
+    return !this.has(Fact.MARKED);
+  }
+
+  get paramsBytes(): Uint8Array {
+    return keyBytes(this.key);
+  }
+
+  get params(): unknown {
+    return decodeParams(this.paramsBytes);
+  }
+
+  /** Identifies the request across sessions. */
+  get identity(): string {
+    return `${this.code}:${this.key}`;
+  }
+
+  get over(): boolean {
+    return this.state === 'over';
+  }
+
+  get accepted(): boolean {
+    return this.state === 'accepted';
+  }
+
+  get signal(): AbortSignal {
+    if (this.controller === undefined) {
+      this.controller = new AbortController();
+      if (this.state === 'over') this.controller.abort(this.reason);
+    }
+    return this.controller.signal;
+  }
+
+  // ---- Lifecycle ----
+
+  private move(next: State): void {
+    if (!transitions[this.state].includes(next)) {
+      throw new TrunklineError('STATE_INVALID', `invalid subscription state transition from ${this.state} to ${next}`);
+    }
+    this.state = next;
+  }
+
+  start(): void {
+    try {
+      const result = this.registration.handler(this);
+      if (!isThenable(result)) {
+        this.use(result);
+        return;
+      }
+      Promise.resolve(result).then(
+        (value) => this.settled(this.use, value),
+        (error) => this.settled(this.failed, error),
+      );
+      this.running++;
+      if (this.accepted) this.called();
+      else if (this.over) this.peer.stopping(this);
+    } catch (error) {
+      this.failed(error);
+    }
+  }
+
+  /** Handles the outcome of the handler's or the cleanup function's promise. */
+  private settled(handle: (outcome: unknown) => void, outcome: unknown): void {
+    const wasOver = this.over;
+    this.running--;
+    try {
+      handle.call(this, outcome);
+    } catch (error) {
+      this.failed(error);
+    }
+    if (wasOver && this.running === 0) this.peer.stopped(this);
+  }
+
+  private use(value: unknown): void {
+    const values = valuesOf(value);
+    if (values !== undefined) {
+      void this.stream(values);
+      return;
+    }
+    if (typeof value === 'function') {
+      this.cleanup = value as () => unknown;
+      if (this.state === 'over') this.clean();
+    } else if (value !== undefined && !this.over && !this.isIncidental(value)) {
+      this.answer(value);
+      return;
+    }
+    this.returned();
+  }
+
+  /** Whether a handler's result is only what a method such as `respond` has returned, and so is no response. */
+  private isIncidental(value: unknown): boolean {
+    if (typeof value !== 'boolean' || !this.accepted) return false;
+    return this.calledIn < 0 || this.calledIn === this.peer.turn || this.has(Fact.KEYED);
+  }
+
+  private called(): void {
+    if (this.running > 0) this.calledIn = this.peer.watchTurn();
+  }
+
+  /** The handler has returned, and the subscription stays open. The keys that it has sent are complete. */
+  private returned(): void {
+    this.accept();
+    if (this.over || this.has(Fact.MARKED | Fact.MANAGED)) return;
+    if (this.has(Fact.KEYED)) this.loaded();
+    else if (this.has(Fact.TABLE)) {
+      this.sendLoad(LoadPhase.RETURNED);
+      if (this.registration.marks.get(this.code) === true) this.sendLoad(LoadPhase.LOADING);
+    }
+    this.flags |= Fact.RETURNED;
+  }
+
+  /** Sends each value of a generator, and asks for the next one only after that. */
+  private async stream(values: Values): Promise<void> {
+    this.isGenerator = true;
+    this.cleanup = async () => {
+      // A synchronous generator that ends its own subscription cannot be closed before it yields.
+      await undefined;
+      await values.return?.();
+    };
+    if (this.over) {
+      this.clean();
+      return;
+    }
+    try {
+      const first = values.next();
+      // Accept the request when the generator first waits, so that an exception before that refuses it.
+      Promise.resolve()
+        .then(() => {})
+        .then(() => this.accept());
+      let step = await first;
+      for (; step.done !== true; step = await values.next()) {
+        const { value } = step;
+        while (!(isResponse(value) ? this.send(value.body, value.options, false) : this.send(value, NO_OPTIONS, false)))
+          await this.credit();
+        if (this.over) return;
+      }
+      this.cleanup = undefined;
+      if (step.value === undefined) this.end();
+      else this.answer(step.value);
+    } catch (error) {
+      this.failed(error);
+    }
+  }
+
+  /** Sends the handler's return value as the final response, waiting for credit if necessary. */
+  private answer(value: unknown): void {
+    try {
+      const isSent = isResponse(value)
+        ? this.send(value.body, { ...value.options, ...FINAL }, false)
+        : this.send(value, FINAL, false);
+      if (isSent || this.over) return;
+    } catch (error) {
+      this.failed(error);
+      return;
+    }
+    this.credit().then(
+      () => this.answer(value),
+      () => {},
+    );
+  }
+
+  /** @param status The report that accepts the request. Sending ACCEPTED first would make a stale stream appear live. */
+  private accept(status?: Uint8Array): void {
+    if (this.state !== 'starting') return;
+    this.move('accepted');
+    this.peer.send(status === undefined ? Type.ACCEPTED : Type.STATUS, this, status);
+    const isKnownToMark = this.has(Fact.TABLE) && !this.has(Fact.MANAGED) && this.registration.marks.has(this.code);
+    if (isKnownToMark || this.has(Fact.ANNOUNCED)) this.sendLoad(LoadPhase.LOADING);
+  }
+
+  private failed(error: unknown): void {
+    // A handler that rethrows the abort reason of its own signal has not failed.
+    if (this.state === 'over' && isReason(this.reason, error)) return;
+    const { sent, reported, isRefusal } = handlerFailure(error, this.code);
+    if (this.state !== 'starting' || !isRefusal) this.peer.report(reported);
+    const { code, message, retryable, exit } = sent;
+    if (this.state === 'starting') this.refuse(code, message, retryable);
+    else this.end(exit === undefined ? { code, message, retryable } : { code, message, retryable, exit });
+  }
+
+  /** Ends a call that may hang, and that the next handler of its request therefore does not wait for. */
+  abandon(reason: TrunklineError): void {
+    this.flags |= Fact.DETACHED;
+    this.finish(reason);
+  }
+
+  get isDetached(): boolean {
+    return this.has(Fact.DETACHED);
+  }
+
+  /** Ends the subscription locally, without notifying the dispatcher. */
+  finish(reason: TrunklineError): void {
+    if (this.state === 'over') return;
+    this.move('over');
+    this.reason = reason;
+    this.peer.forget(this);
+    this.sender?.close(reason);
+    this.probing?.reject(reason);
+    this.controller?.abort(reason);
+    this.clean();
+    if (this.running > 0) this.peer.stopping(this);
+    else this.peer.stopped(this);
+  }
+
+  private clean(): void {
+    const { cleanup } = this;
+    if (cleanup === undefined) return;
+    this.cleanup = undefined;
+    const failed = (cause: unknown) => {
+      if (isReason(this.reason, cause)) return;
+      this.peer.report(
+        new TrunklineError('HANDLER_FAILED', `the cleanup function of service ${this.code} failed`, { cause }),
+      );
+    };
+    try {
+      const result = cleanup();
+      if (!isThenable(result)) return;
+      Promise.resolve(result).then(
+        () => this.settled(() => {}, undefined),
+        (error) => this.settled(failed, error),
+      );
+      this.running++;
+      this.peer.stopping(this);
+    } catch (error) {
+      failed(error);
+    }
+  }
+
+  // ---- Methods for the handler ----
+
+  respond(body?: unknown, options: RespondOptions = NO_OPTIONS): boolean {
+    if (this.running > 0) this.called();
+    return this.send(body, options, !this.has(Fact.MANAGED));
+  }
+
+  /** @param mayBuffer False if the caller is known to retry. */
+  private send(body: unknown, options: RespondOptions, mayBuffer: boolean): boolean {
+    if (this.state === 'over') return false;
+    const final = options.final === true;
+    let length = 0;
+    if (this.state === 'starting') {
+      // Validate the first response before accepting the request, so that the request can still be refused if the
+      // response is invalid.
+      length = this.peer.encode(body, options);
+      this.accept();
+    }
+    const flags =
+      (final ? Flag.FINAL : 0) |
+      (options.json === true ? Flag.JSON : 0) |
+      (options.removed === true ? Flag.REMOVED : 0);
+    const isClear = this.sender === undefined || this.sender.isClear;
+    const isSent = isClear && this.peer.write(Type.RESPONSE, this, flags, body, options, length);
+    if (!isSent && !this.sendUnderPressure(flags, body, options, mayBuffer)) return false;
+    this.flags |= options.key ? Fact.RESPONDED | Fact.KEYED : Fact.RESPONDED;
+    if (final) {
+      this.peer.remember(this);
+      this.finish(COMPLETED);
+    }
+    return true;
+  }
+
+  private sendUnderPressure(flags: number, body: unknown, options: RespondOptions, mayBuffer: boolean): boolean {
+    const sender = this.ensureSender();
+    if (mayBuffer) return sender.respond(flags, body, options, !this.has(Fact.RESPONDED));
+    sender.reportLoss(true);
+    return sender.backlog === undefined && this.peer.write(Type.RESPONSE, this, flags, body, options);
+  }
+
+  private ensureSender(): Sender {
+    this.sender ??= new Sender(this.peer, this);
+    return this.sender;
+  }
+
+  /** Sends a message that needs no credit, in order with the responses. */
+  private sendControl(header: Pick<Header, 'type' | 'flags' | 'sequence'>, bytes?: Uint8Array): void {
+    const { code, line, generation, sender } = this;
+    if (sender !== undefined) sender.send({ ...header, code, line, generation }, bytes);
+    else this.peer.session.sendEncoded(singleMessage({ ...header, code, line, generation }, bytes));
+  }
+
+  private sendLoad(phase: number): void {
+    if (this.peer.takes('load')) this.sendControl({ type: Type.LOAD, sequence: phase });
+  }
+
+  sendGap(): void {
+    this.flags |= Fact.GAP;
+    if (this.peer.takes('source')) this.sendControl({ type: Type.GAP });
+  }
+
+  drained(): Promise<void> {
+    return this.state === 'over' ? Promise.reject(this.reason) : this.ensureSender().handlerWaits();
+  }
+
+  private credit(): Promise<void> {
+    return this.state === 'over' ? Promise.reject(this.reason) : this.ensureSender().drained();
+  }
+
+  end(options: EndOptions = {}): boolean {
+    const { exit } = options;
+    if (exit !== undefined && (exit | 0) !== exit) {
+      throw new TrunklineError('OPTION_INVALID', `exit must be a 32-bit integer, not ${shown(exit)}`);
+    }
+    const message = text('message', options.message ?? '');
+    if (this.state === 'over') return false;
+    this.accept();
+    const code = options.code ?? (exit === undefined ? 'COMPLETED' : 'EXITED');
+    const retryable = options.retryable === true;
+    const isUsual = code === 'COMPLETED' && options.message === undefined && exit === undefined && !retryable;
+    const reason = isUsual ? COMPLETED : new TrunklineError(code, options.message, { exit, retryable });
+    const fields = { code, message, exit, ...(retryable && this.peer.takes('source') && { retryable }) };
+    this.sender?.reportLoss(true);
+    if (this.sender === undefined) this.peer.send(Type.END, this, payload.end.encode(fields));
+    else this.sendControl({ type: Type.END }, payload.end.encode(fields));
+    this.peer.remember(this);
+    this.finish(reason);
+    return true;
+  }
+
+  refuse(code: ErrorCode = 'REFUSED', message?: string, retryable = false): boolean {
+    if (message !== undefined) text('message', message);
+    if (this.state === 'over') return false;
+    if (this.state === 'accepted')
+      throw new TrunklineError('STATE_INVALID', 'cannot refuse a request that was already accepted: use end instead');
+    const reason = new TrunklineError(code, message, { retryable });
+    this.peer.send(Type.REFUSED, this, payload.refused.encode({ code, message: reason.message, retryable }));
+    this.finish(reason);
+    return true;
+  }
+
+  stale(reason: string): boolean {
+    return this.sendStatus({ state: 'stale', reason: text('reason', reason).slice(0, MAX_REASON) });
+  }
+
+  live(): boolean {
+    return this.sendStatus({ state: 'live' });
+  }
+
+  private sendStatus(status: { state: string; reason?: string }): boolean {
+    if (this.state === 'over') return false;
+    this.called();
+    const bytes = this.peer.takes('source') ? payload.status.encode(status) : undefined;
+    if (this.state === 'starting') this.accept(bytes);
+    else if (bytes !== undefined) this.sendControl({ type: Type.STATUS }, bytes);
+    return true;
+  }
+
+  gap(): boolean {
+    if (this.state === 'over') return false;
+    this.called();
+    this.accept();
+    this.ensureSender().gapReported();
+    this.sendGap();
+    return true;
+  }
+
+  loaded(): boolean {
+    if (this.state === 'over') return false;
+    this.called();
+    this.accept();
+    const { sender, peer, code, line, generation } = this;
+    const isFirst = !this.has(Fact.MARKED | Fact.GAP);
+    this.flags |= Fact.MARKED;
+    sender?.reportLoss(true);
+    sender?.loaded();
+    if (sender?.hasDropped) {
+      // The keys are not complete. Another gap keeps the dispatcher from taking the later ones for the whole state.
+      sender.hasDropped = false;
+      this.sendGap();
+      return true;
+    }
+    if (isFirst && this.has(Fact.TABLE) && !this.has(Fact.MANAGED)) {
+      const { marks } = this.registration;
+      if (marks.size < MAX_MARKED_CODES || marks.has(code)) marks.set(code, this.has(Fact.RETURNED));
+      // The buffered keys may take longer than the dispatcher would wait for a provider that it does not know.
+      if (sender?.backlog !== undefined)
+        peer.session.send({ type: Type.LOAD, code, line, generation, sequence: LoadPhase.LOADING });
+    }
+    if (peer.takes('keys')) this.sendControl({ type: Type.RESPONSE, flags: Flag.SNAPSHOT | Flag.SNAPSHOT_END });
+    return true;
+  }
+
+  reportLoading(isLoading: boolean): void {
+    this.flags = (this.flags & ~Fact.ANNOUNCED) | Fact.MANAGED | (isLoading ? Fact.ANNOUNCED : 0);
+    if (this.accepted) this.sendLoad(isLoading ? LoadPhase.LOADING : LoadPhase.COMPLETE);
+  }
+
+  probe(): Promise<void> {
+    if (this.state === 'over') return Promise.reject(this.reason);
+    if (this.probing === undefined) {
+      this.probing = deferred();
+      this.peer.send(Type.PROBE, this, payload.upstream.encode({ params: keyBytes(this.key) }));
+    }
+    return this.probing.promise;
+  }
+
+  probed(): void {
+    this.probing?.resolve();
+    this.probing = undefined;
+  }
+}
+
+type Values = AsyncIterator<unknown> | Iterator<unknown>;
+
+/** Returns the iterator of an async iterable or a generator. Other iterables, such as arrays, are bodies. */
+function valuesOf(value: unknown): Values | undefined {
+  if (typeof value !== 'object' || value === null) return undefined;
+  if (Symbol.asyncIterator in value) return (value as AsyncIterable<unknown>)[Symbol.asyncIterator]();
+  return Symbol.iterator in value && 'next' in value ? (value as unknown as Iterator<unknown>) : undefined;
+}

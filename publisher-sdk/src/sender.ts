@@ -1,0 +1,140 @@
+import { Flag, type Header, singleMessage, type TrunklineError, Type } from '@trunkline/proto';
+import { Backlog } from './backlogs.js';
+import { type Deferred, deferred } from './deferred.js';
+import type { ProviderSession } from './provider-session.js';
+import type { ProviderSubscription } from './provider-subscription.js';
+import { type RefusalEvents, Refusals } from './refusals.js';
+import type { RespondOptions } from './subscription.js';
+
+/**
+ * How much `respond` may buffer for one stream and for the whole session, as multiples of the dispatcher's receive
+ * window. Later responses get little, so that they neither lag far behind nor take the room of another stream's keys.
+ */
+const ALLOWANCES = {
+  initial: { own: 8, total: 64 },
+  later: { own: 1 / 4, total: 8 },
+  none: { own: 0, total: 0 },
+} as const;
+
+/**
+ * Handles backpressure for one subscription: buffers its responses, keeps its other messages in order behind them, and
+ * turns a response that is neither sent nor retried into a gap. Created when the subscription first lacks credit.
+ */
+export class Sender implements RefusalEvents {
+  backlog: Backlog | undefined = undefined;
+  readonly refusals: Refusals;
+  /** Whether a response has been lost since the end of the keys was last marked. */
+  hasDropped = false;
+  private allowance: keyof typeof ALLOWANCES;
+  private draining: Deferred | undefined = undefined;
+
+  constructor(
+    private readonly peer: ProviderSession,
+    private readonly subscription: ProviderSubscription,
+  ) {
+    this.refusals = new Refusals(peer.timers, this);
+    this.allowance = subscription.isLoading && !subscription.registration.waitsForCredit ? 'initial' : 'later';
+  }
+
+  get isDraining(): boolean {
+    return this.draining !== undefined;
+  }
+
+  /** Whether `respond` can write to the session, provided that there is credit. */
+  get isClear(): boolean {
+    return this.backlog === undefined && !this.refusals.isPending;
+  }
+
+  /**
+   * Sends, buffers or refuses a response of the handler.
+   * @param isFirst The first response is never refused, so that a gap before it can only be the source's.
+   */
+  respond(flags: number, body: unknown, options: RespondOptions, isFirst: boolean): boolean {
+    const { peer, refusals } = this;
+    if (refusals.isPending) refusals.responding(body, options);
+    const { own, total } = ALLOWANCES[this.allowance];
+    const { peerWindow } = peer.session;
+    const hasRoom = (this.backlog?.bytes ?? 0) < own * peerWindow && peer.backlogs.bytes < total * peerWindow;
+    const hasCredit = this.backlog === undefined && peer.hasCredit();
+    if (!hasCredit && !hasRoom && !isFirst) {
+      if (this.allowance === 'initial') this.allowance = 'later';
+      refusals.refused(body, options);
+      return false;
+    }
+    this.reportLoss((flags & Flag.FINAL) !== 0);
+    if (hasCredit) return peer.write(Type.RESPONSE, this.subscription, flags, body, options);
+    this.push(peer.encodeResponse(this.subscription, flags, body, options));
+    return true;
+  }
+
+  private push(message: Uint8Array): void {
+    const { line, generation } = this.subscription;
+    this.backlog ??= new Backlog(line, generation, () => {
+      this.backlog = undefined;
+    });
+    this.peer.buffer(this.backlog, message);
+  }
+
+  /** Sends a message that needs no credit, after the buffered responses. */
+  send(header: Header, bytes?: Uint8Array): void {
+    const message = singleMessage(header, bytes);
+    if (this.backlog === undefined) this.peer.session.sendEncoded(message);
+    else this.push(message);
+  }
+
+  /** @param isLastChance Whether a refused response that has not been retried yet counts as lost too. */
+  reportLoss(isLastChance: boolean): void {
+    if (!this.refusals.takeLoss(isLastChance)) return;
+    this.hasDropped = true;
+    this.subscription.sendGap();
+  }
+
+  /** Called when the handler reports a gap, after which it may send all of its keys again. */
+  gapReported(): void {
+    if (this.refusals.takeLoss(true)) this.hasDropped = true;
+    if (!this.hasDropped && !this.subscription.registration.waitsForCredit) this.allowance = 'initial';
+  }
+
+  /** Called when the handler's initial responses are complete. */
+  loaded(): void {
+    this.allowance = 'later';
+  }
+
+  calmed(): void {
+    this.reportLoss(true);
+    if (this.allowance === 'none') this.allowance = 'later';
+  }
+
+  /** Like `drained`, for a handler that retries by itself, and so needs no buffer for now. */
+  handlerWaits(): Promise<void> {
+    const { subscription, refusals } = this;
+    if (refusals.isPending) {
+      if (subscription.isLoading) subscription.registration.waitsForCredit = true;
+      this.allowance = 'none';
+      refusals.drained();
+    }
+    return this.drained();
+  }
+
+  /** Resolves when the buffered responses have been sent and there is credit for another. */
+  drained(): Promise<void> {
+    if (this.backlog === undefined && this.peer.hasCredit()) return Promise.resolve();
+    this.draining ??= deferred();
+    this.peer.waiting.add(this);
+    return this.draining.promise;
+  }
+
+  /** Resolves the pending `drained` calls. */
+  wake(): void {
+    const { draining } = this;
+    this.draining = undefined;
+    if (this.refusals.isPending) this.refusals.drained();
+    draining?.resolve();
+  }
+
+  close(reason: TrunklineError): void {
+    this.refusals.stop();
+    this.peer.waiting.delete(this);
+    this.draining?.reject(reason);
+  }
+}
