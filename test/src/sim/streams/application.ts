@@ -98,11 +98,12 @@ export class Application {
     return view;
   }
 
-  request(stream: string): void {
+  /** @param onTimeout Replaces the report of a timeout to the model. */
+  request(stream: string, timeoutMs = CALL_TIMEOUT, onTimeout?: () => void): void {
     const { model } = this.stage;
     const view = model.open(this.reader, { ...plainTerms('answer', stream), delivery: 'request' });
     this.trace(view, `requests ${stream}`);
-    this.client.request(CODES.answer, { params: { stream }, timeoutMs: CALL_TIMEOUT }).then(
+    this.client.request(CODES.answer, { params: { stream }, timeoutMs }).then(
       (message) => {
         this.receive(view, message);
         model.completed(view);
@@ -110,7 +111,10 @@ export class Application {
       ({ code, message, exit, retryable }: TrunklineError) => {
         if (this.hasLeft) return;
         this.trace(view, `rejects with ${code}: ${message}`);
-        if (isSuccess(code, exit)) model.completed(view);
+        if (code === 'TIMEOUT' && onTimeout !== undefined) {
+          model.close(view);
+          onTimeout();
+        } else if (isSuccess(code, exit)) model.completed(view);
         else model.failed(view, code, retryable);
       },
     );

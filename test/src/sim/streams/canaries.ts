@@ -1,17 +1,23 @@
-import { type payload, Type } from '@trunkline/proto';
+import { LoadPhase, type payload, Type } from '@trunkline/proto';
 import { AccessRole } from '../../../../dispatcher/dist/access/role.js';
 import { Relay } from '../../../../dispatcher/dist/protocol/relay/relay.js';
 import { AnswerLog } from '../../../../dispatcher/dist/streams/answers/answer-log.js';
 import { KeyRemovals } from '../../../../dispatcher/dist/streams/delivery/key-removals.js';
 import { VisibleKeys } from '../../../../dispatcher/dist/streams/delivery/visible-keys.js';
 import { Leftovers } from '../../../../dispatcher/dist/streams/linger.js';
+import { Registry } from '../../../../dispatcher/dist/streams/registry.js';
+import { Completeness } from '../../../../dispatcher/dist/streams/retained/completeness.js';
 import { History } from '../../../../dispatcher/dist/streams/retained/history.js';
+import { Load } from '../../../../dispatcher/dist/streams/retained/load.js';
 import { OutdatedKeys } from '../../../../dispatcher/dist/streams/retained/outdated-keys.js';
+import { streamOf } from '../../../../dispatcher/dist/streams/status/upstream-events.js';
 import { Stream } from '../../../../dispatcher/dist/streams/stream.js';
+import { ProviderSubscription } from '../../../../publisher-sdk/dist/provider-subscription.js';
 import { SubscriptionEntry } from '../../../../subscriber-sdk/dist/subscriptions/subscription-entry.js';
 import type { Canary } from '../canaries.js';
 import { dropMessages, patch } from '../patch.js';
 import type { Guarantee } from './model.js';
+import { CODES } from './stage.js';
 
 const ignore = () => undefined;
 
@@ -21,6 +27,9 @@ const canary = (guarantee: Guarantee, name: string, breakIt: Canary['break']): C
   world: 'streams',
   break: breakIt,
 });
+
+const dropSilently = (code: number) => () =>
+  patch(ProviderSubscription, 'sendUnderPressure', (self, original, args) => self.code !== code && original(...args));
 
 /** Bugs that break the stream guarantees. Those that start with "every" prove that the model accepts no excuses. */
 export const streamCanaries: readonly Canary[] = [
@@ -46,6 +55,22 @@ export const streamCanaries: readonly Canary[] = [
       if (self.keep.mode === 'lastPerKey' && self.keep.max > 10) self.markIncomplete(1);
       return original(...args);
     }),
+  ),
+  canary('tables', 'a table is live as soon as a provider has accepted', () =>
+    patch(Load, 'start', (self, original) => {
+      original();
+      const { completeness } = streamOf(self.upstream);
+      if (self.upstream.provider.relay === undefined) completeness!.report(self.upstream, LoadPhase.COMPLETE);
+    }),
+  ),
+  canary('tables', 'a busy provider drops the responses of a table silently', dropSilently(CODES.table)),
+  canary('answers', 'a busy provider drops the rows of an answer silently', dropSilently(CODES.answer)),
+  canary('tables', 'a gap leaves the retained keys as they are', () =>
+    patch(Completeness, 'lost', (_self, _original, [, report]) => (report as () => void)()),
+  ),
+  canary('answers', 'callers keep joining a hung call', () => patch(Registry, 'detach', ignore)),
+  canary('tables', 'a live table ignores gaps', () =>
+    patch(SubscriptionEntry, 'gap', (self, original, args) => (self.isTable ? undefined : original(...args))),
   ),
   canary('live', 'subscribers are not told that a stream is stale', () =>
     dropMessages(Type.STATUS, (message) => new TextDecoder().decode(message).includes('stale')),

@@ -1,8 +1,8 @@
 import { drawTerms } from './application.js';
 import { LEASE } from './deployment.js';
-import { ROLE_CHANGE } from './model.js';
+import type { Feed } from './feed.js';
+import { LOSS, ROLE_CHANGE } from './model.js';
 import type { User } from './participants.js';
-import type { Feed } from './provider.js';
 import {
   describe,
   drawCache,
@@ -125,7 +125,7 @@ export class Events {
       sources.setState(sources.state === 'working' ? world.dice.pick(['stale', 'stale', 'silent']) : 'working');
     },
     'source gap': () => {
-      this.sim.model.disturb('source gap', ['table']);
+      this.sim.model.disturb(LOSS, ['table']);
       for (let count = 0; count < 4; count++) this.sim.sources.change(this.table());
       this.withFeed((feed) => feed.skip());
     },

@@ -1,106 +1,105 @@
-// Adds `client.table` to the runs of the stream model. The model sees each table through its events alone, and only
-// while the table calls itself live.
+// Every user of a run keeps a `client.table`. The model sees each table through its events alone, and only while the table
+// calls itself live.
 import assert from 'node:assert/strict';
 import type { Table } from '@trunkline/subscriber/core';
-import { patch } from '../patch.js';
 import { drawTerms } from './application.js';
 import type { Terms, Value, View } from './model.js';
 import type { User } from './participants.js';
 import { settingsOf } from './scenario.js';
-import { StreamSimulation, simulateStreams } from './simulation.js';
+import type { StreamSimulation } from './simulation.js';
 import { CODES, TABLES } from './stage.js';
 
 /** Longer than a table's longest backoff, in virtual milliseconds. */
 const RECOVER_WITHIN = 35_000;
 
-function openTable(sim: StreamSimulation, { reader, application }: User): Table<Value> {
-  const { model, stage, world } = sim;
-  const drawn = drawTerms(stage, 'table', world.dice.pick(TABLES));
-  const terms: Terms = { ...drawn, delivery: 'broadcast', start: 'kept', removals: true };
-  const received = model.open(reader, terms);
-  model.close(received);
-  const table = application.client.table(
-    CODES.table,
-    { stream: terms.stream },
-    {
-      filter: terms.filter.text,
-      ...(drawn.delivery === 'latest' && { rate: 5 }),
-      decode: (message) => {
-        model.message(received, (message.json() as { id: number }).id);
-        return received.table.get(message.key)!;
+interface Watched {
+  readonly user: User;
+  readonly table: Table<Value>;
+  /** The contents according to the `change` events. */
+  readonly copy: Map<string, Value>;
+  readonly view: View;
+  /** The horizon when the table was opened. A slow reader may be arbitrarily far behind, but not further than that. */
+  readonly horizon: number;
+}
+
+export class LiveTables {
+  private readonly all: Watched[] = [];
+
+  constructor(private readonly sim: StreamSimulation) {}
+
+  open(user: User): void {
+    const { sim } = this;
+    const { model, stage, world } = sim;
+    const { reader, application } = user;
+    const drawn = drawTerms(stage, 'table', world.dice.pick(TABLES));
+    const terms: Terms = { ...drawn, delivery: 'broadcast', start: 'kept', removals: true };
+    const received = model.open(reader, terms);
+    model.close(received);
+    const table = application.client.table(
+      CODES.table,
+      { stream: terms.stream },
+      {
+        filter: terms.filter.text,
+        ...(drawn.delivery === 'latest' && { rate: 5 }),
+        decode: (message) => {
+          model.message(received, (message.json() as { id: number }).id);
+          return received.table.get(message.key)!;
+        },
       },
-    },
-  );
-  const copy = new Map<string, Value>();
-  let view: View | undefined;
-  table.on('error', (error) => table.status === 'ended' || world.fail(error));
-  table.on('change', (keys) => {
-    for (const key of keys) {
-      if (table.has(key)) copy.set(key, table.get(key)!);
-      else copy.delete(key);
+    );
+    const copy = new Map<string, Value>();
+    let view: View | undefined;
+    table.on('error', (error) => table.status === 'ended' || world.fail(error));
+    table.on('change', (keys) => {
+      for (const key of keys) {
+        if (table.has(key)) copy.set(key, table.get(key)!);
+        else copy.delete(key);
+      }
+    });
+    table.on('status', (status, reason) => {
+      world.trace(`table ${received.name} of ${terms.stream} is ${status} with ${[...table.keys()]}: ${reason}`);
+      model.count(`tables that became ${status}`);
+      if (view !== undefined) model.close(view);
+      if (status !== 'live' || !sim.users.has(user)) return;
+      view = Object.assign(model.open(reader, terms), { table: copy });
+      model.status(view, status);
+    });
+    this.all.push({ user, table, copy, view: received, horizon: sim.tables.horizon });
+  }
+
+  /** Describes the first table that says `live` and lacks a key, or has a deleted one. */
+  disagreement(process: object): string | undefined {
+    const { tables, scenario, users, model } = this.sim;
+    for (const { user, table, view, horizon } of this.all) {
+      if (user.process !== process || table.status !== 'live' || !users.has(user)) continue;
+      // A relay cannot know when a tier without keys has loaded.
+      const isKeyed = model.path(view).every((periods) => periods.every(({ keep }) => keep === 'lastPerKey'));
+      if (!isKeyed && scenario.style !== 'careful') continue;
+      const since = user.reader.isSlow ? horizon : tables.horizon;
+      const what = tables.disagreement(view, (key) => table.has(key), since, scenario.sendHandler !== 'all');
+      if (what !== undefined) return what;
     }
-  });
-  table.on('status', (status, reason) => {
-    world.trace(`table ${received.name} of ${terms.stream} is ${status}: ${reason}`);
-    model.count(`tables that became ${status}`);
-    if (view !== undefined) model.close(view);
-    if (status !== 'live' || ![...sim.users].some((user) => user.reader === reader)) return;
-    view = Object.assign(model.open(reader, terms), { table: copy });
-    model.status(view, status);
-  });
-  return table;
-}
-
-/** Checks that every table is live and correct in the end, unless the configuration rules that out. */
-async function checkTables(sim: StreamSimulation, tables: ReadonlyMap<Table<Value>, User>): Promise<void> {
-  const { world, model, deployment, users } = sim;
-  const open = [...tables].filter(([table, user]) => users.has(user) && table.status !== 'ended');
-  const isOwed = ({ reader }: User) =>
-    [sim.scenario.tiers, deployment.tiers]
-      .flatMap((tiers) => tiers.slice(0, reader.tier + 1).map(settingsOf))
-      .every(({ keep, evicts }) => keep === 'lastPerKey' && !evicts) &&
-    !sim.scenario.troubles.some((trouble) => trouble === 'reload keep' || trouble === 'reload limits');
-  const lagging = () => open.find(([table, user]) => table.status !== 'live' && isOwed(user))?.[0];
-  await world.until(RECOVER_WITHIN, 500, () => lagging() === undefined && model.disagreement() === undefined);
-  assert.equal(lagging()?.reason, undefined);
-  assert.equal(model.disagreement(), undefined);
-  for (const [table, { reader }] of open) {
-    if (table.status !== 'live') continue;
-    assert.equal(deployment.tiers[reader.tier]!.keep, 'lastPerKey');
-    model.count('live tables compared');
+    return undefined;
   }
-}
 
-/** Runs one seed in which every user also keeps a table. */
-export async function simulateTables(seed: number, print?: (line: string) => void) {
-  const tables = new Map<Table<Value>, User>();
-  let isVisiting = false;
-  const restores = [
-    patch(StreamSimulation, 'addUser', (sim, original, args) => {
-      const user = original(...args) as User;
-      if (!isVisiting) tables.set(openTable(sim, user), user);
-      return user;
-    }),
-    patch(StreamSimulation, 'visitors', (_sim, original) => {
-      isVisiting = true;
-      return original();
-    }),
-    patch(StreamSimulation, 'departure', (sim, original) => checkTables(sim, tables).then(() => original())),
-  ];
-  try {
-    return await simulateStreams(seed, print);
-  } finally {
-    for (const restore of restores) restore();
+  /** Checks that every table is live and correct in the end, unless the configuration rules that out. */
+  async checkRecovered(): Promise<void> {
+    const { world, model, deployment, users, scenario } = this.sim;
+    const open = this.all.filter(({ table, user }) => users.has(user) && table.status !== 'ended');
+    const isOwed = ({ reader }: User) =>
+      [scenario.tiers, deployment.tiers]
+        .flatMap((tiers) => tiers.slice(0, reader.tier + 1).map(settingsOf))
+        .every(({ keep, evicts }) => keep === 'lastPerKey' && !evicts) &&
+      !scenario.troubles.some((trouble) => trouble === 'reload keep' || trouble === 'reload limits');
+    const lagging = () => open.find(({ table, user }) => table.status !== 'live' && isOwed(user));
+    await world.until(RECOVER_WITHIN, 500, () => lagging() === undefined && model.disagreement() === undefined);
+    assert.equal(lagging()?.view.name, undefined);
+    assert.equal(model.disagreement(), undefined);
+    for (const { table, copy, user } of open) {
+      assert.deepEqual(copy, new Map(table));
+      if (table.status !== 'live') continue;
+      assert.equal(deployment.tiers[user.reader.tier]!.keep, 'lastPerKey');
+      model.count('live tables compared');
+    }
   }
-}
-
-/** Runs seeds 1 to `count`, and returns how often each rule was applied. */
-export async function assertTablesAgree(count: number): Promise<Map<string, number>> {
-  const totals = new Map<string, number>();
-  for (let seed = 1; seed <= count; seed++) {
-    const { failure, coverage = [] } = await simulateTables(seed);
-    assert.equal(failure, undefined, `seed ${seed}: ${failure instanceof Error ? failure.stack : failure}`);
-    for (const [rule, times] of coverage) totals.set(rule, (totals.get(rule) ?? 0) + times);
-  }
-  return totals;
 }

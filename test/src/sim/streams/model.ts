@@ -109,6 +109,9 @@ export interface View extends Terms {
 /** The cause of a gap after which the dispatcher sends a complete snapshot without being asked. */
 export const ROLE_CHANGE = 'role change';
 
+/** The cause of a gap after which the dispatcher fetches the state again. */
+export const LOSS = 'loss at the provider';
+
 export class Model {
   readonly views = new Set<View>();
   /** How often each rule was applied, by name. */
@@ -121,7 +124,13 @@ export class Model {
   /** The reasons for which a gap or an error is permitted at present. */
   private causes: Record<Kind, string[]> = { table: [], answer: [], visit: [] };
   private hasHadCause = false;
-  private statusLagsUntil = 0;
+  /** Whether losses at the provider have been the only reason for a table's handler to start over. */
+  hasOnlyLosses = true;
+  /** The tables that may keep deleted keys, because a provider has started over without marking the end of its keys. */
+  readonly unmarked = new Set<string>();
+  /** The changes of each key of each table at its source, oldest first. A deletion has no value. */
+  readonly changes = new Map<string, Map<string, { at: number; value: Value | undefined }[]>>();
+  statusLagsUntil = 0;
   private viewCount = 0;
 
   /** @param propagation The longest time that a message takes through all tiers without faults, in milliseconds. */
@@ -154,6 +163,12 @@ export class Model {
   disturb(cause: string, kinds: readonly Kind[] = ['table', 'answer', 'visit']): void {
     for (const kind of kinds) this.causes[kind].push(cause);
     this.hasHadCause = true;
+    if (kinds.includes('table') && cause !== LOSS) this.hasOnlyLosses = false;
+  }
+
+  /** Whether the providers' dispatcher has always retained keys, and so has taken notice of their marks. */
+  get marksAreFollowed(): boolean {
+    return this.tiers[0]!.every(({ keep }) => keep === 'lastPerKey');
   }
 
   calm(): void {
@@ -176,6 +191,14 @@ export class Model {
   tableOf(stream: string): Map<string, Value> {
     if (!this.tables.has(stream)) this.tables.set(stream, new Map());
     return this.tables.get(stream)!;
+  }
+
+  /** Sets a key at the source, or deletes it. */
+  change(stream: string, key: string, value: Value | undefined): void {
+    if (value === undefined) this.tableOf(stream).delete(key);
+    else this.tableOf(stream).set(key, value);
+    const keys = this.changes.get(stream) ?? new Map();
+    this.changes.set(stream, keys.set(key, [...(keys.get(key) ?? []), { at: this.now(), value }]));
   }
 
   startRun(stream: string): Run {
@@ -246,6 +269,8 @@ export class Model {
     const isAnswerOf = (run: Run) =>
       this.roleFilters(view, view.openedAt, run.startedAt).some((accepts) => {
         const rows = run.rows.filter((row) => accepts(row) && view.filter.accepts(row, NO_CLAIMS));
+        // A caller that may see only earlier rows gets an error instead.
+        if (isCall && rows.length > 0 && rows.at(-1) !== run.rows.at(-1)) return false;
         return ids(isCall ? rows.slice(-1) : rows) === ids(view.rows);
       });
     const run = this.runs.findLast((each) => each.stream === view.stream && each.isComplete && isAnswerOf(each));
@@ -257,6 +282,10 @@ export class Model {
 
   failed(view: View, code: string, retryable: boolean): void {
     this.close(view);
+    if (code === 'FORBIDDEN' && this.mayHideResult(view)) {
+      this.count('hidden results');
+      return;
+    }
     const isLoss = code === 'SLOW_CONSUMER' || code === 'SESSION_LOST';
     const guarantee = code === 'LIMIT_EXCEEDED' ? 'departed' : guaranteeOf(view);
     if (this.causes[view.kind].length === 0 && !(isLoss && this.mayJoinMidway(view)))
@@ -325,12 +354,22 @@ export class Model {
     return [...source.keys(), ...view.table.keys()].find((key) => {
       const [has, current] = [view.table.get(key), source.get(key)];
       if (current !== undefined && passes(current)) return has !== current;
-      if (has === undefined) return false;
+      if (has === undefined || this.unmarked.has(view.stream)) return false;
       const later = this.valuesOf(view.stream, key).filter((value) => value.id > has.id);
       const hasLeft = (filter: (value: Value) => boolean) => filter(has) && !later.every(filter);
       // A key that has left the reader's own filter stays without `removals`, even if a relay's role hides it afterwards.
       return view.removals || !(hasLeft(passes) || hasLeft(passesOwn));
     });
+  }
+
+  /** Whether a role filter can have withheld the last row of an answer from a call. */
+  private mayHideResult(view: View): boolean {
+    const isHidden = ({ rows, startedAt }: Run) =>
+      rows.length > 1 && this.roleFilters(view, view.openedAt, startedAt).some((accepts) => !accepts(rows.at(-1)!));
+    return (
+      view.delivery === 'request' &&
+      this.runs.some((run) => run.stream === view.stream && run.isComplete && isHidden(run))
+    );
   }
 
   private isOwedWholeAnswer(view: View): boolean {
@@ -370,7 +409,7 @@ export class Model {
    * Returns every combination of role filters that can have applied to a view: the reader's own since one time, and
    * those of the relays on its path since another.
    */
-  private roleFilters({ reader }: View, userSince: number, relaysSince: number): ((value: Value) => boolean)[] {
+  roleFilters({ reader }: View, userSince: number, relaysSince: number): ((value: Value) => boolean)[] {
     const tokens = userSince === Infinity ? reader.tokens.slice(-1) : since(reader.tokens, userSince);
     let filters = since(this.tiers[reader.tier]!, userSince).flatMap(({ userRole }) =>
       tokens.map((claims) => (value: Value) => userRole.accepts(value, claims)),
@@ -384,7 +423,7 @@ export class Model {
     return filters;
   }
 
-  private path({ reader }: View): Valid<Settings>[][] {
+  path({ reader }: View): Valid<Settings>[][] {
     return this.tiers.slice(0, reader.tier + 1);
   }
 

@@ -40,7 +40,7 @@ export class ProviderProcess {
     const provider = new Provider();
     provider.on('error', (error) => world.fail(error));
     this.process = process;
-    this.handlers = new ModelProvider(sim.stageOf(process), sim.sources, scenario.hasStaleAfter);
+    this.handlers = new ModelProvider(sim.stageOf(process), sim.sources, scenario.hasStaleAfter, scenario.style);
     this.handlers.serve(provider);
     if (scenario.hasStaticProviders) {
       const listening = sim.network
@@ -55,7 +55,7 @@ export class ProviderProcess {
     if (!process.alive) return;
     process.kill();
     handlers.setResponsive(false);
-    for (const feed of handlers.feeds) sim.sources.followers.delete(feed);
+    for (const feed of handlers.feeds) feed.crashed();
     sim.world.later(downtime, () => this.start());
   }
 

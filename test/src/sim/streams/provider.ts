@@ -1,18 +1,13 @@
-import type { Provider, RespondOptions, Subscription } from '@trunkline/publisher/core';
+import type { Provider, Subscription } from '@trunkline/publisher/core';
+import { Feed, respond } from './feed.js';
 import type { Run, Value } from './model.js';
-import type { Change, Follower, Sources } from './sources.js';
+import type { Style } from './scenario.js';
+import type { Sources } from './sources.js';
 import { CODES, type Stage } from './stage.js';
 
-/** Interval between the calls of `live()`, in milliseconds. */
-const LIVE_EVERY = 400;
-const PADDING = 'x'.repeat(120);
+/** A row of this size makes a long answer overflow the buffer of a provider with a small window. */
+const LARGE_ROW = 1200;
 const ignore = () => {};
-
-function respond(subscription: Subscription, value: Value, options: RespondOptions): boolean {
-  const { id, key, desk, level, secret } = value;
-  const attrs = { id, desk, level, ...(secret && { secret }) };
-  return subscription.respond({ id, desk, padding: PADDING }, { key, attrs, ...options });
-}
 
 const streamOf = ({ params }: Subscription) => (params as { stream: string }).stream;
 
@@ -22,12 +17,15 @@ export class ModelProvider {
   /** Number of handler calls that have not ended. */
   running = 0;
   isResponsive = true;
+  /** Whether the table handler has marked the end of its keys, so that dispatchers wait for it from now on. */
+  isKnown = false;
 
   /** @param reportsLive Whether the provider calls `live()` regularly. */
   constructor(
     readonly stage: Stage,
     readonly sources: Sources,
     readonly reportsLive: boolean,
+    readonly style: Style = 'careful',
   ) {}
 
   serve(provider: Pick<Provider, 'provide'>): void {
@@ -55,10 +53,13 @@ export class ModelProvider {
     for (const feed of this.feeds) feed.reportHealth();
   }
 
-  private answer(subscription: Subscription): void {
+  private answer(subscription: Subscription): unknown {
     const { stage, sources } = this;
     const { dice } = stage;
     const run = this.startRun(subscription);
+    if (sources.hangsNextCall) return this.hang(subscription, run);
+    const isCareless = this.style === 'careless';
+    const size = isCareless && sources.hasBursts && dice.chance(0.3) ? LARGE_ROW : undefined;
     const count = dice.pick([0, 1, 1, 2, 3, 6, 6, 14]);
     const ending = dice.pick(count === 0 ? ['end', 'exit'] : ['final', 'end', 'exit']);
     const pause = sources.hasBursts ? dice.pick([0, 0, 20, 90]) : 90;
@@ -77,9 +78,14 @@ export class ModelProvider {
       }
       row ??= sources.draw(run.stream);
       const final = ending === 'final' && run.rows.length === count - 1;
-      if (!respond(subscription, row, { final })) {
+      const isSent = respond(subscription, row, { final }, size);
+      if (!isSent && !isCareless) {
         subscription.drained().then(next, ignore);
         return;
+      }
+      if (!isSent) {
+        stage.model.disturb('dropped response', ['answer']);
+        stage.model.count('responses dropped from answers');
       }
       stage.trace(`${run.stream} row ${row.id} (${row.key} ${row.desk} ${row.level} ${row.secret}) ${final}`);
       run.rows.push(row);
@@ -90,6 +96,23 @@ export class ModelProvider {
     };
     if (dice.chance(0.5)) next();
     else stage.later(dice.between(1, 100), next);
+    return undefined;
+  }
+
+  /** Never returns, and ignores the signal. */
+  private hang(subscription: Subscription, run: Run): unknown {
+    this.sources.hangsNextCall = false;
+    const never = new Promise(ignore);
+    const how = this.stage.dice.pick(['unanswered', 'progress', 'generator']);
+    this.stage.trace(`${run.stream} hangs: ${how}`);
+    if (how === 'progress') {
+      run.rows.push(this.sources.draw(run.stream));
+      respond(subscription, run.rows[0]!, {});
+    }
+    async function* rows() {
+      yield await never;
+    }
+    return how === 'generator' ? rows() : never;
   }
 
   /** Fails an answer and returns true, or loses one of its rows. */
@@ -101,122 +124,5 @@ export class ModelProvider {
     run.rows.push(this.sources.draw(run.stream));
     subscription.gap();
     return false;
-  }
-}
-
-/** One handler call for a table. It sends all keys and then every change, and skips nothing under backpressure. */
-export class Feed implements Follower {
-  readonly stream: string;
-  private readonly run: Run;
-  private readonly stage: Stage;
-  private queue: Change[];
-  /** Called once all keys have been sent. */
-  private onLoaded: (() => void) | undefined = undefined;
-  private isWaiting = false;
-  private isStale = false;
-
-  constructor(
-    private readonly provider: ModelProvider,
-    private readonly subscription: Subscription,
-  ) {
-    this.stage = provider.stage;
-    this.run = provider.startRun(subscription);
-    this.stream = this.run.stream;
-    this.queue = [...this.stage.model.tableOf(this.stream).values()].map((value) => ({ value, removed: false }));
-  }
-
-  /** Returns the result of the handler. */
-  start(): Promise<void> | undefined {
-    const { provider, subscription, stage } = this;
-    provider.feeds.add(this);
-    provider.sources.followers.add(this);
-    subscription.signal.addEventListener('abort', () => {
-      provider.feeds.delete(this);
-      provider.sources.followers.delete(this);
-    });
-    if (provider.reportsLive) stage.later(LIVE_EVERY, () => this.tick());
-    if (this.queue.length > 0 && stage.dice.chance(0.6)) {
-      return new Promise((resolve) => {
-        this.onLoaded = resolve;
-        this.send();
-      });
-    }
-    this.onLoaded = () => subscription.loaded();
-    this.isWaiting = true;
-    stage.later(stage.dice.pick([0, 30, 300]), () => this.resume());
-    this.reportSource();
-    return undefined;
-  }
-
-  changed(change: Change): void {
-    if (this.queue.push(change) === 1) this.stage.later(0, () => this.send());
-  }
-
-  sourceChanged(): void {
-    this.stage.later(0, () => this.send());
-  }
-
-  fail(retryable: boolean): void {
-    this.subscription.end({ code: 'REFUSED', retryable });
-  }
-
-  /** Reports a gap, and skips all unsent changes except the last one of each key. */
-  skip(): void {
-    if (this.onLoaded !== undefined) return;
-    this.queue = [...new Map(this.queue.map((change) => [change.value.key, change])).values()];
-    this.subscription.gap();
-  }
-
-  reportHealth(): void {
-    const works = this.provider.isResponsive && !this.isStale && !this.subscription.over;
-    this.run.downSince = works ? Infinity : Math.min(this.run.downSince, this.stage.now());
-  }
-
-  private reportSource(): void {
-    const isStale = this.provider.sources.state === 'stale';
-    if (isStale === this.isStale) return;
-    this.isStale = isStale;
-    if (isStale) this.subscription.stale('the source is down');
-    else this.live();
-    this.reportHealth();
-  }
-
-  private live(): void {
-    if (this.subscription.live()) this.run.heardAt = this.stage.now();
-  }
-
-  private tick(): void {
-    if (this.subscription.over) return;
-    if (this.provider.sources.state === 'working' && !this.isStale) this.live();
-    this.stage.later(LIVE_EVERY, () => this.tick());
-  }
-
-  private resume(): void {
-    this.isWaiting = false;
-    this.send();
-  }
-
-  private send(): void {
-    const { subscription, stage } = this;
-    this.reportSource();
-    if (this.isWaiting || this.isStale || subscription.over) return;
-    for (let change = this.queue[0]; change !== undefined; change = this.queue[0]) {
-      const { value, removed } = change;
-      // Half of the tombstones carry the deleted value.
-      const isBare = removed && value.id % 2 === 0;
-      const sent = isBare
-        ? subscription.respond(undefined, { key: value.key, removed })
-        : respond(subscription, value, { removed });
-      if (!sent) {
-        this.isWaiting = true;
-        subscription.drained().then(() => this.resume(), ignore);
-        return;
-      }
-      this.run.heardAt = stage.now();
-      this.run.last = removed ? undefined : value;
-      this.queue.shift();
-    }
-    this.onLoaded?.();
-    this.onLoaded = undefined;
   }
 }

@@ -32,6 +32,16 @@ export const TROUBLES = [
 ] as const;
 export type Trouble = (typeof TROUBLES)[number];
 
+/**
+ * How the providers of a run are written:
+ * - `careful` ones retry every response, and mark the end of their keys soon.
+ * - `careless` ones ignore the result of `respond`, and send their keys in a plain loop before they return.
+ * - `slow` ones pause or hang in the middle of their keys.
+ * - `unmarked` ones never mark the end of their keys.
+ */
+export const STYLES = ['careful', 'careless', 'slow', 'unmarked'] as const;
+export type Style = (typeof STYLES)[number];
+
 export const OVERFLOWS = ['dropOldest', 'latest', 'disconnect', 'block'] as const;
 export const STALE_AFTER = 1500;
 /** A window or outbox of this size holds about six responses. */
@@ -68,11 +78,13 @@ export interface Scenario {
   readonly hasStaticProviders: boolean;
   readonly hasStaleAfter: boolean;
   readonly patience: number;
+  readonly style: Style;
 }
 
 export function drawScenario(dice: Dice): Scenario {
   const topology = dice.pick([...(Object.keys(TOPOLOGIES) as Scenario['topology'][]), 'single', 'relay'] as const);
-  const isTight = dice.chance(0.3);
+  const style = dice.pick(STYLES);
+  const isTight = dice.chance(style === 'careless' ? 0.6 : 0.3);
   const hasStaleAfter = dice.chance(0.3);
   const hasRoles = dice.chance(0.6);
   const tiers = Array.from({ length: TOPOLOGIES[topology].relays + 1 }, () => ({
@@ -89,12 +101,13 @@ export function drawScenario(dice: Dice): Scenario {
     topology,
     tiers,
     // Few kinds of trouble per run, so that one kind does not excuse the faults that another provokes.
-    troubles: dice.some(TROUBLES, dice.pick([0.05, 0.15, 0.4])),
+    troubles: dice.chance(0.08) ? ['source gap'] : dice.some(TROUBLES, dice.pick([0.05, 0.15, 0.4])),
     sendHandler: dice.pick(['failover', 'failover', 'roundRobin', 'hash', 'all']),
     providers: dice.between(1, 2),
     hasStaticProviders: dice.chance(0.4),
     hasStaleAfter,
     patience: dice.pick([0, 5000]),
+    style,
   };
 }
 

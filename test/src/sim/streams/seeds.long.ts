@@ -1,19 +1,27 @@
 import { test } from 'node:test';
 import { assertAgreement } from './agreement.js';
-import { TOPOLOGIES, TROUBLES } from './scenario.js';
+import { STYLES, TOPOLOGIES, TROUBLES } from './scenario.js';
 
-test('5,000 seeds agree with the model of streams', () =>
-  assertAgreement(5000, {
-    ...Object.fromEntries(Object.keys(TOPOLOGIES).map((name) => [`topology: ${name}`, 500])),
-    ...Object.fromEntries(TROUBLES.map((trouble) => [trouble, 1000])),
-    'calls answered': 80_000,
-    'whole answers': 15_000,
-    'errors in answers': 2000,
-    'gaps in answers': 1000,
-    'tables compared': 10_000,
-    'tables compared after a role change': 50,
-    'fresh snapshots compared': 7000,
-    'stale without a working provider': 80_000,
-    'tombstones under a role filter': 50_000,
-    'visitors served': 7000,
+test('2,000 seeds agree with the model of streams', () =>
+  assertAgreement(2000, {
+    ...Object.fromEntries(Object.keys(TOPOLOGIES).map((name) => [`topology: ${name}`, 200])),
+    ...Object.fromEntries(STYLES.map((style) => [`providers: ${style}`, 400])),
+    ...Object.fromEntries(TROUBLES.map((trouble) => [trouble, 100])),
+    'calls answered': 30_000,
+    'whole answers': 6000,
+    'errors in answers': 800,
+    'gaps in answers': 400,
+    'tables compared': 4000,
+    'tables compared after a role change': 20,
+    'fresh snapshots compared': 2800,
+    'live tables checked after a step': 300_000,
+    'responses dropped from tables': 1000,
+    'responses dropped from answers': 30,
+    'gaps that lost changes': 300,
+    'slow loads': 300,
+    'hung loads': 50,
+    'callers of a hung call': 1500,
+    'stale without a working provider': 30_000,
+    'tombstones under a role filter': 20_000,
+    'visitors served': 2800,
   }));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { assertAgreement } from './agreement.js';
-import { TOPOLOGIES } from './scenario.js';
+import { STYLES, TOPOLOGIES } from './scenario.js';
 import { simulateStreams } from './simulation.js';
 
 test('30 seeds agree with the model of streams, and reach each of its rules', () =>
@@ -18,6 +18,12 @@ test('30 seeds agree with the model of streams, and reach each of its rules', ()
     'stale without a working provider': 100,
     'tombstones under a role filter': 100,
     'visitors served': 12,
+    ...Object.fromEntries(STYLES.map((style) => [`providers: ${style}`, 2])),
+    'live tables checked after a step': 2000,
+    'responses dropped from tables': 5,
+    'gaps that lost changes': 2,
+    'slow loads': 2,
+    'callers of a hung call': 10,
   }));
 
 test('a seed of the stream model replays identically, with and without a trace', async () => {

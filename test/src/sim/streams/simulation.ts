@@ -4,11 +4,13 @@ import type { Outcome } from '../simulation.js';
 import { drawTerms, plainTerms } from './application.js';
 import { Deployment } from './deployment.js';
 import { DETECTION, Events } from './events.js';
+import { LiveTables } from './live-tables.js';
 import { Model } from './model.js';
 import { ProviderProcess, TOKEN_LIFE, User } from './participants.js';
 import { describe, drawScenario, type Scenario, SMALL, STALE_AFTER, settingsOf, VISIT_LIMIT } from './scenario.js';
 import { Sources } from './sources.js';
 import { ANSWERS, type Stage, TABLES } from './stage.js';
+import { TableModel } from './table-model.js';
 
 // All times are in virtual milliseconds.
 const TROUBLE_TIME = 5000;
@@ -16,6 +18,9 @@ const TROUBLE_TIME = 5000;
 const PROPAGATION = 600;
 /** Time after which a calm system must agree with the model. */
 const AGREE_WITHIN = 15_000;
+/** Time after which a dispatcher stops waiting for a provider that does not mark its keys. */
+const LOAD_WAIT = 3000 + PROPAGATION;
+const CALLER_PATIENCE = 3000;
 /** Longer than every timeout for which a dispatcher waits for a departed client. */
 const FORGET_WITHIN = 90_000;
 
@@ -24,6 +29,7 @@ export class StreamSimulation {
   readonly world: SimulatedRuntime;
   readonly scenario: Scenario;
   readonly model: Model;
+  readonly tables: TableModel;
   readonly stage: Stage;
   readonly network: Network;
   readonly deployment: Deployment;
@@ -33,6 +39,7 @@ export class StreamSimulation {
   troubleEndsAt = 0;
   isCalm = false;
   private readonly events = new Events(this);
+  private readonly liveTables = new LiveTables(this);
   private userCount = 0;
 
   constructor(seed: number, print?: (line: string) => void) {
@@ -43,6 +50,8 @@ export class StreamSimulation {
     this.scenario = drawScenario(dice);
     const now = () => world.now;
     this.model = new Model(now, PROPAGATION, (guarantee, what) => world.fail(violation(guarantee, what)));
+    this.tables = new TableModel(this.model, now, PROPAGATION);
+    world.afterStep = (process) => this.checkTables(process);
     this.stage = this.stageOf(undefined);
     const { tiers, ...rest } = this.scenario;
     world.trace(JSON.stringify(rest));
@@ -58,9 +67,10 @@ export class StreamSimulation {
   }
 
   stageOf(process: SimProcess | undefined): Stage {
-    const { world, model } = this;
+    const { world, model, tables } = this;
     return {
       model,
+      tables,
       dice: world.dice,
       now: () => world.now,
       later: (ms, run) => world.later(ms, run, process),
@@ -68,8 +78,23 @@ export class StreamSimulation {
     };
   }
 
+  private checkTables(process: SimProcess): void {
+    // Changes wait at the provider while its source is down.
+    if (this.sources.state === 'stale') this.tables.delayData(PROPAGATION);
+    this.tables.advance();
+    const what = this.liveTables.disagreement(process);
+    if (what !== undefined) throw violation('tables', what);
+  }
+
+  /** Adds a user who keeps a live table. */
+  addUser(tier?: number): User {
+    const user = this.connect(tier, 'user');
+    this.liveTables.open(user);
+    return user;
+  }
+
   /** Most users connect to the last tier. */
-  addUser(tier?: number, role: 'user' | 'visitor' = 'user'): User {
+  private connect(tier: number | undefined, role: 'user' | 'visitor'): User {
     const { dice } = this.world;
     const last = this.scenario.tiers.length - 1;
     const reader = {
@@ -87,12 +112,45 @@ export class StreamSimulation {
     const { world, model, scenario } = this;
     model.count(`topology: ${scenario.topology}`);
     await this.wait(scenario.topology.includes('cluster') ? 3000 : 500);
+    model.count(`providers: ${scenario.style}`);
+    if (world.dice.chance(0.7)) await this.warmUp();
     await this.trouble();
     await this.calm();
     await this.newcomers();
     if (world.dice.chance(0.5)) await this.outage();
     if (world.dice.chance(0.3)) await this.visitors();
+    if (world.dice.chance(0.3)) await this.hungCall();
+    await this.liveTables.checkRecovered();
     await this.departure();
+  }
+
+  /** Lets the providers mark the end of their keys once, so that they are known to do so. */
+  private async warmUp(): Promise<void> {
+    const { world } = this;
+    const user = this.connect(0, 'user');
+    for (const stream of TABLES) user.application.subscribe(plainTerms('table', stream));
+    await this.wait(1000);
+    user.depart(true);
+    await this.wait(world.dice.pick([0, 500]));
+  }
+
+  /** One call hangs while callers overlap. Those that come after the first has timed out must be answered. */
+  private async hungCall(): Promise<void> {
+    const { world, model, sources } = this;
+    world.trace('hung call');
+    const users = [this.connect(undefined, 'user'), this.connect(undefined, 'user')];
+    await this.wait(PROPAGATION);
+    sources.hangsNextCall = true;
+    const recoveredAt = world.now + CALLER_PATIENCE + PROPAGATION;
+    for (let count = 0; count < 12; count++) {
+      const isLate = world.now > recoveredAt;
+      world.dice.pick(users).application.request('hung', CALLER_PATIENCE, () => {
+        if (isLate) world.fail(violation('answers', 'a caller has joined a call that had outlasted another'));
+        else model.count('callers of a hung call');
+      });
+      await this.wait(CALLER_PATIENCE / 4);
+    }
+    await this.agree();
   }
 
   private async trouble(): Promise<void> {
@@ -104,6 +162,7 @@ export class StreamSimulation {
     if (tiers.some(({ receiveWindow }, tier) => receiveWindow === SMALL && tiers[tier - 1]?.overflow === 'latest'))
       model.disturb('conflation for a relay');
     if (scenario.troubles.includes('provider failure')) this.sources.failureRate = 0.25;
+    this.sources.hasDelays = true;
     for (let count = dice.between(2, 4); count > 0; count--) events.join(this.addUser(), 'table');
     const troubleRate = dice.pick([0.04, 0.1, 0.2]);
     while (world.now < this.troubleEndsAt) {
@@ -120,9 +179,11 @@ export class StreamSimulation {
     this.isCalm = true;
     sources.failureRate = 0;
     sources.hasBursts = false;
+    sources.hasDelays = false;
     if (sources.state !== 'working') sources.setState('working');
     for (const { application } of this.users) application.delay = 0;
     await this.recover(TOKEN_LIFE + 1000);
+    await this.finishLoads();
     if (scenario.sendHandler === 'all') await this.repeatTables();
     for (const { application } of this.users) application.recovers = false;
     await this.agree();
@@ -132,6 +193,17 @@ export class StreamSimulation {
       if (view.removals && view.filter.text !== '') model.count('filtered tables with removals');
     }
     model.calm();
+  }
+
+  /** Waits for slow loads, and for the refetches after losses, whose backoff doubles. */
+  private async finishLoads(): Promise<void> {
+    const { sources, world, scenario } = this;
+    await this.wait(Math.max(0, sources.loadsUntil + PROPAGATION - world.now));
+    for (let losses = 0; losses < sources.losses; ) {
+      losses = sources.losses;
+      await this.wait(Math.min(30_000, 1000 * 2 ** losses) + LOAD_WAIT);
+    }
+    if (scenario.style !== 'careful') await this.wait(LOAD_WAIT);
   }
 
   /** With several providers at once, a table is defined only after all of them have sent the same state. */
@@ -184,6 +256,7 @@ export class StreamSimulation {
     if (kind === 'stale' || kind === 'silent') sources.setState('working');
     else events.outage('recovery', 0);
     await this.recover(1000);
+    await this.finishLoads();
     await this.agree();
     model.calm();
   }
@@ -193,7 +266,7 @@ export class StreamSimulation {
     const { world, model } = this;
     const role = world.dice.pick(['user', 'visitor'] as const);
     for (let count = 0; count < 3 * VISIT_LIMIT; count++) {
-      const user = this.addUser(undefined, role);
+      const user = this.connect(undefined, role);
       const filter = { text: `attrs.level != ${100 + count}`, accepts: () => true };
       const view = user.application.subscribe({ ...plainTerms('visit', `visit-${count}`), filter });
       if (!(await world.until(AGREE_WITHIN, 50, () => view.state === 'live')))

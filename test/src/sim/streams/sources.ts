@@ -22,6 +22,14 @@ export class Sources {
   failureRate = 0;
   /** Whether answers may be sent in one burst. */
   hasBursts = true;
+  /** Whether providers may load slowly or hang. */
+  hasDelays = false;
+  /** Whether the next call of the answer handler hangs. */
+  hangsNextCall = false;
+  /** Time by which every slow load has finished. */
+  loadsUntil = 0;
+  /** Number of gaps and dropped responses so far. */
+  losses = 0;
   private readonly lastChanges = new Map<string, Change>();
 
   constructor(private readonly stage: Stage) {
@@ -42,8 +50,7 @@ export class Sources {
     const key = dice.pick(KEYS);
     const removed = table.has(key) && dice.chance(0.35);
     const value = removed ? table.get(key)! : this.draw(stream, key);
-    if (removed) table.delete(key);
-    else table.set(key, value);
+    model.change(stream, key, removed ? undefined : value);
     this.stage.trace(`${stream} ${removed ? 'deletes' : 'sets'} ${show(value)}`);
     this.publish({ value, removed });
   }

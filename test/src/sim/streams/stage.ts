@@ -1,5 +1,6 @@
 import type { Dice } from '../../support/simulated-runtime.js';
 import type { Kind, Model } from './model.js';
+import type { TableModel } from './table-model.js';
 
 /** Service codes. A table never completes, an answer always does, and a visit is a short look at a stream of its own. */
 export const CODES: Readonly<Record<Kind, number>> = { table: 1, answer: 2, visit: 3 };
@@ -11,6 +12,8 @@ export const DESKS = ['north', 'south'];
 /** What providers and applications need from their process, which is either simulated or real. */
 export interface Stage {
   readonly model: Model;
+  /** Undefined if no live tables are checked. */
+  readonly tables?: TableModel;
   readonly dice: Dice;
   now(): number;
   later(ms: number, run: () => void): void;
