@@ -4,7 +4,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { filesUnder, read, root, section, withoutComments } from '../docs/repository.js';
+import { filesUnder, read, root, withoutComments } from '../docs/repository.js';
 import { requires } from '../support/requirements.js';
 import { incompatible, reportLines, subjectOf } from './compatibility.js';
 
@@ -54,7 +54,8 @@ test('the compatibility check reports each kind of breaking change', async () =>
 });
 
 test('the upgrade notes mention every exception', () => {
-  const notes = section(read('CHANGELOG.md'), '### Upgrade notes');
+  const versions = read('CHANGELOG.md').split('\n## ');
+  const notes = versions.flatMap((text) => text.split('\n### Upgrade notes').slice(1)).join('\n');
   assert.deepEqual(
     exceptions.filter((line) => !mentions(notes, /\w+$/.exec(line)![0])),
     [],
