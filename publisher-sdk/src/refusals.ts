@@ -1,12 +1,13 @@
-import { encodeMessage, sameBytes, Timer, type Timers, Type } from '@trunkline/proto';
+import { MessageEncoder, sameBytes, Timer, type Timers } from '@trunkline/proto';
 import type { RespondOptions } from './subscription.js';
 
 /** Time after which a refused response that nothing waits for counts as lost, in milliseconds. */
 const RETRY_WITHIN = 1000;
 
 interface Refused {
-  readonly body: unknown;
-  readonly options: RespondOptions;
+  readonly key: string;
+  /** The encoded response, because the handler may reuse its body for the next one. Undefined if it is of no use. */
+  readonly bytes: Uint8Array | undefined;
 }
 
 export interface RefusalEvents {
@@ -37,31 +38,33 @@ export class Refusals {
     private readonly events: RefusalEvents,
   ) {}
 
-  refused(body: unknown, options: RespondOptions): void {
-    this.last = { body, options };
+  /** @param retried The result of `responding` for this response. */
+  refused(body: unknown, options: RespondOptions, retried: Refused | undefined): void {
+    this.last = retried ?? { key: options.key ?? '', bytes: this.isLost ? undefined : encode(body, options)?.slice() };
     this.isPending = true;
     this.touch();
   }
 
   /** Called when the handler calls `drained`, and when that call resolves. */
   drained(): void {
-    const key = this.last && (this.last.options.key ?? '');
+    const key = this.last?.key;
     if (key !== undefined) this.awaited.set(key, (this.awaited.get(key) ?? 0) + 1);
     this.last = undefined;
     this.touch();
   }
 
-  /** Called before every response while `isPending` is true. */
-  responding(body: unknown, options: RespondOptions): void {
+  /** Called before every response while `isPending` is true. Returns the latest refusal if the response repeats it. */
+  responding(body: unknown, options: RespondOptions): Refused | undefined {
     const { last, awaited } = this;
     this.last = undefined;
     const key = options.key ?? '';
     const count = awaited.get(key) ?? 0;
     // Comparing encoded responses is costly, and changes nothing once one is lost.
-    if (last !== undefined) this.isLost ||= !isSame(last, { body, options });
+    if (last !== undefined) this.isLost ||= !isSame(last.bytes, encode(body, options));
     else if (count > 1) awaited.set(key, count - 1);
     else awaited.delete(key);
     this.isPending = this.isLost || awaited.size > 0;
+    return this.isLost ? undefined : last;
   }
 
   /**
@@ -95,11 +98,22 @@ export class Refusals {
   }
 }
 
-function isSame(one: Refused, other: Refused): boolean {
-  const encode = ({ body, options }: Refused) => encodeMessage({ type: Type.RESPONSE }, body, options);
+let encoder: MessageEncoder | undefined;
+/** Spares a loop that repeats a refused response an allocation for each attempt. */
+const scratch = new Uint8Array(16 * 1024);
+
+/** Returns the metadata and body of a response, which are valid until the next call. */
+function encode(body: unknown, options: RespondOptions): Uint8Array | undefined {
   try {
-    return sameBytes(encode(one), encode(other));
+    encoder ??= new MessageEncoder();
+    const length = encoder.encode(body, options);
+    const bytes = length > scratch.length ? new Uint8Array(length) : scratch.subarray(0, length);
+    encoder.write(bytes, 0);
+    return bytes;
   } catch {
-    return false;
+    return undefined;
   }
 }
+
+const isSame = (one: Uint8Array | undefined, other: Uint8Array | undefined): boolean =>
+  one !== undefined && other !== undefined && sameBytes(one, other);

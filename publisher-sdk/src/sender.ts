@@ -51,14 +51,14 @@ export class Sender implements RefusalEvents {
    */
   respond(flags: number, body: unknown, options: RespondOptions, isFirst: boolean): boolean {
     const { peer, refusals } = this;
-    if (refusals.isPending) refusals.responding(body, options);
+    const retried = refusals.isPending ? refusals.responding(body, options) : undefined;
     const { own, total } = ALLOWANCES[this.allowance];
     const { peerWindow } = peer.session;
     const hasRoom = (this.backlog?.bytes ?? 0) < own * peerWindow && peer.backlogs.bytes < total * peerWindow;
     const hasCredit = this.backlog === undefined && peer.hasCredit();
     if (!hasCredit && !hasRoom && !isFirst) {
       if (this.allowance === 'initial') this.allowance = 'later';
-      refusals.refused(body, options);
+      refusals.refused(body, options, retried);
       return false;
     }
     this.reportLoss((flags & Flag.FINAL) !== 0);

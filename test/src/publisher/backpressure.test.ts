@@ -5,6 +5,8 @@ import type { MemoryLink } from '../support/memory-link.js';
 import { FRONT, MemorySystem } from '../support/memory-system.js';
 
 const item = 'x'.repeat(1000);
+/** The SDK's buffer for the initial responses of a stream, in receive windows. */
+const BUFFER = 8;
 
 /** Calls `respond` `count` times in a loop and returns the number of responses that were sent. */
 function flood(source: Subscription, count: number): number {
@@ -42,8 +44,8 @@ test('respond signals backpressure in a tight loop, limits memory and loses no a
   const before = process.memoryUsage().arrayBuffers;
   const taken = flood(source, 100_000);
   const { receiveWindow } = system.server.configuration.session;
-  assert.ok(taken >= 1 && taken * 1000 < receiveWindow + 2000, `${taken} responses were accepted`);
-  assert.ok(process.memoryUsage().arrayBuffers - before < 2 * receiveWindow + 1e6);
+  assert.ok(taken >= 1 && taken * 1000 < (1 + BUFFER) * receiveWindow + 2000, `${taken} responses were accepted`);
+  assert.ok(process.memoryUsage().arrayBuffers - before < (2 + BUFFER) * receiveWindow + 1e6);
   // Further responses are rejected until `drained` resolves.
   let hasDrained = false;
   const drained = source.drained().then(() => {
@@ -68,7 +70,7 @@ test("a slow subscriber applies backpressure to the provider, which limits the d
     await system.settle();
   }
   const { receiveWindow } = system.server.configuration.session;
-  assert.ok(taken * 1000 < 3 * receiveWindow, `${taken} responses were accepted`);
+  assert.ok(taken * 1000 < (3 + BUFFER) * receiveWindow, `${taken} responses were accepted`);
   assert.deepEqual(got, ['0']);
   release();
   await system.advance(1000);

@@ -71,17 +71,18 @@ test('a key whose value leaves the filter is deleted', async () => {
   assert.deepEqual(rows(table), { b: 2 });
 });
 
-test('after a gap, a table is stale until it has a new snapshot, and the provider keeps running', async () => {
-  const { system, client, requests } = await start({ linger: '0s' });
+test('after a gap, a table is stale until the provider has sent its state again', async () => {
+  const { system, client, requests, source } = await start({ linger: '0s' });
   const table = client.table(1);
   await system.settle();
   const seen = watch(table);
+  source.delete('a');
   requests[0]!.gap();
   await system.settle();
   assert.match(table.reason, /lost/);
-  await system.advance(1000);
-  assert.deepEqual(seen, ['stale {"a":1,"b":2}', 'live {"a":1,"b":2}']);
-  assert.deepEqual([requests.length, client.counts.subscriptions], [1, 1]);
+  await system.advance(2000);
+  assert.deepEqual(seen, ['stale {"a":1,"b":2}', 'live {"b":2}']);
+  assert.deepEqual([requests.length, client.counts.subscriptions], [2, 1]);
 });
 
 test('a table keeps its values while the dispatcher restarts, and then drops the keys that are gone', async () => {
@@ -112,9 +113,8 @@ test('a table with an incomplete snapshot is never live, and retries with backof
   const { system, client } = await start({ keep: { lastPerKey: 1 } });
   system.client().subscribe(1, {}, () => {});
   await system.settle();
-  const table = client.table(1);
   let snapshots = 0;
-  table.on('change', () => snapshots++);
+  const table = client.table(1, undefined, { decode: (message) => ++snapshots && message.json() });
   const seen = watch(table);
   await system.advance(60_000);
   assert.deepEqual(seen, ['stale {"b":2}']);

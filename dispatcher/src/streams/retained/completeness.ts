@@ -68,6 +68,11 @@ export class Completeness implements LoadEvents {
   /** Handles a LOAD message. */
   report(upstream: Upstream, phase: number): void {
     if (phase === LoadPhase.LOADING) {
+      const { service, code } = this.stream;
+      const { relay, standbyCodes } = upstream.provider;
+      // A provider announces a load if it has marked one before, possibly for another dispatcher.
+      if (relay === undefined && standbyCodes === undefined && !service.markings.has(code))
+        service.noteMarking(code, 'whileRunning');
       const load = this.ensure(upstream);
       load.isAnnounced = true;
       load.start();
@@ -151,9 +156,11 @@ export class Completeness implements LoadEvents {
 
   expired(load: Load): void {
     const { stream } = this;
-    if (load.isAwaited) stream.service.forgetMarking(stream.code);
-    // Without a mark, the provider may send only changes, and its retained keys stay. After a loss, they cannot be trusted.
-    if ((this.hasLoss && load.hasResponses) || (this.wasMarked && load.hasReturned)) initialStateLoaded(stream);
+    const { service, code } = stream;
+    if (load.isAwaited) service.forgetMarking(code);
+    // Unmarked responses may be only changes, so the retained keys stay unless a loss has made them doubtful.
+    const isWhole = load.hasResponses ? this.hasLoss : load.hasReturned && service.markings.has(code);
+    if (isWhole) initialStateLoaded(stream);
     load.phase = 'assumed';
     if (stream.isTable) this.settle();
     else this.finish(load);

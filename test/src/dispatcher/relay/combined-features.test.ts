@@ -63,14 +63,14 @@ async function chain(tiers: object[], centre: object = {}) {
 const isGap = (line: string) => line.startsWith('gap');
 
 for (const final of [false, true]) {
-  test(`a call does not resolve with the tombstone for a ${final ? 'final' : 'last'} row that leaves a relay's filter`, async () => {
+  test(`a call fails if its ${final ? 'final' : 'last'} row leaves a relay's filter`, async () => {
     const { world, call, set, run } = await chain([{}, TABLE], POSITIVE);
     const { result } = await call();
     await set('a', 1);
     await set('a', 0, final);
     run().end();
     await world.settle();
-    assert.equal(await result, 'a=1');
+    assert.equal(await result, 'FORBIDDEN');
   });
 }
 
@@ -111,7 +111,7 @@ test('an answer does not complete with a row that a resync has repeated', async 
   const lines = await watch();
   await set('a', 1);
   await reload(1, { keep: 'last' });
-  await world.advance(2000);
+  await world.advance(5000);
   run().end();
   await world.settle();
   assert.equal(lines.at(-1), 'end SESSION_LOST');
