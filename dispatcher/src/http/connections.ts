@@ -5,6 +5,8 @@ import type { HttpLimits } from './responses.js';
 
 /** Number of connections that the HTTP port accepts after the process has reached its connection limit. */
 const SPARE_CONNECTIONS = 16;
+/** Fraction of the process's connection limit for keep-alive connections, so that idle ones cannot lock out sessions. */
+const KEEP_ALIVE_SHARE = 1 / 4;
 /** Estimated memory of the request and response objects of one pipelined request, in bytes. */
 const REQUEST_BYTES = 2048;
 /** Maximum part of a request body that Node.js buffers before the body is read, in bytes. */
@@ -24,13 +26,16 @@ interface Connection {
   readonly endpoints: string;
   /** Pipelined requests that wait for the response to an earlier request. */
   readonly pipelined: PendingRequest[];
+  /** The response in progress, if it is to close the connection because of the limit on keep-alive connections. */
+  lastResponse: ServerResponse | undefined;
   isForgotten: boolean;
 }
 
 /**
  * Limits the connections of the HTTP port so that a health check always gets through. A new connection is never
  * refused, because its purpose is unknown until its request arrives. At a limit, the connection that has waited longest
- * for a request is closed instead.
+ * for its first request is closed instead. An idle keep-alive connection is not closed, because its client may be
+ * sending a request at that moment. These connections are limited by announcing `Connection: close` on the others.
  */
 export class HttpConnections {
   /** All connections by their endpoints, which are the only public link from a TLS socket to its TCP socket. */
@@ -39,14 +44,19 @@ export class HttpConnections {
   private readonly bySocket = new WeakMap<Socket, Connection>();
   /** Connections whose first request has not arrived yet, oldest first. */
   private readonly opening = new Set<Connection>();
-  /** Keep-alive connections between two requests, oldest first. */
+  /** Connections that count toward the limit on keep-alive connections, whether idle or not. */
+  private readonly keptAlive = new Set<Connection>();
+  /** The connections in `keptAlive` that are between two requests. */
   private readonly idle = new Set<Connection>();
+  /** The other connections whose response has ended, oldest first. */
+  private readonly surplus = new Set<Connection>();
   /** Connections with a request in progress, oldest first. */
   private readonly busy = new Set<Connection>();
   /** Connections whose request in progress is a session. The session limits apply to these instead. */
   private readonly sessions = new Set<Connection>();
   /** Connections that use one of the file descriptors kept for health checks, oldest first. */
   private readonly spare = new Set<Connection>();
+  private readonly maxKeptAlive: number;
   private pipelinedBytes = 0;
   private pipelinedRun = 0;
 
@@ -57,7 +67,9 @@ export class HttpConnections {
     private readonly handle: (request: IncomingMessage, response: ServerResponse) => void,
     /** Called when a limit closes a connection whose request has not been answered. */
     private readonly onEvicted: () => void,
-  ) {}
+  ) {
+    this.maxKeptAlive = Math.min(limits.keepAliveConnections, (processLimit ?? Infinity) * KEEP_ALIVE_SHARE);
+  }
 
   /** Whether more requests are in progress than the limit allows. */
   get isOverloaded(): boolean {
@@ -69,8 +81,11 @@ export class HttpConnections {
       socket.destroy();
       return;
     }
-    if (this.all.size - this.sessions.size >= this.limits.sockets) this.closeFirst(this.idle, this.opening, this.busy);
-    const connection: Connection = { socket, endpoints: endpointsOf(socket), pipelined: [], isForgotten: false };
+    if (this.all.size - this.sessions.size - this.idle.size >= this.limits.sockets) {
+      this.closeFirst(this.surplus, this.opening, this.busy);
+    }
+    const endpoints = endpointsOf(socket);
+    const connection: Connection = { socket, endpoints, pipelined: [], lastResponse: undefined, isForgotten: false };
     if (!takeDescriptor(socket, this.processLimit)) {
       if (this.spare.size >= SPARE_CONNECTIONS) {
         const waiting = [...this.spare].filter((other) => !this.isInUse(other));
@@ -111,8 +126,12 @@ export class HttpConnections {
 
   private start(connection: Connection, request: IncomingMessage, response: ServerResponse): void {
     this.opening.delete(connection);
-    this.idle.delete(connection);
+    if (!this.idle.delete(connection)) this.surplus.delete(connection);
     this.busy.add(connection);
+    if (response.shouldKeepAlive && !this.keepAlive(connection)) {
+      response.shouldKeepAlive = false;
+      connection.lastResponse = response;
+    }
     response.on('close', () => this.finished(connection));
     const handle = () => {
       if (response.socket?.destroyed === false) this.handle(request, response);
@@ -120,6 +139,14 @@ export class HttpConnections {
     // A response still waits for the socket if Node.js has answered an earlier request itself, as it does with 417.
     if (response.socket === null) response.once('socket', () => process.nextTick(handle));
     else handle();
+  }
+
+  /** Counts a connection toward the limit on keep-alive connections. Returns false if there is no room for it. */
+  private keepAlive(connection: Connection): boolean {
+    if (this.keptAlive.has(connection)) return true;
+    if (this.keptAlive.size >= this.maxKeptAlive || this.spare.has(connection)) return false;
+    this.keptAlive.add(connection);
+    return true;
   }
 
   private finished(connection: Connection): void {
@@ -139,8 +166,9 @@ export class HttpConnections {
       this.start(connection, next.request, next.response);
       return;
     }
-    this.idle.add(connection);
-    if (this.idle.size > this.limits.connections) this.closeFirst(this.idle);
+    const isKept = connection.socket.writable && connection.lastResponse === undefined && this.keepAlive(connection);
+    if (!isKept) this.keptAlive.delete(connection);
+    (isKept ? this.idle : this.surplus).add(connection);
   }
 
   /** Whether a connection may stay open indefinitely. The spare file descriptors are only for short requests. */
@@ -169,6 +197,18 @@ export class HttpConnections {
     if (connection !== undefined && this.busy.delete(connection)) this.sessions.add(connection);
   }
 
+  /**
+   * Exempts a connection from the limit on keep-alive connections while it carries a stream, which can last for days and
+   * must not announce `Connection: close` (see `beginStream`).
+   */
+  becomeStream(socket: Socket): void {
+    const connection = this.find(socket);
+    if (connection === undefined) return;
+    this.keptAlive.delete(connection);
+    if (connection.lastResponse !== undefined) connection.lastResponse.shouldKeepAlive = true;
+    connection.lastResponse = undefined;
+  }
+
   /** Stops counting a connection that has become a WebSocket. The session limits apply to the connection instead. */
   release(socket: Socket): void {
     const connection = this.find(socket);
@@ -183,7 +223,7 @@ export class HttpConnections {
   private closeFirst(...groups: Iterable<Connection>[]): void {
     for (const [connection] of groups) {
       if (connection === undefined) continue;
-      if (!this.idle.has(connection)) this.onEvicted();
+      if (!this.surplus.has(connection)) this.onEvicted();
       this.close(connection);
       return;
     }
@@ -197,7 +237,8 @@ export class HttpConnections {
   private forget(connection: Connection): void {
     connection.isForgotten = true;
     if (this.all.get(connection.endpoints) === connection) this.all.delete(connection.endpoints);
-    for (const group of [this.opening, this.idle, this.busy, this.sessions, this.spare]) group.delete(connection);
+    const { opening, keptAlive, idle, surplus, busy, sessions, spare } = this;
+    for (const group of [opening, keptAlive, idle, surplus, busy, sessions, spare]) group.delete(connection);
     for (const { bytes } of connection.pipelined.splice(0)) this.pipelinedBytes -= bytes;
   }
 }

@@ -7,10 +7,15 @@ import { PacedWriter, SLICE_BYTES } from './paced-writer.js';
 export interface HttpLimits {
   /**
    * Maximum number of requests in progress, including live views. Further requests get status 503, except for health
-   * checks and metrics. The same number of idle keep-alive connections may stay open.
+   * checks and metrics.
    */
   readonly connections: number;
-  /** Maximum number of open connections, not counting sessions. */
+  /**
+   * Maximum number of keep-alive connections. The responses on further connections have `Connection: close`. It is below
+   * `sockets`, so that new connections have room even if all of these are busy.
+   */
+  readonly keepAliveConnections: number;
+  /** Maximum number of open connections, not counting sessions and idle keep-alive connections. */
   readonly sockets: number;
   /** Maximum total memory of pipelined requests that wait for an earlier response, in bytes. */
   readonly pipelinedBytes: number;
@@ -28,6 +33,7 @@ export interface HttpLimits {
 
 export const httpLimits: HttpLimits = {
   connections: 256,
+  keepAliveConnections: 3072,
   sockets: 4096,
   pipelinedBytes: 32 * 1024 * 1024,
   requestMs: 10_000,

@@ -87,6 +87,7 @@ export class HttpServer {
     this.clients = new HttpClients(subject, limits, {
       admit: (request) => this.admitClient(request),
       becomeSession: (request) => this.port.connections.becomeSession(request.socket),
+      becomeStream: (request) => this.port.connections.becomeStream(request.socket),
     });
     this.proxies = new TrustedProxies(subject.configuration.trustedProxies);
   }
@@ -459,6 +460,7 @@ export class HttpServer {
     }
     const end = this.subject.admin.watch(caller, question, new LiveResponse(response, this.limits.takeMs));
     response.on('close', end);
+    this.port.connections.becomeStream(request.socket);
     this.responder.begin(response, 'application/x-ndjson');
   }
 

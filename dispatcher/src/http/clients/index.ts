@@ -58,6 +58,7 @@ export interface ClientGate {
   /** Returns the client's address. @throws TrunklineError if the connection must not carry a session. */
   admit(request: IncomingMessage): string;
   becomeSession(request: IncomingMessage): void;
+  becomeStream(request: IncomingMessage): void;
 }
 
 /** A call whose session is open and may use the code. */
@@ -238,6 +239,7 @@ export class HttpClients implements StreamServices {
       beginStream(this.responder, response, format);
       return;
     }
+    this.gate.becomeStream(request);
     session.linger = this.linger;
     const isFromStart = after === undefined && from === KEPT && options.text('group') === '';
     new StreamResponse(this, session, response, {

@@ -156,7 +156,7 @@ test('an incomplete request times out', async (context) => {
   assert.equal((await port.request('/healthz')).status, 200);
 });
 
-test('idle keep-alive connections are closed at the connection limit', async (context) => {
+test('idle keep-alive connections do not keep a new connection out', async (context) => {
   const port = await MemoryHttpDispatcher.open(context, [{ code: CODE }], {}, {}, { connections: 5 });
   for (let count = 0; count < 5; count++) {
     const socket = slowClient(context, port, 'GET /healthz HTTP/1.1\r\nHost: HOST\r\n\r\n');

@@ -7,6 +7,7 @@ import { until } from '../../support/wait.js';
 
 const services = [{ code: 100 }];
 const liveView = requestText('GET /api/status?every=1s');
+const healthCheck = requestText('GET /healthz');
 
 test('health checks accept any Host header, no Host header and OPTIONS', async (t) => {
   const { port } = await MemoryHttpDispatcher.open(t, services);
@@ -48,6 +49,35 @@ test('health checks and metrics answer while live views and silent connections f
   assert.ok(views.every(({ socket }) => !socket.closed));
   views[0]!.socket.destroy();
   await until(async () => (await statusOf(t, port, requestText('GET /api/status'))) === 200, 'a request fits again');
+});
+
+test('idle keep-alive connections stay open beyond the limits on requests and sockets', async (t) => {
+  const { port } = await MemoryHttpDispatcher.open(t, services, {}, {}, { connections: 2, sockets: 3 });
+  const clients: RawHttp[] = [];
+  for (let count = 0; count < 8; count++) {
+    clients.push(new RawHttp(t, port, healthCheck));
+    await clients[count]!.statuses();
+  }
+  for (const client of clients) {
+    client.socket.write(healthCheck);
+    assert.deepEqual(await client.statuses(2), [200, 200]);
+  }
+});
+
+test('at the limit on keep-alive connections, a response announces that it closes its connection', async (t) => {
+  const { port } = await MemoryHttpDispatcher.open(t, services, {}, {}, { keepAliveConnections: 1 });
+  const ask = async (text: string) => {
+    const client = new RawHttp(t, port, text);
+    assert.deepEqual(await client.statuses(), [200]);
+    return { client, connection: /^connection: (.*)\r$/im.exec(client.received)![1] };
+  };
+  const [view, kept, further] = [await ask(liveView), await ask(healthCheck), await ask(healthCheck)];
+  assert.deepEqual([view.connection, kept.connection, further.connection], ['keep-alive', 'keep-alive', 'close']);
+  await until(() => further.client.socket.closed, 'the further connection is closed');
+  assert.equal((await ask(liveView)).connection, 'keep-alive');
+  kept.client.socket.end(healthCheck);
+  assert.deepEqual(await kept.client.statuses(2), [200, 200]);
+  await until(async () => (await ask(healthCheck)).connection === 'keep-alive', 'the place is free again');
 });
 
 test('metrics answer when other requests have used up the rate limit of the address', async (t) => {

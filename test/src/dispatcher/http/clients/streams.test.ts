@@ -289,6 +289,14 @@ test('a reader that stops holds back neither the provider nor memory, and is tol
   assert.equal(outboxes.bytes, 0);
 });
 
+test('a stream does not announce Connection: close at the limit on keep-alive connections', async (t) => {
+  const site = await Site.start(t, [{ code: 1 }]);
+  await site.limit({ keepAliveConnections: 0 });
+  const headers = { ...SSE, connection: 'keep-alive' };
+  assert.equal((await site.get('/healthz', headers)).headers.connection, 'close');
+  assert.equal((await site.open('/services/1/stream', headers)).response.headers.connection, 'keep-alive');
+});
+
 test('streams and waiting calls count as sessions, and leave the request limit to short requests', async (t) => {
   const site = await Site.start(t, [{ code: 1 }], { session: { maxSessions: 9 } });
   await site.limit({ connections: 2, sockets: 4 });
