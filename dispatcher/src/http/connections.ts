@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Socket } from 'node:net';
+import { Socket } from 'node:net';
 import { takeDescriptor } from '@trunkline/proto/transport';
 import type { HttpLimits } from './responses.js';
 
@@ -105,7 +105,8 @@ export class HttpConnections {
    */
   enqueue(request: IncomingMessage, response: ServerResponse): void {
     const connection = this.find(request.socket);
-    if (connection === undefined) request.socket.destroy();
+    // A request that arrives after the connection's last response could not be answered, so it must have no effect.
+    if (connection === undefined || request.socket.writableEnded) request.socket.destroy();
     else if (!this.isInUse(connection)) this.start(connection, request, response);
     else {
       const bytes = memoryOf(request);
@@ -132,6 +133,7 @@ export class HttpConnections {
       response.shouldKeepAlive = false;
       connection.lastResponse = response;
     }
+    if (hasBody(request)) lingerOnClose(request);
     response.on('close', () => this.finished(connection));
     const handle = () => {
       if (response.socket?.destroyed === false) this.handle(request, response);
@@ -245,6 +247,26 @@ export class HttpConnections {
 
 const endpointsOf = ({ remoteAddress, remotePort, localAddress }: Socket): string =>
   `${remoteAddress} ${remotePort} ${localAddress}`;
+
+const hasBody = ({ headers }: IncomingMessage): boolean =>
+  headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined;
+
+/**
+ * Delays the close of a connection until the request's body has arrived (RFC 9112 §9.6). Closing a socket with unread
+ * data resets it, and a client that is still sending then never reads the response. The request timeout bounds the
+ * delay. Node.js has no option for this, and calls `destroySoon` after the last response of a connection.
+ */
+function lingerOnClose(request: IncomingMessage): void {
+  const { socket } = request;
+  socket.destroySoon = () => {
+    const close = () => Socket.prototype.destroySoon.call(socket);
+    if (request.complete) close();
+    else {
+      socket.end();
+      request.once('end', close).resume();
+    }
+  };
+}
 
 function memoryOf({ url = '', rawHeaders, headers }: IncomingMessage): number {
   const body = headers['transfer-encoding'] === undefined ? Number(headers['content-length'] ?? 0) : Infinity;

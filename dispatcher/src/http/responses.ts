@@ -151,7 +151,7 @@ export class HttpResponder {
     const text = writeJson(body)!;
     const more: Readonly<Record<number, Readonly<Record<string, string>>>> = {
       401: { 'www-authenticate': 'Bearer realm="trunkline"' },
-      // Close the connection, because the rest of the request body is not read.
+      // Close the connection, so that the client can stop sending the body.
       413: { connection: 'close' },
       503: { 'retry-after': '1' },
     };
@@ -165,7 +165,7 @@ export class HttpResponder {
 }
 
 /**
- * Reads a request body.
+ * Reads a request body. The rest of a refused body is discarded as it arrives.
  * @param admit Called with the size of each part. Returns an error to stop reading.
  * @throws TrunklineError MESSAGE_TOO_LARGE, ABORTED, or the error that `admit` returned.
  */
@@ -186,7 +186,7 @@ export function bodyOf(
       length += part.length;
       const refusal = admit?.(part.length);
       if (length <= max && refusal === undefined) return;
-      request.off('data', add).pause();
+      request.off('data', add).resume();
       parts.length = 0;
       const message = `the request body exceeds the limit of ${max} bytes`;
       reject(length > max ? new TrunklineError('MESSAGE_TOO_LARGE', message) : refusal);

@@ -171,7 +171,7 @@ export class HttpClients implements StreamServices {
     }
     const status = clientStatus(error);
     if (status === 429) response.setHeader('retry-after', '1');
-    // Close the connection instead of reading the rest of a refused body.
+    // Close the connection, so that the client can stop sending a refused body.
     if (!response.req.complete && response.req.method === 'POST') response.setHeader('connection', 'close');
     this.responder.sendError(response, status, { error: errorFields(error), ...more });
   }
