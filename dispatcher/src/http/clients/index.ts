@@ -295,6 +295,7 @@ export class HttpClients implements StreamServices {
     const { options } = call;
     const { isValue } = single;
     const { session, peer, code, service } = await this.open(call);
+    if (!isValue) checkIdempotencyKey(call.request, code, service);
     const params = isValue
       ? options.params(service?.paramsSchema?.rule)
       : paramsOf(call, body ?? (await this.readParams(call, service)), service);
@@ -366,6 +367,17 @@ export class HttpClients implements StreamServices {
       });
     });
   }
+}
+
+/**
+ * Refuses a header that promises one execution per key, because requests are identified by their params alone. A service
+ * with `cache` has no side effects, so the header makes no difference to it.
+ */
+function checkIdempotencyKey({ headers }: IncomingMessage, code: number, service: Service | undefined): void {
+  if (!headers['idempotency-key'] || service === undefined || service.definition.cache !== undefined) return;
+  throw invalidOption(
+    `service ${code} does not support Idempotency-Key: remove the header, put the ID in the params, and let the provider deduplicate by it`,
+  );
 }
 
 /** Returns the params of a `request`, which are in the body or else in the query string. */

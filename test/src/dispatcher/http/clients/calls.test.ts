@@ -115,3 +115,18 @@ test('request does not answer with an empty tombstone that follows a response', 
   source.end();
   assert.equal((await answer).text, 'result');
 });
+
+test('a request with an Idempotency-Key is refused, unless the service has a cache', async (t) => {
+  const site = await Site.start(t, [{ code: 20 }, { code: 21, cache: '1m' }]);
+  let calls = 0;
+  site.provider.provide({ from: 20, to: 21 }, async () => ++calls);
+  const headers = { 'idempotency-key': 'order-7' };
+  const ask = (code: number) => site.post(`/services/${code}/request`, '{}', 'application/json', headers);
+  const refused = await ask(20);
+  assert.equal(calls, 0);
+  assert.equal(failure(refused), '400 OPTION_INVALID');
+  assert.match(refused.text, /put the ID in the params/);
+  assert.deepEqual([(await ask(21)).text, (await ask(21)).text], ['1', '1']);
+  assert.equal((await site.get('/services/20/value', headers)).text, '2');
+  assert.equal(failure(await ask(99)), '404 UNKNOWN_SERVICE');
+});
