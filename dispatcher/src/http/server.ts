@@ -12,6 +12,7 @@ import { HttpClients } from './clients/index.js';
 import { clientPaths } from './clients/open-api.js';
 import { CLIENT_PATHS } from './clients/routes.js';
 import { setCorsHeaders } from './cors.js';
+import { isNotModified } from './etags.js';
 import { checkAction, type GuardRefusal, Guards, isRead, type OriginPolicy } from './guards.js';
 import { LiveResponse } from './live-response.js';
 import { Locations } from './locations.js';
@@ -321,7 +322,7 @@ export class HttpServer {
     }
     const shared = { 'access-control-allow-origin': '*', 'cross-origin-resource-policy': 'cross-origin' };
     const { plain, gzip, tag } = content;
-    const known = request.headers['if-none-match'] === tag;
+    const known = isNotModified(request, tag);
     const compressed = !known && /\bgzip\b/.test(String(request.headers['accept-encoding'] ?? ''));
     this.responder.send(response, known ? 304 : 200, file.type, known ? '' : compressed ? gzip : plain, {
       'cache-control': 'no-cache',

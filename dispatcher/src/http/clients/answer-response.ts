@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { Flag, OFFSET } from '@trunkline/proto';
 import type { Found } from '../../protocol/direct-reads.js';
+import { isNotModified } from '../etags.js';
 import { messageJson } from '../json-lines/index.js';
 import type { HttpResponder } from '../responses.js';
 import { StreamMessage } from './event-formats.js';
@@ -71,11 +72,6 @@ function typeOf({ contentType, isJson, body }: StreamMessage): string {
   return isUtf8(body) ? 'text/plain; charset=utf-8' : 'application/octet-stream';
 }
 
-/** Whether an If-None-Match header lists a tag. The comparison is weak, since a compressing proxy adds `W/`. */
-function isListed(header: string | undefined, etag: string): boolean {
-  return header !== undefined && (header.includes(etag) || header.trim() === '*');
-}
-
 /** Sends the results of `value` and `request`. */
 export class AnswerResponses {
   private readonly retained = new WeakMap<Uint8Array, Representation>();
@@ -105,7 +101,7 @@ export class AnswerResponses {
 
   private write(call: AnswerCall, content: Representation, isStale: boolean): void {
     const headers = content.headers(this.responder, call, isStale);
-    if (call.isValue && isListed(call.request.headers['if-none-match'], content.etag)) {
+    if (call.isValue && isNotModified(call.request, content.etag)) {
       const { 'content-type': _type, 'content-length': _length, ...others } = headers;
       this.responder.write(call.response, 304, others, '');
     } else this.responder.write(call.response, 200, headers, content.body);

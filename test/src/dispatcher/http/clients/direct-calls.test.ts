@@ -195,3 +195,18 @@ test('a value has an ETag, and an unchanged value gets status 304', async (t) =>
   await until(() => site.local.dispatcher.registry.service(1)!.totals.streams.stale === 1, 'the stream is stale');
   assert.deepEqual(await ask(etag), [304, '', 'stale', true]);
 });
+
+test('an ETag that a compressing proxy has changed gets status 304, for a value and a static file', async (t) => {
+  const site = await Site.start(t, services);
+  const first = site.get('/services/last/value');
+  (await site.source()).respond('one');
+  await first;
+  for (const path of ['/services/last/value', '/trunkline.js']) {
+    const tag = (await site.get(path)).headers.etag!.slice(1, -1);
+    const statusFor = async (tags: string) => (await site.get(path, { 'if-none-match': tags })).status;
+    for (const tags of [`"${tag}-gzip"`, `"other", W/"${tag}-br"`, `W/"${tag}"`]) {
+      assert.equal(await statusFor(tags), 304, `${path} ${tags}`);
+    }
+    for (const tags of ['"other-gzip"', `"${tag}x"`]) assert.equal(await statusFor(tags), 200, `${path} ${tags}`);
+  }
+});
