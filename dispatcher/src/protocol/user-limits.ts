@@ -1,4 +1,4 @@
-import { type Link, type payload, sameBytes, type TrunklineError } from '@trunkline/proto';
+import type { Link, payload, TrunklineError } from '@trunkline/proto';
 import type { Principal } from '../access/access.js';
 import type { AuditSubject } from '../access/audit.js';
 import type { RoleLimit, RoleLimitName } from '../access/role.js';
@@ -9,6 +9,7 @@ import { Peer } from '../peers/peer.js';
 import { StreamMember } from '../streams/delivery/member.js';
 import { dropIdle } from '../streams/linger.js';
 import type { Stream } from '../streams/stream.js';
+import { ResumedStreams } from './resumed-streams.js';
 
 const LIMITED = { maxSessions: 'sessions', maxSubscriptions: 'subscriptions', maxStreams: 'streams' } as const;
 
@@ -24,22 +25,6 @@ function closeUnresponsive(user: User, hasRoom: () => boolean, counts: (peer: Pe
     if (hasRoom()) return;
     if (!(peer instanceof Peer) || !counts(peer)) continue;
     peer.session.close('SESSION_LOST', 'the session is unresponsive, and its user has reached a limit', true);
-  }
-}
-
-/**
- * The event ID of an unfiltered HTTP stream names no session, so a request that resumes such a stream replaces the
- * user's oldest HTTP session on it. If that session was alive, its client resumes in turn.
- */
-function closeResumed(user: User, link: Link): void {
-  const resumed = link.http?.resumes;
-  if (resumed === undefined || resumed.nonce.length > 0) return;
-  for (const peer of user.sessions) {
-    if (!(peer instanceof Peer) || peer.session.link.http === undefined) continue;
-    const [member] = peer.requests.values();
-    if (!(member instanceof StreamMember) || !sameBytes(member.lane.stream.epoch, resumed.epoch)) continue;
-    peer.session.close('SESSION_LOST', 'the client has reconnected', true);
-    return;
   }
 }
 
@@ -67,16 +52,20 @@ export function refuseSession(
 
 /** Enforces the limits that roles set per user. A user's own dead sessions and idle subscriptions yield first. */
 export class UserLimits {
+  private readonly resumed: ResumedStreams;
+
   constructor(
     private readonly core: Core,
     private readonly formerPeers: FormerPeers,
-  ) {}
+  ) {
+    this.resumed = new ResumedStreams(core);
+  }
 
   refuseHello({ previous }: payload.Hello, link: Link, principal: Principal): TrunklineError | undefined {
     if (!principal.role.hasLimits) return undefined;
     const closeReplaced = (user: User) => {
       this.formerPeers.closeNamed(link.http?.resumes?.nonce ?? previous, principal);
-      closeResumed(user, link);
+      this.resumed.replace(user, link);
     };
     return refuseSession(this.core, principal, { address: link.remoteAddress ?? '', label: link.label, closeReplaced });
   }
@@ -120,7 +109,7 @@ export class UserLimits {
     };
     this.formerPeers.closeReplaced(peer);
     // Another session on the same stream does not count toward `maxStreams`.
-    if (setting === 'maxSubscriptions') closeResumed(user, peer.session.link);
+    if (setting === 'maxSubscriptions') this.resumed.replace(user, peer.session.link);
     for (const member of user.idle ?? []) {
       if (isCleanedUp()) return;
       if (member instanceof StreamMember) dropIdle(member);
