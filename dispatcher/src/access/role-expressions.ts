@@ -1,5 +1,5 @@
 import { decodeParams, keyBytes, TrunklineError } from '@trunkline/proto';
-import { ClaimsTemplate, Condition, MAX_FILTER_STEPS } from '../filters/index.js';
+import { ClaimsTemplate, Condition, MAX_FILTER_STEPS, type MistypedClaim } from '../filters/index.js';
 import { keyOf } from '../params/rule.js';
 
 /** An expression over `params` and `claims` that every request for a range of service codes must satisfy. */
@@ -38,6 +38,11 @@ export class RoleExpressions {
       if (!condition.matches(readers, undefined, undefined)) return false;
     }
     return true;
+  }
+
+  findMistyped(claims: unknown): MistypedClaim[] {
+    const templates = [this.filter, ...this.restrictions.map(({ template }) => template)];
+    return templates.flatMap((template) => template.findMistyped(claims));
   }
 
   /** Returns a text that differs between two sets of claims only if a restriction reads a claim that differs. */

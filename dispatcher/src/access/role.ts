@@ -111,6 +111,16 @@ export class AccessRole {
     return role;
   }
 
+  /**
+   * Returns the client's claims that have a single value where an expression of the role needs a list.
+   * @internal
+   */
+  findMistypedClaims(): { readonly role: string; readonly claim: string; readonly type: string }[] {
+    return this.parts.flatMap(({ name, expressions, claims }) =>
+      claims === undefined ? [] : expressions.findMistyped(claims).map((found) => ({ role: name, ...found })),
+    );
+  }
+
   /** Returns a role that allows everything that at least one of the given single roles allows. */
   static unite(parts: readonly AccessRole[]): AccessRole {
     const all = parts.map(({ definition }) => definition);

@@ -25,6 +25,12 @@ interface Reference {
   readonly use: ListUse | undefined;
 }
 
+/** A claim that an expression reads as a list, but that has a single value. */
+export interface MistypedClaim {
+  readonly claim: string;
+  readonly type: string;
+}
+
 const NAME = 'claims';
 const MACROS = new Set(['all', 'exists', 'exists_one', 'filter', 'map']);
 
@@ -35,6 +41,10 @@ const MACROS = new Set(['all', 'exists', 'exists_one', 'filter', 'map']);
  */
 export class ClaimsTemplate {
   private readonly references: Reference[] = [];
+  /** The paths of the claims that `in` or a macro iterates over, by name. */
+  private readonly lists = new Map<string, readonly string[]>();
+  /** The claims that are compared with a variable, as in `key == claims.desks || key in claims.desks`. */
+  private readonly compared = new Set<string>();
 
   /** @throws TrunklineError FILTER_INVALID */
   constructor(private readonly text: string) {
@@ -69,6 +79,15 @@ export class ClaimsTemplate {
     });
   }
 
+  /** Returns the claims for which the expression needs a list and provides for no single value. */
+  findMistyped(claims: unknown): MistypedClaim[] {
+    return [...this.lists].flatMap(([claim, path]) => {
+      const value = path.reduce(lookUp, claims);
+      const isSingle = value !== undefined && (typeof value !== 'object' || value === null);
+      return isSingle && !this.compared.has(claim) ? [{ claim, type: typeName(value) }] : [];
+    });
+  }
+
   /** @param replacement Returns the new text for a reference, and the number of characters that it replaces. */
   private replace(replacement: (reference: Reference) => [text: string, length: number]): string {
     let result = '';
@@ -82,12 +101,7 @@ export class ClaimsTemplate {
   }
 
   private collect(node: ASTNode, source: FilterSource, isIndexed: boolean, use: ListUse | undefined): void {
-    const path: string[] = [];
-    let root = node;
-    for (let name = memberName(root); name !== undefined; name = memberName(root)) {
-      path.unshift(name);
-      root = children(root)[0]!;
-    }
+    const { root, path } = memberPath(node);
     if (isVariable(root, NAME)) {
       if (path.length === 0) throw new FilterCompileError('name one claim, such as claims.sub', root.start);
       this.references.push({ start: source.offsetOf(root.start), path, isIndexed, use });
@@ -98,8 +112,32 @@ export class ClaimsTemplate {
     const comparesIndex = root.op === '==' && operands.some((one) => isVariable(one, 'key') || isVariable(one, 'tag'));
     for (const [index, operand] of (isShadowed ? operands.slice(0, 1) : operands).entries()) {
       this.collect(operand, source, comparesIndex, useOfOperand(root, index, path.length === 0 ? use : undefined));
+      this.noteExpectedType(root, operand, index);
     }
   }
+
+  private noteExpectedType(parent: ASTNode, operand: ASTNode, index: number): void {
+    const { root, path } = memberPath(operand);
+    if (!isVariable(root, NAME)) return;
+    const claim = path.join('.');
+    const isIterated = parent.op === 'rcall' && MACROS.has(parent.args[0]) && index === 0;
+    if (isIterated || (parent.op === 'in' && index === 1)) this.lists.set(claim, path);
+    if (parent.op === '==' && parent.args.every(({ op }) => op !== 'value')) this.compared.add(claim);
+  }
+}
+
+const typeName = (value: unknown): string =>
+  value === null ? 'null' : typeof value === 'bigint' ? 'number' : typeof value;
+
+/** Splits `x.a["b"]` into `x` and the names `a` and `b`. */
+function memberPath(node: ASTNode): { root: ASTNode; path: string[] } {
+  const path: string[] = [];
+  let root = node;
+  for (let name = memberName(root); name !== undefined; name = memberName(root)) {
+    path.unshift(name);
+    root = children(root)[0]!;
+  }
+  return { root, path };
 }
 
 /** Returns how a node uses one of its operands, given how the node's own result is used. */

@@ -1,5 +1,5 @@
 export { MAX_NESTED_MACROS } from './calls.js';
-export { ClaimsTemplate } from './claims-template.js';
+export { ClaimsTemplate, type MistypedClaim } from './claims-template.js';
 export { Condition } from './condition.js';
 export {
   DEFAULT_MAX_FILTER_LENGTH,

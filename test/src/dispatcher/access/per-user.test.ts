@@ -153,3 +153,25 @@ test('the configuration check names errors in restrictions and in filters with c
   ];
   for (const [role, message] of errors) assert.throws(() => tableOf({ role }), message);
 });
+
+test('a single value in place of a list grants nothing, and is logged once per role and claim', async (t) => {
+  const { daemon, upstream, watch } = await start(t);
+  const warnings = () => daemon.local.logged.filter(({ expected }) => expected === 'list');
+  const listed = await watch(key.sign({ sub: 'ada', role: 'trader', desks: ['fx'] }), TRADES);
+  await watch(key.sign({ sub: 'bob', role: 'trader' }), TRADES);
+  assert.deepEqual(warnings(), []);
+  const single = await watch(key.sign({ sub: 'eve', role: 'trader', desks: 'fx' }), TRADES);
+  await watch(key.sign({ sub: 'joe', role: 'trader', desks: 'rates' }), TRADES);
+  const both = key.sign({ sub: 'kim', role: ['customer', 'member'], accounts: 7 });
+  assert.equal((await watch(both, ACCOUNTS, { account: 7 })).state, 'FORBIDDEN');
+  upstream[0]!.respond(1, { key: 'fx' });
+  await until(() => listed.keys.length > 0, 'the response arrives');
+  assert.deepEqual(single.keys, []);
+  assert.deepEqual(
+    warnings().map(({ level, user, role, claim, type }) => [level, user, role, claim, type]),
+    [
+      [40, 'eve', 'trader', 'desks', 'string'],
+      [40, 'kim', 'member', 'accounts', 'number'],
+    ],
+  );
+});

@@ -103,3 +103,15 @@ test('only the claims that an expression names become part of the filter', () =>
   const text = template.bind({ exp: 1, org: { secret: 's', desks: ['fx'] } });
   assert.equal(text, template.bind({ exp: 2, org: { desks: ['fx'] } }));
 });
+
+test('a single value is mistyped only if the expression needs a list', () => {
+  const claims = { desks: 'fx', org: { desks: 'fx' }, map: { fx: true } };
+  const mistyped = (text: string) => new ClaimsTemplate(text).findMistyped(claims).map(({ claim }) => claim);
+  assert.deepEqual(mistyped('has(claims.desks) && !(key in claims.desks)'), ['desks']);
+  assert.deepEqual(mistyped('claims.org["desks"].exists(desk, desk == key)'), ['org.desks']);
+  const either = 'key == claims.desks || key in claims.desks';
+  for (const text of [either, 'claims.desks in [key]', 'key in claims.map', 'key in claims.missing']) {
+    assert.deepEqual(mistyped(text), [], text);
+  }
+  for (const desks of ['fx', ['fx']]) assert.ok(bound(either, { desks }).matches(message('fx')));
+});
