@@ -1,6 +1,7 @@
 import { parseArgs } from 'node:util';
 import { maxDuration, parseDuration } from '@trunkline/dispatcher/units';
 import { decodeParams, TrunklineError } from '@trunkline/proto';
+import { checkPrecision } from '@trunkline/proto/internal/json';
 import { Exit, Failure } from './exit.js';
 import { didYouMean } from './suggestions.js';
 
@@ -88,7 +89,9 @@ export class Input {
     const text = this.text('params');
     if (text === undefined) return undefined;
     try {
-      return decodeParams(new TextEncoder().encode(text));
+      const params = decodeParams(new TextEncoder().encode(text));
+      checkPrecision(text);
+      return params;
     } catch (error) {
       if (!(error instanceof TrunklineError)) throw error;
       throw usage(`--params: ${error.message}: ${JSON.stringify(text)}`);

@@ -1,6 +1,9 @@
-import { decodeParams, TrunklineError } from '@trunkline/proto';
+import { decodeParams, encodeParams, TrunklineError } from '@trunkline/proto';
+import { checkPrecision } from '@trunkline/proto/internal/json';
 import { everyInput, nodeInput, views } from '../admin/index.js';
 import type { Fields, Inputs } from '../admin/input.js';
+
+const utf8 = new TextDecoder();
 
 /**
  * Converts the query string of `/api/VIEW?…` to admin request params, parsing each value by the type of its input.
@@ -40,6 +43,16 @@ export function jsonOf(name: string, text: string | Uint8Array): unknown {
   } catch (error) {
     throw new TrunklineError('PARAMS_INVALID', `${name} is not valid JSON: ${(error as Error).message}`);
   }
+}
+
+/**
+ * Converts a client's JSON params to their canonical encoding.
+ * @throws TrunklineError PARAMS_INVALID
+ */
+export function canonicalParams(name: string, text: string | Uint8Array): Uint8Array {
+  const params = jsonOf(name, text);
+  checkPrecision(typeof text === 'string' ? text : utf8.decode(text));
+  return encodeParams(params);
 }
 
 /** Removes the byte order mark that Windows tools write at the start of a UTF-8 file. */

@@ -1,4 +1,5 @@
 import { decodeParams, keyBytes, TrunklineError } from '@trunkline/proto';
+import { checkPrecision } from '@trunkline/proto/internal/json';
 import { compileSchema, type ReportFault } from './compile.js';
 import { isSimpleRule, Normalization } from './normalization.js';
 import { keyOf, type Rule } from './rule.js';
@@ -45,6 +46,8 @@ export class ParamsSchema {
    * @throws TrunklineError PARAMS_INVALID
    */
   normalize(key: string): string {
-    return keyOf(this.apply(decodeParams(keyBytes(key)), key.length));
+    const params = decodeParams(keyBytes(key));
+    checkPrecision(key);
+    return keyOf(this.apply(params, key.length));
   }
 }

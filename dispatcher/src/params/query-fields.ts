@@ -1,4 +1,5 @@
 import { decodeParams, TrunklineError } from '@trunkline/proto';
+import { checkPrecision } from '@trunkline/proto/internal/json';
 import { hasType, itemRule, type Rule, shortened } from './rule.js';
 import { choicesOf, fieldNamesOf, innerRule, typesOf } from './shape.js';
 import { Validation } from './validation.js';
@@ -28,6 +29,8 @@ export class QueryFields {
       const rule = this.ruleOf(schema, name, (alternative) => this.isCandidate(alternative));
       const value = this.field(texts, rule);
       if (value === undefined) throw new TrunklineError('PARAMS_INVALID', `params.${shortened(name)} is given twice`);
+      const unparsed = new Set([value].flat());
+      for (const text of texts) if (!unparsed.has(text)) checkPrecision(text);
       return [name, value];
     });
     return Object.fromEntries(entries);

@@ -1,3 +1,4 @@
+import { TrunklineError } from '../errors.js';
 import type { AttributeValue } from './meta.js';
 
 /** The digits of `Number.MAX_SAFE_INTEGER` (2^53-1), as ASCII bytes. */
@@ -281,4 +282,45 @@ function isEscaped(json: string, at: number): boolean {
 export function exactNumber(literal: string): number | bigint {
   const value = Number(literal);
   return !Number.isSafeInteger(value) && /^-?\d+$/.test(literal) ? BigInt(literal) : value;
+}
+
+/** Significant digits that identify any double. Printers differ in the last one, so such a literal is always accepted. */
+const DOUBLE_DIGITS = 17;
+/** The most significant digits that `toExponential` can write. */
+const MAX_DIGITS = 101;
+const MIN_NORMAL = 2 ** -1022;
+const MAY_LOSE_DIGITS = /[\d.]{18}|\d[eE]-\d{3}/;
+
+const digitsOf = (literal: string): string => /[1-9](?:\d*[1-9])?/.exec(literal.replace(/\.|[eE].*/g, ''))?.[0] ?? '';
+
+/** Whether a literal is a way to print the double that it parses to, as `0.10000000000000000555` is for 0.1. */
+function isPrintedDouble(literal: string, value: number): boolean {
+  const digits = digitsOf(literal);
+  if (digits === '' || (digits.length <= DOUBLE_DIGITS && Math.abs(value) >= MIN_NORMAL)) return true;
+  if (digits.length > MAX_DIGITS) return false;
+  if (digits === digitsOf(value.toExponential(digits.length - 1))) return true;
+  // JavaScript rounds a tie up, whereas printf rounds it to an even digit.
+  return `${digits}5` === digitsOf(value.toExponential(MAX_DIGITS - 1));
+}
+
+class PrecisionCheck extends JsonReader {
+  protected override number(literal: string): unknown {
+    const value = /[.eE]/.test(literal) ? Number(literal) : undefined;
+    if (value === undefined || isPrintedDouble(literal, value)) return value;
+    const shown = literal.length > 40 ? `${literal.slice(0, 40)}…` : literal;
+    throw new TrunklineError(
+      'PARAMS_INVALID',
+      `the number ${shown} in the params would be rounded to ${value}: round it yourself, or send it as a string`,
+    );
+  }
+}
+
+/**
+ * Checks valid JSON params before they are rewritten as canonical JSON. Numbers that differ only beyond the precision of
+ * a double would otherwise share a stream and a cached answer.
+ * @throws TrunklineError PARAMS_INVALID
+ * @internal
+ */
+export function checkPrecision(json: string): void {
+  if (MAY_LOSE_DIGITS.test(json)) new PrecisionCheck(json).read();
 }

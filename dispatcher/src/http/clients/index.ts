@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { encodeParams, paramsKey, payload, singleMessage, TrunklineError, Type, writeJson } from '@trunkline/proto';
+import { paramsKey, payload, singleMessage, TrunklineError, Type, writeJson } from '@trunkline/proto';
 import type { Principal } from '../../access/access.js';
 import type { AdminContext } from '../../admin/context.js';
 import type { Destination, MemoryAccount } from '../../memory/budget.js';
@@ -10,7 +10,7 @@ import type { Service } from '../../streams/services.js';
 import { HttpAuthentication } from '../authentication.js';
 import { PREFLIGHT_VARY, VARY } from '../cors.js';
 import { HTTP_LINGER } from '../options.js';
-import { jsonOf } from '../query.js';
+import { canonicalParams } from '../query.js';
 import { bodyOf, type HttpLimits, HttpResponder, tokenOf } from '../responses.js';
 import { type AnswerCall, AnswerResponses } from './answer-response.js';
 import { DirectCalls, lingerAfterValue } from './direct-calls.js';
@@ -384,7 +384,7 @@ function checkIdempotencyKey({ headers }: IncomingMessage, code: number, service
 function paramsOf({ request, options }: Call, body: Buffer, service: Service | undefined): Uint8Array {
   if (body.length === 0) return options.params(service?.paramsSchema?.rule);
   if (options.hasParams) throw new TrunklineError('PARAMS_INVALID', 'params are in both the body and the URL');
-  return bodyTypeOf(request) === 'application/json' ? encodeParams(jsonOf('the body', body)) : body;
+  return bodyTypeOf(request) === 'application/json' ? canonicalParams('the body', body) : body;
 }
 
 /** Returns the filter of a session's only subscription. */

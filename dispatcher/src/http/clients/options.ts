@@ -2,7 +2,7 @@ import { encodeParams, MAX_DELAY, TrunklineError } from '@trunkline/proto';
 import { parseDuration } from '../../options/units.js';
 import { QueryFields } from '../../params/query-fields.js';
 import { type Rule, shortened } from '../../params/rule.js';
-import { jsonOf } from '../query.js';
+import { canonicalParams } from '../query.js';
 
 /** Default time for which a call waits for its answer, in ms. */
 const DEFAULT_TIMEOUT = 10_000;
@@ -118,7 +118,7 @@ export class Options {
   /** Returns the params in canonical encoding, so that HTTP clients share streams with the SDKs. */
   params(schema: Rule | undefined): Uint8Array {
     const whole = this.query.get('params');
-    if (this.fields.size === 0) return encodeParams(whole === null ? undefined : jsonOf('params', whole));
+    if (this.fields.size === 0) return whole === null ? encodeParams(undefined) : canonicalParams('params', whole);
     if (whole !== null) throw new TrunklineError('PARAMS_INVALID', 'use either params or params.NAME, not both');
     return encodeParams(new QueryFields(this.fields).toParams(schema));
   }

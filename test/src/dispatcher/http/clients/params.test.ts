@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { generated } from '../../params/samples.js';
-import { Site } from './site.js';
+import { failure, Site } from './site.js';
 
 const nullable = (schema: object) => ({ anyOf: [schema, { type: 'null' }] });
 const integers = { type: 'array', items: { $ref: '#/$defs/id' } };
@@ -98,4 +98,54 @@ test('the service view resolves the fields of a schema for the form of the conso
     { name: 'value', required: true, types: ['integer', 'string'] },
     { name: 'page', required: false, types: ['object'] },
   ]);
+});
+
+/** Starts two services that answer with their params, one without and one with a schema. */
+async function startEcho(t: TestContext): Promise<Site> {
+  const schema = {
+    properties: { n: { type: 'number' }, list: { type: 'array', items: { type: 'number' } }, text: {} },
+  };
+  const site = await Site.start(t, [
+    { code: 20, cache: '1m' },
+    { code: 21, cache: '1m', params: schema },
+    { code: 22, kind: 'queue', storage: 'memory' },
+  ]);
+  site.provider.provide({ from: 20, to: 21 }, async ({ paramsBytes }) => paramsBytes);
+  return site;
+}
+
+test('a number is refused if it has more digits than a double, and accepted however a double is printed', async (t) => {
+  const site = await startEcho(t);
+  const ask = async (literal: string) => [
+    await site.post(`/services/20/request?params={"n":${literal}}`, ''),
+    await site.post('/services/20/request', `\ufeff{"n":${literal}}`),
+    await site.post(`/services/21/request?params.n=${literal}`, ''),
+    await site.post('/services/21/request', `{"n":${literal}}`, 'application/octet-stream'),
+  ];
+  const accepted = [
+    ['0.1', '0.1'],
+    ['1.10', '1.1'],
+    ['1e3', '1000'],
+    ['0.10000000000000001', '0.1'],
+    ['1.000000000000000056e-01', '0.1'],
+    ['0.1000000000000000055511151231257827021181583404541015625', '0.1'],
+    ['-1.500000000000000000000000', '-1.5'],
+    ['0.00000000000000000000', '0'],
+    ['1.00000381469726562', '1.0000038146972656'],
+    ['4.9e-324', '5e-324'],
+    ['12345678901234567890123', '12345678901234567890123'],
+  ];
+  for (const [literal, canonical] of accepted) {
+    for (const { text } of await ask(literal!)) assert.equal(text, `{"n":${canonical}}`, literal);
+  }
+  for (const literal of ['1234567890.123456789', '1234567890.123456788', '1234567890123456789e-9', '1e-400']) {
+    for (const reply of await ask(literal)) {
+      assert.match(reply.text, /would be rounded/, literal);
+      assert.equal(failure(reply), '400 PARAMS_INVALID');
+    }
+  }
+  const long = '1234567890.123456789';
+  assert.equal(failure(await site.get(`/services/21/value?params.list=1&params.list=${long}`)), '400 PARAMS_INVALID');
+  assert.equal((await site.post(`/services/21/request?params.text=${long}`, '')).text, `{"text":"${long}"}`);
+  assert.equal((await site.post('/services/21/request', `{"text":"é\\"${long}"}`)).text, `{"text":"é\\"${long}"}`);
 });
