@@ -59,6 +59,7 @@ test('an invalid command line exits with code 2 and suggests a correction', asyn
     [['sub', '1', '--rate', '1', '--rate', '2'], /--rate is given twice/],
     [['sub', '1', '--params', '{"a":'], /--params: params are not JSON/],
     [['sub', '1', '--params', '1234567890.123456789'], /--params: the number .* would be rounded/],
+    [['sub', '1', '--params', '"caf\ufffd"'], /--params is not UTF-8/],
     [['sub', '1', '--start', 'after:x'], /--start must be kept, live or after:SEQUENCE/],
     [['sub', '1', '--overflow', 'dropoldest'], /--overflow must be one of .*; did you mean dropOldest\?/],
     [['sub', '1', '--timeout', '2'], /--timeout must be a duration such as 500ms/],

@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import { encodeParams, MAX_DELAY, TrunklineError } from '@trunkline/proto';
 import { parseDuration } from '../../options/units.js';
 import { QueryFields } from '../../params/query-fields.js';
@@ -50,15 +51,31 @@ const FIELD = 'params.';
 
 export const invalidOption = (message: string): TrunklineError => new TrunklineError('OPTION_INVALID', message);
 
+/** Refuses bytes that are not UTF-8. `URLSearchParams` turns them all into U+FFFD, which makes different values equal. */
+function checkEncoding(search: string): void {
+  for (const pair of search.slice(1).split('&')) {
+    const escapes = pair.match(/(?:%[89a-f][\da-f])+/gi) ?? [];
+    const invalid = escapes.find((run) => !isUtf8(Buffer.from(run.replaceAll('%', ''), 'hex')));
+    if (invalid === undefined) continue;
+    const [name = ''] = new URLSearchParams(pair).keys();
+    if (IGNORED.has(name)) continue;
+    const code = name === 'params' || name.startsWith(FIELD) ? 'PARAMS_INVALID' : 'OPTION_INVALID';
+    throw new TrunklineError(code, `${shortened(name)} contains ${shortened(invalid)}: percent-encode text as UTF-8`);
+  }
+}
+
 /** The query string of a client path. Every method throws OPTION_INVALID or PARAMS_INVALID for an invalid value. */
 export class Options {
   /** The values of `params.NAME`, by name. */
   private readonly fields = new Map<string, string[]>();
 
+  /** @param search The query string from which `query` was parsed. */
   constructor(
     verb: Verb,
     private readonly query: URLSearchParams,
+    search: string,
   ) {
+    checkEncoding(search);
     const takesParams = verb !== 'publish';
     const known: readonly string[] = takesParams ? ['params', ...optionsOf[verb]] : optionsOf[verb];
     const seen = new Set<string>();

@@ -10,17 +10,20 @@ export const CLIENT_PATHS = [
 /** A parsed URL for plain HTTP clients. Calls with the same URL can share one instance. */
 export class Route {
   private parsed: Options | undefined = undefined;
+  readonly query: URLSearchParams;
 
   /** @param target The code or name of the service or queue, percent-encoded. */
   constructor(
     readonly verb: Verb,
     readonly target: string,
-    readonly query: URLSearchParams,
-  ) {}
+    private readonly url: URL,
+  ) {
+    this.query = url.searchParams;
+  }
 
-  /** @throws TrunklineError OPTION_INVALID */
+  /** @throws TrunklineError OPTION_INVALID or PARAMS_INVALID */
   get options(): Options {
-    this.parsed ??= new Options(this.verb, this.query);
+    this.parsed ??= new Options(this.verb, this.query, this.url.search);
     return this.parsed;
   }
 }
@@ -30,5 +33,5 @@ export function routeOf(path: string, url: URL): Route | undefined {
   const [, service, verb = 'publish', queue] =
     /^\/(?:services\/([^/]+)\/(stream|value|request)|queues\/([^/]+))$/.exec(path) ?? [];
   const target = service ?? queue;
-  return target === undefined ? undefined : new Route(verb as Verb, target, url.searchParams);
+  return target === undefined ? undefined : new Route(verb as Verb, target, url);
 }

@@ -149,3 +149,14 @@ test('a number is refused if it has more digits than a double, and accepted howe
   assert.equal((await site.post(`/services/21/request?params.text=${long}`, '')).text, `{"text":"${long}"}`);
   assert.equal((await site.post('/services/21/request', `{"text":"é\\"${long}"}`)).text, `{"text":"é\\"${long}"}`);
 });
+
+test('bytes that are not UTF-8 are refused in params and options', async (t) => {
+  const site = await startEcho(t);
+  for (const query of ['params.text=%E9', 'params.%e8=a', 'params="%C3"', 'params.text=%C3a%A9']) {
+    assert.equal(failure(await site.get(`/services/20/value?${query}`)), '400 PARAMS_INVALID', query);
+  }
+  assert.equal(failure(await site.post('/services/20/request', Buffer.from('"é"', 'latin1'))), '400 PARAMS_INVALID');
+  assert.equal(failure(await site.post('/queues/22?id=%E9', '1')), '400 OPTION_INVALID');
+  const { text } = await site.get('/services/20/value?params.text=%C3%a9%EF%BF%BD%25E9+5%&_=%E9');
+  assert.equal(text, '{"text":"é\ufffd%E9 5%"}');
+});
