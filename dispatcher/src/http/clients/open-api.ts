@@ -35,7 +35,7 @@ const answer = {
     headers: { 'Trunkline-Status': { schema: { enum: ['live', 'stale'] } } },
     content: { '*/*': {} },
   },
-  204: { description: 'The stream completed without a response.' },
+  204: { description: 'The stream completed without a response, or the table has no matching key.' },
   default: failure,
 };
 

@@ -192,9 +192,15 @@ export class Feed implements Follower {
       } else if (this.provider.style === 'careless') this.drop();
       else {
         this.isWaiting = true;
-        subscription.drained().then(() => this.resume(), ignore);
+        subscription.drained().then(() => this.retry(), ignore);
       }
     }
+  }
+
+  private retry(): void {
+    this.resume();
+    // The SDK takes a response for lost if an outage delays its retry.
+    if (this.isStale) this.noteLoss();
   }
 
   private sendChange({ value, removed }: Change): boolean {
@@ -205,11 +211,15 @@ export class Feed implements Follower {
   }
 
   private drop(): void {
-    const { model, tables } = this.stage;
-    this.stage.trace(`${this.stream} drops ${this.queue.shift()!.value.id}`);
+    const { stage } = this;
+    stage.trace(`${this.stream} drops ${this.queue.shift()!.value.id}`);
+    stage.model.count('responses dropped from tables');
+    stage.tables?.delayData(DROP_REPORTED);
+    this.noteLoss();
+  }
+
+  private noteLoss(): void {
     this.provider.sources.losses++;
-    model.disturb(LOSS, ['table']);
-    model.count('responses dropped from tables');
-    tables?.delayData(DROP_REPORTED);
+    this.stage.model.disturb(LOSS, ['table']);
   }
 }

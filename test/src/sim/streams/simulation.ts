@@ -113,6 +113,10 @@ export class StreamSimulation {
     model.count(`topology: ${scenario.topology}`);
     await this.wait(scenario.topology.includes('cluster') ? 3000 : 500);
     model.count(`providers: ${scenario.style}`);
+    if (scenario.tiers.some(({ outbox }) => outbox === SMALL)) model.disturb('small outbox');
+    const { tiers } = scenario;
+    if (tiers.some(({ receiveWindow }, tier) => receiveWindow === SMALL && tiers[tier - 1]?.overflow === 'latest'))
+      model.disturb('conflation for a relay');
     if (world.dice.chance(0.7)) await this.warmUp();
     await this.trouble();
     await this.calm();
@@ -154,13 +158,9 @@ export class StreamSimulation {
   }
 
   private async trouble(): Promise<void> {
-    const { world, model, scenario, events } = this;
+    const { world, scenario, events } = this;
     const { dice } = world;
     this.troubleEndsAt = world.now + TROUBLE_TIME;
-    if (scenario.tiers.some(({ outbox }) => outbox === SMALL)) model.disturb('small outbox');
-    const { tiers } = scenario;
-    if (tiers.some(({ receiveWindow }, tier) => receiveWindow === SMALL && tiers[tier - 1]?.overflow === 'latest'))
-      model.disturb('conflation for a relay');
     if (scenario.troubles.includes('provider failure')) this.sources.failureRate = 0.25;
     this.sources.hasDelays = true;
     for (let count = dice.between(2, 4); count > 0; count--) events.join(this.addUser(), 'table');
@@ -208,8 +208,11 @@ export class StreamSimulation {
 
   /** With several providers at once, a table is defined only after all of them have sent the same state. */
   private async repeatTables(): Promise<void> {
-    this.sources.repeat();
+    const { sources } = this;
+    const { losses } = sources;
+    sources.repeat();
     await this.wait(1500);
+    if (sources.losses > losses) await this.finishLoads();
   }
 
   /** New subscribers and callers at every tier must be served without a gap or an error. */
