@@ -18,6 +18,7 @@ import {
   Type,
   type WaitingEvent,
   writeHeader,
+  type Log,
 } from '@trunkline/proto';
 import { type Backlog, Backlogs } from './backlogs.js';
 import type { Cleanups } from './cleanups.js';
@@ -35,6 +36,7 @@ export type Reply = (body?: unknown, meta?: Partial<Meta>) => boolean;
 export interface ProviderSide {
   readonly cleanups: Cleanups;
   find(code: number): Registration | undefined;
+  readonly log: Log;
   report(error: TrunklineError): void;
   waiting(waiting: WaitingEvent): void;
   known(message: string): void;
@@ -125,6 +127,10 @@ export class ProviderSession {
   watchTurn(): number {
     if (!this.turnTimer.active) this.timers.start(this.turnTimer, 0);
     return this.turn;
+  }
+
+  get log(): Log {
+    return this.side.log;
   }
 
   hasCredit(): boolean {

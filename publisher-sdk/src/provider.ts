@@ -140,6 +140,7 @@ export class Provider implements AsyncDisposable {
     const { events } = this;
     this.side = {
       cleanups: new Cleanups(this.log),
+      log: this.log,
       find: (code) => (this.state === 'closed' ? undefined : this.registrations.find(code)),
       report: (error) => this.report(error),
       waiting: (waiting) => {

@@ -12,6 +12,8 @@ export interface Registration {
   readonly marks: Map<number, boolean>;
   /** Whether the handler has waited for `drained` during its initial responses, so that they need no large buffer. */
   waitsForCredit: boolean;
+  /** Whether the log has a warning that the handler loses responses. */
+  hasWarned: boolean;
 }
 
 const LAST_CODE = 0xffffffff;
@@ -33,7 +35,7 @@ export class Registrations {
         'OPTION_INVALID',
         `a service code must be an integer 1..${LAST_CODE}, not ${from === to ? shown(from) : `${shown(from)} to ${shown(to)}`}`,
       );
-    const registration = { from, to, handler, marks: new Map(), waitsForCredit: false };
+    const registration = { from, to, handler, marks: new Map(), waitsForCredit: false, hasWarned: false };
     if (from === to) {
       if (this.single.has(from)) throw new TrunklineError('HANDLER_EXISTS', `service ${from} already has a handler`);
       this.single.set(from, registration);

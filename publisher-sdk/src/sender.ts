@@ -86,7 +86,14 @@ export class Sender implements RefusalEvents {
   reportLoss(isLastChance: boolean): void {
     if (!this.refusals.takeLoss(isLastChance)) return;
     this.hasDropped = true;
-    this.subscription.sendGap();
+    const { subscription } = this;
+    subscription.sendGap();
+    if (subscription.registration.hasWarned) return;
+    subscription.registration.hasWarned = true;
+    this.peer.log.warn(
+      { service: subscription.code },
+      `service ${subscription.code} has lost responses, because respond() returned false and was not retried: await drained() and retry`,
+    );
   }
 
   /** Called when the handler reports a gap, after which it may send all of its keys again. */

@@ -74,6 +74,8 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
   /** The keys of `#target` whose latest value could not be decoded. */
   readonly #undecoded = new Set<string>();
   #hasGap = false;
+  /** Whether any subscription has had a gap, which explains why a table is still loading. */
+  #hasHadGap = false;
   /** Whether a gap has followed the snapshot, so that only another subscription can complete the new state. */
   #isTorn = false;
   /** Why the current subscription is not live. Empty if it is. */
@@ -128,7 +130,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     if (this.#end !== undefined) return this.#end.message;
     if (this.#outage !== '') return this.#outage;
     if (this.#hasGap) return LOST;
-    if (!this.#hasLoaded) return '';
+    if (!this.#hasLoaded) return this.#hasHadGap ? LOST : '';
     if (this.#target !== this.#rows) return 'waiting for the current state';
     return this.#undecoded.size === 0 ? '' : UNDECODED;
   }
@@ -323,6 +325,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
 
   #lost(error?: TrunklineError): void {
     this.#hasGap = true;
+    this.#hasHadGap = true;
     this.#isTorn = this.#hasSnapshot;
     this.#retryLater();
     this.#notify();

@@ -69,6 +69,22 @@ for (const [scope, fields, calls] of [
   });
 }
 
+test('a request after an invalidation does not join the call that began before it', async () => {
+  const topology = await standalone({ cache: '1m' });
+  const requests = await topology.provide();
+  const client = topology.client();
+  const read = () => client.request(CODE).then((message) => message.text());
+  const before = read();
+  await topology.advance(300);
+  await invalidate(topology);
+  const after = read();
+  await topology.advance(300);
+  requests[1]!.respond('new', { final: true });
+  requests[0]!.respond('old', { final: true });
+  await topology.advance(300);
+  assert.deepEqual([await before, await after, await ask(topology)], ['old', 'new', 'new']);
+});
+
 test('an answer that completes before the time slices reach its stream is removed too', async (t) => {
   const topology = await standalone({ cache: '1m' });
   const requests = await topology.provide((request) => void request.respond('part'));

@@ -52,6 +52,7 @@ const uncached: Record<string, Handler> = {
   'a refusal': (request) => void request.refuse(),
   'a failure after a response': (request) => void (request.respond('a') && request.end({ exit: 1 })),
   'an answer with a gap': (request) => void (request.respond('a') && request.gap() && request.end()),
+  'a stale answer': (request) => void (request.respond('fallback') && request.stale('down') && request.end()),
   'an answer above maxKept': () => 'x'.repeat(2000),
 };
 for (const [what, handler] of Object.entries(uncached)) {
@@ -77,6 +78,17 @@ test('a reload empties the cache only if the service has changed', async () => {
   assert.equal(await answerAfter({ code: CODE, cache: '2m' }), 'answer 2');
   assert.equal(await answerAfter({ code: '1-10' }), 'answer 3');
   assert.equal(topology.system.dispatchers.get(CENTRE)!.core.memory.cache.bytes, 0);
+});
+
+test('a range forgets the answers of a code that has had its own entry', async () => {
+  const range = { code: '1-10', cache: '1m' };
+  const topology = await standalone(range);
+  await topology.provide(counting());
+  await ask(topology);
+  await topology.system.reload(CENTRE, [range, { code: CODE }]);
+  await ask(topology);
+  await topology.system.reload(CENTRE, [range]);
+  assert.equal((await ask(topology))[0], 'answer 3');
 });
 
 test('answers stay within their share of the memory limit, and are released when they expire', async () => {

@@ -1,0 +1,104 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { until } from '../../../support/wait.js';
+import { namedToken } from '../../access/secured-daemon.js';
+import { failure, Site } from './site.js';
+
+const TABLE = { code: 1, keep: 'lastPerKey', loadWait: '10m' };
+const valueOfKey = (key: string) => `/services/1/value?timeout=20s&filter=key==%22${key}%22`;
+
+test('the stream of a table is live only while its keys are complete', async (t) => {
+  const site = await Site.start(t, [TABLE]);
+  const opening = site.open('/services/1/stream');
+  const source = await site.source();
+  const reader = await opening;
+  source.respond('a1', { key: 'a' });
+  source.respond('b1', { key: 'b' });
+  source.loaded();
+  await reader.received('"live"');
+  source.gap();
+  source.respond('b2', { key: 'b' });
+  source.loaded();
+  await until(() => reader.named('status').length >= 4, 'the table is live again');
+  assert.deepEqual(
+    reader.events
+      .filter(({ name }) => name !== 'position' && name !== 'snapshot')
+      .map(({ name, data }) => (name === 'message' ? data : (JSON.parse(data).state ?? name))),
+    ['pending', 'a1', 'b1', 'live', 'stale', 'gap', 'b2', 'removed', 'live'],
+  );
+});
+
+test('value waits for the complete table, and then answers a missing key at once', async (t) => {
+  const site = await Site.start(t, [TABLE]);
+  const [newest, missing] = [site.get('/services/1/value?timeout=20s'), site.get(valueOfKey('z'))];
+  const source = await site.source();
+  await until(() => site.sessions.length === 2, 'both calls are waiting');
+  source.respond('a1', { key: 'a' });
+  await site.arrived(1, 1);
+  assert.equal((await site.get(valueOfKey('a'))).text, 'a1');
+  source.respond('b1', { key: 'b' });
+  source.loaded();
+  assert.deepEqual([(await newest).text, (await missing).status], ['b1', 204]);
+  source.respond(undefined, { key: 'a', removed: true });
+  await site.arrived(1, 3);
+  assert.equal((await site.get(valueOfKey('a'))).status, 204);
+});
+
+test('value is stale while the provider sends its state again', async (t) => {
+  const site = await Site.start(t, [TABLE]);
+  const opening = site.open('/services/1/stream');
+  const source = await site.source();
+  source.respond('a1', { key: 'a' });
+  source.loaded();
+  source.gap();
+  await (await opening).received('event: gap');
+  const { text, headers } = await site.get(valueOfKey('a').replace('20s', '100ms'));
+  assert.deepEqual([text, headers['trunkline-status']], ['a1', 'stale']);
+});
+
+test('value of a cached answer is its last response', async (t) => {
+  const site = await Site.start(t, [{ code: 20, keep: 'last', cache: '1m' }]);
+  site.provider.provide(20, (subscription) => {
+    subscription.respond('progress');
+    return 'result';
+  });
+  assert.equal((await site.post('/services/20/request', '')).text, 'result');
+  assert.equal((await site.get('/services/20/value')).text, 'result');
+});
+
+test('request fails if a role filter hides the final response', async (t) => {
+  const roles = { guest: { subscribe: 'all', filter: '!has(attrs.secret)' }, feed: { provide: 'all' } };
+  const access = { roles, anonymous: 'guest', tokens: [namedToken('feed')] };
+  const site = await Site.start(t, [{ code: 20 }], { access });
+  site.provider.provide(20, (subscription) => {
+    subscription.respond('progress');
+    subscription.respond('result', { attrs: { secret: true }, final: true });
+  });
+  assert.equal(failure(await site.post('/services/20/request', '')), '403 FORBIDDEN');
+});
+
+test('a request does not join a call that has timed out for another', async (t) => {
+  const site = await Site.start(t, [{ code: 20 }]);
+  let calls = 0;
+  site.provider.provide(20, () => (++calls === 1 ? new Promise(() => {}) : 'new'));
+  const patient = (await site.client()).request(20).catch(() => {});
+  await until(() => calls === 1, 'the first call hangs');
+  assert.equal(failure(await site.post('/services/20/request?timeout=50ms', '')), '504 TIMEOUT');
+  assert.equal((await site.post('/services/20/request', '')).text, 'new');
+  t.after(() => patient);
+});
+
+test('a download that joins after the first row receives a gap before its end', async (t) => {
+  const site = await Site.start(t, [{ code: 1 }]);
+  const opening = site.open('/services/1/stream');
+  const source = await site.source();
+  source.respond('row 1');
+  await site.cut(await (await opening).received('row 1'));
+  const second = await site.open('/services/1/stream');
+  source.respond('row 2', { final: true });
+  await second.closed();
+  assert.deepEqual(
+    second.events.slice(-3).map(({ name }) => name),
+    ['message', 'gap', 'end'],
+  );
+});

@@ -1,0 +1,225 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Subscription } from '@trunkline/publisher/core';
+import { Client, type Table } from '@trunkline/subscriber/core';
+import { relayTo } from '../../support/memory-relays.js';
+import { CENTRE, CODE, dial, EDGE, standalone, type Topology, topologies } from '../../support/topologies.js';
+
+const TABLE = { keep: 'lastPerKey' };
+
+async function relayed(options: object): Promise<Topology> {
+  const { system, ...centre } = await standalone(options);
+  await system.start(EDGE, [{ code: CODE, ...TABLE, providers: [relayTo(CENTRE)] }]);
+  return { ...centre, client: () => new Client(dial(system, EDGE)) };
+}
+
+const stateOf = (table: Table) => `${table.status} ${[...table].sort().map(([key, value]) => key + value)}`.trim();
+
+/** Records every state in which a table says `live`, and every other status once. */
+function watch(table: Table): string[] {
+  const seen: string[] = [];
+  const note = () => {
+    const line = table.status === 'loading' ? 'loading' : stateOf(table);
+    if (seen.at(-1) !== line) seen.push(line);
+  };
+  table.on('status', note);
+  table.on('change', note);
+  note();
+  return seen;
+}
+
+function send(subscription: Subscription, rows: Record<string, number>): void {
+  for (const [key, value] of Object.entries(rows)) subscription.respond(value, { key });
+}
+
+/** Starts a topology whose provider sends nothing by itself, and a table that has been complete. */
+async function loaded(start: (options: object) => Promise<Topology>) {
+  const topology = await start(TABLE);
+  const runs = await topology.provide((run) => {
+    run.live();
+    return new Promise(() => {});
+  });
+  const table = topology.client().table(CODE);
+  await topology.advance(500);
+  send(runs[0]!, { a: 1, b: 1 });
+  runs[0]!.loaded();
+  await topology.advance(500);
+  return { ...topology, runs, table, seen: watch(table) };
+}
+
+for (const [where, plain] of topologies) {
+  const start = where === 'through a relay' ? relayed : plain;
+
+  test(`a table is loading until its provider marks the end of the keys ${where}`, async () => {
+    const { provide, client, advance } = await start(TABLE);
+    const runs = await provide();
+    const seen = watch(client().table(CODE));
+    await advance(1000);
+    send(runs[0]!, { a: 1 });
+    await advance(1000);
+    const late = watch(client().table(CODE));
+    await advance(300);
+    send(runs[0]!, { b: 1 });
+    runs[0]!.loaded();
+    await advance(300);
+    for (const each of [seen, late]) assert.deepEqual(each, ['loading', 'live a1,b1']);
+  });
+
+  test(`a provider that has marked its keys before is awaited for any time ${where}`, async () => {
+    const { client, advance, runs } = await loaded(start);
+    const seen = watch(client().table(CODE, 'other'));
+    await advance(300_000);
+    assert.deepEqual(seen, ['loading']);
+    runs[1]!.loaded();
+    await advance(300);
+    assert.deepEqual(seen, ['loading', 'live']);
+  });
+
+  test(`the table of a provider that never marks is live after loadWait ${where}`, async () => {
+    const { provide, client, advance } = await start({ ...TABLE, loadWait: '6s' });
+    const runs = await provide();
+    const seen = watch(client().table(CODE));
+    await advance(500);
+    send(runs[0]!, { a: 1 });
+    await advance(5000);
+    assert.deepEqual(seen, ['loading']);
+    await advance(1500);
+    assert.deepEqual(seen, ['loading', 'live a1']);
+  });
+
+  test(`after a gap, the state is fetched again and a vanished key is removed ${where}`, async () => {
+    const { advance, runs, seen } = await loaded(start);
+    runs[0]!.gap();
+    await advance(10_000);
+    assert.deepEqual([runs.length, runs[0]!.over], [2, true]);
+    send(runs[1]!, { b: 2 });
+    await advance(500);
+    send(runs[1]!, { c: 2 });
+    runs[1]!.loaded();
+    await advance(2000);
+    assert.deepEqual(seen, ['live a1,b1', 'stale a1,b1', 'live b2,c2']);
+  });
+
+  test(`a provider that sends its state after a gap is not asked again ${where}`, async () => {
+    const { advance, runs, seen } = await loaded(start);
+    runs[0]!.gap();
+    send(runs[0]!, { b: 2 });
+    runs[0]!.loaded();
+    await advance(10_000);
+    assert.deepEqual([runs.length, seen], [1, ['live a1,b1', 'stale a1,b1', 'live b2']]);
+  });
+}
+
+test('a new state reports only its differences, and unchanged values keep their identity', async () => {
+  const topology = await standalone(TABLE);
+  const rows = new Map([...'abc'].map((key) => [key, { n: 1 }]));
+  const runs = await topology.provide((run) => {
+    for (const [key, value] of rows) run.respond(value, { key });
+  });
+  const table = topology.client().table(CODE);
+  await topology.advance(300);
+  const unchanged = table.get('a');
+  const changes: string[] = [];
+  table.on('change', (keys) => changes.push([...keys].sort().join()));
+  rows.set('b', { n: 2 }).delete('c');
+  runs[0]!.gap();
+  await topology.advance(5000);
+  assert.deepEqual([table.status, changes], ['live', ['b,c']]);
+  assert.equal(table.get('a'), unchanged);
+});
+
+test('the only subscriber of a table keeps its rows across a reconnect', async () => {
+  const { system, provide, advance } = await standalone(TABLE);
+  const runs = await provide();
+  const connection = dial(system, CENTRE);
+  const seen = watch(new Client(connection).table(CODE));
+  await advance(300);
+  send(runs[0]!, { a: 1, b: 1 });
+  runs[0]!.loaded();
+  await advance(300);
+  connection.session!.lost('cut');
+  await advance(20_000);
+  send(runs.at(-1)!, { a: 1 });
+  await advance(300);
+  send(runs.at(-1)!, { b: 2 });
+  runs.at(-1)!.loaded();
+  await advance(300);
+  assert.deepEqual(seen, ['loading', 'live a1,b1', 'stale a1,b1', 'live a1,b2']);
+});
+
+test('a mark directly after a gap deletes no key', async () => {
+  const { advance, runs, seen } = await loaded(standalone);
+  runs[0]!.gap();
+  runs[0]!.loaded();
+  await advance(10_000);
+  assert.deepEqual([runs.length, seen], [2, ['live a1,b1', 'stale a1,b1']]);
+});
+
+test('refetches back off while a provider keeps reporting gaps', async () => {
+  const { provide, client, advance } = await standalone(TABLE);
+  const runs = await provide((run) => {
+    send(run, { a: 1 });
+    run.gap();
+  });
+  const table = client().table(CODE);
+  await advance(120_000);
+  assert.notEqual(table.status, 'live');
+  assert.ok(runs.length >= 6 && runs.length <= 12, `${runs.length} calls of the handler`);
+});
+
+test('a restarted handler that returns without a key empties the table', async () => {
+  const { provide, client, advance } = await standalone({ ...TABLE, retry: true });
+  let rows: Record<string, number> = { a: 1 };
+  const runs = await provide((run) => send(run, rows));
+  const seen = watch(client().table(CODE));
+  await advance(300);
+  rows = {};
+  runs[0]!.end({ code: 'REFUSED', retryable: true });
+  await advance(10_000);
+  assert.deepEqual(seen, ['loading', 'live a1', 'stale a1', 'live']);
+});
+
+test('with a loadWait of 0, a table is live at once and a gap causes no new request', async () => {
+  const { provide, client, advance } = await standalone({ ...TABLE, loadWait: '0s' });
+  const runs = await provide();
+  const table = client().table(CODE);
+  await advance(100);
+  assert.equal(stateOf(table), 'live');
+  send(runs[0]!, { a: 1 });
+  runs[0]!.gap();
+  await advance(10_000);
+  assert.deepEqual([runs.length, stateOf(table)], [1, 'live a1']);
+});
+
+test('the wait does not run out while the source is down', async () => {
+  const { provide, client, advance } = await standalone(TABLE);
+  const runs = await provide((run) => void run.stale('the database is down'));
+  const seen = watch(client().table(CODE));
+  await advance(60_000);
+  send(runs[0]!, { a: 1 });
+  await advance(1000);
+  send(runs[0]!, { b: 1 });
+  await advance(10_000);
+  assert.deepEqual(seen, ['loading', 'live a1,b1']);
+});
+
+test('a handler that marks its keys for some params only does not keep the others waiting forever', async () => {
+  const { client, advance, runs } = await loaded(standalone);
+  const table = client().table(CODE, 'unmarked');
+  await advance(300);
+  send(runs[1]!, { a: 1 });
+  await advance(130_000);
+  assert.equal(stateOf(table), 'live a1');
+});
+
+test('with the send handler all, a table waits for every provider', async () => {
+  const { provide, client, advance } = await standalone({ ...TABLE, sendHandler: 'all' });
+  await provide((run) => send(run, { a: 1 }));
+  const runs = await provide(() => new Promise(() => {}));
+  const seen = watch(client().table(CODE));
+  await advance(1000);
+  send(runs[0]!, { b: 1 });
+  runs[0]!.loaded();
+  await advance(300);
+  assert.deepEqual(seen, ['loading', 'live a1,b1']);
+});
