@@ -15,6 +15,7 @@ from test_models import call, received
 
 import trunkline
 from trunkline import TrunklineError
+from trunkline._same_value import is_same_value
 
 
 class Query(BaseModel):
@@ -97,3 +98,11 @@ async def test_subscribers_of_a_fastapi_application_leave_no_task_or_thread(addr
         await until(lambda: asyncio.all_tasks() | set(threading.enumerate()) <= before)
         with pytest.raises(TrunklineError, match=r"PARAMS_INVALID: .* symbol: String should have"):
             await visitor.request(PLAIN + n, {"symbol": ""})
+
+
+def test_a_table_compares_models_by_the_types_and_contents_of_their_fields():
+    def quote(extra):
+        return Quote(symbol="A", lastPrice=1.5, at=datetime(2030, 1, 2, tzinfo=UTC), extra=extra)
+
+    assert is_same_value(quote([1]), quote([1]))
+    assert not is_same_value(quote([1]), quote([True]))

@@ -75,13 +75,12 @@ async def test_a_table_is_stale_from_a_gap_or_a_retryable_failure_until_its_next
     async with trunkline.connect(address) as client, client.table(KEYED + n) as table:
         source = Source(client, KEYED + n, a=1, b=2)
         await until(lambda: len(table) == 2)
-        for trouble, runs in ((Gap(), 1), (TrunklineError("REFUSED", "later", retryable=True), 2)):
+        for trouble, runs in ((Gap(), 2), (TrunklineError("REFUSED", "later", retryable=True), 3)):
             source.send(trouble)
             await until(lambda: table.status == "stale")
             assert table == {"a": 1, "b": 2}
             await table.ready()
-            await until(lambda: len(table) == 2)
-            assert source.runs == runs
+            assert (table, source.runs) == ({"a": 1, "b": 2}, runs)
 
 
 @in_loop
@@ -95,7 +94,7 @@ async def test_a_table_drops_the_keys_that_were_deleted_while_its_dispatcher_res
         assert (table.status, table) == ("stale", {"a": 1, "b": 2})
         source.rows = {"b": 3}
         dispatcher.start()
-        await until(lambda: table.get("b") == 3)
+        await table.ready()
         assert (table.status, table) == ("live", {"b": 3})
 
 
@@ -184,6 +183,7 @@ async def test_a_table_that_cannot_be_complete_ends_with_an_error(address, n):
 
 def test_a_blocking_table_can_be_read_while_it_changes(address, n):
     def churn():
+        yield SnapshotEnd()
         for number in range(5000):
             yield Response(number, key=str(number))
             yield Response(key=str(number - 10), removed=True)

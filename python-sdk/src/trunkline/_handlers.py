@@ -16,6 +16,8 @@ class Handler:
         check_callable("the handler", function)
         self.codes = codes
         self.is_async = is_async(function)
+        # The codes for which the handler has yielded `SnapshotEnd()` after its initial keys (M-178).
+        self.marked_codes: set[int] = set()
         self._function = function
         self._raw = check_flag("raw", raw)
         self._signature = signature_of(function, follow_wrapped=not raw)

@@ -141,8 +141,8 @@ class Gap:
 class SnapshotEnd:
     """All `count` retained responses have been delivered.
 
-    A provider yields `SnapshotEnd()` after a response for every current key. The dispatcher then discards the other
-    keys that it retained from a previous provider.
+    A provider yields `SnapshotEnd()` after a response for every current key. Tables then become `live`, and the
+    dispatcher discards the other keys that it retained from a previous provider.
     """
 
     count: int = 0

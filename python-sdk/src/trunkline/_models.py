@@ -60,7 +60,7 @@ class MismatchError(ValueError):
         self.path = path
 
 
-def _is_pydantic_model(kind: object) -> bool:
+def is_pydantic_model(kind: object) -> bool:
     return isinstance(kind, type) and hasattr(kind, "__pydantic_validator__")
 
 
@@ -69,13 +69,13 @@ def field_names(kind: Any) -> Collection[str] | None:
     kind = get_origin(kind := _unwrap(kind, annotated=True)) or kind
     if isinstance(kind, type) and dataclasses.is_dataclass(kind):
         return [each.name for each in dataclasses.fields(kind)]
-    return kind.model_fields.keys() if _is_pydantic_model(kind) else None
+    return kind.model_fields.keys() if is_pydantic_model(kind) else None
 
 
 def to_json(value: object) -> object:
     """Returns the JSON form of a value that `json` cannot encode. The result may contain further such values."""
     kind: Any = type(value)
-    if _is_pydantic_model(kind):
+    if is_pydantic_model(kind):
         return _adapter(kind).dump_python(value, mode="json", by_alias=True)
     # A nested Response or Publication is a mistake, because its metadata would become part of the body.
     if dataclasses.is_dataclass(kind) and not kind.__module__.startswith("trunkline."):
@@ -111,7 +111,7 @@ def _needs_pydantic(hint: Any) -> bool:
         return False
     if get_origin(hint) is Annotated:
         return any(type(each).__module__.startswith(("pydantic", "annotated_types")) for each in hint.__metadata__)
-    return _is_pydantic_model(hint) or (isinstance(hint, type) and hasattr(hint, "__get_pydantic_core_schema__"))
+    return is_pydantic_model(hint) or (isinstance(hint, type) and hasattr(hint, "__get_pydantic_core_schema__"))
 
 
 def needs_conversion(hint: Any, outer: tuple[object, ...] = ()) -> bool:

@@ -109,6 +109,7 @@ class Accepted(Payload):
     answer: bool = False
     partial: bool = False
     table: bool = False
+    loading: bool = False
 
 
 @dataclass
@@ -126,6 +127,7 @@ class End(Payload):
     message: str = ""
     exit: int | None = None
     retryable: bool = False
+    hidden: bool = False
 
 
 @dataclass

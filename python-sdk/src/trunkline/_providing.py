@@ -18,18 +18,22 @@ from ._protobuf import Payload
 from ._requests import Turn
 from ._session import Session, decode, size_of
 from ._threads import Worker, call_anywhere
-from ._wire import Frame, Route, Type, encode_message
+from ._wire import Frame, LoadPhase, Route, Type, encode_message
 
 # Number of ended lines that are remembered (M-69).
 MAX_ENDED_LINES = 1024
 # Most plain functions and generators that run at once, each in its own thread.
 MAX_THREADS = 1024
+# Most codes of a range for which a handler is remembered to yield `SnapshotEnd()`.
+MAX_MARKED_CODES = 10_000
 MAX_REASON = 256
 MAX_ERROR_MESSAGE = 900
 # Seconds for which a request waits for its previous handler before its stream is reported as stale.
 STALE_AFTER = 1
 # Seconds after its cancellation for which a handler that is not a generator delays the next one of its request.
 FUNCTION_PATIENCE = 5
+# The `sequence` of a REQUEST or PROBE for a table (PROTOCOL.md §31.2), and of a CANCEL for a detached stream (M-186).
+TABLE = DETACHED = 1
 
 Output: TypeAlias = Content | Stale | Live | Gap | SnapshotEnd
 
@@ -77,7 +81,9 @@ def _reportable(error: TrunklineError) -> TrunklineError:
 class Upstream:
     """One upstream subscription, and the task that runs its handler."""
 
-    def __init__(self, provider: "Provider", session: Session, route: Route, request: Request) -> None:
+    def __init__(
+        self, provider: "Provider", session: Session, route: Route, request: Request, *, is_table: bool
+    ) -> None:
         self.route = route
         self.request = request
         self.is_accepted = False
@@ -89,6 +95,9 @@ class Upstream:
         self.finished: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._provider = provider
         self._session = session
+        self._is_table = is_table
+        self._is_answered = False
+        self._has_gap = False
         self._turn = Turn()
         self._running = 0
 
@@ -116,7 +125,16 @@ class Upstream:
     def _accept(self) -> None:
         if not self.is_accepted:
             self.is_accepted = True
-            self.send(Type.ACCEPTED)
+            self.answer(Type.ACCEPTED)
+
+    def answer(self, kind: Type) -> None:
+        """Sends ACCEPTED or PROBE_REPLY. With the first of them, the dispatcher starts to wait for a table's keys."""
+        self.send(kind)
+        is_first, self._is_answered = not self._is_answered, True
+        # A dispatcher that has not seen this handler's marker, such as a restarted one, would stop waiting for it.
+        will_mark = self._is_table and self.route.code in self.handler.marked_codes
+        if is_first and will_mark and not self.is_over and self._session.supports("load"):
+            self._session.send(Type.LOAD, None, self.route._replace(sequence=LoadPhase.LOADING))
 
     def cancel(self) -> None:
         self._task.cancel()
@@ -264,7 +282,11 @@ class Upstream:
 
     def _report(self, event: Stale | Live | Gap | SnapshotEnd) -> None:
         self._accept()
+        self._has_gap |= isinstance(event, Gap)
         if isinstance(event, SnapshotEnd):
+            # A handler that marks the end of a repair does not necessarily mark the end of its initial keys.
+            if self._is_table and not self._has_gap and len(self.handler.marked_codes) < MAX_MARKED_CODES:
+                self.handler.marked_codes.add(self.route.code)
             if self._session.supports("keys") and not self.is_over:
                 marker = Content(SNAPSHOT | SNAPSHOT_END, b"", b"")
                 self._session.send_data(encode_message(Type.RESPONSE, self.route, marker))
@@ -389,7 +411,7 @@ class Provider:
             return
         current = current or self._start(route, frame)
         if current is not None and frame.type == Type.PROBE:
-            current.send(Type.PROBE_REPLY)
+            current.answer(Type.PROBE_REPLY)
         elif current is not None and current.is_accepted:
             current.send(Type.ACCEPTED)
 
@@ -403,7 +425,7 @@ class Provider:
             self._not_provided(route)
             return None
         upstream = self._upstreams[route.line] = Upstream(
-            self, self._session, route, Request(route.code, request.params)
+            self, self._session, route, Request(route.code, request.params), is_table=frame.route.sequence == TABLE
         )
         upstream.start(handler)
         return upstream

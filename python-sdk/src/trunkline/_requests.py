@@ -17,6 +17,9 @@ from ._session import Session, decode
 from ._threads import post
 from ._wire import HEADER_BYTES, Frame, Route, Run, Type
 
+_LINE_TYPES = frozenset(
+    [Type.GAP, Type.END, Type.STATUS, Type.POSITION, Type.SETTLED, Type.RECALL, Type.TIMESTAMP, Type.LOAD]
+)
 # Longest time for which a loop that never waits keeps the event loop from heartbeats and input, in seconds.
 LONGEST_TURN = 0.01
 
@@ -250,7 +253,10 @@ class RequestTable:
             case Type.NOTICE:
                 if notice := decode(payloads.Notice, frame):
                     self._on_notice(notice)
-            case Type.GAP | Type.END | Type.STATUS | Type.POSITION | Type.SETTLED | Type.RECALL | Type.TIMESTAMP:
+            case Type.DETACH:
+                # Each caller has its own request, so there is no sharing to stop (M-183).
+                pass
+            case kind if kind in _LINE_TYPES:
                 if (line := self._lines.get(frame.route.line)) is not None:
                     self._on_line_frame(line, frame)
             case _:

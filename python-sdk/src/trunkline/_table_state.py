@@ -1,4 +1,4 @@
-"""Keeps the latest value of each key of a stream, and resynchronizes after a loss (PROTOCOL.md §28.2)."""
+"""Keeps the latest value of each key of a stream, and resynchronizes after a loss (PROTOCOL.md §28.2 and §31)."""
 
 import asyncio
 import random
@@ -22,8 +22,9 @@ from ._failures import is_interrupt
 from ._messages import Gap, Message, SnapshotEnd, Status
 from ._params import encode_params
 from ._requests import RequestTable
+from ._same_value import is_same_value
 from ._subscribing import Stream, SubscribeOptions
-from ._wire import Route, Run
+from ._wire import Frame, LoadPhase, Route, Run, Type
 
 TableStatus: TypeAlias = Literal["loading", "live", "stale", "ended"]
 
@@ -31,6 +32,9 @@ TableStatus: TypeAlias = Literal["loading", "live", "stale", "ended"]
 FIRST_DELAY = 0.2
 LONGEST_DELAY = 30
 STABLE_AFTER = 10
+
+LOST = "responses were lost, or the dispatcher does not retain all keys"
+UNDECODED = "some values cannot be decoded"
 
 
 class TableOptions(TypedDict, total=False):
@@ -53,10 +57,17 @@ class _Feed(Stream):
 
     def on_accepted(self, route: Route, accepted: payloads.Accepted) -> None:
         if accepted.table:
+            self._state.on_load(is_loading=accepted.loading)
             super().on_accepted(route, accepted)
         else:
             text = f"service {self.code} does not retain its keys, so a table would be incomplete"
             self.finish(TrunklineError("OPTION_INVALID", f'{text}: set "keep": "lastPerKey"'), cancel=True)
+
+    def on_frame(self, frame: Frame) -> None:
+        if frame.type != Type.LOAD:
+            super().on_frame(frame)
+        elif frame.route.sequence in (LoadPhase.LOADING, LoadPhase.COMPLETE) and not self.is_ended:
+            self._state.on_load(is_loading=frame.route.sequence == LoadPhase.LOADING)
 
     def _emit(self, event: Status | Gap | SnapshotEnd) -> None:
         if not self.is_ended:
@@ -103,11 +114,16 @@ class TableState:
         self._params = encode_params(params)
         self._options = _subscribe_options(options)
         self._feed: _Feed | None = None
-        # Receives the responses. It differs from `rows` until the current subscription's snapshot is complete.
+        # Receives the responses. It differs from `rows` while a new state is incomplete.
         self._target = self.rows
         self._undecoded: set[str] = set()
         self._has_loaded = False
+        self._has_snapshot = False
+        # Whether the provider has yet to send its whole state.
+        self._is_loading = False
         self._has_gap = False
+        # Whether a gap has followed the snapshot, so that only another subscription can complete the new state.
+        self._is_torn = False
         self._is_complete = False
         # Why the current subscription is not live.
         self._outage = ""
@@ -127,7 +143,7 @@ class TableState:
         self._subscribed_at = monotonic()
         self._target = {}
         self._undecoded.clear()
-        self._has_gap = False
+        self._has_snapshot = self._is_loading = self._has_gap = self._is_torn = False
         self._update_status()
         self.requests.add(self._feed)
         # The previous subscription ends last, so that the dispatcher keeps the stream and its retained keys.
@@ -182,17 +198,44 @@ class TableState:
         if isinstance(event, Gap):
             self._on_loss()
         elif isinstance(event, SnapshotEnd):
-            before, self.rows = self.rows, self._target
-            self._has_loaded = True
-            if self._watchers:
-                for key in before.keys() | self.rows.keys():
-                    self._record(key, key in before)
+            self._has_snapshot = True
+            self._review()
         else:
             self._outage = "" if event.state == "live" else event.reason or event.state
             if event.state == "disconnected":
                 # A resumed subscription would get only the changes, which do not always make up the state.
                 self.subscribe()
         self._update_status()
+
+    def on_load(self, *, is_loading: bool) -> None:
+        self._is_loading = is_loading
+        if is_loading and self._has_loaded and self._target is self.rows:
+            self._target = self.rows.copy()
+        self._review()
+        self._update_status()
+
+    def _review(self) -> None:
+        """Shows the new state once it is complete. A table that has nothing to keep shows the keys as they arrive."""
+        if self._has_snapshot:
+            is_whole = not self._is_loading and not self._is_torn
+            if is_whole or not (self._has_loaded or self.rows):
+                self._show_target()
+            self._has_loaded |= is_whole
+
+    def _show_target(self) -> None:
+        before, target = self.rows, self._target
+        if target is before:
+            return
+        changed = list(before.keys() - target.keys())
+        for key, value in target.items():
+            if key in before and is_same_value(before[key], value):
+                target[key] = before[key]
+            else:
+                changed.append(key)
+        self.rows = target
+        if self._watchers:
+            for key in changed:
+                self._record(key, key in before)
 
     def on_ended(self, feed: _Feed, failure: TrunklineError | None) -> None:
         if feed is not self._feed:
@@ -202,14 +245,18 @@ class TableState:
             self._outage = failure.message or failure.code
             self._retry_later()
             self._update_status()
-        elif failure is None and not self._has_gap and self._target is self.rows:
-            self._is_complete = True
-            self.finish(None, "the stream has completed")
+        elif failure is None and not self._has_gap and self._has_snapshot:
+            # A stream that has completed has sent its whole state.
+            self._show_target()
+            self._is_complete = not self._undecoded
+            error = None if self._is_complete else TrunklineError("BODY_INVALID", UNDECODED)
+            self.finish(error, "the stream has completed")
         else:
             self.finish(failure or incomplete_answer("history"))
 
     def _on_loss(self) -> None:
         self._has_gap = True
+        self._is_torn = self._has_snapshot
         self._retry_later()
         self._update_status()
 
@@ -229,15 +276,15 @@ class TableState:
         if self.is_ended:
             return
         if not self._has_loaded:
-            self.status = ("loading", self._outage)
+            self.status = ("loading", self._outage or (LOST if self._has_gap else ""))
         elif self._outage:
             self.status = ("stale", self._outage)
         elif self._has_gap:
-            self.status = ("stale", "responses were lost, or the dispatcher does not retain all keys")
+            self.status = ("stale", LOST)
         elif self._target is not self.rows:
-            self.status = ("stale", "waiting for a new snapshot")
+            self.status = ("stale", "waiting for the current state")
         else:
-            self.status = ("stale", "some values cannot be decoded") if self._undecoded else ("live", "")
+            self.status = ("stale", UNDECODED) if self._undecoded else ("live", "")
         self._changed.set()
 
     def finish(self, failure: TrunklineError | None, reason: str = "the table was closed") -> None:

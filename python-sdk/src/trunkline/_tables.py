@@ -48,7 +48,7 @@ class TableView(Mapping[str, V]):
 
     @property
     def status(self) -> TableStatus:
-        """`loading` before the first snapshot, `live` while the contents are current, `stale` otherwise, or `ended`."""
+        """`loading` until first complete, `live` while the contents are current, `stale` otherwise, or `ended`."""
         return self._status()[0]
 
     @property
@@ -73,7 +73,8 @@ class TableView(Mapping[str, V]):
 class Table(TableView[V]):
     """A read-only mapping from each key of a stream to its latest value. Leaving `async with` unsubscribes.
 
-    After a gap or a reconnect, the table keeps its contents and is `stale` until a new snapshot is complete.
+    After a gap, a reconnect or a provider restart, the table keeps its contents and is `stale` until the new state is
+    complete.
     """
 
     async def ready(self, timeout: float | None = None) -> None:

@@ -22,6 +22,13 @@ class Type(IntEnum):
     HELLO, WELCOME, HEARTBEAT, BYE, RESET, CREDIT = range(16, 22)
     ACCEPTED, REFUSED, END, STATUS, GAP, OFFER, WITHDRAW, NOTICE, POSITION, ROUTES, SHARE, SYNC, IDLE = range(32, 45)
     PUBLISH, PUBLISHED, ACK, NACK, EXTEND, SETTLED, RECALL, FLOW, AGAIN, TIMESTAMP, RENEW, EXPIRY = range(48, 60)
+    LOAD, DETACH = range(60, 62)
+
+
+class LoadPhase(IntEnum):
+    """What a LOAD message reports in its `sequence` field (PROTOCOL.md §31)."""
+
+    COMPLETE, LOADING = range(2)
 
 
 FIRST_APPLICATION_TYPE = 128

@@ -112,7 +112,8 @@ class Subscription(SubscriptionInfo):
 class Table(TableView[V]):
     """A read-only mapping from each key of a stream to its latest value. Leaving `with` unsubscribes.
 
-    After a gap or a reconnect, the table keeps its contents and is `stale` until a new snapshot is complete.
+    After a gap, a reconnect or a provider restart, the table keeps its contents and is `stale` until the new state is
+    complete.
     """
 
     def __init__(self, loop: LoopThread, state: TableState) -> None:
