@@ -3,6 +3,7 @@
 import asyncio
 import dataclasses
 from collections.abc import Callable, Generator, Iterable, Sequence
+from time import monotonic
 from typing import Any, Self, TypeVar, Unpack, overload
 
 from . import _payloads as payloads
@@ -28,6 +29,8 @@ Function = TypeVar("Function", bound=Callable[..., object])
 V = TypeVar("V")
 
 DEFAULT_REQUEST_TIMEOUT = 30
+# A caller that is cancelled sooner than this, in seconds, has merely lost interest.
+MIN_WAIT = 1
 # Time for cancelled handlers and for listeners to finish when the client closes, in seconds.
 CLEANUP_TIMEOUT = 5
 
@@ -189,6 +192,7 @@ class Client:
         timeout = check_timeout(timeout)
         self._check_open()
         call = Call(self._router.requests, code, params)
+        started_at = monotonic()
         try:
             async with asyncio.timeout(timeout):
                 while True:
@@ -198,7 +202,13 @@ class Client:
                     self._check_open()
                     call = Call(self._router.requests, code, params)
         except TimeoutError:
+            call.detach()
             raise timed_out(f"no final response within {timeout} s: {self._explain(call)}") from None
+        except asyncio.CancelledError:
+            # The cancellation can be the caller's own timeout, as with `asyncio.timeout`.
+            if monotonic() - started_at >= MIN_WAIT:
+                call.detach()
+            raise
         except TrunklineError:
             self._check_open()
             raise

@@ -88,7 +88,10 @@ class Upstream:
         self.request = request
         self.is_accepted = False
         self.is_over = False
-        self.is_generator = False
+        # Whether the request's next handler waits for this one without a limit, as for a generator's `finally` block.
+        self.is_awaited_fully = False
+        # Whether the handler may hang, so that the next handler of the request does not wait for it.
+        self.is_detached = False
         self.stopped_at = 0.0
         self.cancellation = _cancellation.Cancellation()
         # Resolves when the handler's task and threads have ended.
@@ -135,6 +138,12 @@ class Upstream:
         will_mark = self._is_table and self.route.code in self.handler.marked_codes
         if is_first and will_mark and not self.is_over and self._session.supports("load"):
             self._session.send(Type.LOAD, None, self.route._replace(sequence=LoadPhase.LOADING))
+
+    def detach(self) -> None:
+        self.is_detached = True
+        # If the handler has not started yet, the one that hangs is an earlier one.
+        for each in self._provider.stopping(self.request):
+            each.is_awaited_fully = False
 
     def cancel(self) -> None:
         self._task.cancel()
@@ -195,7 +204,7 @@ class Upstream:
         try:
             for each in previous:
                 # A call that hangs must not block every retry of its request.
-                timeout = None if each.is_generator else each.stopped_at + FUNCTION_PATIENCE - monotonic()
+                timeout = None if each.is_awaited_fully else each.stopped_at + FUNCTION_PATIENCE - monotonic()
                 await asyncio.wait([each.finished], timeout=timeout)
         finally:
             timer.cancel()
@@ -222,7 +231,7 @@ class Upstream:
             raise TypeError(f"a handler must yield {type(result).__name__} instead of returning it")
 
     async def _stream(self, values: AsyncIterable[Any], encode: Callable[[object], Output] | None) -> None:
-        self.is_generator = True
+        self.is_awaited_fully = True
         # The request is accepted when the generator first waits or yields, so an exception before that refuses it.
         asyncio.get_running_loop().call_soon(self._accept)
         iterator = aiter(values)
@@ -405,6 +414,8 @@ class Provider:
         if current is not None and _is_newer(current.route.generation, route.generation):
             return
         if current is not None and (frame.type == Type.CANCEL or current.route.generation != route.generation):
+            if frame.type == Type.CANCEL and frame.route.sequence == DETACHED:
+                current.detach()
             self._upstreams.pop(route.line).cancel()
             current = None
         if frame.type == Type.CANCEL:
@@ -433,7 +444,8 @@ class Provider:
     # ---- Calls from upstream subscriptions ----
 
     def stopping(self, request: Request) -> list[Upstream]:
-        return list(self._stopping.get(request, ()))
+        """Returns the handlers that a new handler of the request waits for."""
+        return [each for each in self._stopping.get(request, ()) if not each.is_detached]
 
     def on_stopping(self, upstream: Upstream) -> None:
         def forget(_: object) -> None:

@@ -227,11 +227,14 @@ class Stream(Reader):
         elif frame.type == Type.POSITION and self.line is not None and self.line.joining is not self:
             self.position.move_to(frame.route.sequence)
         elif frame.type == Type.END and (end := decode(payloads.End, frame)):
-            self._report_due_gap()
-            if end.code in ("", "COMPLETED") or (end.code == "EXITED" and end.exit == 0):
-                self._complete()
-            else:
-                self.finish(TrunklineError(end.code, end.message, retryable=end.retryable, exit=end.exit))
+            self._on_end(end)
+
+    def _on_end(self, end: payloads.End) -> None:
+        self._report_due_gap()
+        if end.code in ("", "COMPLETED") or (end.code == "EXITED" and end.exit == 0):
+            self._complete()
+        else:
+            self.finish(TrunklineError(end.code, end.message, retryable=end.retryable, exit=end.exit))
 
     def _on_gap(self, gap: payloads.Gap) -> None:
         if gap.request not in (0, self.id):
@@ -259,6 +262,13 @@ class Call(Stream):
     def __init__(self, table: RequestTable, code: int, params: object) -> None:
         super().__init__(table, code, params, {"start": "live"})
         self._request.call = True
+        self._is_result_hidden = False
+
+    def detach(self) -> None:
+        """Reports that the call may hang, so that the dispatcher lets no later caller join it (M-183)."""
+        session = self.table.session
+        if not self.is_ended and session is not None and session.supports("detach"):
+            session.send(Type.DETACH, None, Route(self.code, self.id))
 
     def on_accepted(self, route: Route, accepted: payloads.Accepted) -> None:
         if accepted.partial and not self.position.epoch:
@@ -267,6 +277,10 @@ class Call(Stream):
 
     def _on_restart(self) -> None:
         self._emit(HISTORY_LOST)
+
+    def _on_end(self, end: payloads.End) -> None:
+        self._is_result_hidden = end.hidden
+        super()._on_end(end)
 
     def _complete(self) -> None:
         self.finish(None)
@@ -296,6 +310,8 @@ class Call(Stream):
             raise incomplete_answer(doubt.reason)
         if last is None:
             raise TrunklineError("COMPLETED", f"service {self.code} ended the stream without a response")
+        if self._is_result_hidden:
+            raise TrunklineError("FORBIDDEN", f"the role's filter hides the final response of service {self.code}")
         return last
 
 

@@ -1,0 +1,155 @@
+"""Later callers do not join a call that may hang (PROTOCOL.md §32), and a hidden result fails a call (M-156)."""
+
+import asyncio
+import threading
+
+import pytest
+from support import PATIENCE, PLAIN, forever, in_loop, until
+
+import trunkline
+from trunkline import Response, TrunklineError, sync
+from trunkline._session import Session
+from trunkline._wire import NO_ROUTE
+
+
+@pytest.fixture
+def sent(monkeypatch):
+    """Records the DETACH and CANCEL messages that clients send."""
+    seen, send = [], Session.send
+
+    def record(session, kind, payload=None, route=NO_ROUTE):
+        if kind.name in ("DETACH", "CANCEL"):
+            seen.append(kind.name)
+        send(session, kind, payload, route)
+
+    monkeypatch.setattr(Session, "send", record)
+    return seen
+
+
+@pytest.mark.parametrize("leaves_by", ["timeout", "cancellation"])
+@in_loop
+async def test_later_callers_do_not_join_a_call_that_has_outlasted_a_caller(address, n, sent, monkeypatch, leaves_by):
+    monkeypatch.setattr("trunkline._client.MIN_WAIT", 0)
+    started, released = asyncio.Event(), asyncio.Event()
+
+    async def answer():
+        if started.is_set():
+            return "second"
+        started.set()
+        await released.wait()
+        return "first"
+
+    async with trunkline.connect(address) as client:
+        client.provide(PLAIN + n)(answer)
+        patient = asyncio.create_task(client.request(PLAIN + n, timeout=None))
+        await started.wait()
+        with pytest.raises(TimeoutError):
+            async with asyncio.timeout(0 if leaves_by == "cancellation" else None):
+                await client.request(PLAIN + n, timeout=0 if leaves_by == "timeout" else None)
+        assert sent == ["DETACH", "CANCEL"]
+        assert (await client.request(PLAIN + n)).text() == "second"
+        released.set()
+        assert (await patient).text() == "first"
+
+
+@in_loop
+async def test_a_caller_that_is_cancelled_early_does_not_detach_the_call(address, n, sent, monkeypatch):
+    monkeypatch.setattr("trunkline._client.MIN_WAIT", PATIENCE)
+    async with trunkline.connect(address) as client:
+        with pytest.raises(TimeoutError):
+            async with asyncio.timeout(0):
+                await client.request(PLAIN + n)
+    assert sent == ["CANCEL"]
+
+
+@pytest.mark.parametrize(("has_feature", "expected"), [(True, ["DETACH", "CANCEL"]), (False, ["CANCEL"])])
+def test_a_blocking_caller_detaches_its_call_if_the_dispatcher_can(address, n, sent, has_feature, expected):
+    with sync.connect(address) as client:
+        if not has_feature:
+            client._client._router.requests.session.peer.features.remove("detach")
+        with pytest.raises(TimeoutError):
+            client.request(PLAIN + n, timeout=0)
+    assert sent == expected
+
+
+@pytest.mark.parametrize("kind", ["function", "generator", "async generator"])
+@in_loop
+async def test_a_new_handler_does_not_wait_for_the_handler_of_a_detached_call(address, n, kind, monkeypatch):
+    monkeypatch.setattr("trunkline._providing.FUNCTION_PATIENCE", 10 * PATIENCE)
+    started, released = threading.Event(), threading.Event()
+
+    def function():
+        if not started.is_set():
+            started.set()
+            released.wait()
+        return "retry"
+
+    def generator():
+        yield function()
+
+    async def async_generator():
+        if not started.is_set():
+            started.set()
+            try:
+                await forever()
+            finally:
+                await until(released.is_set)
+        yield "retry"
+
+    async with trunkline.connect(address) as client:
+        client.provide(PLAIN + n)({"function": function, "generator": generator}.get(kind, async_generator))
+        try:
+            hung = asyncio.create_task(client.request(PLAIN + n))
+            await until(started.is_set)
+            with pytest.raises(TimeoutError):
+                await client.request(PLAIN + n, timeout=0)
+            hung.cancel()
+            await until(lambda: not client._router.provider._upstreams)
+            assert (await client.request(PLAIN + n)).text() == "retry"
+        finally:
+            released.set()
+
+
+@in_loop
+async def test_calls_recover_from_a_generator_that_hung_before_any_was_detached(address, n, monkeypatch):
+    monkeypatch.setattr("trunkline._providing.FUNCTION_PATIENCE", 0)
+    started, released = threading.Event(), threading.Event()
+
+    def answer():
+        if not started.is_set():
+            started.set()
+            released.wait()
+        yield "retry"
+
+    async with trunkline.connect(address) as client:
+        client.provide(PLAIN + n)(answer)
+        upstreams = client._router.provider._upstreams
+        try:
+            async with client.subscribe(PLAIN + n) as first:
+                await first.accepted()
+                await until(started.is_set)
+            await until(lambda: not upstreams)
+            blocked = asyncio.create_task(client.request(PLAIN + n))
+            await until(lambda: any(each.is_accepted for each in upstreams.values()))
+            with pytest.raises(TimeoutError):
+                await client.request(PLAIN + n, timeout=0)
+            blocked.cancel()
+            await until(lambda: not upstreams)
+            assert (await client.request(PLAIN + n)).text() == "retry"
+        finally:
+            released.set()
+
+
+@in_loop
+async def test_a_call_fails_if_a_role_filter_hides_its_last_response(start_dispatcher):
+    roles = {"user": {"subscribe": "all", "provide": "all", "filter": 'tag != "secret"'}}
+    async with trunkline.connect(start_dispatcher(access={"roles": roles, "anonymous": "user"}).address) as client:
+
+        @client.provide(PLAIN)
+        async def answer(tags):
+            for tag in tags:
+                yield Response(tag, tag=tag)
+
+        assert (await client.request(PLAIN, {"tags": ["secret", "result"]})).text() == "result"
+        with pytest.raises(TrunklineError, match="FORBIDDEN"):
+            await client.request(PLAIN, {"tags": ["progress", "secret"]})
