@@ -19,6 +19,8 @@ const USED_FIELDS: Record<number, readonly Field[]> = {
   [Type.END]: upstream,
   [Type.STATUS]: upstream,
   [Type.GAP]: upstream,
+  [Type.LOAD]: [...upstream, 'sequence'],
+  [Type.DETACH]: ['code', 'line'],
   [Type.SYNC]: ['sequence'],
   [Type.PUBLISH]: ['code', 'line', 'sequence', 'flags'],
   [Type.ACK]: ['code', 'line'],
@@ -32,6 +34,8 @@ const FEATURE_OF: Record<number, string> = {
   [Type.RENEW]: 'renew',
   [Type.STATUS]: 'source',
   [Type.GAP]: 'source',
+  [Type.LOAD]: 'load',
+  [Type.DETACH]: 'detach',
 };
 
 const ALONE: readonly number[] = [Type.HELLO, Type.WELCOME, Type.RESET, Type.HEARTBEAT];

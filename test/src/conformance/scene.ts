@@ -172,7 +172,7 @@ export class Scene {
         { code: PLAIN },
         { code: RETAINED, keep: { ring: 100 } },
         { code: OTHER },
-        { code: KEYED, keep: 'lastPerKey' },
+        { code: KEYED, keep: 'lastPerKey', loadWait: '10m' },
         { code: CACHED, cache: '10m' },
         { code: QUEUE, kind: 'queue', storage: 'memory', retry: 'immediate', ackTimeout: '10m', ...queue },
         { code: SMALL_QUEUE, kind: 'queue', storage: 'memory', maxMessages: 2 },

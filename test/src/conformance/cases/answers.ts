@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { encodeMessage, Flag, payload, singleMessage, Type } from '@trunkline/proto';
 import { CACHED, type Case, PLAIN, type Scene } from '../scene.js';
 import { respond, subscribed } from './steps.js';
@@ -22,6 +23,8 @@ const gap =
 const restart: Step = (route) =>
   singleMessage({ type: Type.STATUS, ...route }, payload.status.encode({ state: 'live', restart: true }));
 const end: Step = (route) => singleMessage({ type: Type.END, ...route }, payload.end.encode({ code: 'COMPLETED' }));
+const hiddenEnd: Step = (route) =>
+  singleMessage({ type: Type.END, ...route }, payload.end.encode({ code: 'COMPLETED', hidden: true }));
 
 /** Returns a function that answers the SDK's next request for PLAIN in the dispatcher's name. */
 function scripted({ proxy }: Scene) {
@@ -115,6 +118,28 @@ export const answerCases: Case[] = [
       await accept({ partial: true }, end);
       await accept({}, response(1, 'result'), end);
       await call.expect('done', { body: 'result' });
+    },
+  },
+  {
+    name: 'fails a call whose last response a filter has withheld',
+    rules: [156],
+    feature: 'detach',
+    async run(scene) {
+      const accept = scripted(scene);
+      const call = scene.driver.send('request', { code: PLAIN, timeoutMs });
+      await accept({}, response(1, 'progress'), hiddenEnd);
+      await call.expect('error', { code: 'FORBIDDEN' });
+    },
+  },
+  {
+    name: 'detaches a call that times out before it cancels the request',
+    rules: [183],
+    feature: 'detach',
+    async run({ driver, proxy }) {
+      await driver.send('request', { code: PLAIN, timeoutMs: 50 }).expect('error', { code: 'TIMEOUT' });
+      const { request } = payload.cancel.decode((await proxy.sent(Type.CANCEL)).body);
+      const detached = proxy.allSent(Type.DETACH).map(({ code, line }) => ({ code, line }));
+      assert.deepEqual(detached, [{ code: PLAIN, line: request }], 'the SDK did not send one DETACH for the request');
     },
   },
 ];

@@ -15,6 +15,7 @@ async function filled(scene: Scene, rows: Rows) {
   scene.watch(KEYED);
   const upstream = await scene.upstream(KEYED);
   for (const [key, body] of Object.entries(rows)) upstream.respond(body, { key, tag: 'open' });
+  upstream.loaded();
   await processed(scene);
   return upstream;
 }
@@ -116,6 +117,8 @@ export const tableCases: Case[] = [
       scene.proxy.toSdk = ({ type, flags }) => type !== Type.RESPONSE || (flags & Flag.SNAPSHOT) !== 0;
       upstream.respond(undefined, { key: 'a', removed: true });
       upstream.gap();
+      upstream.respond('2', { key: 'b' });
+      upstream.loaded();
       await call.eventually('table', { status: 'stale' });
       await becomes(scene, call, 'live', { b: '2' });
     },
@@ -134,6 +137,29 @@ export const tableCases: Case[] = [
       proxy.refusing = true;
       await filled(scene, { b: '3', c: '4' });
       proxy.refusing = false;
+      await becomes(scene, call, 'live', { b: '3', c: '4' });
+      wasLiveOnlyWith(call, { a: '1', b: '2' }, { b: '3', c: '4' });
+    },
+  },
+  {
+    name: 'is live only while the state is complete, and keeps its contents until then',
+    rules: [173, 175],
+    feature: 'load',
+    async run(scene) {
+      const call = scene.driver.send('table', { code: KEYED });
+      const first = await scene.upstream(KEYED);
+      first.respond('1', { key: 'a' });
+      await processed(scene);
+      first.respond('2', { key: 'b' });
+      first.loaded();
+      await becomes(scene, call, 'live', { a: '1', b: '2' });
+      // After a gap that the provider does not repair, the dispatcher requests the stream again.
+      first.gap();
+      const second = await scene.upstream(KEYED);
+      second.respond('3', { key: 'b' });
+      await becomes(scene, call, 'stale', { a: '1', b: '2' });
+      second.respond('4', { key: 'c' });
+      second.loaded();
       await becomes(scene, call, 'live', { b: '3', c: '4' });
       wasLiveOnlyWith(call, { a: '1', b: '2' }, { b: '3', c: '4' });
     },
