@@ -11,6 +11,8 @@ interface Handover {
   readonly stopping: Set<ProviderSubscription>;
   /** Subscriptions whose handler has not been called yet. */
   readonly waiting: Set<ProviderSubscription>;
+  /** Whether a caller has given up on a waiting subscription, so that no generator is waited for beyond the timeout. */
+  hasOutlasted: boolean;
   readonly timer: Timer;
   readonly timers: Timers;
 }
@@ -44,6 +46,7 @@ export class Cleanups {
     const handover = this.handovers.get(identity) ?? {
       stopping: new Set(),
       waiting: new Set(),
+      hasOutlasted: false,
       timer: new Timer({ onTimer: () => this.timedOut(identity) }),
       timers,
     };
@@ -56,16 +59,17 @@ export class Cleanups {
   stopped(subscription: ProviderSubscription): void {
     const handover = this.of(subscription);
     if (handover === undefined) return;
-    handover.waiting.delete(subscription);
+    if (handover.waiting.delete(subscription) && subscription.isDetached) handover.hasOutlasted = true;
     handover.stopping.delete(subscription);
+    if (handover.hasOutlasted && !handover.timer.active) handover.stopping.clear();
     if (handover.stopping.size === 0) this.release(subscription.identity, handover);
   }
 
-  /** A generator is waited for without a limit, because its `finally` block is still to run. */
+  /** A generator is waited for without a limit, because its `finally` block is still to run, unless it blocks calls. */
   private timedOut(identity: string): void {
     const handover = this.handovers.get(identity)!;
-    const { stopping, waiting } = handover;
-    for (const subscription of stopping) if (!subscription.isGenerator) stopping.delete(subscription);
+    const { stopping, waiting, hasOutlasted } = handover;
+    for (const subscription of stopping) if (hasOutlasted || !subscription.isGenerator) stopping.delete(subscription);
     for (const subscription of waiting) {
       if (stopping.size > 0) this.reportOverdue(subscription);
       else this.log.warn({ service: subscription.code }, `${OVERDUE}; starting the new one anyway`);

@@ -5,6 +5,7 @@ import {
   IdMap,
   isNewerGeneration,
   knownCode,
+  type Log,
   MessageEncoder,
   type Meta,
   OFFSET,
@@ -18,7 +19,6 @@ import {
   Type,
   type WaitingEvent,
   writeHeader,
-  type Log,
 } from '@trunkline/proto';
 import { type Backlog, Backlogs } from './backlogs.js';
 import type { Cleanups } from './cleanups.js';
@@ -309,7 +309,7 @@ export class ProviderSession {
     const before = this.subscriptions.get(line);
     if (before !== undefined && isNewerGeneration(before.generation, generation)) return;
     if (before !== undefined && before.generation === generation) {
-      if (type === Type.PROBE) this.send(Type.PROBE_REPLY, before);
+      if (type === Type.PROBE) before.answerProbe();
       else if (before.accepted) this.send(Type.ACCEPTED, before);
       return;
     }
@@ -333,7 +333,7 @@ export class ProviderSession {
     this.subscriptions.set(line, subscription);
     this.side.counted(code, 1);
     this.side.cleanups.start(subscription);
-    if (type === Type.PROBE && !subscription.over) this.send(Type.PROBE_REPLY, subscription);
+    if (type === Type.PROBE && !subscription.over) subscription.answerProbe();
   }
 
   private receiveCancel(batch: Uint8Array, at: number): void {

@@ -255,6 +255,16 @@ export class ProviderSubscription implements Subscription {
     if (this.state !== 'starting') return;
     this.move('accepted');
     this.peer.send(status === undefined ? Type.ACCEPTED : Type.STATUS, this, status);
+    this.announceLoad();
+  }
+
+  /** Answers a PROBE. The dispatcher takes that for the acceptance, and so starts to wait for the keys. */
+  answerProbe(): void {
+    this.peer.send(Type.PROBE_REPLY, this);
+    if (this.state === 'starting') this.announceLoad();
+  }
+
+  private announceLoad(): void {
     const isKnownToMark = this.has(Fact.TABLE) && !this.has(Fact.MANAGED) && this.registration.marks.has(this.code);
     if (isKnownToMark || this.has(Fact.ANNOUNCED)) this.sendLoad(LoadPhase.LOADING);
   }

@@ -70,6 +70,8 @@ export class ProviderMessages {
     count: number,
     sink: Pick<Stream, 'receive'> = upstream.stream,
   ): void {
+    const isFinal = (batch[start + OFFSET.flags]! & Flag.FINAL) !== 0;
+    if (isFinal) streamOf(upstream).completeness?.ending(upstream, true);
     const run = { session, hold: undefined as CreditHold | undefined };
     this.run = run;
     try {
@@ -79,9 +81,7 @@ export class ProviderMessages {
     }
     if (run.hold === undefined) session.consume(end - start);
     else run.hold.settle(end - start);
-    if (batch[start + OFFSET.flags]! & Flag.FINAL) {
-      upstream.end({ code: 'COMPLETED', message: '' }, true);
-    }
+    if (isFinal) upstream.end({ code: 'COMPLETED', message: '' }, true);
   }
 
   /** Returns the active upstream subscription that a message belongs to. Sends CANCEL if the subscription has ended. */

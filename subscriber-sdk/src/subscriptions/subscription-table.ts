@@ -224,8 +224,8 @@ export class SubscriptionTable implements EntryOwner {
         return true;
       }
       case Type.LOAD: {
-        const isLoading = readU53(batch, at + OFFSET.sequence) === LoadPhase.LOADING;
-        this.each(batch, at, (entry) => entry.input.load(isLoading));
+        const phase = readU53(batch, at + OFFSET.sequence);
+        if (phase <= LoadPhase.LOADING) this.each(batch, at, (entry) => entry.input.load(phase === LoadPhase.LOADING));
         return true;
       }
       case Type.DETACH:

@@ -5,7 +5,7 @@ import { outdateKeys } from '../status/continuity.js';
 import { refetch } from '../status/source-health.js';
 import type { Stream } from '../stream.js';
 import { Load, type LoadEvents } from './load.js';
-import { initialStateLoaded } from './outdated-keys.js';
+import { initialStateLoaded, lastStateLoaded } from './outdated-keys.js';
 
 /** Time in which a provider may repair a loss before the stream is requested again, in ms. It doubles with each refetch. */
 const REFETCH_AFTER = 1000;
@@ -111,6 +111,20 @@ export class Completeness implements LoadEvents {
     for (const load of this.loads)
       if (load.upstream.provider.relay === undefined || !load.isAnnounced) this.finish(load);
     this.review();
+  }
+
+  /** Called before a final response or a successful end, which completes the keys that the provider has sent. */
+  ending(upstream: Upstream, isFinal: boolean): void {
+    const { stream } = this;
+    if (!this.isLoading || !stream.isTable || stream.upstreams.length > 1) return;
+    const load = this.find(upstream);
+    const hasSentKeys = load?.phase === 'loading' && (isFinal || load.hasResponses);
+    if (load === undefined ? !stream.isDeletingKeys : !hasSentKeys || upstream.provider.relay !== undefined) return;
+    lastStateLoaded(stream);
+    // The state is not complete before the final response has been delivered.
+    if (isFinal) this.hasLoss = false;
+    else if (load === undefined) this.review();
+    else this.finish(load);
   }
 
   /** Handles a provider's gap. `report` sends the GAP, which subscribers must receive after the state is incomplete. */

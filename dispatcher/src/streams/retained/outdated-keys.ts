@@ -59,6 +59,13 @@ export function initialStateLoaded(stream: Stream): void {
   else stream.ensureOutdatedKeys().wait(keys.length);
 }
 
+/** Like `initialStateLoaded`, but without the wait, because the stream is about to end. */
+export function lastStateLoaded(stream: Stream): void {
+  const keys = outdatedKeys(stream);
+  if (stream.isDeletingKeys) stream.ensureOutdatedKeys().stop();
+  if (keys.length > 0) deleteOutdated(stream, keys);
+}
+
 const outdatedKeys = ({ history }: Stream): string[] => history?.keysUpTo(history.restartedAt) ?? [];
 
 /** Deletes the outdated keys, and tells other dispatchers that the provider's initial state is complete. */

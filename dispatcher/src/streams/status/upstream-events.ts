@@ -58,6 +58,7 @@ export const upstreamEvents: UpstreamEvents = {
   ended(upstream, ending, isFinal) {
     const stream = streamOf(upstream);
     const { service } = stream;
+    if (!isFinal && isSuccess(ending)) stream.completeness?.ending(upstream, false);
     const hasMadeRoom = service.leftovers.makeRoomAtProvider(stream, upstream, ending);
     stream.leaveUpstream(upstream, false);
     if (hasMadeRoom) {

@@ -100,6 +100,22 @@ for (const [where, plain] of topologies) {
     assert.deepEqual(seen, ['live a1,b1', 'stale a1,b1', 'live b2,c2']);
   });
 
+  for (const [how, finish] of [
+    ['a mark and an end', (run: Subscription) => run.loaded() && run.end()],
+    ['an end', (run: Subscription) => run.end()],
+    ['a final response', (run: Subscription) => run.respond(2, { key: 'b', final: true })],
+  ] as const) {
+    test(`a vanished key does not survive ${how} ${where}`, async () => {
+      const { advance, runs, table } = await loaded(start);
+      runs[0]!.gap();
+      await advance(10_000);
+      send(runs[1]!, { b: 2 });
+      finish(runs[1]!);
+      await advance(500);
+      assert.deepEqual([stateOf(table), table.error], ['ended b2', undefined]);
+    });
+  }
+
   test(`a provider that sends its state after a gap is not asked again ${where}`, async () => {
     const { advance, runs, seen } = await loaded(start);
     runs[0]!.gap();

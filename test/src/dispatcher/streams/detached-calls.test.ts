@@ -63,6 +63,27 @@ test('a caller that aborts early leaves the call to be shared', async () => {
   assert.deepEqual([await Promise.all(results), runs.length], [['shared', 'shared'], 1]);
 });
 
+test('a generator that hangs after its caller has left does not block later calls', async () => {
+  const { provide, client, advance } = await standalone({});
+  async function* hang() {
+    yield await never;
+  }
+  let calls = 0;
+  await provide(() => (++calls === 1 ? hang() : 'new'));
+  const controller = new AbortController();
+  const aborted = assert.rejects(client().request(CODE, { signal: controller.signal }), { code: 'ABORTED' });
+  await advance(300);
+  controller.abort();
+  const results: Promise<string>[] = [];
+  for (let count = 0; count < 2; count++) {
+    await advance(100);
+    results.push(call(client(), 6000));
+    await advance(7000);
+  }
+  await aborted;
+  assert.deepEqual(await Promise.all(results), ['TIMEOUT', 'new']);
+});
+
 test('the answer of a detached call does not replace the newer one in the cache', async () => {
   const { provide, client, advance } = await standalone({ cache: '1m' });
   let calls = 0;

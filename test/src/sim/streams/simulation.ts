@@ -212,7 +212,10 @@ export class StreamSimulation {
     const { losses } = sources;
     sources.repeat();
     await this.wait(1500);
-    if (sources.losses > losses) await this.finishLoads();
+    if (sources.losses === losses) return;
+    // With several providers, a dispatcher cannot make up for a lost tombstone.
+    for (const stream of TABLES) this.model.unmarked.add(stream);
+    await this.finishLoads();
   }
 
   /** New subscribers and callers at every tier must be served without a gap or an error. */
