@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import type { TestContext } from 'node:test';
 import { parseConfiguration, type SourcesDefinition } from '@trunkline/dispatcher';
 import type { payload } from '@trunkline/proto';
-import { type Client, connect } from '@trunkline/subscriber';
+import { type Client, connect, type Table } from '@trunkline/subscriber';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 
 /** Everything that one subscriber has received. */
@@ -41,6 +41,18 @@ export function observe(client: Client, code: number, params?: object): Observed
     seen.end = `${code}: ${message}`;
   });
   return seen;
+}
+
+/** Records every state that a table shows, as its status followed by its sorted keys. */
+export function statesOf(table: Table): string[] {
+  const states: string[] = [];
+  const note = () => {
+    const state = `${table.status} ${[...table.keys()].sort()}`.trimEnd();
+    if (state !== states.at(-1)) states.push(state);
+  };
+  table.on('change', note);
+  table.on('status', note);
+  return states;
 }
 
 export async function connectClient(t: TestContext, address: string | string[], token?: string): Promise<Client> {

@@ -217,7 +217,7 @@ test('without credit, a state is sent later in its newest form, and the keys cou
   outlet.setState(new Map(Object.entries({ b: '2', d: '1' })), undefined);
   outlet.setProblem('down');
   await stream.grant(10);
-  assert.deepEqual(stream.events, ['a=1', 'stale: down', '-a', 'b=2', 'd=1', 'loaded', 'stale: down']);
+  assert.deepEqual(stream.events, ['a=1', 'stale: down', '-a', 'b=2', 'd=1', 'stale: down', 'loaded']);
 });
 
 test('without credit, events are reduced to the newest per key, after a gap', async () => {

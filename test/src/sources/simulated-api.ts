@@ -17,8 +17,8 @@ export class RecordingSubscription {
 
   constructor(readonly params: unknown = undefined) {}
 
-  outlet(): Outlet {
-    return new Outlet(this as unknown as Subscription);
+  outlet(service: object = {}, timers = new Timers({ now: () => 0 })): Outlet {
+    return new Outlet(this as unknown as Subscription, service as HttpServiceDefinition, timers);
   }
 
   respond(body: string | undefined, { key, removed }: RespondOptions): boolean {
@@ -45,6 +45,7 @@ export class RecordingSubscription {
   live = () => this.events.push('live');
   gap = () => this.events.push('gap');
   loaded = () => this.events.push('loaded');
+  reportLoading(_isLoading: boolean): void {}
 
   end({ message } = { message: 'completed' }): void {
     this.events.push(`end: ${message}`);
@@ -118,7 +119,8 @@ export class SimulatedApi {
 
   subscribe(id: number, service = 0): RecordingSubscription {
     const subscription = new RecordingSubscription({ id });
-    subscription.leave = this.source.join(this.services[service]!, subscription.outlet());
+    const definition = this.services[service]!;
+    subscription.leave = this.source.join(definition, subscription.outlet(definition, this.timers));
     return subscription;
   }
 

@@ -1,5 +1,7 @@
-import { type payload, TrunklineError } from '@trunkline/proto';
+import { type payload, type Timers, TrunklineError } from '@trunkline/proto';
 import type { Subscription } from '@trunkline/publisher';
+import type { SourceServiceDefinition } from '../definitions.js';
+import { LoadReporter } from './load-reporter.js';
 
 /** Starts a body that is plain text. JSON cannot start with this character. */
 export const TEXT = '\0';
@@ -12,19 +14,27 @@ const NOBODY = [0, 0];
 /** Maximum number of keys whose newest event waits for flow-control credit. */
 const MAX_WAITING_EVENTS = 10_000;
 
+/** Returns an upper bound for the number of keys that the dispatcher retains, or 0 if the service is no table. */
+function maxKeysOf(service: SourceServiceDefinition): number {
+  const keep = 'retention' in service ? service.retention.keep : undefined;
+  if (keep === 'lastPerKey') return MAX_WAITING_EVENTS;
+  const { lastPerKey = 0 } = Object(keep) as { lastPerKey?: number };
+  return lastPerKey;
+}
+
 /**
  * Delivers the data and status of a source to one subscription, without ever blocking the source. An outlet remembers
  * what it has sent, and outlives reloads, so that subscribers receive only changes.
  */
 export class Outlet {
+  readonly load: LoadReporter;
   private readonly sent = new Map<string, string>();
   /** The responses that wait for credit, by key. Undefined stands for a removal. */
   private readonly waiting = new Map<string, string | undefined>();
+  private readonly maxWaiting: number;
   private isBlocked = false;
   private readonly onSent: (() => void)[] = [];
   private owesGap = false;
-  private owesLoaded = false;
-  private wasLoaded = false;
   /** The reason why the source is unavailable. */
   private problem: string | undefined = undefined;
   /** The reason why the dispatcher cannot accept the last value, such as its size. */
@@ -42,7 +52,16 @@ export class Outlet {
   /** Whether the stream has had data from any runner. */
   private hasBegun = false;
 
-  constructor(readonly subscription: Subscription) {}
+  constructor(
+    readonly subscription: Subscription,
+    service: SourceServiceDefinition,
+    timers: Timers,
+  ) {
+    const maxKeys = maxKeysOf(service);
+    // A table that starts over needs room for the tombstones of its old keys and for its new keys.
+    this.maxWaiting = Math.max(MAX_WAITING_EVENTS, 2 * maxKeys);
+    this.load = new LoadReporter(subscription, timers, maxKeys > 0, () => this.isBlocked);
+  }
 
   get isStale(): boolean {
     return this.reported !== undefined;
@@ -59,6 +78,11 @@ export class Outlet {
     this.onDemand();
   }
 
+  /** Makes the dispatcher wait for the first `setState`. A stream that a reload has moved keeps the state that it has. */
+  expectState(): void {
+    if (!this.hasDelivered) this.load.begin();
+  }
+
   /** Sends the differences between the complete current state of a source and the state that was sent before. */
   setState(values: Values, problem: string | undefined): void {
     const { sent, waiting } = this;
@@ -66,10 +90,11 @@ export class Outlet {
     waiting.clear();
     for (const key of sent.keys()) if (key !== '' && !values.has(key)) waiting.set(key, undefined);
     for (const [key, body] of values) if (sent.get(key) !== body) waiting.set(key, body);
-    this.owesLoaded = !this.wasLoaded && !values.has('');
     this.problem = problem;
     this.rejection = undefined;
     this.flush(true);
+    if (!values.has('')) this.load.replaceRetained();
+    this.load.end();
   }
 
   /** Sends an event. Without credit, only the newest event of each key is kept, and subscribers receive a gap. */
@@ -78,28 +103,34 @@ export class Outlet {
     this.hasDelivered = true;
     this.problem = undefined;
     this.rejection = undefined;
+    this.load.received(key);
     const result = this.isBlocked ? 'no credit' : this.respond(key, body);
     if (result !== 'no credit') {
-      if (result === 'rejected') this.subscription.gap();
       this.report();
+      if (result === 'rejected') this.load.gap();
       return;
     }
-    if (waiting.delete(key) || waiting.size >= MAX_WAITING_EVENTS) this.owesGap = true;
-    if (waiting.size < MAX_WAITING_EVENTS) waiting.set(key, body);
+    if (waiting.delete(key) || waiting.size >= this.maxWaiting) this.owesGap = true;
+    if (waiting.size < this.maxWaiting) waiting.set(key, body);
     this.block(false);
-  }
-
-  /** Lets the dispatcher delete the keys that it has retained from an earlier request and that are not sent again. */
-  replaceRetained(): void {
-    if (this.wasLoaded) return;
-    this.owesLoaded = true;
-    if (!this.isBlocked) this.flush(false);
   }
 
   /** Reports the reason why the source is unavailable, or with undefined, that the source is available. */
   setProblem(problem: string | undefined): void {
     this.problem = problem;
     this.report();
+  }
+
+  /** Like `setProblem`, for a feed. Undefined means that its messages can arrive, so the wait for its keys begins. */
+  setFeedProblem(problem: string | undefined): void {
+    const { load } = this;
+    if (problem !== undefined) load.stopWaiting();
+    else {
+      // The state has missed the changes during the outage, so it must be incomplete before the stream is live.
+      if (this.problem !== undefined) load.begin();
+      load.awaitKeys();
+    }
+    this.setProblem(problem);
   }
 
   /** Ends the stream for good. */
@@ -116,15 +147,14 @@ export class Outlet {
   /** Ends the stream successfully, after the responses that wait for credit. */
   async complete(): Promise<void> {
     await this.sending();
+    this.load.releaseGaps();
     if (this.rejection === undefined) this.subscription.end();
     else this.subscription.end({ code: 'MESSAGE_TOO_LARGE', message: this.rejection });
   }
 
   private flush(isState: boolean): void {
-    const { subscription, waiting, sent } = this;
+    const { waiting, sent } = this;
     if (!this.isBlocked) {
-      if (this.owesGap) subscription.gap();
-      this.owesGap = false;
       for (const [key, body] of waiting) {
         const result = this.respond(key, body);
         if (result === 'no credit') break;
@@ -134,11 +164,6 @@ export class Outlet {
       }
     }
     if (waiting.size > 0) this.block(isState);
-    else if (this.owesLoaded) {
-      subscription.loaded();
-      this.wasLoaded = true;
-      this.owesLoaded = false;
-    }
     this.report();
   }
 
@@ -163,12 +188,16 @@ export class Outlet {
       for (const resolve of this.onSent.splice(0)) resolve();
     };
     const resume = () => {
+      // The gap is reported while the outlet is still blocked, so that the state is complete only after the flush.
+      if (this.owesGap) this.load.gap();
+      this.owesGap = false;
       this.isBlocked = false;
       this.flush(isState);
-      if (!this.isBlocked) notify();
+      if (this.isBlocked) return;
+      this.load.resumed();
+      notify();
     };
-    // Call `drained` only after the handler has returned. The SDK would otherwise take the keys sent so far for all keys.
-    queueMicrotask(() => void this.subscription.drained().then(resume, notify));
+    this.subscription.drained().then(resume, notify);
   }
 
   private report(): void {

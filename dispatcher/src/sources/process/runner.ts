@@ -187,7 +187,7 @@ export class SourceRunner implements Reporter {
   }
 
   private open({ definition, running, outlets }: Served, subscription: Subscription): Leave | Promise<Leave> {
-    const outlet = new Outlet(subscription);
+    const outlet = new Outlet(subscription, definition, this.context.timers);
     this.outlets.set(subscription, outlet);
     const attached = (leave: Leave): Leave => {
       outlets.set(outlet, leave);

@@ -111,7 +111,7 @@ export class StateReader {
   private reportSkipped(misfits: readonly Misfit[]): void {
     if (misfits.length > this.skipped) {
       this.parts.statistics.failed(`${misfits[0]!.problem}, so it is left out; exclude such items with "where"`);
-      this.outlet.subscription.gap();
+      this.outlet.load.gap();
     }
     this.skipped = misfits.length;
   }

@@ -56,6 +56,7 @@ export async function trySource(trial: Trial): Promise<string | undefined> {
       return true;
     },
     loaded: () => isPolled && later.start(0),
+    reportLoading() {},
     stale: (reason: string) => finish(reason),
     live() {},
     gap: () => print('gap', 'subscribers would be told that messages are missing'),
@@ -68,7 +69,8 @@ export async function trySource(trial: Trial): Promise<string | undefined> {
   limit.start(trial.timeoutMs);
   signal.addEventListener('abort', () => finish());
   try {
-    const leave = await source.join(service, new Outlet(subscription as unknown as Subscription));
+    const outlet = new Outlet(subscription as unknown as Subscription, service, context.timers);
+    const leave = await source.join(service, outlet);
     const problem = await finished;
     subscription.over = true;
     leave();

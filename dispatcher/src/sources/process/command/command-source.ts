@@ -33,6 +33,7 @@ export class CommandSource implements Source<CommandServiceDefinition, Promise<L
   async join(service: CommandServiceDefinition, outlet: Outlet): Promise<Leave> {
     const { subscription } = outlet;
     if (service.every === undefined) return this.start(service, () => this.service.handle(subscription));
+    outlet.expectState();
     const start = () => this.start(service, () => this.service.start(subscription));
     const repeated = new RepeatedCommand(service, outlet, this.setting, start);
     await repeated.begin();

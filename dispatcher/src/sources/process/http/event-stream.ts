@@ -59,9 +59,11 @@ export class EventStream {
   add(topic: string, outlet: Outlet): void {
     this.outlets.set(topic, (this.outlets.get(topic) ?? new Set()).add(outlet));
     this.hasWorked ||= outlet.hasDelivered;
+    outlet.load.begin();
     // A stream that a reload has moved here may have missed messages in between.
-    if (outlet.isUsed) outlet.subscription.gap();
-    outlet.setProblem(this.problem);
+    if (outlet.isUsed) outlet.load.gap();
+    if (this.isConnected) outlet.setFeedProblem(this.problem);
+    else outlet.setProblem(this.problem);
   }
 
   remove(topic: string, outlet: Outlet): void {
@@ -84,7 +86,7 @@ export class EventStream {
 
   private setProblem(problem: string | undefined): void {
     this.problem = problem;
-    for (const outlet of this.outletsOf()) outlet.setProblem(problem);
+    for (const outlet of this.outletsOf()) outlet.setFeedProblem(problem);
   }
 
   // ---- Connecting ----
@@ -179,7 +181,7 @@ export class EventStream {
   }
 
   private reportGap(topic?: string): void {
-    for (const { subscription } of this.outletsOf(topic)) subscription.gap();
+    for (const { load } of this.outletsOf(topic)) load.gap();
   }
 
   // ---- Messages ----
@@ -194,7 +196,7 @@ export class EventStream {
     this.setProblem(undefined);
     if (this.hasWorked && this.failures > 0 && this.lastEventId === '') this.reportGap();
     this.hasWorked = true;
-    if (service.messages?.removed !== undefined) for (const outlet of this.outletsOf()) outlet.replaceRetained();
+    if (service.messages?.removed !== undefined) for (const { load } of this.outletsOf()) load.replaceRetained();
     try {
       for await (const message of this.messagesOf(chunks)) {
         const text = service.until === undefined && client.context.trace === undefined ? '' : textOf(message.data);

@@ -69,6 +69,7 @@ export class Poller implements Spender {
   join(service: HttpServiceDefinition, outlet: Outlet): Leave {
     const poll = this.pollFor({ service, params: outlet.subscription.params });
     if (poll.refusal !== undefined) throw new TrunklineError('REFUSED', poll.refusal);
+    outlet.expectState();
     const reader: Reader = { service, state: new StateReader(outlet, service, this.client), version: 0 };
     poll.readers.add(reader);
     poll.every = poll.readers.size === 1 ? everyOf(reader) : Math.min(poll.every, everyOf(reader));

@@ -56,7 +56,7 @@ export class Topic {
 
   setProblem(problem: string | undefined): void {
     this.problem = problem;
-    for (const { outlets } of this.routes) for (const outlet of outlets) outlet.setProblem(problem);
+    for (const { outlets } of this.routes) for (const outlet of outlets) outlet.setFeedProblem(problem);
   }
 
   /** Whether the feed sends the topic as a snapshot, followed by changes and removals. */
@@ -66,7 +66,7 @@ export class Topic {
 
   reportGap(): void {
     this.owesGap = false;
-    for (const { outlets } of this.routes) for (const { subscription } of outlets) subscription.gap();
+    for (const { outlets } of this.routes) for (const { load } of outlets) load.gap();
   }
 }
 
@@ -76,6 +76,9 @@ export interface Route {
   readonly outlets: Set<Outlet>;
   /** The last message of each key, for a stream that starts while the topic is already subscribed. */
   readonly last: Map<string, string>;
+  /** The times at which `last` got its first and its newest key, in ms. */
+  firstKeyAt: number;
+  newKeyAt: number;
   /** Whether the service has `removed`, or its module has removed a key. */
   isTable: boolean;
   /** Fires when a route without streams is removed. */

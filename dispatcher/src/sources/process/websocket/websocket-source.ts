@@ -4,6 +4,7 @@ import { Budget } from '../budget.js';
 import type { Document } from '../document.js';
 import type { Verdict } from '../error-rules.js';
 import type { Hooks } from '../hooks.js';
+import { KEYS_QUIET, KEYS_WITHIN } from '../load-reporter.js';
 import { Client } from '../network/client.js';
 import type { Outlet } from '../outlet.js';
 import { PERMIT_POLL, type Permit, type Standing } from '../permit.js';
@@ -119,12 +120,24 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     route.expiry.stop();
     this.unused.delete(route);
     route.outlets.add(outlet);
-    // A stream that a reload has moved here may have missed messages in between.
-    if (outlet.isUsed) outlet.subscription.gap();
-    else for (const [key, body] of route.last) outlet.event(key, body);
-    outlet.setProblem(route.topic.problem);
-    if (route.isTable && route.topic.isSubscribed) outlet.replaceRetained();
+    this.catchUp(route, outlet);
     return () => this.leave(service, route, outlet);
+  }
+
+  /** Sends a new stream the values and the status of its route. */
+  private catchUp({ topic, last, isTable, firstKeyAt, newKeyAt }: Route, outlet: Outlet): void {
+    const { load, isUsed } = outlet;
+    const { isSubscribed, problem } = topic;
+    load.begin();
+    if (isTable) load.replaceRetained();
+    if (isSubscribed) outlet.setFeedProblem(problem);
+    // A stream that a reload has moved here may have missed messages in between.
+    if (isUsed) load.gap();
+    else for (const [key, body] of last) outlet.event(key, body);
+    outlet.setProblem(problem);
+    const now = this.parts.context.clock.now();
+    const hasAllKeys = last.size > 0 && (now - newKeyAt >= KEYS_QUIET || now - firstKeyAt >= KEYS_WITHIN);
+    if (hasAllKeys && isSubscribed && problem === undefined) load.end();
   }
 
   get standing(): Standing {
@@ -165,7 +178,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     this.routers.set(service, router);
     const expiry = new Timeout(this.parts.context.timers, () => this.removeRoute(service, route));
     const isTable = service.messages?.removed !== undefined;
-    const route: Route = { topic, outlets: new Set(), last: new Map(), isTable, expiry };
+    const route: Route = { topic, outlets: new Set(), last: new Map(), firstKeyAt: 0, newKeyAt: 0, isTable, expiry };
     router.routes.set(name, route);
     topic.routes.add(route);
     // Only a new subscription brings the snapshot that the route has missed.
@@ -322,6 +335,8 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     topic.isOutdated = false;
     for (const { isTable, last, outlets } of routes) {
       if (!isTable) continue;
+      // Subscribers' tables keep their rows while the state is incomplete, and then apply only the differences.
+      for (const { load } of outlets) load.begin();
       for (const [key, body] of last) {
         if (key === '') continue;
         last.delete(key);
@@ -329,8 +344,8 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
         for (const outlet of outlets) outlet.event(key, undefined);
       }
       for (const outlet of outlets) {
-        outlet.setProblem(problem);
-        outlet.replaceRetained();
+        outlet.load.replaceRetained();
+        outlet.setFeedProblem(problem);
       }
     }
   }
@@ -422,7 +437,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     if (topic.isOutdated) this.clearTables(topic);
     if (body === undefined && !route.isTable) {
       route.isTable = true;
-      for (const outlet of outlets) outlet.replaceRetained();
+      for (const { load } of outlets) load.replaceRetained();
     }
     topic.heardAt = this.parts.context.clock.now();
     if (!topic.isConfirmed || topic.problem !== undefined || topic.owesGap) {
@@ -436,6 +451,8 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     if (previous !== undefined) this.retainedBytes -= sizeOf(key, previous);
     if (body === undefined || this.retainedBytes + sizeOf(key, body) > MAX_RETAINED_BYTES) last.delete(key);
     else {
+      if (last.size === 0) route.firstKeyAt = topic.heardAt;
+      if (previous === undefined) route.newKeyAt = topic.heardAt;
       last.set(key, body);
       this.retainedBytes += sizeOf(key, body);
     }
