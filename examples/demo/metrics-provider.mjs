@@ -26,13 +26,14 @@ for (const [code, createSampler] of samplers) {
     const sample = createSampler();
     const send = () => {
       try {
-        // Under backpressure `respond` drops the sample, which is fine because a newer sample follows.
         for (const { key, ...values } of sample()) subscription.respond(values, { key, attrs: values });
       } catch (error) {
         subscription.end({ code: 'HANDLER_FAILED', message: error.message });
       }
     };
     send();
+    // The first sample has every key. Without this call, a table of a host without disks would wait for `loadWait`.
+    subscription.loaded();
     const timer = setInterval(send, interval);
     // The returned function runs when the last subscriber leaves.
     return () => clearInterval(timer);

@@ -1,6 +1,6 @@
 // Samplers for Linux system metrics from /proc. Each subscription gets its own sampler. A call returns one entry per
-// item (such as a core or disk), measured since the previous call, so the first call of a rate sampler may return
-// nothing.
+// item (such as a core or disk), measured since the previous call. The first call returns the averages since boot,
+// so that a table is complete at once.
 
 import { existsSync, readFileSync } from 'node:fs';
 
@@ -9,17 +9,17 @@ const round = (value) => Math.round(value * 100) / 100;
 
 /** Creates a sampler that converts monotonic counters to rates per second, by key. */
 function rates(readCounters) {
-  let before = new Map(readCounters());
-  let then = performance.now();
+  let before;
+  let then = performance.now() - 1000 * Number.parseFloat(read('uptime')[0]);
   return () => {
     const now = performance.now();
     const seconds = (now - then) / 1000;
     const counters = new Map(readCounters());
     const entries = [];
     for (const [key, values] of seconds > 0 ? counters : []) {
-      const old = before.get(key);
-      if (old === undefined) continue;
-      const perSecond = Object.entries(values).map(([name, value]) => [name, round((value - old[name]) / seconds)]);
+      if (before?.has(key) === false) continue;
+      const increase = (name) => values[name] - (before?.get(key)[name] ?? 0);
+      const perSecond = Object.keys(values).map((name) => [name, round(increase(name) / seconds)]);
       entries.push({ key, ...Object.fromEntries(perSecond) });
     }
     before = counters;
@@ -41,13 +41,13 @@ function cpu() {
         const total = times.reduce((sum, time) => sum + time, 0);
         return [name === 'cpu' ? 'all' : name.slice(3), { idle, total }];
       });
-  let before = new Map(readTimes());
+  let before = new Map();
   return () => {
     const times = new Map(readTimes());
     const entries = [];
     for (const [key, { idle, total }] of times) {
-      const old = before.get(key);
-      const passed = old === undefined ? 0 : total - old.total;
+      const old = before.get(key) ?? { idle: 0, total: 0 };
+      const passed = total - old.total;
       if (passed > 0) entries.push({ key, busy: round(100 * (1 - (idle - old.idle) / passed)) });
     }
     before = times;

@@ -3,6 +3,9 @@
 import { connect, TrunklineError } from '@trunkline/publisher';
 import mqtt from 'mqtt';
 
+/** MQTT does not mark the end of its retained messages. They count as complete after a pause of this length, in ms. */
+const QUIET_MS = 250;
+
 const broker = mqtt.connect(process.env.MQTT_URL, { protocolVersion: 5, resubscribe: false });
 /** The topic filters in use, each with its MQTT subscription identifier, its streams and its last values. */
 const feeds = new Map();
@@ -21,27 +24,46 @@ function subscribe(feed) {
     for (const stream of feed.streams) {
       if (error) stream.end({ code: 'REFUSED', message: 'the broker refused the subscription' });
       else stream.live();
-      if (feed.wasDown) stream.gap();
     }
-    feed.wasDown = false;
+    if (!error) feed.loading = setTimeout(() => complete(feed), QUIET_MS);
   });
 }
 
-function send(stream, key, body) {
-  if (!stream.respond(body, { key, removed: body.length === 0 })) stream.gap();
+function complete(feed) {
+  feed.loading = undefined;
+  feed.isComplete = true;
+  for (const stream of feed.streams) stream.loaded();
 }
 
-broker.on('connect', () => feeds.forEach(subscribe));
+function send(stream, key, body) {
+  stream.respond(body, { key, removed: body.length === 0 });
+}
+
+/** The broker sends retained messages only once per SUBSCRIBE, so a further stream of a filter gets them from here. */
+function catchUp(feed, stream) {
+  for (const [topic, body] of feed.last) send(stream, topic, body);
+  if (feed.isComplete) stream.loaded();
+}
+
+broker.on('connect', () => {
+  for (const feed of feeds.values()) {
+    // After a gap, `loaded` removes the keys that the broker has not sent again.
+    if (feed.wasDown) for (const stream of feed.streams) stream.gap();
+    subscribe(feed);
+  }
+});
 broker.on('error', ({ code }) => console.error(`MQTT error: ${code}`));
 broker.on('close', () => {
   for (const feed of feeds.values()) {
-    feed.wasDown = true;
+    clearTimeout(feed.loading);
+    Object.assign(feed, { wasDown: true, isComplete: false, loading: undefined, last: new Map() });
     for (const stream of feed.streams) stream.stale('no connection to the broker');
   }
 });
 // A broker may send one copy of a message per matching filter. The identifier says which filter a copy is for.
-broker.on('message', (topic, body, { properties }) => {
+broker.on('message', (topic, body, { properties, retain }) => {
   for (const feed of [properties?.subscriptionIdentifier].flat().flatMap((id) => feedsById.get(id) ?? [])) {
+    if (retain) feed.loading?.refresh();
     if (body.length === 0) feed.last.delete(topic);
     else feed.last.set(topic, body);
     for (const stream of feed.streams) send(stream, topic, body);
@@ -57,8 +79,9 @@ provider.provide(5001, (stream) => {
   feeds.set(filter, feed);
   feedsById.set(feed.id, feed);
   feed.streams.add(stream);
-  // The broker sends retained messages only once per SUBSCRIBE, so a further stream of the filter gets them from here.
-  for (const [topic, body] of feed.last) send(stream, topic, body);
+  // Keys that are sent before the handler returns count as complete, so a part of them must be sent later.
+  if (feed.isComplete) catchUp(feed, stream);
+  else queueMicrotask(() => catchUp(feed, stream));
   if (!broker.connected) stream.stale('no connection to the broker');
   return () => {
     feed.streams.delete(stream);

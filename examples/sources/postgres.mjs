@@ -60,4 +60,5 @@ async function follow(stream) {
 
 void listen();
 const provider = await connect(process.env.TRUNKLINE_DISPATCHER ?? 'tcp://127.0.0.1:7400');
-provider.provide(5002, (stream) => void follow(stream));
+// The handler runs as long as the stream, so the request is accepted only with the outcome of the first query.
+provider.provide(5002, follow);

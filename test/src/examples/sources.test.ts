@@ -6,7 +6,7 @@ import { type TestContext, test } from 'node:test';
 import { promisify } from 'node:util';
 import { read } from '../docs/repository.js';
 import { CATALOGUE, holds, readEntry } from '../sources/catalogue/vendor.js';
-import { connectClient, observe } from '../sources/harness.js';
+import { connectClient, observe, statesOf } from '../sources/harness.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { RunningCommand, repository, runScript } from '../support/command.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
@@ -64,11 +64,19 @@ test(
     for (const { texts } of both) assert.deepEqual(texts, ['plant/7/heat=20', 'plant/7/heat=21', '-plant/7/heat']);
     await until(() => wildcards.every(({ end }) => end?.startsWith('PARAMS_INVALID')), 'the wildcards are refused');
 
+    await publish('plant/7/flow', '1');
+    const table = client.table(5001, { line: 7 });
+    const states = statesOf(table);
+    await until(() => states.at(-1) === 'live plant/7/flow', 'the table is complete');
+
     await broker.kill('SIGKILL');
     await until(() => narrow.reasons.at(-1) === 'no connection to the broker', 'the stream is stale');
     await startBroker();
     await publish('plant/7/heat', '22');
     await until(() => narrow.texts.at(-1) === 'plant/7/heat=22' && narrow.gaps === 1, 'the stream has resumed', LIMIT);
+    await until(() => states.at(-1) === 'live plant/7/heat', 'the table has lost the vanished key', LIMIT);
+    const afterOutage = states.slice(states.indexOf('stale plant/7/flow'));
+    assert.ok(!afterOutage.some((state) => /^live.*flow/.test(state)), states.join('; '));
   },
 );
 
