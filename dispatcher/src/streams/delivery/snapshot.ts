@@ -83,11 +83,13 @@ export function sendSnapshot(member: StreamMember, request: number, start: paylo
   const repeatsKeys = source !== history || !stream.isTable;
   // With conflation, a resuming subscriber may already have received responses beyond its resume position. Replay only
   // the newest response per key, so that the subscriber never gets an older value after a newer one.
-  const conflates = resuming && lane.replaces && repeatsKeys && (start.count ?? 0) > 0;
+  const isAhead = resuming && lane.replaces && (start.count ?? 0) > 0;
+  const conflates = isAhead && repeatsKeys;
+  const position = after > 0 || isAhead ? after : undefined;
   const only = conflates ? newestOf(lane, source, after) : undefined;
   // Subscribers resume at any node, so another node needs the tombstones from the start.
-  const reader = source.read(after, after > 0 || isNode, lane.options.filter?.keys);
-  member.sendSnapshot(new StreamSnapshot(member, reader, { request, after, late, repeatsKeys, only }));
+  const reader = source.read(after, position !== undefined || isNode, lane.options.filter?.keys);
+  member.sendSnapshot(new StreamSnapshot(member, reader, { request, after: position, late, repeatsKeys, only }));
 }
 
 /**

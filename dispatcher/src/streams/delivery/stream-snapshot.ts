@@ -28,8 +28,8 @@ abstract class FilteredResponses implements Snapshot {
     private readonly reader: ResponseReader,
     /** The request that receives the responses, or 0 for all requests of the subscription. */
     readonly request: number,
-    /** The position of a resuming subscriber, or 0. */
-    private readonly after: number,
+    /** The position of a subscriber that has received responses before. */
+    private readonly after: number | undefined,
   ) {}
 
   abstract address(target: Uint8Array, at: number): void;
@@ -49,11 +49,12 @@ abstract class FilteredResponses implements Snapshot {
     const isRemoval = isTombstone(message);
     if (keys?.isActive !== true || (!isRemoval && (isMatch || !keys.removals))) return isMatch ? message : undefined;
     const key = messageKey(message, 0);
+    const { after } = this;
     const wasSent = this.sentKeys?.get(key);
-    const isShown = wasSent ?? (this.after > 0 && keys.has(key));
+    const isShown = wasSent ?? (after !== undefined && keys.has(key));
     // The lane lists the keys that it has removed since the subscriber's position, unless it is younger than that.
     const isSure =
-      wasSent !== undefined || this.after === 0 || Math.max(keys.since, stream.continuity.skippedUpTo) <= this.after;
+      wasSent !== undefined || after === undefined || Math.max(keys.since, stream.continuity.skippedUpTo) <= after;
     let selected: Uint8Array | undefined;
     if (!isRemoval) selected = isShown ? tombstoneFor(message, 0) : undefined;
     else
@@ -138,8 +139,8 @@ abstract class FilteredResponses implements Snapshot {
 
 export interface SnapshotOptions {
   readonly request: number;
-  /** The position of a resuming subscriber, or 0. */
-  readonly after: number;
+  /** The position of a subscriber that has received responses before. */
+  readonly after: number | undefined;
   /** Whether delayed responses with lower sequence numbers may follow, so that a POSITION must end the snapshot. */
   readonly late: boolean;
   /** Whether the responses can include several for one key. */
@@ -205,7 +206,7 @@ export class AnswerReplay extends FilteredResponses {
   private readonly shift: number;
 
   constructor(member: StreamMember, log: AnswerLog) {
-    super(member, log.read(0), 0, 0);
+    super(member, log.read(0), 0, undefined);
     this.shift = member.lane.stream.sequence - log.dropped;
   }
 

@@ -35,6 +35,7 @@ test('a seed of the stream model replays identically, with and without a trace',
 });
 
 for (const [seed, what] of [
+  [294, 'a rate-limited subscriber that resumes before its first position receives tombstones'],
   [701, 'a table that resumes across a new run of the provider does not keep an omitted key'],
   [1443, 'a repeated request that crosses the end of its stream is cancelled'],
   [1527, 'an answer that was conflated on the way is not taken for whole'],
