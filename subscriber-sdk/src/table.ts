@@ -74,7 +74,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
   /** The keys of `#target` whose latest value could not be decoded. */
   readonly #undecoded = new Set<string>();
   #hasGap = false;
-  /** Whether any subscription has had a gap, which explains why a table is still loading. */
+  /** Whether there has been a gap since the state was last complete, which explains the wait. */
   #hasHadGap = false;
   /** Whether a gap has followed the snapshot, so that only another subscription can complete the new state. */
   #isTorn = false;
@@ -129,8 +129,8 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
   get reason(): string {
     if (this.#end !== undefined) return this.#end.message;
     if (this.#outage !== '') return this.#outage;
-    if (this.#hasGap) return LOST;
-    if (!this.#hasLoaded) return this.#hasHadGap ? LOST : '';
+    if (this.#hasGap || this.#hasHadGap) return LOST;
+    if (!this.#hasLoaded) return '';
     if (this.#target !== this.#rows) return 'waiting for the current state';
     return this.#undecoded.size === 0 ? '' : UNDECODED;
   }
@@ -227,7 +227,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
       // A resumed subscription would get only the changes, which do not always make up the state.
       if (state === 'disconnected') this.#resubscribe();
     });
-    subscription.on('gap', () => this.#lost());
+    subscription.on('gap', ({ reason }) => this.#gap(reason));
     subscription.on('error', (error) => {
       // A refusal also emits `end`. Any other error is a response with unreadable metadata, whose key is unknown.
       if (subscription.state !== 'ended') this.#lost(error);
@@ -279,6 +279,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     this.#target.clear();
     this.#undecoded.clear();
     this.#hasGap = false;
+    this.#hasHadGap = false;
     this.#isTorn = false;
     this.#owner.context.timers.stop(this.#retry);
   }
@@ -301,7 +302,8 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     if (this.#hasSnapshot && !this.#awaitsResponse) {
       const isWhole = !this.#isLoading && !this.#isTorn;
       if (isWhole || (!this.#hasLoaded && this.#rows.size === 0)) this.#showTarget();
-      if (isWhole) this.#hasLoaded = true;
+      this.#hasLoaded ||= isWhole;
+      this.#hasHadGap &&= !isWhole;
     }
     this.#notify();
   }
@@ -323,9 +325,15 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     this.#notify();
   }
 
+  #gap(reason: string): void {
+    this.#hasHadGap = true;
+    if (reason !== 'source' || !this.#isLoading || this.#owner.isLatestOnly) this.#lost();
+    // The dispatcher repairs a loss at the provider within this subscription, possibly in the same batch as the gap.
+    else this.#emitEvents();
+  }
+
   #lost(error?: TrunklineError): void {
     this.#hasGap = true;
-    this.#hasHadGap = true;
     this.#isTorn = this.#hasSnapshot;
     this.#retryLater();
     this.#notify();
@@ -379,19 +387,23 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     this.#isNotifying = true;
     Promise.resolve().then(() => {
       this.#isNotifying = false;
-      const changed = this.#changed;
-      if (changed.size > 0) {
-        this.#changed = new Set();
-        this.emit('change', changed);
-      }
-      const { status, reason } = this;
-      if (this.#notified !== `${status}:${reason}`) {
-        this.#notified = `${status}:${reason}`;
-        this.emit('status', status, reason);
-      }
-      const end = this.#end;
-      if (end === undefined ? status === 'live' : isSuccess(end)) this.#ready.resolve();
-      else if (end !== undefined) this.#ready.reject(end);
+      this.#emitEvents();
     });
+  }
+
+  #emitEvents(): void {
+    const changed = this.#changed;
+    if (changed.size > 0) {
+      this.#changed = new Set();
+      this.emit('change', changed);
+    }
+    const { status, reason } = this;
+    if (this.#notified !== `${status}:${reason}`) {
+      this.#notified = `${status}:${reason}`;
+      this.emit('status', status, reason);
+    }
+    const end = this.#end;
+    if (end === undefined ? status === 'live' : isSuccess(end)) this.#ready.resolve();
+    else if (end !== undefined) this.#ready.reject(end);
   }
 }

@@ -122,6 +122,8 @@ class TableState:
         # Whether the provider has yet to send its whole state.
         self._is_loading = False
         self._has_gap = False
+        # Whether there has been a gap since the state was last complete, which explains the wait.
+        self._has_had_gap = False
         # Whether a gap has followed the snapshot, so that only another subscription can complete the new state.
         self._is_torn = False
         self._is_complete = False
@@ -196,7 +198,10 @@ class TableState:
 
     def on_event(self, event: Status | Gap | SnapshotEnd) -> None:
         if isinstance(event, Gap):
-            self._on_loss()
+            self._has_had_gap = True
+            # The dispatcher repairs a loss at the provider within this subscription.
+            if event.reason != "source" or not self._is_loading:
+                self._on_loss()
         elif isinstance(event, SnapshotEnd):
             self._has_snapshot = True
             self._review()
@@ -221,6 +226,7 @@ class TableState:
             if is_whole or not (self._has_loaded or self.rows):
                 self._show_target()
             self._has_loaded |= is_whole
+            self._has_had_gap &= not is_whole
 
     def _show_target(self) -> None:
         before, target = self.rows, self._target
@@ -275,11 +281,12 @@ class TableState:
     def _update_status(self) -> None:
         if self.is_ended:
             return
+        has_loss = self._has_gap or self._has_had_gap
         if not self._has_loaded:
-            self.status = ("loading", self._outage or (LOST if self._has_gap else ""))
+            self.status = ("loading", self._outage or (LOST if has_loss else ""))
         elif self._outage:
             self.status = ("stale", self._outage)
-        elif self._has_gap:
+        elif has_loss:
             self.status = ("stale", LOST)
         elif self._target is not self.rows:
             self.status = ("stale", "waiting for the current state")

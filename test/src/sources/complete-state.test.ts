@@ -191,7 +191,7 @@ test('a value is awaited, and a skipped item does not leave a table incomplete',
   assert.equal((await value).trim(), '7');
 });
 
-test('a table stays live and current while its feed keeps sending unreadable messages', async (t) => {
+test('a table reports each loss and stays current while its feed keeps sending unreadable messages', async (t) => {
   const feed = await MockFeed.start(t, dialects.kraken);
   const source = { name: 'feed', messages: { key: '/id', body: '/count' } };
   const { client } = await startSources(t, { feed: { websocket: feed.url } }, [{ code: 1, loadWait: '1h', source }]);
@@ -203,11 +203,10 @@ test('a table stays live and current while its feed keeps sending unreadable mes
   t.after(() => clearInterval(timer));
   const table = client.table<number>(1);
   let liveChanges = 0;
-  table.on('status', () => {
-    liveChanges = 0;
-  });
+  let losses = 0;
+  table.on('status', (status) => void (status === 'stale' && losses++));
   table.on('change', () => void (table.status === 'live' && liveChanges++));
-  await until(() => liveChanges >= 10, 'the table has been live for ten changes');
+  await until(() => liveChanges >= 50 && losses >= 5, 'the table has been live for 50 changes, between five losses');
 });
 
 test('a gap of `trunkline sources` neither restarts its stream nor deletes keys', async (t) => {

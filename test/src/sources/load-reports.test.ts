@@ -77,13 +77,3 @@ test('a table that waits for credit loses no key, and is complete only after the
   await stream.grant(keys.length);
   assert.deepEqual([after(0), after(600)], [keys.map((key) => `${key}=1`), ['complete']]);
 });
-
-test('steady gaps are merged for a table, but not for other streams', () => {
-  for (const [keep, atOnce, later] of [['lastPerKey', 3, 1] as const, ['none', 10, 0] as const]) {
-    const { outlet, after } = start(keep);
-    const gapsAfter = (ms: number) => after(ms).filter((event) => event === 'gap').length;
-    outlet.load.end();
-    for (let count = 0; count < 10; count++) outlet.load.gap();
-    assert.deepEqual([gapsAfter(14_000), gapsAfter(60_000)], [atOnce, later]);
-  }
-});

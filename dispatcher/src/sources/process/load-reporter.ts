@@ -6,12 +6,6 @@ import { Timeout } from './source.js';
 export const KEYS_QUIET = 500;
 /** Longest wait for the initial keys of an available feed, in ms. */
 export const KEYS_WITHIN = 3000;
-/**
- * A table reports this number of gaps at once, and merges further ones for `GAP_PAUSE` ms. A subscriber's table fetches
- * its snapshot after each gap, with a backoff that only 10 s without a gap reset, so steady losses would keep it stale.
- */
-const GAP_BURST = 3;
-const GAP_PAUSE = 15_000;
 
 /** The wait for the initial keys of a feed. */
 class InitialKeys {
@@ -50,15 +44,11 @@ export class LoadReporter {
   private phase: 'complete' | 'loading' | 'ending' = 'complete';
   private marker: 'unused' | 'owed' | 'sent' = 'unused';
   private initialKeys: InitialKeys | undefined = undefined;
-  /** Number of gaps since the last pause, including the merged ones. */
-  private gaps = 0;
-  private gapPause: Timeout | undefined = undefined;
 
   /** @param isBlocked Whether responses wait for credit. */
   constructor(
     private readonly subscription: Subscription,
     private readonly timers: Timers,
-    private readonly isTable: boolean,
     private readonly isBlocked: () => boolean,
   ) {}
 
@@ -109,25 +99,10 @@ export class LoadReporter {
 
   /** Reports lost messages. Nothing sends them again, so a gap neither starts nor prolongs a wait. */
   gap(): void {
-    if (this.isTable && this.phase !== 'loading' && this.mergesGap()) return;
     this.subscription.gap();
     if (this.phase === 'complete') this.phase = 'ending';
     this.subscription.reportLoading!(true);
     this.flush();
-  }
-
-  /** Ends the pause between gaps, and reports the merged ones. */
-  releaseGaps(): void {
-    const isOwed = this.gaps > GAP_BURST;
-    this.gaps = 0;
-    if (isOwed) this.gap();
-  }
-
-  private mergesGap(): boolean {
-    if (++this.gaps > GAP_BURST) return true;
-    this.gapPause ??= new Timeout(this.timers, () => this.releaseGaps());
-    this.gapPause.start(GAP_PAUSE);
-    return false;
   }
 
   private flush(): void {

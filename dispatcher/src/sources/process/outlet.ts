@@ -57,10 +57,9 @@ export class Outlet {
     service: SourceServiceDefinition,
     timers: Timers,
   ) {
-    const maxKeys = maxKeysOf(service);
     // A table that starts over needs room for the tombstones of its old keys and for its new keys.
-    this.maxWaiting = Math.max(MAX_WAITING_EVENTS, 2 * maxKeys);
-    this.load = new LoadReporter(subscription, timers, maxKeys > 0, () => this.isBlocked);
+    this.maxWaiting = Math.max(MAX_WAITING_EVENTS, 2 * maxKeysOf(service));
+    this.load = new LoadReporter(subscription, timers, () => this.isBlocked);
   }
 
   get isStale(): boolean {
@@ -147,7 +146,6 @@ export class Outlet {
   /** Ends the stream successfully, after the responses that wait for credit. */
   async complete(): Promise<void> {
     await this.sending();
-    this.load.releaseGaps();
     if (this.rejection === undefined) this.subscription.end();
     else this.subscription.end({ code: 'MESSAGE_TOO_LARGE', message: this.rejection });
   }

@@ -124,6 +124,17 @@ for (const [where, plain] of topologies) {
     await advance(10_000);
     assert.deepEqual([runs.length, seen], [1, ['live a1,b1', 'stale a1,b1', 'live b2']]);
   });
+
+  test(`a table is live again soon after each of many repaired gaps ${where}`, async () => {
+    const { advance, runs, table } = await loaded(start);
+    for (let round = 0; round < 10; round++) {
+      runs[0]!.gap();
+      send(runs[0]!, { a: round, b: round });
+      runs[0]!.loaded();
+      await advance(1500);
+      assert.equal(stateOf(table), `live a${round},b${round}`);
+    }
+  });
 }
 
 test('a new state reports only its differences, and unchanged values keep their identity', async () => {
