@@ -480,9 +480,10 @@ export class ProviderSubscription implements Subscription {
     return true;
   }
 
-  reportLoading(isLoading: boolean): void {
+  reportLoading(isLoading: boolean, isAssumed = false): void {
     this.flags = (this.flags & ~Fact.ANNOUNCED) | Fact.MANAGED | (isLoading ? Fact.ANNOUNCED : 0);
-    if (this.accepted) this.sendLoad(isLoading ? LoadPhase.LOADING : LoadPhase.COMPLETE);
+    if (this.accepted)
+      this.sendLoad(isLoading ? LoadPhase.LOADING : isAssumed ? LoadPhase.ASSUMED : LoadPhase.COMPLETE);
   }
 
   probe(): Promise<void> {

@@ -117,6 +117,7 @@ export interface Subscription {
   /**
    * @internal For built-in sources, which handle backpressure and losses themselves. With `true`, announces that the state
    * is incomplete until `loaded` or a call with `false`, which deletes no key. Never accepts the request.
+   * @param isAssumed Whether only a wait has ended the load.
    */
-  reportLoading?(isLoading: boolean): void;
+  reportLoading?(isLoading: boolean, isAssumed?: boolean): void;
 }

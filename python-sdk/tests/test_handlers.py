@@ -359,3 +359,15 @@ def test_a_loop_that_ends_without_closing_its_client_leaves_the_stream_to_anothe
         other.provide(PLAIN + n)(lambda: "second")
         assert subscription.receive(PATIENCE).text() == "second"
     assert "failed" not in caplog.text
+
+
+@in_loop
+async def test_the_return_value_of_a_generator_is_its_last_response(address, n):
+    async with trunkline.connect(address) as client:
+
+        @client.provide(PLAIN + n)
+        def work():
+            yield {"progress": 1}
+            return {"result": 42}
+
+        assert (await client.request(PLAIN + n)).json() == {"result": 42}

@@ -1,6 +1,7 @@
 import {
   aborted,
   incompleteAnswer,
+  LoadPhase,
   type Log,
   onAbort,
   type SessionContext,
@@ -52,6 +53,8 @@ const FIRST_DELAY = 200;
 const LONGEST_DELAY = 30_000;
 /** The backoff starts over once a subscription has lasted this many milliseconds without trouble. */
 const STABLE_AFTER = 10_000;
+/** Time for which a table waits for a mark that the dispatcher does not know to wait for, in milliseconds. */
+const MARK_WAIT = 60_000;
 const LOST = 'responses were lost, or the dispatcher does not retain all keys';
 const UNDECODED = 'some values cannot be decoded';
 
@@ -68,8 +71,11 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
   #target = this.#rows;
   #hasLoaded = false;
   #hasSnapshot = false;
-  /** Whether the provider has yet to send its whole state. */
-  #isLoading = false;
+  /** What the dispatcher has reported about the provider's state. */
+  #phase: number = LoadPhase.COMPLETE;
+  /** Whether the provider has marked the end of the previous state, which a restarted dispatcher does not know. */
+  #expectsMark = false;
+  readonly #markWait = new Timer({ onTimer: () => this.#markIsOverdue() });
   #awaitsResponse = false;
   /** The keys of `#target` whose latest value could not be decoded. */
   readonly #undecoded = new Set<string>();
@@ -211,13 +217,14 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     this.#hasGap = false;
     this.#isTorn = false;
     this.#hasSnapshot = false;
-    this.#isLoading = false;
+    this.#phase = LoadPhase.COMPLETE;
     this.#awaitsResponse = false;
     context.timers.stop(this.#retry);
+    context.timers.stop(this.#markWait);
     subscription.on('accepted', ({ snapshot }) => {
       subscription.once('snapshot', () => this.#snapshotEnded(snapshot));
     });
-    loadListeners.set(subscription, (isLoading) => this.#load(isLoading));
+    loadListeners.set(subscription, (phase) => this.#load(phase));
     subscription.on('waiting', ({ code, message }) => {
       this.#setOutage(message);
       if (!this.hasListener('status')) this.log.warn({ code }, message);
@@ -291,10 +298,27 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     this.#review();
   }
 
-  #load(isLoading: boolean): void {
-    this.#isLoading = isLoading;
-    if (isLoading && this.#hasLoaded && this.#target === this.#rows) this.#target = new Map(this.#rows);
+  #load(phase: number): void {
+    if (phase === this.#phase) return;
+    const { context, isLatestOnly } = this.#owner;
+    this.#phase = phase;
+    if (phase === LoadPhase.LOADING && this.#hasLoaded && this.#target === this.#rows)
+      this.#target = new Map(this.#rows);
+    context.timers.stop(this.#markWait);
+    if (phase === LoadPhase.ASSUMED && !isLatestOnly && this.#expectsMark)
+      context.timers.start(this.#markWait, MARK_WAIT);
     this.#review();
+  }
+
+  #markIsOverdue(): void {
+    this.#expectsMark = false;
+    this.#review();
+  }
+
+  /** Whether more of the state is to come. An expired wait at the dispatcher does not outweigh what the table has seen. */
+  get #isLoading(): boolean {
+    if (this.#phase !== LoadPhase.ASSUMED) return this.#phase === LoadPhase.LOADING;
+    return this.#owner.isLatestOnly ? this.#target.size < this.#rows.size : this.#expectsMark;
   }
 
   /** Shows the new state once it is complete. A table that has nothing to keep shows the keys as they arrive. */
@@ -304,6 +328,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
       if (isWhole || (!this.#hasLoaded && this.#rows.size === 0)) this.#showTarget();
       this.#hasLoaded ||= isWhole;
       this.#hasHadGap &&= !isWhole;
+      if (isWhole) this.#expectsMark = this.#phase === LoadPhase.COMPLETE;
     }
     this.#notify();
   }
@@ -327,7 +352,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
 
   #gap(reason: string): void {
     this.#hasHadGap = true;
-    if (reason !== 'source' || !this.#isLoading || this.#owner.isLatestOnly) this.#lost();
+    if (reason !== 'source' || this.#phase !== LoadPhase.LOADING || this.#owner.isLatestOnly) this.#lost();
     // The dispatcher repairs a loss at the provider within this subscription, possibly in the same batch as the gap.
     else this.#emitEvents();
   }
@@ -374,6 +399,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     this.#subscription = undefined;
     void subscription?.close();
     this.#owner.context.timers.stop(this.#retry);
+    this.#owner.context.timers.stop(this.#markWait);
     this.#owner.ended();
     this.#unlisten?.();
     this.#notify();

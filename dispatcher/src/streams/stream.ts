@@ -291,8 +291,10 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.statusAt = -1;
     sendSnapshot(member, request, start, isDuplicate);
     this.extras?.cluster?.accepted(member, start);
-    if (this.completeness?.isLoading === false && startsLoading(member))
-      member.sendControl(loadMessage(member.lane, false));
+    const { completeness } = this;
+    if (completeness?.isLoading !== false) return;
+    if (startsLoading(member)) member.sendControl(loadMessage(member.lane, completeness.phase));
+    if (member.takesLoad) completeness.snapshotSent();
   }
 
   /** Accepts the requests that were waiting for the stream's first status. */
@@ -414,7 +416,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     if (this.status === 'pending') return;
     this.plain?.deliver(buffer, start, end, count);
     extras?.special?.deliver(buffer, start, end, count, replaced);
-    if (this.completeness?.isLoading === true) this.completeness.received();
+    this.completeness?.received();
   }
 
   /** Whether the stream retains the last response per key. */

@@ -86,6 +86,8 @@ export const LoadPhase = {
   LOADING: 1,
   /** The provider's handler has returned without sending a key. */
   RETURNED: 2,
+  /** The state is taken for complete, because a wait has expired. */
+  ASSUMED: 3,
 } as const;
 /** @internal */
 export const FIRST_APPLICATION_TYPE = 128;

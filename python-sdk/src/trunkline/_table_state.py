@@ -32,6 +32,8 @@ TableStatus: TypeAlias = Literal["loading", "live", "stale", "ended"]
 FIRST_DELAY = 0.2
 LONGEST_DELAY = 30
 STABLE_AFTER = 10
+# Seconds for which a table waits for a mark that the dispatcher does not know to wait for.
+MARK_WAIT = 60
 
 LOST = "responses were lost, or the dispatcher does not retain all keys"
 UNDECODED = "some values cannot be decoded"
@@ -57,7 +59,7 @@ class _Feed(Stream):
 
     def on_accepted(self, route: Route, accepted: payloads.Accepted) -> None:
         if accepted.table:
-            self._state.on_load(is_loading=accepted.loading)
+            self._state.on_load(LoadPhase.LOADING if accepted.loading else LoadPhase.COMPLETE)
             super().on_accepted(route, accepted)
         else:
             text = f"service {self.code} does not retain its keys, so a table would be incomplete"
@@ -66,8 +68,8 @@ class _Feed(Stream):
     def on_frame(self, frame: Frame) -> None:
         if frame.type != Type.LOAD:
             super().on_frame(frame)
-        elif frame.route.sequence in (LoadPhase.LOADING, LoadPhase.COMPLETE) and not self.is_ended:
-            self._state.on_load(is_loading=frame.route.sequence == LoadPhase.LOADING)
+        elif frame.route.sequence in tuple(LoadPhase) and not self.is_ended:
+            self._state.on_load(LoadPhase(frame.route.sequence))
 
     def _emit(self, event: Status | Gap | SnapshotEnd) -> None:
         if not self.is_ended:
@@ -119,8 +121,11 @@ class TableState:
         self._undecoded: set[str] = set()
         self._has_loaded = False
         self._has_snapshot = False
-        # Whether the provider has yet to send its whole state.
-        self._is_loading = False
+        # What the dispatcher has reported about the provider's state.
+        self._phase = LoadPhase.COMPLETE
+        # Whether the provider has marked the end of the previous state, which a restarted dispatcher does not know.
+        self._expects_mark = False
+        self._mark_wait: asyncio.TimerHandle | None = None
         self._has_gap = False
         # Whether there has been a gap since the state was last complete, which explains the wait.
         self._has_had_gap = False
@@ -142,10 +147,12 @@ class TableState:
     def subscribe(self) -> None:
         previous, self._feed = self._feed, _Feed(self, self._params, self._options)
         self._stop_retry()
+        self._stop_mark_wait()
         self._subscribed_at = monotonic()
         self._target = {}
         self._undecoded.clear()
-        self._has_snapshot = self._is_loading = self._has_gap = self._is_torn = False
+        self._has_snapshot = self._has_gap = self._is_torn = False
+        self._phase = LoadPhase.COMPLETE
         self._update_status()
         self.requests.add(self._feed)
         # The previous subscription ends last, so that the dispatcher keeps the stream and its retained keys.
@@ -200,7 +207,7 @@ class TableState:
         if isinstance(event, Gap):
             self._has_had_gap = True
             # The dispatcher repairs a loss at the provider within this subscription.
-            if event.reason != "source" or not self._is_loading:
+            if event.reason != "source" or self._phase != LoadPhase.LOADING:
                 self._on_loss()
         elif isinstance(event, SnapshotEnd):
             self._has_snapshot = True
@@ -212,17 +219,35 @@ class TableState:
                 self.subscribe()
         self._update_status()
 
-    def on_load(self, *, is_loading: bool) -> None:
-        self._is_loading = is_loading
-        if is_loading and self._has_loaded and self._target is self.rows:
+    def on_load(self, phase: LoadPhase) -> None:
+        if phase == self._phase:
+            return
+        self._phase = phase
+        if phase == LoadPhase.LOADING and self._has_loaded and self._target is self.rows:
             self._target = self.rows.copy()
+        self._stop_mark_wait()
+        if phase == LoadPhase.ASSUMED and self._expects_mark:
+            self._mark_wait = self.requests.owner.loop.call_later(MARK_WAIT, self._on_mark_overdue)
         self._review()
         self._update_status()
+
+    def _on_mark_overdue(self) -> None:
+        self._expects_mark = False
+        self._review()
+        self._update_status()
+
+    def _stop_mark_wait(self) -> None:
+        if self._mark_wait is not None:
+            self._mark_wait.cancel()
+            self._mark_wait = None
 
     def _review(self) -> None:
         """Shows the new state once it is complete. A table that has nothing to keep shows the keys as they arrive."""
         if self._has_snapshot:
-            is_whole = not self._is_loading and not self._is_torn
+            is_loading = self._expects_mark if self._phase == LoadPhase.ASSUMED else self._phase == LoadPhase.LOADING
+            is_whole = not is_loading and not self._is_torn
+            if is_whole:
+                self._expects_mark = self._phase == LoadPhase.COMPLETE
             if is_whole or not (self._has_loaded or self.rows):
                 self._show_target()
             self._has_loaded |= is_whole
@@ -305,6 +330,7 @@ class TableState:
         if feed is not None:
             feed.close()
         self._stop_retry()
+        self._stop_mark_wait()
         self._changed.set()
         self.on_finished(self)
 

@@ -93,7 +93,7 @@ class Worker:
 
         def pump() -> None:
             try:
-                for value in () if stopped.is_set() else values:
+                for value in () if stopped.is_set() else _with_result(values):
                     if stopped.is_set():
                         break
                     ready.append(convert(value))
@@ -125,6 +125,18 @@ class Worker:
             error = None if pumping.cancel() or pumping.cancelled() else pumping.exception()
             if error is not None and not is_drained:
                 log.error("a generator failed after its stream had ended", exc_info=error)
+
+
+def _with_result(values: Iterator[Any]) -> Iterator[Any]:
+    """Yields the values of an iterator, and then the return value of a generator, if it has one."""
+    while True:
+        try:
+            value = next(values)
+        except StopIteration as stop:
+            if stop.value is not None:
+                yield stop.value
+            return
+        yield value
 
 
 def _as_exception(error: BaseException) -> Exception:

@@ -28,7 +28,9 @@ class Type(IntEnum):
 class LoadPhase(IntEnum):
     """What a LOAD message reports in its `sequence` field (PROTOCOL.md §31)."""
 
-    COMPLETE, LOADING = range(2)
+    COMPLETE = 0
+    LOADING = 1
+    ASSUMED = 3
 
 
 FIRST_APPLICATION_TYPE = 128

@@ -225,7 +225,8 @@ export class SubscriptionTable implements EntryOwner {
       }
       case Type.LOAD: {
         const phase = readU53(batch, at + OFFSET.sequence);
-        if (phase <= LoadPhase.LOADING) this.each(batch, at, (entry) => entry.input.load(phase === LoadPhase.LOADING));
+        if (phase !== LoadPhase.RETURNED && phase <= LoadPhase.ASSUMED)
+          this.each(batch, at, (entry) => entry.input.load(phase));
         return true;
       }
       case Type.DETACH:
@@ -326,7 +327,7 @@ export class SubscriptionTable implements EntryOwner {
     if (entry.begin(answer) || (entry.gapDue && !this.exact)) Promise.resolve().then(() => entry.reportGap());
     const generation = readU32(batch, at + OFFSET.generation);
     const { snapshot, resumed, status } = answer;
-    if (answer.loading) entry.input.load(true);
+    if (answer.loading) entry.input.load(LoadPhase.LOADING);
     entry.input.accepted(
       { sequence, epoch, generation, snapshot, resumed },
       status === 'stale' ? 'stale' : 'live',

@@ -128,7 +128,7 @@ export interface SubscriptionInput {
   status(state: 'live' | 'stale', reason: string, generation: number): void;
   gap(gap: GapEvent): void;
   /** Called when the stream's retained state becomes incomplete or complete (PROTOCOL.md §31). */
-  load(isLoading: boolean): void;
+  load(phase: number): void;
   /** Called when later callers must not join the request (PROTOCOL.md §32). */
   detached?(): void;
   /** Emits the `waiting` event. Returns false if the event has no listener. */
@@ -174,7 +174,7 @@ export const isSuccess = ({ code, exit = 0 }: Pick<EndEvent, 'code' | 'exit'>): 
   code === 'COMPLETED' || (code === 'EXITED' && exit === 0);
 
 /** The tables' listeners for the completeness of a stream's state, which are called in order with the events. */
-export const loadListeners = new WeakMap<Subscription, (isLoading: boolean) => void>();
+export const loadListeners = new WeakMap<Subscription, (phase: number) => void>();
 
 /** Returns the internal interface of a subscription. Only the client uses this function. */
 export let inputOf: (subscription: Subscription) => SubscriptionInput;
@@ -380,9 +380,9 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
       this.event(() => subscription.emit('gap', gap));
     }
 
-    load(isLoading: boolean): void {
+    load(phase: number): void {
       const listener = loadListeners.get(this.subscription);
-      if (listener !== undefined) this.event(() => listener(isLoading));
+      if (listener !== undefined) this.event(() => listener(phase));
     }
 
     waiting(waiting: WaitingEvent): boolean {

@@ -101,5 +101,6 @@ test('publishing to a busy queue starves neither another queue nor responses', a
   }
   assert.ok(confirmed, 'the publish to the other queue is confirmed');
   assert.ok(responses >= 15, `${responses} responses`);
-  await provider.close();
+  // A provider sends its buffered responses before it closes.
+  await Promise.all([provider.close(), world.advance(6000)]);
 });

@@ -83,7 +83,8 @@ test('a slow store applies backpressure to the recorded provider, without loss a
     await system.advance(10);
   }
   const minBytes = 4 * 1024 * 1024;
-  assert.ok(taken * body.length >= minBytes && taken * body.length < 3 * minBytes, `${taken} responses were accepted`);
+  // The SDK buffers up to eight receive windows.
+  assert.ok(taken * body.length >= minBytes && taken * body.length < 11 * minBytes, `${taken} responses were accepted`);
   system.server.disk.behaviour.flush = [0, 2];
   await system.advance(20_000);
   for (let round = 0; round < 200 && taken < 1000; round++) {

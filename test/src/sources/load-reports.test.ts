@@ -43,10 +43,10 @@ test('a feed is complete 0.5 s after its last new key, whatever changes and gaps
   assert.deepEqual(after(200), ['a=2', 'gap', 'loading', 'loaded']);
 });
 
-test('a feed is complete after 3 s if it is silent or keeps sending new keys', () => {
+test('a feed is complete after 9 s if it is silent, and after 3 s if it keeps sending new keys', () => {
   const silent = start();
   silent.outlet.setFeedProblem(undefined);
-  assert.deepEqual([silent.after(2900), silent.after(200)], [[], ['complete']]);
+  assert.deepEqual([silent.after(8900), silent.after(200)], [[], ['complete']]);
   const { outlet, after } = start();
   outlet.setFeedProblem(undefined);
   for (let key = 0; key < 7; key++) {
@@ -64,7 +64,7 @@ test('an outage suspends the wait for a feed, which is incomplete before it is l
   outlet.setFeedProblem('down');
   assert.deepEqual(after(60_000), ['a=1', 'stale: down']);
   outlet.setFeedProblem(undefined);
-  assert.deepEqual(after(3100), ['loading', 'live', 'complete']);
+  assert.deepEqual(after(9100), ['loading', 'live', 'complete']);
 });
 
 test('a table that waits for credit loses no key, and is complete only after the last one', async () => {

@@ -15,6 +15,8 @@ export interface Topology {
   provide(handler?: Handler): Promise<Request[]>;
   /** Connects a client to the dispatcher that is furthest from the provider. */
   client(): Client;
+  /** Connects a client to the provider's dispatcher. */
+  nearClient(): Client;
   advance(ms: number): Promise<void>;
 }
 
@@ -36,6 +38,7 @@ export function topologyOf(near: () => Connection, far: () => Connection, advanc
       return requests;
     },
     client: () => new Client(far()),
+    nearClient: () => new Client(near()),
     advance,
   };
 }

@@ -48,8 +48,8 @@ export abstract class SingleAnswer implements SessionListener {
   /** @param isHidden Whether a filter has withheld the stream's last response. */
   protected abstract completed(isHidden: boolean): void;
 
-  protected timeOut(awaited: string): void {
-    const message = `no ${awaited} within ${this.request.timeoutMs} ms: ${this.reason}`;
+  protected timeOut(awaited: string, reason = this.reason): void {
+    const message = `no ${awaited} within ${this.request.timeoutMs} ms: ${reason}`;
     this.closed(new TrunklineError('TIMEOUT', message, { retryable: true }));
   }
 

@@ -19,7 +19,9 @@ export class ValueAnswer extends SingleAnswer {
   /** The values by key, oldest first, because a tombstone can make an earlier value the newest. */
   private readonly values = new Map<string, StreamMessage>();
   private isInSnapshot = false;
-  private isLoading = false;
+  private phase: number = LoadPhase.COMPLETE;
+  /** Whether the responses form an answer, whose value is the last of them. */
+  private isAnswer = false;
   private isTable = false;
   /** Whether the filter selects one key of a stream that is not an answer. */
   private isOneKey = false;
@@ -38,7 +40,7 @@ export class ValueAnswer extends SingleAnswer {
   }
 
   override control(type: number, batch: Uint8Array, at: number): void {
-    if (type === Type.LOAD) this.isLoading = readU53(batch, at + OFFSET.sequence) === LoadPhase.LOADING;
+    if (type === Type.LOAD) this.phase = readU53(batch, at + OFFSET.sequence);
     else if (type === Type.GAP) this.mayLackValue = true;
     super.control(type, batch, at);
     this.decideSoon();
@@ -48,8 +50,9 @@ export class ValueAnswer extends SingleAnswer {
     super.accepted(accepted);
     const filter = this.request.filter();
     this.isInSnapshot = accepted.snapshot;
-    this.isLoading = accepted.loading === true;
-    this.isTable = accepted.table === true && accepted.answer !== true;
+    this.phase = accepted.loading === true ? LoadPhase.LOADING : LoadPhase.COMPLETE;
+    this.isAnswer = accepted.answer === true;
+    this.isTable = accepted.table === true && !this.isAnswer;
     this.isOneKey = this.isTable && selectsOneKey(filter);
     this.isFiltered = filter !== undefined;
   }
@@ -82,10 +85,15 @@ export class ValueAnswer extends SingleAnswer {
   }
 
   private decide(): void {
-    const { isLoading, status } = this;
+    const { phase, status } = this;
     if (this.last !== undefined) {
-      if (!isLoading || status === 'stale' || (this.isOneKey && this.isCurrent)) this.answer();
-    } else if (this.isTable && this.isFiltered && !isLoading && status === 'live' && !this.mayLackValue) this.answer();
+      const isWhole = phase !== LoadPhase.LOADING && !this.isAnswer;
+      if (isWhole || status === 'stale' || (this.isOneKey && this.isCurrent)) this.answer();
+      return;
+    }
+    // A key may still come if the state is merely assumed to be complete.
+    const isMissing = this.isTable && this.isFiltered && phase === LoadPhase.COMPLETE && !this.mayLackValue;
+    if (isMissing && status === 'live') this.answer();
   }
 
   protected override completed(isHidden: boolean): void {
@@ -99,7 +107,14 @@ export class ValueAnswer extends SingleAnswer {
     else {
       // A stream that has been accepted may only be quiet, and lingers for the next caller.
       if (this.status === 'pending') this.detach();
-      this.timeOut('value');
+      this.timeOut('value', this.status === 'live' ? this.explanation : undefined);
     }
+  }
+
+  /** Why a live stream has no value, unless its provider has sent none. */
+  private get explanation(): string | undefined {
+    if (this.doubt !== undefined && this.doubt !== 'late')
+      return 'responses were lost, or the service has more keys than "keep" and "limits.maxKept" allow';
+    return this.isFiltered ? 'no response passes the filter of the request or role' : undefined;
   }
 }

@@ -22,7 +22,7 @@ export function snapshotLoaded({ upstream, isLoadedBySnapshot }: RelayRequest): 
 }
 
 export function followLoad(request: RelayRequest, phase: number): void {
-  if (!request.takesLoad || phase > LoadPhase.LOADING) return;
+  if (!request.takesLoad || phase === LoadPhase.RETURNED || phase > LoadPhase.ASSUMED) return;
   request.isLoading = phase === LoadPhase.LOADING;
   streamOf(request.upstream).completeness?.report(request.upstream, phase);
 }

@@ -15,7 +15,7 @@ import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import type { RelayPort } from '../../providers/provider.js';
 import type { Ending, Missing, Upstream } from '../../providers/upstream.js';
-import { hasCall } from '../../streams/answers/calls.js';
+import { hasCall, hasOnlyCalls } from '../../streams/answers/calls.js';
 import { detachedUpstream } from '../../streams/answers/detaching.js';
 import { keysMarked, responsesLost } from '../../streams/retained/completeness.js';
 import { noteSource, reportSource } from '../../streams/status/source-health.js';
@@ -125,10 +125,16 @@ export class Relay implements RelayPort {
 
   /** Returns whether the REQUEST has the option `removals`. */
   private sendRequest(session: Session, { id, upstream }: RelayRequest, start: payload.Start): boolean {
-    const { code, params, needsRemovals } = streamOf(upstream);
+    const stream = streamOf(upstream);
+    const { code, params, needsRemovals } = stream;
     // The upstream dispatcher may filter by this relay's role. A value that leaves that filter must leave the table.
     const removals = needsRemovals && session.peerFeatures.includes('tables');
-    const terms = { ...TERMS, overflow: this.overflowOf(upstream), removals, call: hasCall(streamOf(upstream)) };
+    const terms = {
+      ...TERMS,
+      overflow: this.overflowOf(upstream),
+      removals,
+      call: hasCall(stream) && hasOnlyCalls(stream),
+    };
     session.sendWritten({ type: Type.REQUEST, code }, payload.writeRequest(id, keyBytes(params), terms, start));
     return removals;
   }
@@ -245,7 +251,7 @@ export class Relay implements RelayPort {
         return;
       case Type.DETACH: {
         const request = this.requests.get(readU32(batch, at + OFFSET.line));
-        if (request !== undefined) detachedUpstream(streamOf(request.upstream));
+        if (request !== undefined) detachedUpstream(streamOf(request.upstream), request.upstream);
         return;
       }
       case Type.ROUTES: {

@@ -4,7 +4,8 @@ import { Timeout } from './source.js';
 
 /** A feed has no end marker, so its initial keys count as complete once no new key has arrived for this long, in ms. */
 export const KEYS_QUIET = 500;
-/** Longest wait for the initial keys of an available feed, in ms. */
+/** Longest wait for the first key of an available feed, and for its other initial keys after that, in ms. */
+const FIRST_KEY_WITHIN = 9000;
 export const KEYS_WITHIN = 3000;
 
 /** The wait for the initial keys of a feed. */
@@ -16,11 +17,12 @@ class InitialKeys {
   constructor(timers: Timers, onQuiet: () => void, onDeadline: () => void) {
     this.quiet = new Timeout(timers, onQuiet);
     this.deadline = new Timeout(timers, onDeadline);
-    this.deadline.start(KEYS_WITHIN);
+    this.deadline.start(FIRST_KEY_WITHIN);
   }
 
   add(key: string): void {
     if (this.seen.has(key)) return;
+    if (this.seen.size === 0) this.deadline.start(KEYS_WITHIN);
     this.seen.add(key);
     this.extend();
   }
@@ -44,6 +46,7 @@ export class LoadReporter {
   private phase: 'complete' | 'loading' | 'ending' = 'complete';
   private marker: 'unused' | 'owed' | 'sent' = 'unused';
   private initialKeys: InitialKeys | undefined = undefined;
+  private isFeed = false;
 
   /** @param isBlocked Whether responses wait for credit. */
   constructor(
@@ -75,6 +78,7 @@ export class LoadReporter {
 
   /** Ends the load when the initial keys of a feed have arrived. The feed must be available. */
   awaitKeys(): void {
+    this.isFeed = true;
     if (this.phase !== 'loading' || this.initialKeys !== undefined) return;
     // Backpressure can pause the feed, so its silence then means nothing.
     const onQuiet = () => this.isBlocked() || this.end();
@@ -107,10 +111,12 @@ export class LoadReporter {
 
   private flush(): void {
     if (this.phase === 'loading' || this.isBlocked()) return;
+    // A feed without removals has no snapshot, so any key may still be to come.
+    const isAssumed = this.isFeed && this.marker === 'unused';
     if (this.marker === 'owed') {
       this.marker = 'sent';
       this.subscription.loaded();
-    } else if (this.phase === 'ending') this.subscription.reportLoading!(false);
+    } else if (this.phase === 'ending') this.subscription.reportLoading!(false, isAssumed);
     this.phase = 'complete';
   }
 }

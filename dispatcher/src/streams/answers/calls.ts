@@ -39,6 +39,17 @@ export function hasCall(stream: Stream): boolean {
   return false;
 }
 
+/** Whether all requests of a stream are calls, apart from those of one subscriber. */
+export function hasOnlyCalls(stream: Stream, except?: StreamMember): boolean {
+  for (const { members } of stream.allLanes()) {
+    for (const member of members) {
+      if (member === except) continue;
+      for (const request of member.requests()) if (member.peer.calls?.has(request) !== true) return false;
+    }
+  }
+  return true;
+}
+
 /** Returns the providers that have accepted a call of these peers and not completed it. */
 export function providersOfCalls(peers: Iterable<Peer>): Set<Provider> {
   const providers = new Set<Provider>();

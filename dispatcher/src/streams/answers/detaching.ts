@@ -2,8 +2,11 @@
 // then detached: it runs on for those who wait, and later callers start a new call (PROTOCOL.md §32).
 import { Type } from '@trunkline/proto';
 import type { Peer } from '../../peers/peer.js';
+import type { Upstream } from '../../providers/upstream.js';
 import { StreamMember } from '../delivery/member.js';
+import { refetch } from '../status/source-health.js';
 import type { Stream } from '../stream.js';
+import { hasOnlyCalls } from './calls.js';
 
 /** A caller that leaves sooner than this, in ms, and reports no timeout, has merely lost interest. */
 const MIN_WAIT = 1000;
@@ -26,20 +29,15 @@ export function callOutlasted(peer: Peer, request: number): void {
 }
 
 /** Handles an upstream dispatcher's report that it has detached the stream. */
-export function detachedUpstream(stream: Stream): void {
+export function detachedUpstream(stream: Stream, upstream: Upstream): void {
   if (isCall(stream, undefined)) detach(stream);
+  // Subscribers must not stay on an upstream stream that others no longer join.
+  else if (!stream.isDetached) refetch(stream, upstream, 'subscribing again, because a caller has timed out');
 }
 
 /** Whether a stream is working towards a result, as opposed to an endless stream that subscribers must keep sharing. */
 function isCall(stream: Stream, reporter: StreamMember | undefined): boolean {
-  if (stream.answerLog !== undefined || stream.status === 'pending') return true;
-  for (const { members } of stream.allLanes()) {
-    for (const member of members) {
-      if (member === reporter && member.peer.isDownstream) continue;
-      for (const request of member.requests()) if (member.peer.calls?.has(request) !== true) return false;
-    }
-  }
-  return true;
+  return stream.answerLog !== undefined || hasOnlyCalls(stream, reporter?.peer.isDownstream ? reporter : undefined);
 }
 
 /** Detaches a stream that a provider is working on, and tells the clients that share calls themselves. */

@@ -1,6 +1,6 @@
 // The control messages that a stream sends to its subscribers: GAP and END. Each lane first delivers its delayed
 // responses, so that the message arrives in order.
-import { type Header, LoadPhase, payload, singleMessage, Type } from '@trunkline/proto';
+import { type Header, payload, singleMessage, Type } from '@trunkline/proto';
 import { type Ending, isSuccess } from '../../providers/upstream.js';
 import { hidesResult } from '../answers/results.js';
 import type { Stream } from '../stream.js';
@@ -44,19 +44,18 @@ export function sendToRelay(member: StreamMember, header: Pick<Header, 'type' | 
 }
 
 /** Tells the subscribers that follow the retained state whether it is complete (PROTOCOL.md §31). */
-export function announceLoad(stream: Stream, isLoading: boolean): void {
+export function announceLoad(stream: Stream, phase: number): void {
   for (const lane of stream.allLanes()) {
     const members = lane.members.filter((member) => member.answered && member.takesLoad);
     if (members.length === 0) continue;
     lane.flush();
-    const message = loadMessage(lane, isLoading);
+    const message = loadMessage(lane, phase);
     for (const member of members) member.sendControl(message);
   }
 }
 
-export function loadMessage({ stream, line }: Lane, isLoading: boolean): Uint8Array {
-  const sequence = isLoading ? LoadPhase.LOADING : LoadPhase.COMPLETE;
-  return singleMessage({ type: Type.LOAD, code: stream.code, line, sequence });
+export function loadMessage({ stream, line }: Lane, phase: number): Uint8Array {
+  return singleMessage({ type: Type.LOAD, code: stream.code, line, sequence: phase });
 }
 
 /** Ends the subscriptions of all of a stream's subscribers, and refuses their pending requests. */

@@ -1,4 +1,4 @@
-import { messageKey, OFFSET, payload, readU53, sameBytes, Type, writeU32 } from '@trunkline/proto';
+import { LoadPhase, messageKey, OFFSET, payload, readU53, sameBytes, Type, writeU32 } from '@trunkline/proto';
 import { hashOf } from '../../core/hash.js';
 import { lacksRemovals } from '../retained/outdated-keys.js';
 import type { ResponseSource } from '../retained/response-source.js';
@@ -98,7 +98,9 @@ export function sendSnapshot(member: StreamMember, request: number, start: paylo
  */
 export function startsLoading(member: StreamMember): boolean {
   const { completeness } = member.lane.stream;
-  return completeness !== undefined && (completeness.isLoading || member.isRelay) && member.takesLoad;
+  return (
+    completeness !== undefined && (completeness.phase !== LoadPhase.COMPLETE || member.isRelay) && member.takesLoad
+  );
 }
 
 /** Whether a relay with a table resumes from before a new run, whose omitted keys get no tombstones here. */

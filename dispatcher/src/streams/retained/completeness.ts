@@ -19,7 +19,7 @@ const NO_LOADS: readonly Load[] = [];
  */
 export class Completeness implements LoadEvents {
   /** What subscribers have been told. */
-  isLoading = true;
+  phase: number = LoadPhase.LOADING;
   /** Whether the state has been complete before, so that the retained responses are an earlier, whole state. */
   wasComplete = false;
   wasMarked = false;
@@ -27,12 +27,18 @@ export class Completeness implements LoadEvents {
   hasLoss = false;
   /** Whether the state needs a load that has not finished, and may not have begun. */
   private isOwed = true;
+  /** Whether the last load has ended with a wait instead of a mark. */
+  private isAssumed = false;
   private loads = NO_LOADS;
   private isRefetching = false;
   private refetches = 0;
   private refetchedAt = 0;
 
   constructor(private readonly stream: Stream) {}
+
+  get isLoading(): boolean {
+    return this.phase === LoadPhase.LOADING;
+  }
 
   private find(upstream: Upstream): Load | undefined {
     return this.loads.find((load) => load.upstream === upstream);
@@ -82,6 +88,7 @@ export class Completeness implements LoadEvents {
     const load = this.find(upstream);
     if (load === undefined) return;
     if (phase === LoadPhase.COMPLETE) this.finish(load);
+    else if (phase === LoadPhase.ASSUMED) this.assume(load);
     else if (phase === LoadPhase.RETURNED) {
       load.hasReturned = true;
       load.isAnnounced = false;
@@ -93,8 +100,10 @@ export class Completeness implements LoadEvents {
   marked(upstream: Upstream): void {
     const { stream } = this;
     const load = this.find(upstream);
-    // A mark directly after a gap refers to the responses before the gap, and would delete every key.
-    if (load?.phase === 'torn' || (load?.phase === 'lost' && !load.hasResponses)) return;
+    // A mark directly after a gap refers to the responses before the gap, and would delete every key. A last value
+    // cannot be deleted, so only a response repairs it.
+    const needsResponse = load?.phase === 'lost' || (this.hasLoss && !stream.isTable);
+    if (load?.phase === 'torn' || (needsResponse && load?.hasResponses === false)) return;
     this.wasMarked = true;
     initialStateLoaded(stream);
     if (load === undefined) return;
@@ -105,9 +114,9 @@ export class Completeness implements LoadEvents {
     if (!isRelayed || !load.isAnnounced) this.finish(load);
   }
 
-  /** Called after responses have been retained while the state is incomplete. Except in a table, they complete it. */
+  /** Called after responses have been retained. Except in a table, they complete the state. */
   received(): void {
-    if (this.stream.isTable || this.stream.status === 'pending') return;
+    if (this.phase === LoadPhase.COMPLETE || this.stream.isTable || this.stream.status === 'pending') return;
     for (const load of this.loads)
       if (load.upstream.provider.relay === undefined || !load.isAnnounced) this.finish(load);
     this.review();
@@ -147,8 +156,12 @@ export class Completeness implements LoadEvents {
     }
     this.hasLoss = true;
     if (stream.upstreams.length === 1) outdateKeys(stream);
-    if (stream.core.roughNow() - this.refetchedAt > 2 * MAX_REFETCH_AFTER) this.refetches = 0;
-    load.break(hasResponses, Math.min(MAX_REFETCH_AFTER, REFETCH_AFTER * 2 ** this.refetches));
+    load.break(hasResponses, this.refetchDelay());
+  }
+
+  private refetchDelay(): number {
+    if (this.stream.core.roughNow() - this.refetchedAt > 2 * MAX_REFETCH_AFTER) this.refetches = 0;
+    return Math.min(MAX_REFETCH_AFTER, REFETCH_AFTER * 2 ** this.refetches);
   }
 
   /** @param isFirst Whether the gap precedes the first response of a load, whose state is then still to come. */
@@ -164,7 +177,7 @@ export class Completeness implements LoadEvents {
     this.refetches++;
     this.refetchedAt = this.stream.core.roughNow();
     this.isRefetching = true;
-    refetch(this.stream, upstream);
+    refetch(this.stream, upstream, 'fetching the state again after a loss');
     this.isRefetching = false;
   }
 
@@ -173,11 +186,26 @@ export class Completeness implements LoadEvents {
     const { service, code } = stream;
     if (load.isAwaited) service.forgetMarking(code);
     // Unmarked responses may be only changes, so the retained keys stay unless a loss has made them doubtful.
-    const isWhole = load.hasResponses ? this.hasLoss : load.hasReturned && service.markings.has(code);
-    if (isWhole) initialStateLoaded(stream);
+    if (load.hasResponses ? this.hasLoss : load.isEmpty) initialStateLoaded(stream);
+    if (load.isEmpty) this.finish(load);
+    else this.assume(load);
+  }
+
+  private assume(load: Load): void {
     load.phase = 'assumed';
-    if (stream.isTable) this.settle();
-    else this.finish(load);
+    load.stop();
+    this.settle();
+  }
+
+  /** Fetches a table again if keys were evicted from it, and there is room for them now. */
+  snapshotSent(): void {
+    const { history, upstreams } = this.stream;
+    if (!history?.isIncomplete || !history.hasRoom || this.isLoading || !this.wasMarked || upstreams.length !== 1)
+      return;
+    const { relay, standbyCodes } = upstreams[0]!.provider;
+    if (relay !== undefined || standbyCodes !== undefined) return;
+    this.ensure(upstreams[0]!).break(true, this.refetchDelay());
+    this.review();
   }
 
   private finish(load: Load): void {
@@ -190,7 +218,10 @@ export class Completeness implements LoadEvents {
     // With the send handler `all`, a provider that has yet to answer has a part of the state.
     const isAsking = ({ state }: Upstream) => state === 'queued' || state === 'requested';
     const isWaiting = stream.service.sendHandler.joins === true && stream.upstreams.some(isAsking);
-    if (!isWaiting && this.loads.every(({ phase }) => phase === 'assumed')) this.isOwed = false;
+    if (!isWaiting && this.loads.every(({ phase }) => phase === 'assumed')) {
+      this.isOwed = false;
+      this.isAssumed = this.loads.length > 0;
+    }
     this.review();
   }
 
@@ -205,13 +236,14 @@ export class Completeness implements LoadEvents {
   review(): void {
     const { stream } = this;
     const isLoading = this.isOwed || stream.history?.needsResync === true || stream.isDeletingKeys;
-    if (isLoading === this.isLoading) return;
-    this.isLoading = isLoading;
+    const phase = isLoading ? LoadPhase.LOADING : this.isAssumed ? LoadPhase.ASSUMED : LoadPhase.COMPLETE;
+    if (phase === this.phase) return;
+    this.phase = phase;
     if (!isLoading) {
       this.wasComplete = true;
       this.hasLoss = false;
     }
-    announceLoad(stream, isLoading);
+    announceLoad(stream, phase);
   }
 
   close(): void {

@@ -100,6 +100,16 @@ export abstract class History implements ResponseSource {
     return this.incompleteAt > 0;
   }
 
+  /** Whether any value is retained. */
+  get hasValues(): boolean {
+    return this.size > 0;
+  }
+
+  /** Whether the keys take at most half of what the limits allow. */
+  get hasRoom(): boolean {
+    return false;
+  }
+
   markIncomplete(sequence: number): void {
     this.incompleteAt = Math.max(1, this.incompleteAt, sequence);
   }

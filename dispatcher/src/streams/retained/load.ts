@@ -3,7 +3,10 @@ import type { Upstream } from '../../providers/upstream.js';
 import { LOAD_WAIT } from '../options.js';
 import type { Stream } from '../stream.js';
 
-/** `loadWait` is counted in this number of steps. While new keys keep arriving, it is extended up to `MAX_STEPS`. */
+/**
+ * `loadWait` is counted in this number of steps. While new keys keep arriving, it is extended up to `MAX_STEPS`.
+ * A handler that is still running has that many steps for its first key too.
+ */
 const STEPS = 6;
 const MAX_STEPS = 3 * STEPS;
 /** Minimum interval for checking whether an unavailable provider is back, in ms. */
@@ -20,6 +23,7 @@ export type Marking = 'whileRunning' | 'afterReturn';
 export interface LoadEvents {
   /** Whether a provider has ever marked the end of the stream's keys. */
   readonly wasMarked: boolean;
+  readonly hasLoss: boolean;
   /** No mark has arrived in time. */
   expired(load: Load): void;
   /** The provider has reported a loss, and has not sent its state again. */
@@ -43,6 +47,8 @@ export class Load implements TimerOwner {
   private after = 0;
   /** Number of steps of the wait that have passed while the provider was available. */
   private steps = 0;
+  /** Like `steps`, for the wait for the first key. */
+  private silentSteps = 0;
   /** Number of keys that had arrived at the last check, or -1. */
   private keys = -1;
   private readonly timer = new Timer(this);
@@ -56,6 +62,16 @@ export class Load implements TimerOwner {
   /** Whether a response has arrived in this phase. */
   get hasResponses(): boolean {
     return this.stream.sequence > this.after;
+  }
+
+  /** Whether a handler that usually sends its keys before it returns has sent none. */
+  get isEmpty(): boolean {
+    return (
+      this.hasReturned &&
+      !this.hasResponses &&
+      this.stream.isTable &&
+      this.stream.service.markings.has(this.stream.code)
+    );
   }
 
   get isBroken(): boolean {
@@ -94,6 +110,7 @@ export class Load implements TimerOwner {
     this.phase = phase;
     this.after = this.stream.sequence;
     this.steps = 0;
+    this.silentSteps = 0;
   }
 
   /** Restarts the timer, because it has become known whether the provider will report the end of the load. */
@@ -120,9 +137,22 @@ export class Load implements TimerOwner {
     else if (this.isAwaited) {
       if (this.hasNewKeys() || !this.hasResponses) this.schedule(MARK_WAIT);
       else this.events.expired(this);
+    } else if (this.needsResponse) this.schedule(Math.max(this.wait / STEPS, MIN_POLL));
+    else if (this.awaitsFirstKey) {
+      if (++this.silentSteps < MAX_STEPS) this.schedule(this.wait / STEPS);
+      else this.events.expired(this);
     } else if (++this.steps < STEPS - 1 || ((this.hasNewKeys() || this.steps < STEPS) && this.steps < MAX_STEPS)) {
       this.schedule(this.wait / STEPS);
     } else this.events.expired(this);
+  }
+
+  /** After a loss, silence neither confirms the retained values nor shows that they are gone. */
+  private get needsResponse(): boolean {
+    return this.events.hasLoss && !this.hasResponses && !this.isEmpty && this.stream.history?.hasValues === true;
+  }
+
+  private get awaitsFirstKey(): boolean {
+    return this.stream.isTable && !this.hasResponses && !this.hasReturned && this.wait > 0;
   }
 
   /** Whether keys have arrived since the last call, or may be among the messages that have not been processed yet. */

@@ -53,6 +53,8 @@ class LastHistory extends History {
 /** Retains the latest response for each key. */
 class LastPerKeyHistory extends History {
   private readonly byKey = new Map<string, RetainedResponse>();
+  /** Number of keys that have a value. */
+  private values = 0;
   /** Tombstones, retained for resuming subscribers. Tombstones are evicted before any live key. */
   private removals: Fifo<RetainedResponse> | undefined = undefined;
 
@@ -86,6 +88,8 @@ class LastPerKeyHistory extends History {
     replaced?.push(before?.message);
     const response = this.append(message);
     this.byKey.set(key, response);
+    if (!response.isRemoval) this.values++;
+    if (before?.isRemoval === false) this.values--;
     if (before !== undefined) this.drop(before);
     if ((message[OFFSET.flags]! & Flag.REMOVED) !== 0) {
       this.removals ??= new Fifo();
@@ -123,7 +127,16 @@ class LastPerKeyHistory extends History {
 
   private forget(response: RetainedResponse): void {
     this.byKey.delete(messageKey(response.message, 0));
+    if (!response.isRemoval) this.values--;
     this.drop(response);
+  }
+
+  override get hasValues(): boolean {
+    return this.values > 0;
+  }
+
+  override get hasRoom(): boolean {
+    return 2 * this.values <= this.max && 2 * this.bytes <= this.maxBytes;
   }
 
   override newestValue(filter: Filter | undefined): Uint8Array | undefined {

@@ -211,12 +211,14 @@ export function reportSource(stream: Stream, upstream: Upstream, reason: string 
   updateStatus(stream, SOURCE_CHANGED);
 }
 
-/** Requests a stream again, so that the provider's handler sends the state that a loss has made incomplete. */
-export function refetch(stream: Stream, upstream: Upstream): void {
+/** Replaces an upstream subscription with a new one. The stream is stale with the reason meanwhile. */
+export function refetch(stream: Stream, upstream: Upstream, reason: string): void {
   if (stream.core.stopping) return;
   stream.leaveUpstream(upstream, true);
-  ensureSource(stream);
-  updateStatus(stream, { kind: 'retry', reason: 'fetching the state again after a loss' });
+  if (stream.status !== 'pending') {
+    ensureSource(stream);
+    updateStatus(stream, { kind: 'retry', reason });
+  }
   stream.assign();
 }
 

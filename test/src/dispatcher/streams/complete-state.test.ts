@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import type { Subscription } from '@trunkline/publisher/core';
 import { Client, type Table } from '@trunkline/subscriber/core';
 import { relayTo } from '../../support/memory-relays.js';
+import { MemorySystem } from '../../support/memory-system.js';
 import { CENTRE, CODE, dial, EDGE, standalone, type Topology, topologies } from '../../support/topologies.js';
 
 const TABLE = { keep: 'lastPerKey' };
@@ -32,13 +33,16 @@ function send(subscription: Subscription, rows: Record<string, number>): void {
   for (const [key, value] of Object.entries(rows)) subscription.respond(value, { key });
 }
 
+/** A handler that accepts the request and keeps running, like a generator. */
+function running(run: Subscription): Promise<void> {
+  run.live();
+  return new Promise(() => {});
+}
+
 /** Starts a topology whose provider sends nothing by itself, and a table that has been complete. */
 async function loaded(start: (options: object) => Promise<Topology>) {
   const topology = await start(TABLE);
-  const runs = await topology.provide((run) => {
-    run.live();
-    return new Promise(() => {});
-  });
+  const runs = await topology.provide(running);
   const table = topology.client().table(CODE);
   await topology.advance(500);
   send(runs[0]!, { a: 1, b: 1 });
@@ -85,6 +89,22 @@ for (const [where, plain] of topologies) {
     assert.deepEqual(seen, ['loading']);
     await advance(1500);
     assert.deepEqual(seen, ['loading', 'live a1']);
+  });
+
+  test(`a handler that is still running has three times loadWait for its first key ${where}`, async () => {
+    const { provide, client, advance } = await start(TABLE);
+    const runs = await provide(running);
+    const [slow, silent] = [1, 2].map((params) => watch(client().table(CODE, params)));
+    await advance(8000);
+    send(runs.find(({ params }) => params === 1)!, { a: 1 });
+    await advance(5000);
+    assert.deepEqual(
+      [slow, silent],
+      [
+        ['loading', 'live a1'],
+        ['loading', 'live'],
+      ],
+    );
   });
 
   test(`after a gap, the state is fetched again and a vanished key is removed ${where}`, async () => {
@@ -172,6 +192,59 @@ test('the only subscriber of a table keeps its rows across a reconnect', async (
   runs.at(-1)!.loaded();
   await advance(300);
   assert.deepEqual(seen, ['loading', 'live a1,b1', 'stale a1,b1', 'live a1,b2']);
+});
+
+for (const [what, isMarked] of [
+  ['waits for the mark', true],
+  ['stops waiting for a mark after a minute', false],
+] as const) {
+  test(`after a restart of the dispatcher and the provider, a table ${what}`, async () => {
+    const system = await MemorySystem.start([{ code: CODE, ...TABLE }]);
+    const before = system.provider();
+    before.provide(CODE, (run) => send(run, { a: 1, b: 1 }));
+    const seen = watch(system.client().table(CODE));
+    await system.settle();
+    await before.close();
+    await system.server.restart();
+    const runs: Subscription[] = [];
+    system.provider().provide(CODE, (run) => runs.push(run) && running(run));
+    await system.advance(40_000);
+    send(runs[0]!, { a: 2 });
+    await system.advance(10_000);
+    assert.equal(seen.at(-1), 'stale a1,b1');
+    if (isMarked) runs[0]!.loaded();
+    await system.advance(isMarked ? 500 : 30_000);
+    assert.deepEqual(seen, ['loading', 'live a1,b1', 'stale a1,b1', 'live a2']);
+  });
+}
+
+test('after a gap, a provider that never marks has to respond before its table is live again', async () => {
+  const { provide, client, advance } = await standalone(TABLE);
+  const runs = await provide();
+  const seen = watch(client().table(CODE));
+  await advance(300);
+  send(runs[0]!, { a: 1, b: 1 });
+  await advance(5000);
+  runs[0]!.gap();
+  await advance(60_000);
+  send(runs[1]!, { a: 2 });
+  await advance(5000);
+  assert.deepEqual(seen, ['loading', 'live a1,b1', 'stale a1,b1', 'live a2']);
+});
+
+test('a table that has exceeded its limit is fetched again once its keys fit', async () => {
+  const { provide, client, advance } = await standalone({ keep: { lastPerKey: 10 } });
+  const runs = await provide((run) => send(run, { a: 1, b: 1 }));
+  client().subscribe(CODE, {}, () => {});
+  await advance(300);
+  const spike = Array.from({ length: 12 }, (_, index) => `k${index}`);
+  for (const key of spike) runs[0]!.respond(0, { key });
+  const table = client().table(CODE);
+  await advance(10_000);
+  assert.deepEqual([table.status, runs.length], ['stale', 1]);
+  for (const key of spike) runs[0]!.respond(undefined, { key, removed: true });
+  await advance(90_000);
+  assert.deepEqual([stateOf(table), runs.length], ['live a1,b1', 2]);
 });
 
 test('a mark directly after a gap deletes no key', async () => {

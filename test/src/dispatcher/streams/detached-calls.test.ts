@@ -33,6 +33,45 @@ for (const [where, start] of topologies) {
     });
   }
 
+  test(`a caller that times out while a stream is starting does not split it ${where}`, async () => {
+    const { provide, client, advance } = await start({});
+    const runs = await provide(() => never);
+    observe(client().subscribe(CODE));
+    await advance(500);
+    const result = call(client(), 2000);
+    await advance(3000);
+    observe(client().subscribe(CODE));
+    await advance(500);
+    assert.deepEqual([await result, runs.length], ['TIMEOUT', 1]);
+  });
+
+  test(`a timeout at the provider's dispatcher detaches the call for all callers ${where}`, async () => {
+    const { provide, client, nearClient, advance } = await start({});
+    let calls = 0;
+    await provide(() => (++calls === 1 ? never : 'new'));
+    const far = client();
+    void call(far, 60_000);
+    await advance(500);
+    const results = [call(nearClient(), 1500)];
+    await advance(2000);
+    results.push(call(far, 2000));
+    await advance(2500);
+    assert.deepEqual(await Promise.all(results), ['TIMEOUT', 'new']);
+  });
+
+  test(`subscribers that have joined a call end up on one stream ${where}`, async () => {
+    const { provide, client, nearClient, advance } = await start({});
+    const runs = await provide(() => never);
+    void call(client(), 4000);
+    await advance(500);
+    observe(client().subscribe(CODE));
+    void call(nearClient(), 1500);
+    await advance(2000);
+    observe(nearClient().subscribe(CODE));
+    await advance(5000);
+    assert.equal(runs.filter(({ over }) => !over).length, 1);
+  });
+
   test(`a caller that times out on an endless stream does not split it ${where}`, async () => {
     const { provide, client, advance } = await start({});
     const runs = await provide((run) => void run.respond('tick'));

@@ -41,7 +41,9 @@ export class OneUpstream extends Checker {
     );
   }
 
-  override dispatcherSample(_dispatcher: Dispatcher, streams: readonly Stream[]): void {
+  override dispatcherSample(_dispatcher: Dispatcher, all: readonly Stream[]): void {
+    // A detached call runs on beside the request's new stream (M-184).
+    const streams = all.filter(({ isDetached }) => !isDetached);
     const identities = new Set(streams.map(({ code, params }) => `${code} ${params}`));
     this.check(identities.size === streams.length, () => `${streams.length} streams for ${identities.size} requests`);
   }

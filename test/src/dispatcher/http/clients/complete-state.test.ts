@@ -56,6 +56,42 @@ test('value is stale while the provider sends its state again', async (t) => {
   assert.deepEqual([text, headers['trunkline-status']], ['a1', 'stale']);
 });
 
+test('value waits for a key of a table that is only assumed to be complete', async (t) => {
+  const site = await Site.start(t, [{ ...TABLE, loadWait: '0s' }]);
+  const opening = site.open('/services/1/stream');
+  await (await opening).received('"live"');
+  const { status, text } = await site.get(valueOfKey('a').replace('20s', '100ms'));
+  assert.equal(status, 504);
+  assert.match(text, /no response passes the filter/);
+});
+
+test('a last value is stale from a gap until the next response', async (t) => {
+  const site = await Site.start(t, [{ code: 1, keep: 'last', loadWait: '1ms' }]);
+  await site.open('/services/1/stream');
+  const first = await site.source();
+  first.respond('old');
+  first.gap();
+  const second = await site.source(1);
+  second.loaded();
+  const read = async () => {
+    const { text, headers } = await site.get('/services/1/value?timeout=100ms');
+    return `${text} ${headers['trunkline-status']}`;
+  };
+  for (let count = 0; count < 20; count++) assert.equal(await read(), 'old stale');
+  second.respond('new');
+  await until(async () => (await read()) === 'new live', 'the value is current');
+});
+
+test('value waits for the last response of an answer in progress', async (t) => {
+  const site = await Site.start(t, [{ code: 1, cache: '1m' }]);
+  const value = site.get('/services/1/value');
+  const source = await site.source();
+  source.respond('progress');
+  await site.arrived(1, 1);
+  source.respond('result', { final: true });
+  assert.equal((await value).text, 'result');
+});
+
 test('value of a cached answer is its last response', async (t) => {
   const site = await Site.start(t, [{ code: 20, keep: 'last', cache: '1m' }]);
   site.provider.provide(20, (subscription) => {
