@@ -173,7 +173,7 @@ test('removing a service at one node ends only the subscriptions at that node', 
 /** Freezes a node with a subscriber for two seconds. Returns whether the provider had to wait for credit. */
 async function holdsUpProvider(policies: readonly ('block' | 'dropOldest')[], closes = 0): Promise<boolean> {
   const system = await started([{ code: 1, overflow: ['dropOldest', 'block'] }], ['a', 'b']);
-  const body = new Uint8Array(20_000);
+  const body = new Uint8Array(50_000);
   let isHeldUp = false;
   system.provide(['a'], 1, function tick(subscription: Served) {
     if (!subscription.respond(body)) isHeldUp = true;
