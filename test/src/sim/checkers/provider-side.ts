@@ -17,11 +17,19 @@ export class ProviderCalls extends Checker {
   readonly name = 'provider calls';
   readonly rules = '1, 6';
   private readonly started = new WeakMap<object, Map<string, number>>();
+  /** The generations of the detached calls, which run on beside the new call of their request (M-184). */
+  private readonly detached = new Set<number>();
+
+  override dispatcherStep(_dispatcher: Dispatcher, streams: readonly Stream[]): void {
+    for (const stream of streams)
+      if (stream.isDetached) for (const { generation } of stream.upstreams) this.detached.add(generation);
+  }
 
   override runStarted(run: Run): void {
     const { session, code, text, line } = run;
     if (wireOf(session.link)?.damagedAt !== undefined) return;
     for (const other of this.sim.runs) {
+      if ([run, other].some(({ subscription }) => this.detached.has(subscription.generation))) continue;
       const twice =
         other !== run && !other.over && other.session === session && other.code === code && other.text === text;
       this.check(!twice, () => `${code} ${text}: runs twice in one session of ${run.provider.name}`);
