@@ -256,6 +256,8 @@ export class ProviderSession {
   }
 
   discardBacklogs(): void {
+    const { bytes, size } = this.backlogs;
+    if (size > 0) this.log.warn({ bytes, streams: size }, 'buffered responses were not sent before the session ended');
     this.backlogs.discardAll();
     this.onProgress?.();
   }

@@ -430,8 +430,8 @@ export class Provider implements AsyncDisposable {
     if (provided === undefined) return;
     this.sessions.delete(session);
     this.observer?.lost(session);
-    provided.discardBacklogs();
     provided.finish(reason);
+    provided.discardBacklogs();
     this.publishing.lost(session);
     const [next] = this.sessions.keys();
     if (next !== undefined) this.publishing.open(next);

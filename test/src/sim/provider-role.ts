@@ -1,6 +1,7 @@
 import type { Session } from '@trunkline/proto';
-import { TrunklineError } from '@trunkline/proto';
+import { OFFSET, TrunklineError, Type } from '@trunkline/proto';
 import { type Handler, type Provided, Provider, type Subscription } from '@trunkline/publisher/core';
+import type { Sender } from '../../../publisher-sdk/dist/sender.js';
 import type { Dice, SimProcess, SimulatedRuntime } from '../support/simulated-runtime.js';
 import { type Body, FINAL_CODES, keyOf, REFUSED_PARAMS } from './scenario.js';
 
@@ -8,6 +9,8 @@ import { type Body, FINAL_CODES, keyOf, REFUSED_PARAMS } from './scenario.js';
 export class Run {
   /** Number of responses that `respond` accepted. */
   taken = 0;
+  /** Number of those that the SDK was still buffering when the run ended. */
+  unsent = 0;
   over = false;
   accepted = false;
   /** True if the provider completed the subscription. */
@@ -28,6 +31,11 @@ export class Run {
   get line(): number {
     return Reflect.get(this.subscription, 'line') as number;
   }
+}
+
+function bufferedResponses(subscription: Subscription): number {
+  const { sender } = subscription as unknown as { sender?: Sender };
+  return sender?.backlog?.messages.values().filter((message) => message[OFFSET.type] === Type.RESPONSE).length ?? 0;
 }
 
 /** Receives the start and end of provider handler calls. */
@@ -100,7 +108,10 @@ export class ProviderRole {
     this.runs.add(run);
     sim.runs.add(run);
     sim.runStarted?.(run);
-    subscription.signal.addEventListener('abort', () => this.over(run));
+    subscription.signal.addEventListener('abort', () => {
+      run.unsent = bufferedResponses(subscription);
+      this.over(run);
+    });
     const slow = dice.chance(0.25) ? dice.between(1, sim.calm ? 100 : SLOWEST_ACCEPT) : 0;
     const hangs = sim.scenario.hangs && !sim.calm && dice.chance(HANGING);
     if (FINAL_CODES.includes(run.code)) {

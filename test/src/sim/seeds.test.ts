@@ -26,6 +26,10 @@ test('a seed replays identically and a different seed gives a different trace', 
   }
 });
 
+test('a subscriber that is being disconnected gets no position beyond its dropped responses (seed 331)', async () => {
+  assert.equal((await simulate(331)).failure, undefined);
+});
+
 for (const [seed, what] of [
   [245, 'a group whose members have the same filter from different origins'],
   [1108, 'two quick requeues of an AMQP message'],

@@ -315,7 +315,8 @@ export class StreamMember implements LaneMember, Subscriber {
   notifyPosition(header: Header): boolean {
     const { session } = this.peer;
     if (!this.takesPositions || !this.answered || session.state !== 'open') return true;
-    if (this.newestEntry !== undefined) return false;
+    // An outbox that is about to disconnect its session has dropped responses before this position.
+    if (this.newestEntry !== undefined || this.peer.outboxOf(this).ending) return false;
     session.send(header);
     return true;
   }

@@ -127,7 +127,9 @@ export class Completeness implements LoadEvents {
     const { stream } = this;
     if (!this.isLoading || !stream.isTable || stream.upstreams.length > 1) return;
     const load = this.find(upstream);
-    const hasSentKeys = load?.phase === 'loading' && (isFinal || load.hasResponses);
+    // The responses of a handler that has returned may be only changes.
+    const hasSentKeys =
+      load?.phase === 'loading' && (isFinal || load.hasResponses) && (!load.hasReturned || this.hasLoss);
     if (load === undefined ? !stream.isDeletingKeys : !hasSentKeys || upstream.provider.relay !== undefined) return;
     lastStateLoaded(stream);
     // The state is not complete before the final response has been delivered.

@@ -7,7 +7,7 @@ import { Checker } from './checker.js';
 
 /**
  * Checks that a graceful shutdown without faults finishes the work in flight. Requests are answered, and every response
- * that `respond` accepted either reaches the subscribers or is counted in the stop report.
+ * that the provider has sent either reaches the subscribers or is counted in the stop report.
  */
 export class Stops extends Checker {
   readonly name = 'stops';
@@ -30,7 +30,8 @@ export class Stops extends Checker {
 
   override stopped({ undeliveredBytes }: StopReport): void {
     for (const run of this.runs) {
-      const { code, text, id, taken, subscription } = run;
+      const { code, text, id, subscription } = run;
+      const taken = run.taken - run.unsent;
       const reason = subscription.signal.reason as { code?: string } | undefined;
       // Skip runs that ended for another reason than the shutdown.
       if (reason?.code !== 'SHUTTING_DOWN') continue;
