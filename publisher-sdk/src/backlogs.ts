@@ -8,6 +8,8 @@ export class Backlog {
   readonly messages = new Fifo<Uint8Array>();
   bytes = 0;
   last: Uint8Array | undefined = undefined;
+  /** Whether the backlog has held initial responses. Only `Backlogs` changes this. */
+  isInitial = false;
 
   constructor(
     readonly line: number,
@@ -22,6 +24,8 @@ export class Backlogs {
   /** By line ID, in the order of their turns. */
   private readonly byLine = new Map<number, Backlog>();
   bytes = 0;
+  /** The part of `bytes` that is in backlogs with initial responses. */
+  initialBytes = 0;
 
   constructor(private readonly session: Session) {}
 
@@ -33,14 +37,24 @@ export class Backlogs {
     return this.byLine.size === 0 ? undefined : this.byLine.get(line);
   }
 
+  markInitial(backlog: Backlog): void {
+    if (!backlog.isInitial) this.initialBytes += backlog.bytes;
+    backlog.isInitial = true;
+  }
+
+  private account(backlog: Backlog, bytes: number): void {
+    backlog.bytes += bytes;
+    this.bytes += bytes;
+    if (backlog.isInitial) this.initialBytes += bytes;
+  }
+
   push(backlog: Backlog, message: Uint8Array): void {
     // A handler may repeat a report for every response that it cannot send.
     if (!isData(message[OFFSET.type]!) && backlog.last !== undefined && sameBytes(backlog.last, message)) return;
     if (backlog.messages.size === 0) this.byLine.set(backlog.line, backlog);
     backlog.messages.push(message);
     backlog.last = message;
-    backlog.bytes += message.length;
-    this.bytes += message.length;
+    this.account(backlog, message.length);
   }
 
   /** Sends messages until no more than `keep` bytes of credit remain. */
@@ -60,15 +74,14 @@ export class Backlogs {
     for (let message = backlog.messages.peek(); message !== undefined; message = backlog.messages.peek()) {
       if (isResponse(message) && (session.credit <= keep || backlog.bytes <= until)) return;
       backlog.messages.shift();
-      backlog.bytes -= message.length;
-      this.bytes -= message.length;
+      this.account(backlog, -message.length);
       session.sendEncoded(message);
     }
   }
 
   discard(backlog: Backlog): void {
     this.byLine.delete(backlog.line);
-    this.bytes -= backlog.bytes;
+    this.account(backlog, -backlog.bytes);
     backlog.onEmpty();
   }
 

@@ -42,6 +42,8 @@ const Fact = {
   ANNOUNCED: 128,
   /** The dispatcher has started, or will start, another call of the request without waiting for this one. */
   DETACHED: 256,
+  /** The handler has reported an outage, and nothing since. */
+  STALE: 512,
 } as const;
 
 /** Maximum number of codes of a range for which a handler's marks are remembered. */
@@ -188,11 +190,11 @@ export class ProviderSubscription implements Subscription {
     if (this.running > 0) this.calledIn = this.peer.watchTurn();
   }
 
-  /** The handler has returned, and the subscription stays open. The keys that it has sent are complete. */
+  /** The handler has returned, and the subscription stays open. The keys that it has sent are complete, unless its source has failed. */
   private returned(): void {
     this.accept();
     if (this.over || this.has(Fact.MARKED | Fact.MANAGED)) return;
-    if (this.has(Fact.KEYED)) this.loaded();
+    if (this.has(Fact.KEYED) && !this.has(Fact.STALE)) this.loaded();
     else if (this.has(Fact.TABLE)) {
       this.sendLoad(LoadPhase.RETURNED);
       if (this.registration.marks.get(this.code) === true) this.sendLoad(LoadPhase.LOADING);
@@ -352,7 +354,7 @@ export class ProviderSubscription implements Subscription {
     const isClear = this.sender === undefined || this.sender.isClear;
     const isSent = isClear && this.peer.write(Type.RESPONSE, this, flags, body, options, length);
     if (!isSent && !this.sendUnderPressure(flags, body, options, mayBuffer)) return false;
-    this.flags |= options.key ? Fact.RESPONDED | Fact.KEYED : Fact.RESPONDED;
+    this.flags = (this.flags & ~Fact.STALE) | (options.key ? Fact.RESPONDED | Fact.KEYED : Fact.RESPONDED);
     if (final) {
       this.peer.remember(this);
       this.finish(COMPLETED);
@@ -439,6 +441,7 @@ export class ProviderSubscription implements Subscription {
   private sendStatus(status: { state: string; reason?: string }): boolean {
     if (this.state === 'over') return false;
     this.called();
+    this.flags = (this.flags & ~Fact.STALE) | (status.state === 'stale' ? Fact.STALE : 0);
     const bytes = this.peer.takes('source') ? payload.status.encode(status) : undefined;
     if (this.state === 'starting') this.accept(bytes);
     else if (bytes !== undefined) this.sendControl({ type: Type.STATUS }, bytes);

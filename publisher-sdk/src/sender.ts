@@ -8,13 +8,10 @@ import type { RespondOptions } from './subscription.js';
 
 /**
  * How much `respond` may buffer for one stream and for the whole session, as multiples of the dispatcher's receive
- * window. Later responses get little, so that they neither lag far behind nor take the room of another stream's keys.
+ * window. Later responses get little, so that they do not lag far behind. The two totals are separate.
  */
-const ALLOWANCES = {
-  initial: { own: 8, total: 64 },
-  later: { own: 1 / 4, total: 8 },
-  none: { own: 0, total: 0 },
-} as const;
+const INITIAL = { own: 8, total: 64 };
+const LATER = { own: 1 / 4, total: 8 };
 
 /**
  * Handles backpressure for one subscription: buffers its responses, keeps its other messages in order behind them, and
@@ -25,7 +22,7 @@ export class Sender implements RefusalEvents {
   readonly refusals: Refusals;
   /** Whether a response has been lost since the end of the keys was last marked. */
   hasDropped = false;
-  private allowance: keyof typeof ALLOWANCES;
+  private allowance: 'initial' | 'later' | 'none';
   private draining: Deferred | undefined = undefined;
 
   constructor(
@@ -52,11 +49,8 @@ export class Sender implements RefusalEvents {
   respond(flags: number, body: unknown, options: RespondOptions, isFirst: boolean): boolean {
     const { peer, refusals } = this;
     const retried = refusals.isPending ? refusals.responding(body, options) : undefined;
-    const { own, total } = ALLOWANCES[this.allowance];
-    const { peerWindow } = peer.session;
-    const hasRoom = (this.backlog?.bytes ?? 0) < own * peerWindow && peer.backlogs.bytes < total * peerWindow;
     const hasCredit = this.backlog === undefined && peer.hasCredit();
-    if (!hasCredit && !hasRoom && !isFirst) {
+    if (!hasCredit && !isFirst && !this.hasRoom()) {
       if (this.allowance === 'initial') this.allowance = 'later';
       refusals.refused(body, options, retried);
       return false;
@@ -67,11 +61,27 @@ export class Sender implements RefusalEvents {
     return true;
   }
 
+  private hasRoom(): boolean {
+    const { backlog, allowance, subscription } = this;
+    const { backlogs, session } = this.peer;
+    const fits = (bytes: number, windows: number) => bytes < windows * session.peerWindow;
+    const own = backlog?.bytes ?? 0;
+    if (allowance === 'initial' || backlog?.isInitial) {
+      // The changes that follow a large state wait behind it. Refusing them would start the load over.
+      const more = subscription.isLoading ? 0 : LATER.own;
+      return fits(own, INITIAL.own + more) && fits(backlogs.initialBytes, INITIAL.total + more);
+    }
+    // A response that arrives while the handler's loop waits comes from other code, which may not retry.
+    if (allowance === 'none' && !this.isDraining) return false;
+    return fits(own, LATER.own) && fits(backlogs.bytes - backlogs.initialBytes, LATER.total);
+  }
+
   private push(message: Uint8Array): void {
     const { line, generation } = this.subscription;
     this.backlog ??= new Backlog(line, generation, () => {
       this.backlog = undefined;
     });
+    if (this.allowance === 'initial') this.peer.backlogs.markInitial(this.backlog);
     this.peer.buffer(this.backlog, message);
   }
 

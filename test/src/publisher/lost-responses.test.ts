@@ -34,6 +34,37 @@ test('plain loops get their initial keys through, however busy the other streams
   assert.deepEqual(sizes, Array(6).fill(MANY));
 });
 
+for (const [what, count, streams] of [
+  ['a large state', MANY, 1],
+  ['the large states of other streams', MANY, 6],
+  ['a loop that waits for credit', 3000, 1],
+] as const) {
+  test(`changes that wait behind ${what} do not start the load over`, async () => {
+    const { system, provider, client } = await start({ keep: 'lastPerKey', limits: { maxKept: '64MiB' } });
+    const runs: Subscription[] = [];
+    const change = () => {
+      for (const run of runs) run.respond('change', { key: 'changing' });
+    };
+    const tables = Array.from({ length: streams }, (_, params) => client.table(1, params, { decode: () => 0 }));
+    await system.settle();
+    provider.provide(1, async (subscription) => {
+      runs.push(subscription);
+      for (let index = 0; index < count && subscription.params !== 1; index++) {
+        while (!subscription.respond(ROW, { key: `${index}` })) {
+          const drained = subscription.drained();
+          if (index > TOO_MANY) change();
+          await drained;
+        }
+      }
+      subscription.loaded();
+      change();
+    });
+    await system.advance(20_000);
+    assert.deepEqual([runs.length, tables[0]!.size], [streams, count + 1]);
+    for (const table of tables) assert.equal(table.status, 'live');
+  });
+}
+
 test('a table whose initial keys exceed the buffer is never live', async () => {
   const { system, provider, client } = await start({ keep: 'lastPerKey' });
   provider.provide(1, (subscription) => sendRows(subscription, TOO_MANY));

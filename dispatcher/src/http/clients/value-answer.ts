@@ -29,6 +29,7 @@ export class ValueAnswer extends SingleAnswer {
   private isCurrent = false;
   /** Whether a value may exist although `last` is undefined. */
   private mayLackValue = false;
+  private hasGap = false;
   private isDue = false;
   private isFiltered = false;
 
@@ -41,7 +42,7 @@ export class ValueAnswer extends SingleAnswer {
 
   override control(type: number, batch: Uint8Array, at: number): void {
     if (type === Type.LOAD) this.phase = readU53(batch, at + OFFSET.sequence);
-    else if (type === Type.GAP) this.mayLackValue = true;
+    else if (type === Type.GAP) this.hasGap = true;
     super.control(type, batch, at);
     this.decideSoon();
   }
@@ -87,12 +88,13 @@ export class ValueAnswer extends SingleAnswer {
   private decide(): void {
     const { phase, status } = this;
     if (this.last !== undefined) {
-      const isWhole = phase !== LoadPhase.LOADING && !this.isAnswer;
-      if (isWhole || status === 'stale' || (this.isOneKey && this.isCurrent)) this.answer();
+      const isReady = phase !== LoadPhase.LOADING || status === 'stale' || (this.isOneKey && this.isCurrent);
+      if (isReady && !this.isAnswer) this.answer();
       return;
     }
     // A key may still come if the state is merely assumed to be complete.
-    const isMissing = this.isTable && this.isFiltered && phase === LoadPhase.COMPLETE && !this.mayLackValue;
+    const isMissing =
+      this.isTable && this.isFiltered && phase === LoadPhase.COMPLETE && !this.mayLackValue && !this.hasGap;
     if (isMissing && status === 'live') this.answer();
   }
 
@@ -113,8 +115,7 @@ export class ValueAnswer extends SingleAnswer {
 
   /** Why a live stream has no value, unless its provider has sent none. */
   private get explanation(): string | undefined {
-    if (this.doubt !== undefined && this.doubt !== 'late')
-      return 'responses were lost, or the service has more keys than "keep" and "limits.maxKept" allow';
+    if (this.hasGap) return 'responses were lost, or the service has more keys than "keep" and "limits.maxKept" allow';
     return this.isFiltered ? 'no response passes the filter of the request or role' : undefined;
   }
 }

@@ -108,6 +108,10 @@ export class Completeness implements LoadEvents {
     initialStateLoaded(stream);
     if (load === undefined) return;
     const isRelayed = upstream.provider.relay !== undefined;
+    if (!isRelayed && load.phase === 'assumed' && stream.isTable && !stream.service.markings.has(stream.code)) {
+      const message = 'a table was live before its provider had sent all keys: raise the service option "loadWait"';
+      stream.core.log.warn({ code: stream.code }, message);
+    }
     if (!isRelayed && !load.isBroken)
       stream.service.noteMarking(stream.code, load.hasReturned ? 'afterReturn' : 'whileRunning');
     // An upstream dispatcher that has announced the load also reports its end.

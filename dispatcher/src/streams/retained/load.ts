@@ -4,7 +4,7 @@ import { LOAD_WAIT } from '../options.js';
 import type { Stream } from '../stream.js';
 
 /**
- * `loadWait` is counted in this number of steps. While new keys keep arriving, it is extended up to `MAX_STEPS`.
+ * `loadWait` is counted in this number of steps. Each new key restarts it, up to `MAX_STEPS` in all.
  * A handler that is still running has that many steps for its first key too.
  */
 const STEPS = 6;
@@ -13,7 +13,7 @@ const MAX_STEPS = 3 * STEPS;
 const MIN_POLL = 100;
 /**
  * A handler may mark the end of its keys for some params only. A stream that has never been marked therefore stops
- * waiting once its keys have stayed the same for this long, in ms.
+ * waiting once it has had changes but no new key for this long, in ms.
  */
 const MARK_WAIT = 60_000;
 
@@ -49,6 +49,10 @@ export class Load implements TimerOwner {
   private steps = 0;
   /** Like `steps`, for the wait for the first key. */
   private silentSteps = 0;
+  /** Like `steps`, since the last new key. */
+  private quietSteps = 0;
+  /** The stream's sequence number at the last check for a mark. */
+  private checkedAt = 0;
   /** Number of keys that had arrived at the last check, or -1. */
   private keys = -1;
   private readonly timer = new Timer(this);
@@ -111,6 +115,7 @@ export class Load implements TimerOwner {
     this.after = this.stream.sequence;
     this.steps = 0;
     this.silentSteps = 0;
+    this.quietSteps = 0;
   }
 
   /** Restarts the timer, because it has become known whether the provider will report the end of the load. */
@@ -135,15 +140,26 @@ export class Load implements TimerOwner {
     if (upstream.state !== 'live' || stream.source?.isDown(upstream)) this.schedule(Math.max(this.wait, MIN_POLL));
     else if (this.isBroken) this.events.refetch(this);
     else if (this.isAwaited) {
-      if (this.hasNewKeys() || !this.hasResponses) this.schedule(MARK_WAIT);
-      else this.events.expired(this);
+      if (this.isPastItsKeys()) this.events.expired(this);
+      else this.schedule(MARK_WAIT);
     } else if (this.needsResponse) this.schedule(Math.max(this.wait / STEPS, MIN_POLL));
-    else if (this.awaitsFirstKey) {
-      if (++this.silentSteps < MAX_STEPS) this.schedule(this.wait / STEPS);
-      else this.events.expired(this);
-    } else if (++this.steps < STEPS - 1 || ((this.hasNewKeys() || this.steps < STEPS) && this.steps < MAX_STEPS)) {
-      this.schedule(this.wait / STEPS);
-    } else this.events.expired(this);
+    else if (this.countStep()) this.schedule(this.wait / STEPS);
+    else this.events.expired(this);
+  }
+
+  /** Counts one step of `loadWait`, and returns whether the wait goes on. */
+  private countStep(): boolean {
+    if (this.awaitsFirstKey) return ++this.silentSteps < MAX_STEPS;
+    this.quietSteps = this.hasNewKeys() ? 1 : this.quietSteps + 1;
+    return this.quietSteps < STEPS && ++this.steps < MAX_STEPS;
+  }
+
+  /** Whether only changes of known keys have arrived since the last call. A silent handler may be stuck in its load. */
+  private isPastItsKeys(): boolean {
+    const { sequence } = this.stream;
+    const hasChanges = sequence > Math.max(this.after, this.checkedAt);
+    this.checkedAt = sequence;
+    return !this.hasNewKeys() && hasChanges;
   }
 
   /** After a loss, silence neither confirms the retained values nor shows that they are gone. */

@@ -308,8 +308,40 @@ test('a handler that marks its keys for some params only does not keep the other
   const table = client().table(CODE, 'unmarked');
   await advance(300);
   send(runs[1]!, { a: 1 });
-  await advance(130_000);
-  assert.equal(stateOf(table), 'live a1');
+  await advance(600_000);
+  assert.equal(table.status, 'loading', 'a silent handler may be stuck in its load');
+  send(runs[1]!, { a: 2 });
+  await advance(61_000);
+  assert.equal(stateOf(table), 'live a2');
+});
+
+test('each page of a first load restarts the wait', async () => {
+  const { provide, client, advance } = await standalone(TABLE);
+  const runs = await provide(running);
+  const seen = watch(client().table(CODE));
+  for (const key of 'abcd') {
+    await advance(2000);
+    send(runs[0]!, { [key]: 1 });
+  }
+  runs[0]!.loaded();
+  await advance(300);
+  assert.deepEqual(seen, ['loading', 'live a1,b1,c1,d1']);
+});
+
+test('a handler that returns during an outage has not sent all of its keys', async () => {
+  const { provide, client, advance } = await standalone({ ...TABLE, retry: true });
+  const runs = await provide((run) => {
+    send(run, { a: 1 });
+    if (runs.length === 1) send(run, { b: 1 });
+    else run.stale('the database is down');
+  });
+  const table = client().table(CODE);
+  await advance(300);
+  runs[0]!.end({ code: 'REFUSED', retryable: true });
+  await advance(10_000);
+  send(runs[1]!, { a: 2 });
+  await advance(90_000);
+  assert.equal(stateOf(table), 'live a2,b1');
 });
 
 test('with the send handler all, a table waits for every provider', async () => {

@@ -19,7 +19,7 @@ const PROPAGATION = 600;
 /** Time after which a calm system must agree with the model. */
 const AGREE_WITHIN = 15_000;
 /** Time after which a dispatcher stops waiting for a provider that does not mark its keys. */
-const LOAD_WAIT = 12_000 + PROPAGATION;
+const LOAD_WAIT = 18_000 + PROPAGATION;
 const CALLER_PATIENCE = 3000;
 /** Longer than every timeout for which a dispatcher waits for a departed client. */
 const FORGET_WITHIN = 90_000;

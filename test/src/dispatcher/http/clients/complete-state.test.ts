@@ -65,6 +65,16 @@ test('value waits for a key of a table that is only assumed to be complete', asy
   assert.match(text, /no response passes the filter/);
 });
 
+test('the timeout of value names the limit if its key was evicted', async (t) => {
+  const site = await Site.start(t, [{ code: 1, keep: { lastPerKey: 1 } }]);
+  await site.open('/services/1/stream');
+  const source = await site.source();
+  for (const key of 'ab') source.respond(1, { key });
+  source.loaded();
+  await site.arrived(1, 2);
+  assert.match((await site.get(valueOfKey('a').replace('20s', '300ms'))).text, /more keys than .*keep/);
+});
+
 test('a last value is stale from a gap until the next response', async (t) => {
   const site = await Site.start(t, [{ code: 1, keep: 'last', loadWait: '1ms' }]);
   await site.open('/services/1/stream');
@@ -87,7 +97,8 @@ test('value waits for the last response of an answer in progress', async (t) => 
   const value = site.get('/services/1/value');
   const source = await site.source();
   source.respond('progress');
-  await site.arrived(1, 1);
+  source.stale('reconnecting');
+  await until(async () => (await site.get('/api/streams')).text.includes('reconnecting'), 'the stream is stale');
   source.respond('result', { final: true });
   assert.equal((await value).text, 'result');
 });
