@@ -95,6 +95,10 @@ export class ProviderSubscription implements Subscription {
     return !this.has(Fact.MARKED);
   }
 
+  get isTable(): boolean {
+    return this.has(Fact.TABLE);
+  }
+
   get paramsBytes(): Uint8Array {
     return keyBytes(this.key);
   }

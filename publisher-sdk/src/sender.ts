@@ -23,6 +23,8 @@ export class Sender implements RefusalEvents {
   /** Whether a response has been lost since the end of the keys was last marked. */
   hasDropped = false;
   private allowance: 'initial' | 'later' | 'none';
+  /** Bytes that have passed through backlogs with initial responses. */
+  private initialBytes = 0;
   private draining: Deferred | undefined = undefined;
 
   constructor(
@@ -69,7 +71,9 @@ export class Sender implements RefusalEvents {
     if (allowance === 'initial' || backlog?.isInitial) {
       // The changes that follow a large state wait behind it. Refusing them would start the load over.
       const more = subscription.isLoading ? 0 : LATER.own;
-      return fits(own, INITIAL.own + more) && fits(backlogs.initialBytes, INITIAL.total + more);
+      // Only a table marks the end of its initial responses, and a backlog that never empties lowers the throughput.
+      const used = subscription.isTable ? own : this.initialBytes;
+      return fits(used, INITIAL.own + more) && fits(backlogs.initialBytes, INITIAL.total + more);
     }
     // A response that arrives while the handler's loop waits comes from other code, which may not retry.
     if (allowance === 'none' && !this.isDraining) return false;
@@ -82,6 +86,7 @@ export class Sender implements RefusalEvents {
       this.backlog = undefined;
     });
     if (this.allowance === 'initial') this.peer.backlogs.markInitial(this.backlog);
+    if (this.backlog.isInitial) this.initialBytes += message.length;
     this.peer.buffer(this.backlog, message);
   }
 
@@ -109,7 +114,9 @@ export class Sender implements RefusalEvents {
   /** Called when the handler reports a gap, after which it may send all of its keys again. */
   gapReported(): void {
     if (this.refusals.takeLoss(true)) this.hasDropped = true;
-    if (!this.hasDropped && !this.subscription.registration.waitsForCredit) this.allowance = 'initial';
+    if (this.hasDropped || this.subscription.registration.waitsForCredit) return;
+    this.allowance = 'initial';
+    this.initialBytes = 0;
   }
 
   /** Called when the handler's initial responses are complete. */
