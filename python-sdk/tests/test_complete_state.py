@@ -19,7 +19,7 @@ from trunkline import Gap, Message, Response, SnapshotEnd, Status, TrunklineErro
 from trunkline._same_value import is_same_value
 from trunkline._session import Session
 from trunkline._table_state import TableState
-from trunkline._wire import NO_ROUTE, Frame, Route, Type
+from trunkline._wire import NO_ROUTE, Frame, LoadPhase, Route, Type
 
 # The dispatcher waits for the marker longer than any test runs.
 PATIENT = [{"code": KEYED, "keep": "lastPerKey", "linger": "0s", "loadWait": "10m"}]
@@ -198,10 +198,22 @@ async def test_a_gap_in_the_new_state_does_not_replace_the_rows(address, n, stat
         gap = _payloads.Gap(reason="overflow").encode()
         client._router.on_message(Frame(Type.GAP, Route(KEYED + n, feed.line.id), gap, 0))
         await source.send(SnapshotEnd(), b=4)
-        await until(lambda: not table._state._is_loading)
+        await until(lambda: table._state._phase == LoadPhase.COMPLETE)
         table._state.subscribe()
         await table.ready()
         assert states == [("live", {"a": 1, "b": 2}), ("stale", {"a": 1, "b": 2}), ("live", {"a": 3, "b": 4})]
+
+
+@in_loop
+async def test_a_table_that_has_seen_a_mark_does_not_trust_an_expired_wait(start_dispatcher, states):
+    async with trunkline.connect(start_dispatcher(services=PATIENT).address) as client, client.table(KEYED) as table:
+        await Source(client, KEYED).load(table, a=1)
+        del states[:-1]
+        for phase in (LoadPhase.LOADING, LoadPhase.ASSUMED):
+            client._router.on_message(Frame(Type.LOAD, Route(KEYED, table._state._feed.line.id, phase), b"", 0))
+        assert table.status == "stale"
+        table._state._on_mark_overdue()
+        assert table.status == "live"
 
 
 @in_loop

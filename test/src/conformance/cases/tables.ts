@@ -114,7 +114,11 @@ export const tableCases: Case[] = [
       const upstream = await filled(scene, { a: '1', b: '2' });
       const call = scene.driver.send('table', { code: KEYED });
       await becomes(scene, call, 'live', { a: '1', b: '2' });
-      scene.proxy.toSdk = ({ type, flags }) => type !== Type.RESPONSE || (flags & Flag.SNAPSHOT) !== 0;
+      // The proxy drops responses, so it reports the gap as an overflow.
+      scene.proxy.toSdk = ({ type, flags, code, line }) =>
+        type === Type.GAP
+          ? singleMessage({ type, code, line }, payload.gap.encode({ reason: 'overflow' }))
+          : type !== Type.RESPONSE || (flags & Flag.SNAPSHOT) !== 0;
       upstream.respond(undefined, { key: 'a', removed: true });
       upstream.gap();
       upstream.respond('2', { key: 'b' });
