@@ -32,6 +32,8 @@ const NO_PROVIDERS: readonly Provider[] = [];
 export interface ServiceOwner {
   /** Assigns streams to cluster nodes. Undefined in a standalone dispatcher. */
   readonly placement: Placement | undefined;
+  /** Returns the stream that a new request joins. */
+  find(code: number, params: string): Stream | undefined;
   /** Makes equal requests open another stream. */
   detach(stream: Stream): void;
   /** Called after a stream has closed. */

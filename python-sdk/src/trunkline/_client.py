@@ -30,7 +30,7 @@ V = TypeVar("V")
 
 DEFAULT_REQUEST_TIMEOUT = 30
 # A caller that is cancelled sooner than this, in seconds, has merely lost interest.
-MIN_WAIT = 1
+MIN_WAIT = 10
 # Time for cancelled handlers and for listeners to finish when the client closes, in seconds.
 CLEANUP_TIMEOUT = 5
 

@@ -18,8 +18,8 @@ import type { SubscriptionTable } from './subscription-table.js';
 
 const DEFAULT_TIMEOUT = 30_000;
 const MAX_TIMEOUT = 2 ** 31 - 1;
-/** A caller that aborts sooner than this, in milliseconds, has merely lost interest. */
-const MIN_WAIT = 1000;
+/** A caller that aborts a call younger than this, in milliseconds, has merely lost interest. */
+const MIN_AGE = 10_000;
 
 /** One caller of `client.request`. */
 class Waiter implements TimerOwner {
@@ -41,8 +41,7 @@ class Waiter implements TimerOwner {
 
   abort(error: TrunklineError): void {
     // A signal can be the caller's own timeout, as with `AbortSignal.timeout`.
-    const waited = this.timeout - (this.timer.deadline - this.call.now);
-    if (waited >= MIN_WAIT || (error.cause as Error | undefined)?.name === 'TimeoutError') this.call.outlasted();
+    if (this.call.age >= MIN_AGE || (error.cause as Error | undefined)?.name === 'TimeoutError') this.call.outlasted();
     this.call.cancel(this, error);
   }
 }
@@ -52,6 +51,7 @@ class Call implements SubscriptionInput {
   private readonly waiters = new Set<Waiter>();
   /** Replaced if the request is sent again. */
   private entry!: SubscriptionEntry;
+  private sentAt = 0;
   private state = 'pending';
   private staleReason = '';
   private last: Message | undefined = undefined;
@@ -66,6 +66,7 @@ class Call implements SubscriptionInput {
 
   send(): void {
     const { table } = this.calls;
+    this.sentAt = this.calls.clock.now();
     this.state = 'pending';
     this.last = undefined;
     this.doubt = undefined;
@@ -84,8 +85,8 @@ class Call implements SubscriptionInput {
     });
   }
 
-  get now(): number {
-    return this.calls.clock.now();
+  get age(): number {
+    return this.calls.clock.now() - this.sentAt;
   }
 
   /** The call may hang, so later callers get a new one, here and at the dispatcher. */

@@ -93,8 +93,7 @@ export class ValueAnswer extends SingleAnswer {
       return;
     }
     // A key may still come if the state is merely assumed to be complete.
-    const isMissing =
-      this.isTable && this.isFiltered && phase === LoadPhase.COMPLETE && !this.mayLackValue && !this.hasGap;
+    const isMissing = this.isTable && phase === LoadPhase.COMPLETE && !this.mayLackValue && !this.hasGap;
     if (isMissing && status === 'live') this.answer();
   }
 

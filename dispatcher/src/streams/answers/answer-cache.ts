@@ -51,6 +51,15 @@ export class AnswerCache implements TimerOwner {
     this.byKey.set(keyOf(answer), answer);
     this.byAge.add(answer);
     if (!this.timer.active) this.core.context.timers.start(this.timer, this.lifetime);
+    if (stream.isDetached) this.serveSuccessor(stream);
+  }
+
+  /** Answers the callers that have started a new call, if the detached one was merely slow and theirs has sent nothing. */
+  private serveSuccessor({ service, code, params }: Stream): void {
+    const next = service.owner.find(code, params);
+    if (next?.status !== 'pending' || next.service !== service || next.pinned || next.hasBegun) return;
+    for (const upstream of next.upstreams) next.leaveUpstream(upstream, true);
+    next.assign();
   }
 
   get size(): number {

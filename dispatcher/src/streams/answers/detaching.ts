@@ -10,13 +10,21 @@ import { hasOnlyCalls } from './calls.js';
 
 /** A caller that leaves sooner than this, in ms, and reports no timeout, has merely lost interest. */
 const MIN_WAIT = 1000;
+/** Users often give up on a slow call. While others wait for it, a departure counts only if it has run this long, in ms. */
+const MIN_AGE = 10_000;
 
 const takesDetach = ({ session }: Peer): boolean => session.peerFeatures.includes('detach');
 
 /** Called before a request is removed without a result. */
 export function callerLeaves(peer: Peer, request: number): void {
   const since = peer.calls?.get(request);
-  if (since !== undefined && peer.core.roughNow() - since >= MIN_WAIT) callOutlasted(peer, request);
+  if (since === undefined || peer.core.roughNow() - since < MIN_WAIT) return;
+  const member = peer.requests.get(request);
+  if (!(member instanceof StreamMember)) return;
+  const { stream } = member.lane;
+  const isRelayed = stream.upstreams.some(({ provider }) => provider.relay !== undefined);
+  const isOnlyCaller = stream.members === 1 && member.requestCount === 1 && !isRelayed;
+  if (isOnlyCaller || peer.core.roughNow() - stream.since >= MIN_AGE) callOutlasted(peer, request);
 }
 
 /** Handles a client's report that the call of a request has outlasted a caller. */

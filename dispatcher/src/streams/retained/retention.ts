@@ -108,7 +108,8 @@ class LastPerKeyHistory extends History {
     const response = removal ?? this.oldestRetained!;
     this.forget(response);
     this.dropped = Math.max(this.dropped, response.sequence);
-    if (removal === undefined) this.markIncomplete(sequence);
+    // A key of an earlier run is not missing once the provider has sent its whole state again.
+    if (removal === undefined) this.markIncomplete(response.sequence <= this.restartedAt ? this.restartedAt : sequence);
     return removal === undefined;
   }
 

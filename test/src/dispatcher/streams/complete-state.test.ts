@@ -247,6 +247,16 @@ test('a table that has exceeded its limit is fetched again once its keys fit', a
   assert.deepEqual([stateOf(table), runs.length], ['live a1,b1', 2]);
 });
 
+test('a provider that restarts with other keys may evict the old ones', async () => {
+  const { provide, client, advance } = await standalone({ keep: { lastPerKey: 3 }, retry: true });
+  const runs = await provide((run) => send(run, runs.length === 1 ? { a: 1, b: 1 } : { c: 1, d: 1 }));
+  const table = client().table(CODE);
+  await advance(300);
+  runs[0]!.end({ code: 'REFUSED', retryable: true });
+  await advance(10_000);
+  assert.deepEqual([stateOf(table), runs.length], ['live c1,d1', 2]);
+});
+
 test('a mark directly after a gap deletes no key', async () => {
   const { advance, runs, seen } = await loaded(standalone);
   runs[0]!.gap();

@@ -72,6 +72,37 @@ for (const [where, start] of topologies) {
     assert.equal(runs.filter(({ over }) => !over).length, 1);
   });
 
+  test(`callers that give up restart a shared call only when it has run for 10 s ${where}`, async () => {
+    const { provide, client, nearClient, advance } = await start({});
+    const runs = await provide(() => never);
+    const shared = client();
+    void call(shared, 60_000);
+    void call(nearClient(), 60_000);
+    const giveUp = async (caller: Client) => {
+      const controller = new AbortController();
+      caller.request(CODE, { signal: controller.signal }).catch(() => {});
+      await advance(2000);
+      controller.abort();
+      await advance(100);
+    };
+    for (const caller of [shared, client(), nearClient(), client()]) await giveUp(caller);
+    assert.equal(runs.length, 1);
+    for (const caller of [client(), client()]) await giveUp(caller);
+    assert.equal(runs.length, 2);
+  });
+
+  test(`the answer of a slow detached call serves the later callers ${where}`, async () => {
+    const { provide, client, advance } = await start({ cache: '1m' });
+    const runs = await provide(() => never);
+    const results = [call(client(), 1000), call(client(), 60_000)];
+    await advance(1500);
+    results.push(call(client(), 5000));
+    await advance(500);
+    runs[0]!.respond('slow', { final: true });
+    await advance(6000);
+    assert.deepEqual([await Promise.all(results), runs[1]!.over], [['TIMEOUT', 'slow', 'slow'], true]);
+  });
+
   test(`a caller that times out on an endless stream does not split it ${where}`, async () => {
     const { provide, client, advance } = await start({});
     const runs = await provide((run) => void run.respond('tick'));

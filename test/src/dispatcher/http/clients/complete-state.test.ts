@@ -44,6 +44,13 @@ test('value waits for the complete table, and then answers a missing key at once
   assert.equal((await site.get(valueOfKey('a'))).status, 204);
 });
 
+test('value of a complete table without keys is answered at once', async (t) => {
+  const site = await Site.start(t, [TABLE]);
+  const value = site.get('/services/1/value?timeout=20s');
+  (await site.source()).loaded();
+  assert.equal((await value).status, 204);
+});
+
 test('value is stale while the provider sends its state again', async (t) => {
   const site = await Site.start(t, [TABLE]);
   const opening = site.open('/services/1/stream');
