@@ -82,8 +82,8 @@ export class LiveTables {
     return undefined;
   }
 
-  /** Checks that every table is live and correct in the end, unless the configuration rules that out. */
-  async checkRecovered(): Promise<void> {
+  /** Checks that every table is live and correct in the end, unless the configuration rules that out. Describes one that is not live. */
+  async checkRecovered(): Promise<string | undefined> {
     const { world, model, deployment, users, scenario } = this.sim;
     const open = this.all.filter(({ table, user }) => users.has(user) && table.status !== 'ended');
     const isOwed = ({ reader }: User) =>
@@ -93,7 +93,7 @@ export class LiveTables {
       !scenario.troubles.some((trouble) => trouble === 'reload keep' || trouble === 'reload limits');
     const lagging = () => open.find(({ table, user }) => table.status !== 'live' && isOwed(user));
     await world.until(RECOVER_WITHIN, 500, () => lagging() === undefined && model.disagreement() === undefined);
-    assert.equal(lagging()?.view.name, undefined);
+    if (lagging() !== undefined) return `${lagging()!.view.name} has not become live again`;
     assert.equal(model.disagreement(), undefined);
     for (const { table, copy, user } of open) {
       assert.deepEqual(copy, new Map(table));
@@ -101,5 +101,6 @@ export class LiveTables {
       assert.equal(deployment.tiers[user.reader.tier]!.keep, 'lastPerKey');
       model.count('live tables compared');
     }
+    return undefined;
   }
 }

@@ -124,7 +124,8 @@ export class StreamSimulation {
     if (world.dice.chance(0.5)) await this.outage();
     if (world.dice.chance(0.3)) await this.visitors();
     if (world.dice.chance(0.3)) await this.hungCall();
-    await this.liveTables.checkRecovered();
+    const lagging = await this.liveTables.checkRecovered();
+    if (lagging !== undefined) throw violation('tables', lagging);
     await this.departure();
   }
 
