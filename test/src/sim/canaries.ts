@@ -355,11 +355,13 @@ export const canaries: readonly Canary[] = [
     break: () => patch(SubscriptionEntry, 'lacks', ignore),
   },
   {
-    name: 'a loss is also reported to other equal subscriptions (rule 11)',
-    checkers: ['losses'],
-    from: 269,
+    name: 'a loss is reported twice to a subscription (rule 11)',
+    checkers: ['losses', 'sequences'],
     break: () =>
-      patch(SubscriptionEntry, 'concerned', (_self, original, [gap]) => original({ ...(gap as object), request: 0 })),
+      patch(SubscriptionEntry, 'gap', (_self, original, args) => {
+        original(...args);
+        return original(...args);
+      }),
   },
   {
     name: 'new credit does not drain the outbox (Flow)',
