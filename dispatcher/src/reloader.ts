@@ -17,11 +17,12 @@ import { changedSources } from './sources/changed-values.js';
 import type { Recorder } from './streams/recorder.js';
 import type { Registry } from './streams/registry.js';
 import { streamEffects } from './streams/reload-effects.js';
-import type { Configuration } from './table/configuration.js';
+import type { Configuration, ConfiguredQueue } from './table/configuration.js';
 import { type ConfigurationDiff, diffConfigurations, withRestartSettings } from './table/configuration-diff.js';
 import { accessEffects } from './table/plan/access-effects.js';
 import { type Effect, needsAttention } from './table/plan/effect.js';
 import { effectsAtHomes } from './table/plan/home-effects.js';
+import { planOutdated } from './table/plan/outdated-file.js';
 import {
   type Conflict,
   measureQueues,
@@ -111,7 +112,7 @@ export class Reloader implements ConfigurationState {
    * configuration, so a setting that conflicts with a stored queue is left out and reported.
    */
   configureQueues(): void {
-    this.logEffects(this.applyQueues({ takeover: this.homes.isOutdated ? 'outdated' : 'current' }));
+    this.logEffects(this.applyQueues({ isTakeover: true }));
   }
 
   logEffects(effects: readonly Effect[]): void {
@@ -128,28 +129,41 @@ export class Reloader implements ConfigurationState {
     for (const { code, message } of conflicts) core.log.error({ code }, message);
     const configured = withoutConflicts(this.active, queues(), conflicts);
     for (const code of replaced) if (configured.some((queue) => queue.code === code)) queues().vacate(code);
-    for (const { code } of configured) if (this.homes.of(code) !== undefined) queues().adopt(code);
-    queues().configure(configured.filter(({ code }) => this.homes.of(code) === undefined));
+    const local = this.localAmong(configured);
+    const localCodes = new Set(local.map(({ code }) => code));
+    for (const { code } of configured) if (!localCodes.has(code)) queues().adopt(code);
+    queues().configure(local);
     for (const { code } of configured) registry.endStreamsOf(code);
     return effects;
   }
 
-  private homesOf({ queues }: Wanted): QueueHomes {
+  private homesOf({ queues }: Pick<Wanted, 'queues'>): QueueHomes {
     return new QueueHomes({ queues, cluster: this.active.cluster }, this.homes);
+  }
+
+  private localAmong(queues: Wanted['queues']): ConfiguredQueue[] {
+    const homes = this.homesOf({ queues });
+    return queues.filter(({ code }) => homes.of(code) === undefined);
+  }
+
+  /** A reload of anything else than the queues, such as a renewed secret, leaves them as outdated as they were. */
+  private isOutdated({ queues }: Wanted): boolean {
+    return this.homes.isOutdated && Object.values(diffQueues(this.active.queues, queues)).flat().length === 0;
   }
 
   private planQueues(wanted: Wanted, terms: Omit<Terms, 'isLocal'> = {}): QueuePlan {
     const homes = this.homesOf(wanted);
-    return planQueues(wanted, this.parts.queues(), { ...terms, isLocal: (code) => homes.of(code) === undefined });
+    const plan = this.isOutdated(wanted) ? planOutdated : planQueues;
+    return plan(wanted, this.parts.queues(), { ...terms, isLocal: (code) => homes.of(code) === undefined });
   }
 
   /** Refuses a reload that introduces a conflict. The conflicts that the running configuration has too stay unapplied. */
   private checkQueues({ running, next, ...options }: Transition): QueuePlan {
-    const plan = this.planQueues(next, { discard: options.discard, isRunning: true });
+    const isTakeover = this.homes.isOutdated;
+    const plan = this.planQueues(next, { discard: options.discard, isRunning: true, isTakeover });
     const { conflicts, effects } = plan;
-    const homes = this.homesOf(next);
-    const local = next.queues.filter(({ code }) => homes.of(code) === undefined);
-    effects.push(...referenceEffects(local, this.parts.queues(), this.parts.bindings));
+    if (this.isOutdated(next)) return { ...plan, effects: conflicts.map(unapplied) };
+    effects.push(...referenceEffects(this.localAmong(next.queues), this.parts.queues(), this.parts.bindings));
     if (conflicts.length === 0) return plan;
     const known = new Set(this.planQueues(running, { isRunning: true }).conflicts.map(({ message }) => message));
     const [old, fresh] = [running, next].map(
@@ -160,8 +174,7 @@ export class Reloader implements ConfigurationState {
     // The option `discard` applies every limit, so a refusal also names the known ones.
     if (!conflicts.every(isKnown))
       refuse(conflicts.filter((conflict) => conflict.kind === 'limit' || !isKnown(conflict)));
-    for (const { code, message } of conflicts)
-      effects.push({ kind: 'unapplied', code, text: `not applied: ${message}` });
+    effects.push(...conflicts.map(unapplied));
     return plan;
   }
 
@@ -198,10 +211,7 @@ export class Reloader implements ConfigurationState {
     const { core, queues } = this.parts;
     if (core.stopping) throw new TrunklineError('CLOSED', 'the dispatcher is stopping');
     const { conflicts, effects } = this.checkQueues({ ...options, running: this.active, next: configuration });
-    const homes = this.homesOf(configuration);
-    queues().checkConfiguration(
-      withoutConflicts(configuration, queues(), conflicts).filter(({ code }) => homes.of(code) === undefined),
-    );
+    queues().checkConfiguration(this.localAmong(withoutConflicts(configuration, queues(), conflicts)));
     const diff = diffConfigurations(this.active, configuration);
     this.parts.cluster().checkReload(diff);
     return { diff, effects };
@@ -232,6 +242,7 @@ export class Reloader implements ConfigurationState {
     const report = this.plan(configuration, options);
     application.handlers = handlers.application;
     const { outdated } = changedSources(this.active.sources, configuration.sources);
+    const isOutdated = this.isOutdated(configuration);
     this.active = withRestartSettings(configuration, this.active);
     this.awaitingRestart = report.diff.restart;
     const queueCodes = new Set([...queues().all()].map(({ declaration }) => declaration.code));
@@ -243,11 +254,9 @@ export class Reloader implements ConfigurationState {
     relays.reloaded();
     this.parts.sourceRunners.reconfigured();
     this.activeHomes = new QueueHomes(this.active, homes);
-    // A reload of anything else, such as a renewed secret, leaves the file's queues as outdated as they were.
-    const isOutdated = homes.isOutdated && !report.diff.live.includes('queues');
     this.activeHomes.isOutdated = isOutdated;
     this.parts.cluster().reloaded(homes);
-    this.applyQueues({ discard: options.discard, isRunning: true, takeover: isOutdated ? 'outdated' : undefined });
+    this.applyQueues({ discard: options.discard, isRunning: true });
     recorder.update(configuration.services);
     authenticator.reload(configuration);
     core.memory.setLimit(configuration.memoryLimit);
@@ -266,6 +275,12 @@ export class Reloader implements ConfigurationState {
     });
   }
 }
+
+const unapplied = ({ code, message }: Conflict): Effect => ({
+  kind: 'unapplied',
+  code,
+  text: `not applied: ${message}`,
+});
 
 function wantedBy({ services, queues }: Configuration): Wanted {
   return { services: services.map(({ from, to, name }) => ({ from, to, name })), queues };

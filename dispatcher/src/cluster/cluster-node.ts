@@ -67,8 +67,11 @@ export class ClusterNode implements Cluster {
     this.queues = this.services.queues;
     const parts = { cluster: options, membership: this.router.membership, remote: this.queues, homes: host.homes };
     const hasAmqp = () => host.providerSessions.connectContext.configuration().amqp !== undefined;
+    const ownQueues = () => this.router.fingerprints.queues;
     this.movingHome =
-      host.homes().anyHome === undefined ? undefined : new MovingHome({ ...parts, host: host.queuesHost, hasAmqp });
+      host.homes().anyHome === undefined
+        ? undefined
+        : new MovingHome({ ...parts, host: host.queuesHost, hasAmqp, ownQueues });
     this.router.replicaStatus = () => this.movingHome?.status;
     host.authenticator.extension = (token) => this.credentials.identify(token);
     recorder.remote = new RemoteRecorder(recorder, registry, this.services.calls, host.homes);

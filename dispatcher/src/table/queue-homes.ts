@@ -11,7 +11,7 @@ export class QueueHomes {
   readonly anyHome: string | undefined = undefined;
   /** The node that serves the replicated queues. Undefined while no node is known to do so. */
   current: string | undefined = undefined;
-  /** Whether a home of the replicated queues has reloaded its queues since this node loaded its own. */
+  /** Whether a home of the replicated queues has reloaded other queues since this node loaded its own. */
   isOutdated = false;
   /**
    * The assignment of queues to nodes as a canonical string, which is equal on all nodes whose configurations agree.

@@ -35,3 +35,41 @@ test('a standby that has missed a reload does not undo it at a takeover', requir
   ]);
   assert.equal(await cluster.depth('b', 1), 1);
 });
+
+test('an outdated standby serves the queues that the previous home served', requires('nats-server'), async () => {
+  const [moved, removed, deleted, returned] = [queue(1), queue(2), queue(3), queue(4, { home: 'c' })];
+  const services = [moved, removed, deleted, returned];
+  await using cluster = await ReplicatedCluster.create({ services, cluster: { home: ['a', 'b'] } });
+  const [a, b] = [await cluster.start('a'), await cluster.start('b')];
+  await cluster.roles({ a: 'home', b: 'standby' });
+  const edited = [queue(1, { home: 'c' }), queue(4), queue(5)];
+  a.write({ ...a.configuration, services: edited });
+  await a.query({ do: 'reload' });
+  await (await a.client()).queues.delete(3);
+  await cluster.stop('a');
+  await cluster.roles({ b: 'home' });
+  const publisher = await b.publisher();
+  const check = async () => {
+    for (const code of [1, 2, 3]) await assert.rejects(publisher.publish(code, 'x'), { code: 'UNKNOWN_SERVICE' });
+    for (const code of [4, 5]) await publisher.publish(code, 'x');
+  };
+  await check();
+  for (const code of [1, 2, 3, 4, 5]) await cluster.problem('b', new RegExp(`code ${code} is not fully applied`));
+  const { effects } = await b.query<{ effects: { kind: string; code?: number }[] }>({ do: 'reload' });
+  const kinds = effects.flatMap(({ kind, code }) => (code === undefined ? [] : kind));
+  assert.deepEqual(kinds, Array(5).fill('unapplied'));
+  await check();
+});
+
+test('a standby that has reloaded before the home is not outdated', requires('nats-server'), async () => {
+  await using cluster = await ReplicatedCluster.create({ services: [queue(1)], cluster: { home: ['a', 'b'] } });
+  const [a, b] = [await cluster.start('a'), await cluster.start('b')];
+  await cluster.roles({ a: 'home', b: 'standby' });
+  for (const node of [b, a]) {
+    node.write({ ...node.configuration, services: [queue(1), queue(2)] });
+    await node.query({ do: 'reload' });
+  }
+  await cluster.stop('a');
+  await b.logged('this node is the home of the queues');
+  assert.doesNotMatch(b.dispatcher.stderr, /newer configuration/);
+});

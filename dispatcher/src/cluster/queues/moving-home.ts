@@ -40,6 +40,8 @@ export interface MovingHomeParts {
   homes(): QueueHomes;
   /** Whether this node's configuration has an `amqp` section. */
   hasAmqp(): boolean;
+  /** Returns the fingerprint of this node's configured queues. */
+  ownQueues(): string;
 }
 
 /**
@@ -144,7 +146,7 @@ export class MovingHome implements TimerOwner {
     for (const { node, replica, queues } of this.parts.membership.nodes.others()) {
       if (replica === undefined) continue;
       const wasHome = node === lastHome?.node && replica.run === lastHome.run;
-      if (wasHome && queues !== lastHome.queues) this.parts.homes().isOutdated = true;
+      if (wasHome && queues !== lastHome.queues) this.parts.homes().isOutdated = queues !== this.parts.ownQueues();
       if (home === undefined ? wasHome : node === home.node) this.lastHome = { node, run: replica.run, queues };
     }
   }

@@ -56,7 +56,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   /** Periodically refreshes the served codes and the node links. */
   private readonly pollTimer = new Timer(this);
   private readonly served: ServedCodes;
-  private fingerprints: Fingerprints = { table: '', access: '', queues: '' };
+  fingerprints: Fingerprints = { table: '', access: '', queues: '' };
   /** Returns the state of this node's copy of the replicated queues. */
   replicaStatus: () => Lease['replica'] = () => undefined;
 

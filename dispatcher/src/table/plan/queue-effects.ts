@@ -21,8 +21,9 @@ export interface Conflict {
   /**
    * `code` and `name`: a queue that was declared at run time has the service code or the AMQP name. `storage` and
    * `limit`: the new options would delete messages. `backlog`: the code has the messages of a different queue.
+   * `stored`: the stored declaration is newer than the configuration.
    */
-  readonly kind: 'code' | 'name' | 'storage' | 'limit' | 'backlog';
+  readonly kind: 'code' | 'name' | 'storage' | 'limit' | 'backlog' | 'stored';
   /** Service code of the configured queue or service. */
   readonly code: number;
   /** Describes the conflict and names the command that resolves it. */
@@ -44,8 +45,8 @@ export interface Terms {
   readonly discard?: boolean | undefined;
   /** Whether the configured in-memory queues exist already, so that one that does not is new. */
   readonly isRunning?: boolean | undefined;
-  /** Set at a takeover. `outdated`: the previous home has reloaded its queues more recently than this node. */
-  readonly takeover?: 'current' | 'outdated' | undefined;
+  /** Whether the stored queues were configured by another node, so that no comparison of files shows what changes. */
+  readonly isTakeover?: boolean | undefined;
 }
 
 /** Counts the messages that stricter limits delete. Without this step, a plan assumes that all of them are too old. */
@@ -57,7 +58,7 @@ export async function measureQueues(wanted: Wanted, queues: Queues): Promise<voi
 }
 
 export function planQueues(wanted: Wanted, queues: Queues, terms: Terms): QueuePlan {
-  const { isLocal, discard = false, takeover } = terms;
+  const { isLocal, discard = false, isTakeover } = terms;
   const live = new Map(wanted.services.filter(({ from, to }) => from === to).map(({ from, name }) => [from, name]));
   const byCode = new Map(wanted.queues.map((queue) => [queue.code, queue]));
   const byName = new Map(
@@ -80,18 +81,14 @@ export function planQueues(wanted: Wanted, queues: Queues, terms: Terms): QueueP
       if (named !== undefined) plan.conflicts.push(nameConflict(entry, named));
     }
     if (next !== undefined && isLocal(code)) {
-      const conflict = takeover === 'outdated' ? outdatedConflict(entry, next) : undefined;
-      if (conflict !== undefined) {
-        plan.conflicts.push(conflict);
-        continue;
-      }
       const known = plan.conflicts.length;
       const isRename = by === 'configuration' && !entry.orphaned && !moves.involve(entry.declaration, next);
       addRedeclaration(plan, entry, next, { isRename, discard, command: 'reload' });
-      if (takeover !== undefined && plan.conflicts.length === known) plan.effects.push(...changedOptions(entry, next));
+      if (isTakeover && plan.conflicts.length === known) plan.effects.push(...changesAtTakeover(entry, next));
     } else if (by === 'configuration' ? !entry.orphaned : next !== undefined) {
       const newCode = moves.destinationOf(entry.declaration);
       if (entry.queue.depth > 0) plan.effects.push(hiding(entry, next, newCode));
+      else if (isTakeover) plan.effects.push(byNewHome(entry.declaration, 'is orphaned by'));
       if (next !== undefined) plan.effects.push(...lostGroups(entry, 'moves to another node'));
       else if (newCode !== undefined) plan.effects.push(...lostGroups(entry, `gets the code ${newCode}`));
       plan.effects.push(...endedConsumers(entry));
@@ -141,7 +138,7 @@ const namesOf = ({ code, name, amqp }: QueueDeclaration) =>
   [name === String(code) ? undefined : quoted(name), amqp && nameOf(amqp)] as const;
 
 /** Returns the old and the new name if they differ. The display name decides, and a queue without a name matches any. */
-function changedName(before: QueueDeclaration, after: QueueDeclaration): readonly [string, string] | undefined {
+export function changedName(before: QueueDeclaration, after: QueueDeclaration): readonly [string, string] | undefined {
   const [old, next] = [namesOf(before), namesOf(after)];
   const index = old.findIndex((name, at) => name !== undefined && next[at] !== undefined);
   return old[index] === next[index] ? undefined : [old[index]!, next[index]!];
@@ -190,33 +187,22 @@ function nameConflict({ declaration: other }: QueueEntry, code: number): Conflic
   return { kind: 'name', code, message };
 }
 
-function differingOptions({ declaration }: QueueEntry, next: QueueDeclaration): string {
+export function differingOptions({ declaration }: QueueEntry, next: QueueDeclaration): string[] {
   const [stored, wanted] = [declaration, new Declaration(next, declaration.by)];
   const names = Object.keys(stored.options) as (keyof typeof stored.options)[];
-  const differing = names.filter((name) => !sameValue(stored.options[name], wanted.options[name]));
-  return differing.length === 0 ? '' : listText(differing.map(quoted));
+  return names.filter((name) => !sameValue(stored.options[name], wanted.options[name]));
 }
 
-/** An outdated configuration must not undo a change, and cannot tell a renamed queue from a different one. */
-function outdatedConflict(entry: QueueEntry, next: QueueDeclaration): Conflict | undefined {
-  const { code, name } = entry.declaration;
-  const cause = "the previous home had a newer configuration: update this node's file and reload";
-  const names = changedName(entry.declaration, next);
-  if (names !== undefined)
-    return {
-      kind: 'backlog',
-      code,
-      message: `queue ${code} is named ${names[0]}, not ${names[1]}, and is not served, because ${cause}`,
-    };
-  const options = differingOptions(entry, next);
-  if (options === '') return undefined;
-  return { kind: 'limit', code, message: `queue ${labelOf(name, code)} keeps its stored ${options}, because ${cause}` };
+function byNewHome({ code, name }: QueueDeclaration, change: string): Effect {
+  return { kind: 'warning', code, text: `queue ${labelOf(name, code)} ${change} the configuration of its new home` };
 }
 
-function changedOptions(entry: QueueEntry, next: QueueDeclaration): Effect[] {
-  const options = differingOptions(entry, next);
-  const text = `queue ${labelOf(next.name, next.code)} gets another ${options} from the configuration of its new home`;
-  return options === '' ? [] : [{ kind: 'warning', code: next.code, text }];
+function changesAtTakeover(entry: QueueEntry, next: QueueDeclaration): Effect[] {
+  const options = differingOptions(entry, next).map(quoted);
+  return [
+    ...(entry.orphaned ? [byNewHome(next, 'was orphaned, and is restored by')] : []),
+    ...(options.length > 0 ? [byNewHome(next, `gets another ${listText(options)} from`)] : []),
+  ];
 }
 
 function hiding(entry: QueueEntry, next: ConfiguredQueue | undefined, newCode: number | undefined): Effect {
@@ -346,6 +332,10 @@ function addDeletion(plan: QueuePlan, { queue }: QueueEntry, next: QueueDeclarat
 export function withoutConflicts(wanted: Wanted, queues: Queues, conflicts: readonly Conflict[]): ConfiguredQueue[] {
   const resolved = new Map(wanted.queues.map((queue) => [queue.code, queue]));
   for (const { kind, code } of conflicts) {
+    if (kind === 'stored') {
+      resolved.set(code, queues.stored(code)!.declaration);
+      continue;
+    }
     const queue = resolved.get(code);
     if (queue === undefined) continue;
     if (kind === 'code' || kind === 'backlog') resolved.delete(code);
