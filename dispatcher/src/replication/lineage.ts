@@ -7,6 +7,10 @@ import type { LogState } from './log.js';
 /** The remedy if the copies have data that the log lacks. */
 export const RECOVERY = 'move the newest copy into a new log (see "Recovering from a lost log" in the manual)';
 
+/** Each cluster name has a log of its own, and a copy does not record the name. */
+export const IF_RENAMED =
+  'if "cluster.name" has changed, restore it, because the copy belongs to the log of the previous name';
+
 /** The error of a copy that has entries in whose place the log has others. */
 export class Diverged extends TrunklineError {
   constructor(entry: number, { sequence }: Position) {
@@ -27,7 +31,10 @@ export function proves(entry: Entry, at: Position): boolean {
 export function checkLogId(id: string, { log, sequence }: Position): void {
   if (log === '' || log === id) return;
   const found = sequence === 0 ? 'a store of its own' : 'a copy of another log';
-  const remedy = `empty the data directory to use the log${sequence === 0 ? ', or delete the stream to move this store in' : ''}`;
+  const remedy =
+    sequence === 0
+      ? 'empty the data directory to use the log, or delete the stream to move this store in. Either step deletes the messages of one store, so back up or drain that store first'
+      : `${IF_RENAMED}; otherwise empty the data directory to use the log`;
   throw damaged(`the data directory contains ${found}, but the log already holds a different store: ${remedy}`);
 }
 

@@ -8,7 +8,7 @@ import { Copy, type CopyLocation } from './copy.js';
 import { DiskWatch, STALL_TICKS } from './disk-watch.js';
 import { type ClaimPayload, damaged, encodeJson, Kind, type Position, START } from './entry.js';
 import { Follower, type Progress } from './follower.js';
-import { Diverged, hasDeletionsFrom, RECOVERY } from './lineage.js';
+import { Diverged, hasDeletionsFrom, IF_RENAMED, RECOVERY } from './lineage.js';
 import { LogRejection, type LogState, LogUnavailable } from './log.js';
 import { capacityOf, diskRoomOf, PROBE_BYTES } from './log-space.js';
 import { LogStore } from './log-store.js';
@@ -117,8 +117,9 @@ export class Replica implements QueueReplica {
 
   private get shortness(): TrunklineError | undefined {
     if (this.shortMeasurements < SHORT_MEASUREMENTS) return undefined;
-    const ends = `the log ends at entry ${this.logState?.last ?? 0}, but this node's copy has entry ${this.position.sequence}`;
-    return damaged(`${ends}: NATS has lost data, so ${RECOVERY}`);
+    const last = this.logState?.last ?? 0;
+    const ends = `the log ends at entry ${last}, but this node's copy has entry ${this.position.sequence}`;
+    return damaged(`${ends}: ${last === 0 ? `${IF_RENAMED}; otherwise ` : ''}NATS has lost data, so ${RECOVERY}`);
   }
 
   /**

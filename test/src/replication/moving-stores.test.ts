@@ -71,7 +71,10 @@ test('a store moves into and out of the log', requires('nats-server'), async (t)
   await t.test('no node serves a log that is shorter than a copy', async () => {
     await system.onLog('DELETE');
     await system.start('b');
-    await system.problem('b', /the copy of the queues at node b has failed: the log ends at entry 0/);
+    await system.problem(
+      'b',
+      /the copy of the queues at node b has failed: the log ends at entry 0.* if "cluster.name" has changed/,
+    );
     rmSync(system.directory('a'), { recursive: true });
     await system.start('a');
     await system.roles({ a: 'standby', b: 'failed' });

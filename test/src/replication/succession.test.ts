@@ -1,7 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ReplicaStatus } from '../../../dispatcher/dist/cluster/queues/replica.js';
-import { currentHome, hasSuccessor, isClaimHeld } from '../../../dispatcher/dist/cluster/queues/succession.js';
+import {
+  awaitedNodes,
+  currentHome,
+  hasSuccessor,
+  isClaimHeld,
+  predecessors,
+} from '../../../dispatcher/dist/cluster/queues/succession.js';
 
 const member = (node: string, replica: Partial<ReplicaStatus>) => ({
   node,
@@ -21,4 +27,21 @@ test('a standby of an older version succeeds a stalled home, but not a full one,
   const others = [member('b', { state: 'standby' })];
   assert.deepEqual([hasSuccessor('new', others, 0), hasSuccessor('new', others, 1)], [true, false]);
   assert.equal(hasSuccessor('other', others, 0), false);
+});
+
+test('no node starts an empty log until a node that ran without a copy has returned without a store', () => {
+  const empty = { state: 'standby', log: '', importing: false } as const;
+  const [fresh, waiting] = [member('b', empty), member('b', { ...empty, awaited: ['a'] })];
+  const at = (self: string, { replica }: typeof fresh, ...others: { node: string }[]) => ({
+    self,
+    status: replica,
+    homes: ['a', 'b', 'c'],
+    others,
+  });
+  assert.deepEqual(awaitedNodes(at('b', fresh, { node: 'a' }, { node: 'unlisted' })), ['a']);
+  assert.deepEqual(awaitedNodes(at('b', waiting)), ['a']);
+  assert.equal(predecessors(at('b', waiting)), undefined);
+  assert.equal(predecessors(at('c', member('c', empty), waiting)), undefined);
+  assert.deepEqual(awaitedNodes(at('b', waiting, member('a', empty))), []);
+  assert.deepEqual(predecessors(at('b', fresh)), []);
 });

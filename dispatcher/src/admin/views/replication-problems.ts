@@ -26,7 +26,11 @@ export function withReplicationProblems(
   const missing = listed.filter((node) => !copies.some((copy) => copy.node === node));
   const hasHome = copies.some(({ state }) => state === 'home');
   const lacksStandby = hasHome && !copies.some(({ state, handicap }) => state === 'standby' && !handicap);
-  if (!hasHome) {
+  const awaited = [...new Set(copies.flatMap((copy) => copy.awaited ?? []))];
+  if (!hasHome && awaited.length > 0) {
+    const advice = `The log must start from the existing store, so start or restart ${awaited.join(', ')} with the list in cluster.home. If that store is lost, restart the other listed nodes, which then begin with empty queues.`;
+    problems.push(problem(NO_HOME, advice));
+  } else if (!hasHome) {
     const advice = `Publishers and consumers wait until one of the nodes ${listed.join(', ')} takes over, which needs a majority of the NATS servers.`;
     problems.push(problem(NO_HOME, advice));
   } else if (lacksStandby && missing.length === 0) {

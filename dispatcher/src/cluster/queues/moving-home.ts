@@ -6,6 +6,7 @@ import { HostedQueues, type QueuesHost } from './hosted-queues.js';
 import type { RemoteQueues } from './remote-queues.js';
 import type { QueueReplica, ReplicaStatus } from './replica.js';
 import {
+  awaitedNodes,
   type Candidacy,
   claimHolders,
   currentHome,
@@ -65,6 +66,7 @@ export class MovingHome implements TimerOwner {
   private failure = { message: '', until: Number.NEGATIVE_INFINITY };
   private nextAttempt = Number.NEGATIVE_INFINITY;
   private announced = '';
+  private awaited: readonly string[] = [];
   /** The process that was last seen as the home, and the fingerprint of its configured queues. */
   private lastHome: { node: string; run: ReplicaStatus['run']; queues: string | undefined } | undefined = undefined;
   private readonly timer = new Timer(this);
@@ -79,7 +81,7 @@ export class MovingHome implements TimerOwner {
 
   /** The status for this node's lease. Undefined if the node has no copy. */
   get status(): ReplicaStatus | undefined {
-    const { replica, role, claim, failure } = this;
+    const { replica, role, claim, failure, awaited } = this;
     if (replica === undefined) return undefined;
     const copy = replica.status;
     const hasFailed = this.now() < failure.until;
@@ -88,7 +90,8 @@ export class MovingHome implements TimerOwner {
     else if (this.isLeaving) state = 'leaving';
     else if (role === 'closing' && state === 'standby') state = 'loading';
     const error = (copy.error || (hasFailed ? failure.message : '')).slice(0, MAX_ERROR);
-    return { ...copy, state, error, handicap: copy.handicap || this.missingListener(), run: replica.run, claim };
+    const handicap = copy.handicap || this.missingListener();
+    return { ...copy, state, error, handicap, run: replica.run, claim, ...(awaited.length > 0 && { awaited }) };
   }
 
   /** Only the home runs the AMQP broker, so the AMQP listeners of all nodes depend on its `amqp` section. */
@@ -109,8 +112,8 @@ export class MovingHome implements TimerOwner {
 
   /** Rewrites the lease at once if other nodes act on the change. Positions and sizes wait for the next renewal. */
   private announce(): void {
-    const { state, claim, log, importing, handicap } = this.status ?? {};
-    const text = `${state} ${claim} ${log} ${importing} ${handicap}`;
+    const { state, claim, log, importing, handicap, awaited } = this.status ?? {};
+    const text = `${state} ${claim} ${log} ${importing} ${handicap} ${awaited}`;
     if (text === this.announced) return;
     this.announced = text;
     this.parts.membership.rewriteLease();
@@ -168,6 +171,8 @@ export class MovingHome implements TimerOwner {
     const { replica, status } = this;
     if (replica === undefined || status === undefined) return;
     const others = [...membership.nodes.others()];
+    const candidacy: Candidacy = { self: cluster.node, status, homes: homes().listed, others };
+    this.waitFor(awaitedNodes(candidacy));
     // A node that has just joined gives the home time to rejoin too, as after an outage of NATS.
     const hasSettled = this.memberSince !== undefined && now - this.memberSince >= cluster.grace;
     if (
@@ -180,7 +185,6 @@ export class MovingHome implements TimerOwner {
       return;
     }
     this.vacantSince ??= now;
-    const candidacy: Candidacy = { self: cluster.node, status, homes: homes().listed, others };
     const before = predecessors(candidacy);
     if (before === undefined || now < this.nextAttempt) return;
     // Each earlier node gets a limited time, in case it is a member but cannot reach the log.
@@ -188,6 +192,12 @@ export class MovingHome implements TimerOwner {
       state === 'standby' ? cluster.lease / 2 : state === 'loading' ? cluster.grace : 0;
     if (now - this.vacantSince < before.reduce((sum, state) => sum + patience(state), 0)) return;
     void this.takeOver(replica, highestPosition(candidacy));
+  }
+
+  private waitFor(nodes: readonly string[]): void {
+    if (nodes.some((node) => !this.awaited.includes(node)))
+      this.parts.host.core.log.info({ nodes }, 'waiting for nodes that may have a store to move into the log');
+    this.awaited = nodes;
   }
 
   private async takeOver(replica: QueueReplica, minimum: number): Promise<void> {

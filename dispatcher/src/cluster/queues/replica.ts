@@ -40,14 +40,17 @@ export interface ReplicaStatus extends Omit<CopyStatus, 'state'> {
   readonly run: string;
   /** Sequence of the process's latest claim, or 0. */
   readonly claim: number;
+  /** The listed nodes that may have a store to move in, while this node knows of no log. Older nodes omit it. */
+  readonly awaited?: readonly string[];
 }
 
 export function isReplicaStatus(value: unknown): value is ReplicaStatus {
   const { state, run, log, error, claim, position, lag, logBytes, maxLogBytes, importing, warnings } = Object(value);
-  const { handicap = '', room = 0 } = Object(value);
+  const { handicap = '', room = 0, awaited = [] } = Object(value);
   return (
     Array.isArray(warnings) &&
-    [state, run, log, error, handicap, ...warnings].every((text) => typeof text === 'string') &&
+    Array.isArray(awaited) &&
+    [state, run, log, error, handicap, ...warnings, ...awaited].every((text) => typeof text === 'string') &&
     [claim, position, lag, logBytes, maxLogBytes, room].every(Number.isSafeInteger) &&
     typeof importing === 'boolean'
   );

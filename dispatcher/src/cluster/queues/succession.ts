@@ -65,14 +65,31 @@ export interface Candidacy {
   readonly others: readonly Member[];
 }
 
+/** Whether a listed member has, or may still serve, a store that should be moved in. */
+const mayHaveStore = ({ replica }: Member): boolean => replica?.importing !== false;
+
+/**
+ * Returns the new value of `status.awaited`. A node stays in it while it is down, because it has to restart before it
+ * can move its store in.
+ */
+export function awaitedNodes({ status, homes, others }: Candidacy): string[] {
+  if (status.log !== '') return [];
+  return homes.filter((name) => {
+    const member = others.find(({ node }) => node === name);
+    return member === undefined ? status.awaited?.includes(name) : mayHaveStore(member);
+  });
+}
+
 /**
  * Returns the states of the members that should take over before this node, or undefined if this node must not take
  * over at all.
  */
 export function predecessors({ self, status, homes, others }: Candidacy): ReplicaStatus['state'][] | undefined {
   const listed = others.filter(({ node }) => homes.includes(node));
-  // Never start an empty log while a listed node has, or may still serve, a store that should be moved in.
-  if (status.log === '' && listed.some(({ replica }) => replica?.importing !== false)) return undefined;
+  // Never start an empty log while any listed node knows of a store that should be moved in.
+  const awaits = (replica: ReplicaStatus | undefined) => Boolean(replica?.awaited?.length);
+  if (status.log === '' && (awaits(status) || listed.some((member) => mayHaveStore(member) || awaits(member.replica))))
+    return undefined;
   const rank = (node: string, { handicap }: ReplicaStatus) => homes.indexOf(node) + (handicap ? homes.length : 0);
   return listed.flatMap(({ node, replica }) => {
     const isBefore = replica?.importing === status.importing && rank(node, replica) < rank(self, status);

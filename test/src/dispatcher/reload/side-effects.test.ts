@@ -131,5 +131,20 @@ test('the plan counts the messages that a changed cluster leaves behind', async 
   const effectsOf = (more: object) => textOf(restartEffects(file({}), file(more), queues));
   for (const more of [{ home: 'b' }, { node: 'b' }, { name: 'u' }, { home: ['b', 'c'], replicas: 1 }])
     assert.match(effectsOf(more), /after a restart, 1 stored message/);
-  assert.equal(effectsOf({ home: ['a', 'b'], replicas: 1 }), '');
+  assert.doesNotMatch(effectsOf({ home: ['a', 'b'], replicas: 1 }), /stored message/);
+});
+
+test('every node warns of a restart that starts an empty log or loses the log', async () => {
+  const { queues } = await start([]);
+  const file = (more: object) =>
+    parse({ services: [], cluster: { name: 't', node: 'b', nats: ['nats://127.0.0.1:3'], replicas: 1, ...more } });
+  const effectsOf = (before: object, after: object) => textOf(restartEffects(file(before), file(after), queues));
+  const home = ['a', 'b'];
+  assert.match(effectsOf({ home: 'a' }, { home }), /restart node a first/);
+  assert.match(effectsOf({ home: 'c' }, { home }), /will start empty, .* previous home c/);
+  assert.match(
+    effectsOf({ home }, { home, name: 'u' }),
+    /will be unavailable, because their log belongs to the cluster "t"/,
+  );
+  assert.equal(effectsOf({}, { home }) + effectsOf({ home }, { home: ['b', 'c'] }), '');
 });
