@@ -2,7 +2,7 @@ import { section } from '../options/containers.js';
 import type { Files, In, Out } from '../options/option.js';
 import { ParamsSchema } from '../params/params-schema.js';
 import { keepOfSource } from '../sources/build.js';
-import { SOURCES_PROVIDER } from '../sources/definitions.js';
+import { sourceProviders } from '../sources/definitions.js';
 import type { ServiceOptionsInput } from '../streams/options.js';
 import type { Configuration, ConfiguredQueue } from '../table/configuration.js';
 import { settings } from '../table/options.js';
@@ -43,8 +43,7 @@ function byProviderAddress({ defaults, services }: ConfigurationInput, key: 'tok
 function defaultsOf(service: ServiceInput, input: ConfigurationInput): ServiceOptionsInput {
   const { defaults = {} } = input;
   if (service.source === undefined) return defaults;
-  // In a cluster, the nodes' own runners compete with `trunkline sources`.
-  const providers = input.cluster === undefined ? [SOURCES_PROVIDER] : 'dynamic';
+  const providers = sourceProviders(input.cluster !== undefined);
   return { retry: true, ...defaults, keep: keepOfSource(service.source), providers };
 }
 

@@ -81,7 +81,9 @@ export function changedSources(before?: SourcesDefinition, after?: SourcesDefini
     );
   const next = setupsOf(after);
   const changed = { restarted: new Set<number>(), outdated: new Set<number>(), renewed: new Set<number>() };
-  for (const [code, setup] of setupsOf(before)) {
+  const previous = setupsOf(before);
+  for (const code of next.keys()) if (!previous.has(code)) changed.outdated.add(code);
+  for (const [code, setup] of previous) {
     const fresh = next.get(code);
     if (!sameValue(setup, fresh)) changed.restarted.add(code);
     if (fresh === undefined || changesValues(setup, fresh)) changed.outdated.add(code);

@@ -38,6 +38,17 @@ export interface ConfiguredSource {
   readonly reserved: readonly number[];
 }
 
+/** @internal */
+export const reservedCodes = (sources: readonly ConfiguredSource[] = []): number[] =>
+  sources.flatMap(({ reserved }) => reserved);
+
+/**
+ * The default `providers` of a service with a source. In a cluster, the nodes' own runners compete with `trunkline sources`.
+ * @internal
+ */
+export const sourceProviders = (isCluster: boolean): 'dynamic' | string[] =>
+  isCluster ? 'dynamic' : [SOURCES_PROVIDER];
+
 /**
  * Replaces every secret in a text.
  * @internal

@@ -2,6 +2,7 @@ import { TrunklineError } from '@trunkline/proto';
 import { counted } from '../core/words.js';
 import { ParamsSchema } from '../params/params-schema.js';
 import type { ChangedSources } from '../sources/changed-values.js';
+import { reservedCodes } from '../sources/definitions.js';
 import type { Configuration } from '../table/configuration.js';
 import { changedFields } from '../table/configuration-diff.js';
 import { ForwardingTable } from '../table/forwarding-table.js';
@@ -67,6 +68,7 @@ export function displacedStreams(registry: Registry, code: number): Effect[] {
 export function streamEffects(registry: Registry, next: Configuration, sources: ChangedSources): Effect[] {
   const table = new ForwardingTable(next.services);
   const queues = new Set(next.queues.map(({ code }) => code));
+  const changes = { ...sources, reserved: new Set(reservedCodes(next.sourceServices)) };
   const counts = new Map<ServiceDefinition, Partial<Record<Kind, number>>>();
   const add = (service: ServiceDefinition, kind: Kind | undefined, count = 1) => {
     if (kind === undefined || count === 0) return;
@@ -75,7 +77,7 @@ export function streamEffects(registry: Registry, next: Configuration, sources: 
   };
   for (const stream of registry.allStreams()) {
     const definition = queues.has(stream.code) ? undefined : table.find(stream.code);
-    add(stream.service.definition, definition === undefined ? 'ended' : fateOf(stream, definition, registry, sources));
+    add(stream.service.definition, definition === undefined ? 'ended' : fateOf(stream, definition, registry, changes));
     const isRetained = definition !== undefined && definition.keep.mode !== 'none' && stream.history?.hasValues;
     if (isRetained && definition.name !== stream.service.definition.name) add(stream.service.definition, 'renamed');
     const losesKeys = definition !== undefined && stream.isTable && definition.keep.mode !== 'lastPerKey';
@@ -103,13 +105,15 @@ function fateOf(
   stream: Stream,
   next: ServiceDefinition,
   registry: Registry,
-  sources: ChangedSources,
+  sources: ChangedSources & { readonly reserved: ReadonlySet<number> },
 ): Kind | undefined {
   const { code, upstreams } = stream;
   const { providers } = next;
   const stays = ({ provider }: (typeof upstreams)[number]) =>
     registry.placement?.isRemote(provider) ||
-    (providers === 'dynamic' ? registry.offers.has(provider, code) : providers.includes(provider.address ?? ''));
+    (providers === 'dynamic'
+      ? registry.offers.has(provider, code) && (provider.runsSources || !sources.reserved.has(code))
+      : providers.includes(provider.address ?? ''));
   if (!upstreams.every(stays)) return 'moved';
   if (upstreams.length === 0) return undefined;
   if (sources.outdated.has(code) && !fitsParams(stream, next)) return 'params';

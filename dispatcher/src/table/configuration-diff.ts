@@ -1,6 +1,7 @@
 import { sameValue } from '../options/json.js';
 import { OptionChanges } from '../options/reload.js';
 import { changedSources } from '../sources/changed-values.js';
+import { reservedCodes, sourceProviders } from '../sources/definitions.js';
 import type {
   AmqpDefinition,
   Configuration,
@@ -77,13 +78,16 @@ export interface ConfigurationDiff {
 /** Adds the services whose source has changed, because the forwarding table does not contain sources. */
 function withChangedSources(diff: TableDiff, before: Configuration, after: Configuration): TableDiff {
   const { restarted } = changedSources(before.sources, after.sources);
-  if (restarted.size === 0) return diff;
+  const [had, has] = [before, after].map(
+    ({ sourceServices = [] }) => new Set(sourceServices.flatMap(({ codes }) => codes)),
+  );
+  const isChanged = (code: number) => restarted.has(code) || had!.has(code) !== has!.has(code);
   const old = new Map(before.services.map((service) => [rangeOf(service), service]));
   const changed = after.services.flatMap((service) => {
     const was = old.get(rangeOf(service));
     if (was === undefined) return [];
     const fields = changedFields(was, service);
-    if (service.from === service.to && restarted.has(service.from)) fields.push('source');
+    if (service.from === service.to && isChanged(service.from)) fields.push('source');
     return fields.length === 0 ? [] : { before: was, after: service, fields };
   });
   return { ...diff, changed };
@@ -97,7 +101,8 @@ const { listen: _, modules: __, ...plainSettings } = settings;
  * @internal
  */
 export function diffConfigurations(before: Configuration, after: Configuration): ConfigurationDiff {
-  const services = withChangedSources(diffTables(before, after), before, after);
+  const table = { ...after, services: effectiveServices(after, before) };
+  const services = withChangedSources(diffTables(before, table), before, table);
   const changes = new OptionChanges();
   const { live, restart } = changes;
   if (!sameValue(addressesOf(before), addressesOf(after))) restart.add('listen');
@@ -123,7 +128,18 @@ export function diffConfigurations(before: Configuration, after: Configuration):
  */
 export function withRestartSettings(next: Configuration, running: Configuration): Configuration {
   const listen = keptListen(running.listen, next.listen);
-  return { ...new OptionChanges().ofTable(plainSettings, running, next), listen, modules: running.modules };
+  const services = effectiveServices(next, running);
+  return { ...new OptionChanges().ofTable(plainSettings, running, next), listen, services, modules: running.modules };
+}
+
+/** The default `providers` of a service with a source depends on `cluster`, so it changes only at a restart. */
+function effectiveServices(next: Configuration, { cluster }: Configuration): readonly ServiceDefinition[] {
+  if ((next.cluster === undefined) === (cluster === undefined)) return next.services;
+  const reserved = reservedCodes(next.sourceServices);
+  const providers = sourceProviders(cluster !== undefined);
+  return next.services.map((service) =>
+    service.from === service.to && reserved.includes(service.from) ? { ...service, providers } : service,
+  );
 }
 
 /**

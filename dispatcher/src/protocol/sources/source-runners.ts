@@ -2,7 +2,7 @@ import { payload, Timer, type TimerOwner, Type } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import type { Provider } from '../../providers/provider.js';
-import { type ConfiguredSource, SOURCES_PROVIDER } from '../../sources/definitions.js';
+import { type ConfiguredSource, reservedCodes, SOURCES_PROVIDER } from '../../sources/definitions.js';
 import { type Claim, ClaimIndex, elect, OTHER_PROVIDERS, Rank, yielding } from '../../sources/election.js';
 import { Ledger, type Report } from '../../sources/ledger.js';
 import type { Registry } from '../../streams/registry.js';
@@ -106,22 +106,18 @@ export class SourceRunners implements TimerOwner {
     if (runsSources === provider.runsSources) return;
     // A release that holds no election sends its first figures after its offers.
     this.registry.offers.changed();
-    this.reroute(provider, this.reservedCodes());
+    this.reroute(provider, reservedCodes(this.configured()));
   }
 
   /** Applies the configuration at the start and after a reload. */
   reconfigured(): void {
     const { offers } = this.registry;
     // A standalone dispatcher has a static provider for these codes.
-    const reserved = new Set(this.cluster === undefined ? [] : this.reservedCodes());
+    const reserved = new Set(this.cluster === undefined ? [] : reservedCodes(this.configured()));
     const before = offers.reserve([...reserved]);
     const codes = [...before, ...reserved].filter((code) => before.has(code) !== reserved.has(code));
     if (codes.length > 0) for (const provider of offers.offering()) this.reroute(provider, codes);
     this.changed();
-  }
-
-  private reservedCodes(): number[] {
-    return this.configured().flatMap(({ reserved }) => reserved);
   }
 
   private reroute(provider: Provider, codes: readonly number[]): void {
