@@ -153,8 +153,11 @@ export class Reloader implements ConfigurationState {
 
   private planQueues(wanted: Wanted, terms: Omit<Terms, 'isLocal'> = {}): QueuePlan {
     const homes = this.homesOf(wanted);
-    const plan = this.isOutdated(wanted) ? planOutdated : planQueues;
-    return plan(wanted, this.parts.queues(), { ...terms, isLocal: (code) => homes.of(code) === undefined });
+    const all = { ...terms, isLocal: (code: number) => homes.of(code) === undefined };
+    const queues = this.parts.queues();
+    return this.isOutdated(wanted)
+      ? planOutdated(wanted, queues, all, homes.inMemoryAtHome)
+      : planQueues(wanted, queues, all);
   }
 
   /** Refuses a reload that introduces a conflict. The conflicts that the running configuration has too stay unapplied. */

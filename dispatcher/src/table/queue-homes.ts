@@ -13,6 +13,10 @@ export class QueueHomes {
   current: string | undefined = undefined;
   /** Whether a home of the replicated queues has reloaded other queues since this node loaded its own. */
   isOutdated = false;
+  /** The `inMemory` of that home after its reload, if it is known. */
+  inMemoryAtHome: readonly number[] | undefined = undefined;
+  /** The codes of the in-memory queues without a home of their own, of which the store has no record. */
+  readonly inMemory: readonly number[];
   /**
    * The assignment of queues to nodes as a canonical string, which is equal on all nodes whose configurations agree.
    */
@@ -32,6 +36,10 @@ export class QueueHomes {
     const list = cluster?.homes?.join('|');
     this.anyHome = this.listed.length === 1 ? `${list}|` : list;
     this.current = before?.current;
+    this.inMemoryAtHome = before?.inMemoryAtHome;
+    this.inMemory = queues.flatMap(({ code, home, options }) =>
+      home === undefined && options.storage === 'memory' ? code : [],
+    );
     this.defaultHome = this.anyHome ?? cluster?.home;
     for (const { code, home } of queues) this.configured.set(code, cluster && home);
     for (const { code, name } of queues) this.names.set(code, name);

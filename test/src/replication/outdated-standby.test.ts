@@ -38,11 +38,12 @@ test('a standby that has missed a reload does not undo it at a takeover', requir
 
 test('an outdated standby serves the queues that the previous home served', requires('nats-server'), async () => {
   const [moved, removed, deleted, returned] = [queue(1), queue(2), queue(3), queue(4, { home: 'c' })];
-  const services = [moved, removed, deleted, returned];
+  const inMemory = (code: number, more = {}) => queue(code, { storage: 'memory', ...more });
+  const services = [moved, removed, deleted, returned, inMemory(6), inMemory(7)];
   await using cluster = await ReplicatedCluster.create({ services, cluster: { home: ['a', 'b'] } });
   const [a, b] = [await cluster.start('a'), await cluster.start('b')];
   await cluster.roles({ a: 'home', b: 'standby' });
-  const edited = [queue(1, { home: 'c' }), queue(4), queue(5)];
+  const edited = [queue(1, { home: 'c' }), queue(4), queue(5), inMemory(6, { home: 'c' }), inMemory(7), inMemory(8)];
   a.write({ ...a.configuration, services: edited });
   await a.query({ do: 'reload' });
   await (await a.client()).queues.delete(3);
@@ -50,14 +51,14 @@ test('an outdated standby serves the queues that the previous home served', requ
   await cluster.roles({ b: 'home' });
   const publisher = await b.publisher();
   const check = async () => {
-    for (const code of [1, 2, 3]) await assert.rejects(publisher.publish(code, 'x'), { code: 'UNKNOWN_SERVICE' });
-    for (const code of [4, 5]) await publisher.publish(code, 'x');
+    for (const code of [1, 2, 3, 6]) await assert.rejects(publisher.publish(code, 'x'), { code: 'UNKNOWN_SERVICE' });
+    for (const code of [4, 5, 7]) await publisher.publish(code, 'x');
   };
   await check();
-  for (const code of [1, 2, 3, 4, 5]) await cluster.problem('b', new RegExp(`code ${code} is not fully applied`));
+  for (const code of [1, 2, 3, 4, 5, 6, 8]) await cluster.problem('b', new RegExp(`code ${code} is not fully applied`));
   const { effects } = await b.query<{ effects: { kind: string; code?: number }[] }>({ do: 'reload' });
   const kinds = effects.flatMap(({ kind, code }) => (code === undefined ? [] : kind));
-  assert.deepEqual(kinds, Array(5).fill('unapplied'));
+  assert.deepEqual(kinds, Array(7).fill('unapplied'));
   await check();
 });
 

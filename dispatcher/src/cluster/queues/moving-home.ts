@@ -22,6 +22,8 @@ const TICK_MS = 50;
 const RETRY_MS = 200;
 /** Maximum length of an error message in a lease. */
 const MAX_ERROR = 400;
+/** Maximum number of in-memory queues in a lease. A node with more lists none. */
+const MAX_IN_MEMORY = 1000;
 
 type Role = 'standby' | 'claiming' | 'opening' | 'home' | 'closing';
 
@@ -91,7 +93,9 @@ export class MovingHome implements TimerOwner {
     else if (role === 'closing' && state === 'standby') state = 'loading';
     const error = (copy.error || (hasFailed ? failure.message : '')).slice(0, MAX_ERROR);
     const handicap = copy.handicap || this.missingListener();
-    return { ...copy, state, error, handicap, run: replica.run, claim, ...(awaited.length > 0 && { awaited }) };
+    const { inMemory } = this.parts.homes();
+    const lists = { ...(awaited.length > 0 && { awaited }), ...(inMemory.length <= MAX_IN_MEMORY && { inMemory }) };
+    return { ...copy, state, error, handicap, run: replica.run, claim, ...lists };
   }
 
   /** Only the home runs the AMQP broker, so the AMQP listeners of all nodes depend on its `amqp` section. */
@@ -149,7 +153,11 @@ export class MovingHome implements TimerOwner {
     for (const { node, replica, queues } of this.parts.membership.nodes.others()) {
       if (replica === undefined) continue;
       const wasHome = node === lastHome?.node && replica.run === lastHome.run;
-      if (wasHome && queues !== lastHome.queues) this.parts.homes().isOutdated = queues !== this.parts.ownQueues();
+      if (wasHome && queues !== lastHome.queues) {
+        const homes = this.parts.homes();
+        homes.isOutdated = queues !== this.parts.ownQueues();
+        homes.inMemoryAtHome = replica.inMemory;
+      }
       if (home === undefined ? wasHome : node === home.node) this.lastHome = { node, run: replica.run, queues };
     }
   }

@@ -42,16 +42,19 @@ export interface ReplicaStatus extends Omit<CopyStatus, 'state'> {
   readonly claim: number;
   /** The listed nodes that may have a store to move in, while this node knows of no log. Older nodes omit it. */
   readonly awaited?: readonly string[];
+  /** The codes of the configured in-memory queues that move with the home. Older nodes omit it. */
+  readonly inMemory?: readonly number[];
 }
 
 export function isReplicaStatus(value: unknown): value is ReplicaStatus {
   const { state, run, log, error, claim, position, lag, logBytes, maxLogBytes, importing, warnings } = Object(value);
-  const { handicap = '', room = 0, awaited = [] } = Object(value);
+  const { handicap = '', room = 0, awaited = [], inMemory = [] } = Object(value);
   return (
     Array.isArray(warnings) &&
     Array.isArray(awaited) &&
+    Array.isArray(inMemory) &&
     [state, run, log, error, handicap, ...warnings, ...awaited].every((text) => typeof text === 'string') &&
-    [claim, position, lag, logBytes, maxLogBytes, room].every(Number.isSafeInteger) &&
+    [claim, position, lag, logBytes, maxLogBytes, room, ...inMemory].every(Number.isSafeInteger) &&
     typeof importing === 'boolean'
   );
 }

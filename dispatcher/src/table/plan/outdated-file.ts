@@ -17,7 +17,14 @@ import {
 
 const CAUSE = "the previous home had a newer configuration: update this node's file and reload";
 
-export function planOutdated(wanted: Wanted, queues: Queues, { isLocal, isRunning }: Terms): QueuePlan {
+/** @param inMemory The codes of the in-memory queues that the previous home served, if they are known. */
+export function planOutdated(
+  wanted: Wanted,
+  queues: Queues,
+  terms: Terms,
+  inMemory: readonly number[] | undefined,
+): QueuePlan {
+  const { isLocal, isRunning } = terms;
   const plan: QueuePlan = { conflicts: [], effects: [], replaced: [] };
   if (queues.store === undefined) return plan;
   const add = (kind: Conflict['kind'], { code, name }: Pick<ConfiguredQueue, 'code' | 'name'>, what: string) =>
@@ -54,11 +61,16 @@ export function planOutdated(wanted: Wanted, queues: Queues, { isLocal, isRunnin
   }
   for (const queue of wanted.queues) {
     if (!isLocal(queue.code) || queues.stored(queue.code) !== undefined) continue;
-    if (queue.options.storage === 'disk') add('backlog', queue, 'is not created');
+    if (queue.options.storage === 'disk' || inMemory?.includes(queue.code) === false)
+      add('backlog', queue, 'is not created');
     else if (!takesName(queue)) add('backlog', queue, 'is not served, as another queue has its AMQP name');
   }
-  const text = `the in-memory queues are not stored, so they follow this node's file, although ${CAUSE}`;
-  if (!isRunning) plan.effects.push({ kind: 'warning', text });
+  for (const code of inMemory ?? []) {
+    if (queues.stored(code) === undefined && !(byCode.has(code) && isLocal(code)))
+      add('backlog', { code, name: String(code) }, 'was added in memory, and is not served');
+  }
+  const text = `in-memory queues are not stored, so they follow this node's file, although ${CAUSE}`;
+  if (!isRunning && inMemory?.length !== 0) plan.effects.push({ kind: 'warning', text });
   return plan;
 }
 
