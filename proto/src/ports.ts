@@ -85,8 +85,8 @@ export interface Link {
   /** True while the link refers to no batch that it was given, so that the sender may reuse their memory. */
   readonly isDrained?: boolean;
   /**
-   * Destroys the connection of an accepted link immediately and discards unsent data. Used when the peer has stopped
-   * reading.
+   * Destroys the connection immediately and discards unsent data. Used when the peer has timed out. An outgoing link
+   * then reconnects, because a new connection may work where the old one is silent.
    */
   abandon?(): void;
 }

@@ -70,9 +70,8 @@ class BrowserLink implements Link {
     this.dial();
   }
 
-  /** Drops an unresponsive connection and reconnects. */
-  renew(): void {
-    if (!this.up) return;
+  abandon(): void {
+    if (!this.up || this.closed) return;
     this.drop();
     this.down('the connection is unresponsive');
     this.dial();
@@ -188,7 +187,7 @@ export class BrowserTransport implements Transport {
 
   /** Drops the current connections and reconnects. */
   renew(): void {
-    for (const link of this.links) link.renew();
+    for (const link of this.links) link.abandon();
   }
 
   async close(): Promise<void> {

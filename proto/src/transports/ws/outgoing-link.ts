@@ -19,6 +19,12 @@ export class WsOutgoingLink extends SocketLink implements WsPeerOwner {
     return this.peer?.partSilence() ?? Number.POSITIVE_INFINITY;
   }
 
+  abandon(): void {
+    if (this.peer === undefined) return;
+    this.peer.abandon();
+    this.onGone(undefined);
+  }
+
   protected disconnect(): void {
     this.cancelAttempt?.();
     this.peer?.end(this.settings.lingerMs);

@@ -263,3 +263,14 @@ async function freeAddress(t: TestContext, kind: Kind): Promise<string> {
   await listener.close();
   return listener.address;
 }
+
+test('an abandoned outgoing WebSocket is replaced by a new connection', async (t) => {
+  const { link, client, server } = await connected(t, 'ws', 'ws');
+  link.send(numbered(1));
+  await until(() => server.batches.length === 1, 'the first connection carries a batch');
+  link.abandon!();
+  await until(() => client.eventLog.length === 3, 'the link has reconnected');
+  assert.deepEqual(client.eventLog, ['up', 'down: connection lost', 'up']);
+  link.send(numbered(2));
+  await until(() => server.links.length === 2, 'the second connection carries a batch');
+});
