@@ -18,7 +18,7 @@ const MAX_BYTES = 256 * MIB;
 const MEMORY_SHARE = 1 / 8;
 /** Heap size of a `Base` and its buffer, in bytes. */
 const VALUE_OVERHEAD = 256;
-/** Fractions of the elapsed time that may be spent on the deltas of all streams, and of one stream. */
+/** Fractions of the elapsed time that may be spent on all deltas, and in vain on those of one stream. */
 const TIME_SHARE = 0.25;
 const STREAM_TIME_SHARE = 0.1;
 /** Time over which unused shares accumulate, in ms. */
@@ -34,8 +34,8 @@ class TimeShare {
     return this.paidUntil > now;
   }
 
-  spend(began: number, ended: number): void {
-    this.paidUntil = Math.max(this.paidUntil, began - BURST) + (ended - began) / this.share;
+  spend(began: number, duration: number): void {
+    this.paidUntil = Math.max(this.paidUntil, began - BURST) + duration / this.share;
   }
 }
 
@@ -140,9 +140,10 @@ export class DeltaStore {
       return undefined;
     }
     const delta = createDelta(base.body, next.body);
-    const ended = this.clock.now();
-    time.spend(began, ended);
-    this.time.spend(began, ended);
+    const duration = this.clock.now() - began;
+    // A whole value in place of a small delta would build the next backlog on a slow link.
+    time.spend(began, delta === undefined ? duration : (duration * delta.length) / next.bodyLength);
+    this.time.spend(began, duration);
     this.bytes += (delta?.length ?? 0) - (base.delta?.length ?? 0);
     base.nextId = next.id;
     base.delta = delta;

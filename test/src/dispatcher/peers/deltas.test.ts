@@ -116,26 +116,33 @@ for (const damage of ['a changed byte', 'a lost batch'] as const) {
   });
 }
 
-test('a stream that has used up its share of time sends whole values until the share has recovered', async (t) => {
-  const { send, runtime, core, system } = await watching();
-  await send(documentOf(0));
-  // The two clock reads of the next computation are 190 ms apart.
-  const between = core.deltas.between.bind(core.deltas);
-  t.mock.method(core.deltas, 'between').mock.mockImplementationOnce((base, next) => {
-    const clock = t.mock.method(runtime.clock, 'now', () => {
-      runtime.time += 190;
-      return runtime.time;
+for (const [what, seed, ms, overLimit] of [
+  ['an unrelated value uses up the time of its stream', 2, 190, 1],
+  ['a small delta does not use up the time of its stream', 1, 190, 0],
+  ['a small delta uses up the time of all streams', 1, 450, 1],
+] as const) {
+  test(`${what} in ${ms} ms, and values are whole only until the share has recovered`, async (t) => {
+    const { send, runtime, core, system } = await watching();
+    const versionOf = (version: number) => documentOf(version, undefined, seed);
+    await send(documentOf(0));
+    // The two clock reads of the next computation are `ms` apart.
+    const between = core.deltas.between.bind(core.deltas);
+    t.mock.method(core.deltas, 'between').mock.mockImplementationOnce((base, next) => {
+      const clock = t.mock.method(runtime.clock, 'now', () => {
+        runtime.time += ms;
+        return runtime.time;
+      });
+      const delta = between(base, next);
+      clock.mock.restore();
+      return delta;
     });
-    const delta = between(base, next);
-    clock.mock.restore();
-    return delta;
+    assert.equal((await send(versionOf(1))) < 200, seed === 1);
+    assert.equal((await send(versionOf(2))) > 190_000, overLimit === 1);
+    assert.equal(core.counters.deltasOverLimit, overLimit);
+    await system.advance(1000);
+    assert.ok((await send(versionOf(3))) < 200);
   });
-  assert.ok((await send(documentOf(1))) < 200);
-  assert.ok((await send(documentOf(2))) > 190_000);
-  assert.equal(core.counters.deltasOverLimit, 1);
-  await system.advance(1000);
-  assert.ok((await send(documentOf(3))) < 200);
-});
+}
 
 test('the bases of a session stay within its limit, and all values arrive', async () => {
   const { client, send, core, link } = await watching({ keep: 'lastPerKey', limits: { maxKept: '64MiB' } });
