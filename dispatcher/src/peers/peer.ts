@@ -176,11 +176,6 @@ export class Peer implements TimerOwner {
     return this.paced !== undefined && this.session.link.http === undefined ? this.paced : this.session;
   }
 
-  /** Whether the client is notified when its responses are late. */
-  get takesLateness(): boolean {
-    return this.paced !== undefined && !this.isDownstream;
-  }
-
   ensureDeltas(): DeltaSender {
     this.deltas ??= new DeltaSender(this.session, this.core);
     return this.deltas;

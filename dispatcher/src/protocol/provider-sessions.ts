@@ -88,7 +88,8 @@ export class ProviderSessions {
   }
 
   connect(provider: Provider, { relay, onUp, onLost, ...how }: OutgoingPeer): Connection {
-    const { context, log } = this.core;
+    const { log } = this.core;
+    const context = { ...this.core.context, isRelay: relay !== undefined };
     const { transport, events } = this.connectContext;
     let current: Session | undefined;
     const connection = new Connection({ context, transport, log, hasFixedToken: true, ...how });

@@ -11,6 +11,8 @@ const MAX_FIGURE_TEXT = 256;
 
 /** Sends upstream subscriptions to another dispatcher, using the subscriber protocol. */
 export interface RelayPort {
+  /** Whether the responses arrive late, because the link is too slow for them. */
+  readonly isLate: boolean;
   /** Subscribes to the stream, unless a request is already active. */
   request(upstream: Upstream): void;
   /** Answers a probe locally, because the upstream dispatcher reports stale streams without being probed. */

@@ -69,6 +69,7 @@ export const withoutDeltas = new WeakSet<SessionContext>();
 function isListed(feature: Feature, context: SessionContext, { link, isInitiator }: Greeter): boolean {
   if (feature === 'node') return context.isNode === true;
   if (feature === 'parts') return link.needsParts === true;
+  if (feature === 'marks') return context.isRelay !== true;
   if (feature === 'delta') return isInitiator && !withoutDeltas.has(context);
   return true;
 }

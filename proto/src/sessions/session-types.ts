@@ -70,6 +70,8 @@ export interface SessionContext {
   readonly limits: SessionLimits;
   /** Whether to announce this process as a cluster node, so that clients can fail over quickly to another node. */
   readonly isNode?: boolean;
+  /** Whether the session is a relay's, which measures the delay of its link instead of being paced. */
+  readonly isRelay?: boolean;
   /** Whether timers may run only when data arrives, as in a hidden browser tab. */
   readonly mayDelayTimers?: boolean;
   readonly onFault?: FaultListener;

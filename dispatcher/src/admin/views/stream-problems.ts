@@ -1,5 +1,6 @@
 import { dateOf, type Moment, paramsText } from '../../core/columns.js';
 import type { Service } from '../../streams/services.js';
+import { SLOW_LINK } from '../../streams/status/source-health.js';
 import type { Stream } from '../../streams/stream.js';
 import type { AdminContext } from '../context.js';
 import { counted, listText, shortName } from '../words.js';
@@ -122,7 +123,9 @@ function describe(
   return { text: provider === '' ? text : `${text}: ${provider}`, advice };
 }
 
-function sourceAdvice({ source, code }: ExampleStream): string {
+function sourceAdvice({ source, code, reason }: ExampleStream): string {
+  if (reason === SLOW_LINK)
+    return 'The streams carry more data than the link. Give it more bandwidth, or set "delta" on services with large values.';
   if (source === 'paused')
     return `The source waits as long as the server has asked. If this recurs, lower its "budget". To end the pause now, run trunkline resume-source ${code}.`;
   if (source === 'running')

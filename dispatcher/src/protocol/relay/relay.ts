@@ -18,11 +18,12 @@ import type { Ending, Missing, Upstream } from '../../providers/upstream.js';
 import { hasCall, hasOnlyCalls } from '../../streams/answers/calls.js';
 import { detachedUpstream } from '../../streams/answers/detaching.js';
 import { keysMarked, responsesLost } from '../../streams/retained/completeness.js';
-import { noteSource, reportSource } from '../../streams/status/source-health.js';
+import { noteSource, reportSource, reviewSource } from '../../streams/status/source-health.js';
 import { BOUNDARY, forwardLiveReport, markBoundary, updateStatus } from '../../streams/status/stream-status.js';
 import { streamOf } from '../../streams/status/upstream-events.js';
 import type { ProviderMessages } from '../provider-messages.js';
 import { joinUpstream, rejoinUpstream } from './joining.js';
+import { LinkDelay } from './link-delay.js';
 import { beginLoad, followLoad, snapshotLoaded } from './loading.js';
 import { RelayRequest } from './relay-request.js';
 import { Resync, Resyncs } from './resync.js';
@@ -64,6 +65,8 @@ export class Relay implements RelayPort {
   /** The last position of each stream, used to resume after a reconnect. */
   private positions = new WeakMap<object, RelayRequest>();
   private readonly resyncs: Resyncs;
+  /** Undefined without a session, and if the upstream dispatcher does not answer marks. */
+  private delay: LinkDelay | undefined = undefined;
 
   constructor(
     protected readonly core: Core,
@@ -80,11 +83,24 @@ export class Relay implements RelayPort {
 
   opened(peer: Peer): void {
     this.peer = peer;
-    if (peer.session.peerFeatures.includes('relay')) peer.session.send({ type: Type.ROUTES });
+    const { session } = peer;
+    if (session.peerFeatures.includes('marks')) this.delay = new LinkDelay(session, () => this.delayChanged());
+    if (session.peerFeatures.includes('relay')) session.send({ type: Type.ROUTES });
+  }
+
+  get isLate(): boolean {
+    return this.delay?.isLate === true;
+  }
+
+  private delayChanged(): void {
+    this.core.bulkTasks.each(this.upstreams().values(), (upstream) => {
+      if (this.requests.has(upstream.generation)) reviewSource(streamOf(upstream));
+    });
   }
 
   lost(): void {
     this.peer = undefined;
+    this.delay = undefined;
     for (const request of this.requests.values()) {
       this.savePosition(request);
       this.resyncs.stop(request);
@@ -245,6 +261,9 @@ export class Relay implements RelayPort {
         return;
       case Type.NOTICE:
         this.notice(session, batch, at);
+        return;
+      case Type.MARKED:
+        this.delay?.answered();
         return;
       case Type.IDLE:
         this.dropped(this.requests.get(readU32(batch, at + OFFSET.line)));
@@ -421,6 +440,7 @@ export class Relay implements RelayPort {
       session.consume(end - start);
       return;
     }
+    this.delay?.received();
     const { upstream } = request;
     const flags = batch[start + OFFSET.flags]!;
     if ((flags & Flag.SNAPSHOT_END) !== 0) {

@@ -2,8 +2,8 @@ import { Type } from '@trunkline/proto';
 import type { StreamMember } from './member.js';
 
 /** A subscriber is behind once a response has waited for this many ms, and until one has waited less than `CAUGHT_UP`. */
-const BEHIND = 5000;
-const CAUGHT_UP = 2000;
+export const BEHIND = 5000;
+export const CAUGHT_UP = 2000;
 
 const behind = new WeakSet<StreamMember>();
 

@@ -234,7 +234,7 @@ export class StreamMember implements LaneMember, Subscriber {
   }
 
   dequeued(since?: number): void {
-    if (this.peer.takesLateness && this.index >= 0) reportLateness(this, since);
+    if (this.peer.paced !== undefined && this.index >= 0) reportLateness(this, since);
   }
 
   /** Buffers a copy of another subscriber's backlog, which applies backpressure to its provider through `hold`. */

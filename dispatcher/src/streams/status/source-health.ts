@@ -11,6 +11,9 @@ const MAX_REASON = 256;
 /** A provider's gaps are merged if they follow each other within this time with no response between them, in ms. */
 const MERGE_GAPS_WITHIN = 1000;
 
+export const SLOW_LINK = 'the link between two dispatchers is more than 5 seconds behind';
+
+const isLate = ({ provider }: Upstream): boolean => provider.relay?.isLate === true;
 const shortened = (reason: string): string => reason.slice(0, MAX_REASON).toWellFormed();
 
 /**
@@ -45,7 +48,7 @@ export class SourceHealth implements TimerOwner {
     let reported: string | undefined;
     for (const upstream of this.stream.upstreams) {
       if (upstream.state !== 'live') continue;
-      const reason = this.reports?.get(upstream);
+      const reason = this.reports?.get(upstream) ?? (isLate(upstream) ? SLOW_LINK : undefined);
       // With several providers, one working source keeps the stream live.
       if (reason === undefined) return this.isSilent ? this.silenceReason : undefined;
       reported ??= reason;
@@ -195,9 +198,16 @@ export function ensureSource(stream: Stream): SourceHealth {
   return source;
 }
 
-/** Applies the service option `staleAfter` to a stream whose provider has answered. */
+/** Applies the service option `staleAfter` and the delay of a relay's link to a stream whose provider has answered. */
 export function watchSource(stream: Stream): void {
-  (stream.service.definition.staleAfter === undefined ? stream.source : ensureSource(stream))?.watch();
+  const isWatched = stream.service.definition.staleAfter !== undefined || stream.upstreams.some(isLate);
+  (isWatched ? ensureSource(stream) : stream.source)?.watch();
+}
+
+/** Updates the stream's status after the link of one of its providers has fallen behind or caught up. */
+export function reviewSource(stream: Stream): void {
+  ensureSource(stream);
+  updateStatus(stream, SOURCE_CHANGED);
 }
 
 /** Records a provider's report about its source. `reason` is undefined if the source is available. */
