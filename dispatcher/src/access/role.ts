@@ -230,7 +230,12 @@ export class AccessRole {
 
   /** The filter that limits the messages that admin actions on queues may touch, or an empty string. */
   get adminFilter(): string {
-    return this.filterOf(this.parts.filter((role) => role.may('queues')));
+    return this.filterWith('queues');
+  }
+
+  /** Returns the filter of the roles that grant a permission, or an empty string. */
+  filterWith(right: Right): string {
+    return this.filterOf(this.parts.filter((role) => role.may(right)));
   }
 
   /** Returns the role with which to run an admin view or action that needs the given permission. */

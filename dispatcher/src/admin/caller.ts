@@ -49,8 +49,8 @@ export function authorize(caller: Caller, right: Right | undefined, tokens: read
  * Refuses an action that can show, delete or move any message of a queue, if the role may see only some messages.
  * @throws TrunklineError FORBIDDEN
  */
-export function checkUnfiltered(role: AccessRole): void {
-  if (role.adminFilter === '') return;
+export function checkUnfiltered(role: AccessRole, right: Right = 'queues'): void {
+  if (role.filterWith(right) === '') return;
   throw role.refusal('has a filter, and this action would affect messages that the filter excludes');
 }
 

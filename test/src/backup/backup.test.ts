@@ -43,6 +43,18 @@ test('a backup needs its own permission and no other, and is audited', async (t)
   ]);
 });
 
+test('a role with a filter may not make a backup', async (t) => {
+  const token = 'saver-token-0123456789';
+  const access = {
+    roles: { saver: { admin: ['backup'], filter: 'key == "eu"' } },
+    tokens: [{ name: 'saver', role: 'saver', sha256: hash('sha256', token) }],
+  };
+  const daemon = await startDaemon(t, { ...withStore, access });
+  const admin = await adminOf(t, daemon.address, token);
+  for (const request of [{ do: 'startBackup' }, { do: 'readBackup', backup: '', offset: 0 }])
+    await assert.rejects(admin(request), { code: 'FORBIDDEN', message: /has a filter/ });
+});
+
 test('a backup replaces a file only with --force, and explains an unusable target or a missing store', async (t) => {
   const [daemon, bare] = await Promise.all([startDaemon(t, withStore), startDaemon(t, { services: [] })]);
   const options = { cwd: temporaryFolder(t), env: { TRUNKLINE_DISPATCHER: daemon.address } };

@@ -75,7 +75,7 @@ export class ManagementApi implements RemoteApi {
     const { broker, subject } = this;
     const { role } = actorOf(caller);
     authorize(caller, operation.right, subject.tokens);
-    if (operation.ignoresFilter === true) checkUnfiltered(role);
+    if (operation.ignoresFilter === true) checkUnfiltered(role, operation.right);
     const given = { ...Object.fromEntries(query), ...(isText || body === '' ? {} : objectOf(body)) };
     const inputs = operation.inputs ?? {};
     const fields = readInputs(inputs, coerceFields(inputs, given));
