@@ -2,23 +2,28 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ProcessCluster } from '../support/process-cluster.js';
+import { type CopyRow, ReplicatedCluster } from '../replication/replicated-cluster.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
 const queue = (code: number, name: string, more: object = {}) => ({ code, name, kind: 'queue' as const, ...more });
 
+/** Starts the home a and the node b, and waits until they see each other. */
+async function startNodes(system: ReplicatedCluster) {
+  const nodes = await Promise.all([system.start('a'), system.start('b')]);
+  for (const node of nodes) {
+    const isJoined = async () => (await node.list<CopyRow>('nodes')).filter(({ state }) => state === 'up').length === 2;
+    await system.until(isJoined, 'the nodes see each other');
+  }
+  return nodes;
+}
+
 test('a node checks its queues against their home', requires('nats-server'), async (t) => {
   const [jobs, payroll] = [queue(41, 'jobs'), queue(42, 'payroll')];
-  await using system = await ProcessCluster.start({
-    nodes: ['a', 'b'],
-    cluster: { home: 'a' },
-    more: { services: [jobs, payroll], dataDirectory: 'data' },
-  });
-  const [a, b] = [system.node('a'), system.node('b')];
+  await using system = await ReplicatedCluster.create({ cluster: { home: 'a' }, services: [jobs, payroll] });
+  const [a, b] = await startNodes(system);
   await (await a.publisher()).publish(42, 'salary');
-  const write = (...queues: ReturnType<typeof queue>[]) =>
-    b.write({ ...b.configuration, services: [b.configuration.services![0]!, ...queues] });
+  const write = (...queues: ReturnType<typeof queue>[]) => b.write({ ...b.configuration, services: queues });
   const reload = async (dryRun: boolean) => {
     const answer = await (await b.client()).request(0, { params: { do: 'reload', dryRun } });
     return (answer.json() as { effects: { text: string }[] }).effects.map(({ text }) => text).join('\n');
@@ -52,7 +57,8 @@ test('a node checks its queues against their home', requires('nats-server'), asy
 
   await t.test('the home refuses the consumers of a node that has started with other codes', async () => {
     write(queue(42, 'jobs'));
-    await b.restartDispatcher();
+    await system.stop('b');
+    await b.startDispatcher();
     const got: string[] = [];
     (await b.client()).consume(42, { group: 'g' }, (message) => got.push(message.text())).on('error', () => {});
     const isReported = async () =>
@@ -63,12 +69,8 @@ test('a node checks its queues against their home', requires('nats-server'), asy
 });
 
 test('a declared queue that gets another home is served only there', requires('nats-server'), async () => {
-  await using system = await ProcessCluster.start({
-    nodes: ['a', 'b'],
-    cluster: { home: 'a' },
-    more: { services: [queue(41, 'other')], dataDirectory: 'data' },
-  });
-  const [a, b] = [system.node('a'), system.node('b')];
+  await using system = await ReplicatedCluster.create({ cluster: { home: 'a' }, services: [queue(41, 'other')] });
+  const [a, b] = await startNodes(system);
   const client = await a.client();
   await client.queues.declare(42, {}, 'jobs');
   const audit = client.consume(42, { group: 'audit' }, () => {});

@@ -1,17 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ProcessCluster } from '../support/process-cluster.js';
+import { ReplicatedCluster } from '../replication/replicated-cluster.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
 test('a provider on all nodes outlasts a node that lacks its token', requires('nats-server'), async () => {
-  await using system = await ProcessCluster.start({ nodes: ['a', 'b'] });
-  const [a, b] = [system.node('a'), system.node('b')];
+  await using system = await ReplicatedCluster.create({ cluster: { home: 'a' } });
+  const [a, b] = await Promise.all([system.start('a'), system.configure('b')]);
   const token = 'a-token-that-is-long-enough-for-the-check';
   const lines: string[] = [];
   const record = (_fields: object, message: string) => void lines.push(message);
   const log = { debug() {}, error: record, info: record, warn: record };
-  await b.dispatcher.kill();
   const provider = await a.publisher({ everywhere: true, token, log }, [a.address, b.address]);
   b.write({ ...b.configuration, tokens: [`other-${token}`] });
   await b.startDispatcher();
