@@ -59,6 +59,12 @@ export class DeadLetterer {
     return size;
   }
 
+  /** Yields the sequence numbers of the expired messages that are waiting. */
+  *expired(): Generator<number> {
+    for (const list of [this.waiting, this.deferred, ...this.blocked.values()])
+      for (const [sequence, { reason }] of list) if (reason === 'expired') yield sequence;
+  }
+
   add(sequence: number, count: number, reason: string): void {
     this.group.states.deadLetter(sequence, false);
     this.waiting.set(sequence, { count, reason });
@@ -137,8 +143,7 @@ export class DeadLetterer {
     }
     if (!group.queue.hasDeadLetters) {
       list.delete(sequence);
-      group.noteDiscarded(1, cause.reason);
-      group.finishDeadLetter(sequence);
+      this.dropOrRequeue(sequence, cause);
       return true;
     }
     const chunk = this.chunkOf(list, sequence);
@@ -149,6 +154,19 @@ export class DeadLetterer {
     if (isForGroup(chunk.bytes, chunk.offsetOf(sequence), group.name)) this.send(list, chunk, sequence, cause);
     else group.settle(sequence, sequence);
     return true;
+  }
+
+  /** If the destination was removed while the message waited, the current options decide anew, as after a restart. */
+  private dropOrRequeue(sequence: number, { reason }: DeadLetterCause): void {
+    const { group } = this;
+    const { maxDeliveries } = group.queue.options;
+    if (maxDeliveries > 0 && group.states.countOf(sequence) >= maxDeliveries) {
+      group.noteDiscarded(1, reason);
+      group.finishDeadLetter(sequence);
+      return;
+    }
+    group.requeue([{ first: sequence, last: sequence }], 0, reason, false);
+    group.pump();
   }
 
   private send(list: DeadLetterList, chunk: CachedChunk, sequence: number, cause: DeadLetterCause): void {

@@ -65,8 +65,9 @@ class Tally {
   static of(queue: Queue, options: QueueOptions): Tally | undefined {
     if (queue.depth === 0) return undefined;
     const [before, after] = [limitsOf(queue.options), limitsOf(options)];
-    // Without a consumer group, a queue that has a dead letter queue keeps its expired messages.
-    if (queue.options.deadLetter !== 0 && options.deadLetter === 0) before.messageTtl = NO_LIMIT;
+    // Expired messages wait for the first consumer group, and for room in the dead letter queue.
+    const dropsExpired = queue.options.deadLetter !== 0 && options.deadLetter === 0;
+    if (dropsExpired) before.messageTtl = NO_LIMIT;
     const dropsUnfinished = options.full === 'dropOldest';
     for (const name of ['maxMessages', 'maxBytes'] as const) {
       if (dropsUnfinished && queue.options.full !== 'dropOldest') before[name] = NO_LIMIT;
@@ -74,14 +75,19 @@ class Tally {
     }
     const names = Object.keys(after) as (keyof Limits)[];
     for (const name of names) if (after[name] >= before[name]) after[name] = NO_LIMIT;
-    return names.some((name) => after[name] !== NO_LIMIT) ? new Tally(queue, after, dropsUnfinished) : undefined;
+    const isStricter = dropsExpired || names.some((name) => after[name] !== NO_LIMIT);
+    return isStricter ? new Tally(queue, after, dropsUnfinished, dropsExpired) : undefined;
   }
 
-  /** @param limits The limits that become stricter. The others are infinite. */
+  /**
+   * @param limits The limits that become stricter. The others are infinite.
+   * @param dropsExpired Whether the queue loses its dead letter queue, so that a message's own TTL deletes it.
+   */
   private constructor(
     private readonly queue: Queue,
     private readonly limits: Limits,
     private readonly dropsUnfinished: boolean,
+    private readonly dropsExpired: boolean,
   ) {}
 
   private stored(upTo = this.queue.last): Range[] {
@@ -152,23 +158,31 @@ class Tally {
       this.count += count;
       this.isExact = false;
     }
+    for (const group of this.dropsExpired ? queue.groups.values() : []) {
+      for (const sequence of group.pendingDeadLetters > 0 ? group.deadLetterer.expired() : []) {
+        if (group.isDone(sequence)) continue;
+        this.exceeded.add('deadLetter');
+        this.failed.add(sequence);
+        this.isExact = false;
+      }
+    }
   }
 
-  /** Reads the messages up to the first one that is too young for every limit. */
+  /** Reads the messages up to the first one that is too young for every limit. A message's own TTL can have any length. */
   async readAges(): Promise<void> {
     this.begin();
     const { queue, limits } = this;
     const now = queue.time();
-    const youngest = now - Math.min(limits.maxAge, limits.messageTtl, limits.retain);
+    const youngest = this.dropsExpired ? NO_LIMIT : now - Math.min(limits.maxAge, limits.messageTtl, limits.retain);
     if (youngest === Number.NEGATIVE_INFINITY) return;
     try {
       let sequence = 0;
       for (let chunk = await queue.chunks.loadOldest(); chunk; chunk = await queue.chunks.loadOldest(chunk.last + 1)) {
         sequence = queue.firstFrom(Math.max(sequence, chunk.first, queue.floor + 1));
         for (; sequence <= chunk.last; sequence = queue.firstFrom(sequence + 1)) {
-          const { stored, due } = timesOf(chunk.bytes, chunk.offsetOf(sequence), 0, now);
+          const { stored, due, expires } = timesOf(chunk.bytes, chunk.offsetOf(sequence), 0, now);
           if (stored > youngest) return;
-          this.addAged(sequence, now - stored, now - due);
+          this.addAged(sequence, now - stored, now - due, expires <= now);
         }
       }
     } catch {
@@ -176,12 +190,12 @@ class Tally {
     }
   }
 
-  private addAged(sequence: number, sinceStored: number, sinceDue: number): void {
+  private addAged(sequence: number, sinceStored: number, sinceDue: number, isExpired: boolean): void {
     const { limits } = this;
-    const [name, age] = this.isConsumed(sequence)
-      ? (['retain', sinceStored] as const)
-      : (['messageTtl', sinceDue] as const);
-    const limit = sinceDue >= limits.maxAge ? 'maxAge' : age >= limits[name] ? name : undefined;
+    const isConsumed = this.isConsumed(sequence);
+    const [name, age] = isConsumed ? (['retain', sinceStored] as const) : (['messageTtl', sinceDue] as const);
+    const byOwnTtl = this.dropsExpired && isExpired && !isConsumed ? 'deadLetter' : undefined;
+    const limit = sinceDue >= limits.maxAge ? 'maxAge' : age >= limits[name] ? name : byOwnTtl;
     if (limit === undefined) return;
     this.exceeded.add(limit);
     this.failed.delete(sequence);

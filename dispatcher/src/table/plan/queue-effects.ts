@@ -321,9 +321,11 @@ function addDeletion(plan: QueuePlan, { queue }: QueueEntry, next: QueueDeclarat
   const avoid =
     terms.command !== 'reload'
       ? 'a declaration replaces all options, and an omitted one gets its default; repeat the options that should stay'
-      : queue.options.retain > 0
-        ? 'keep the previous limit'
-        : `consume them, run "trunkline purge ${code}"`;
+      : limits.includes('deadLetter')
+        ? `keep "deadLetter" until the expired messages have moved to queue ${queue.options.deadLetter}`
+        : queue.options.retain > 0
+          ? 'keep the previous limit'
+          : `consume them, run "trunkline purge ${code}"`;
   const message = `${subject} would delete ${rest}: ${avoid}, or apply the limit with "trunkline ${terms.command} --discard"`;
   plan.conflicts.push({ kind: 'limit', code, message });
 }
