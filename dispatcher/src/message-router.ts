@@ -179,8 +179,8 @@ export class MessageRouter {
 
   private request(peer: Peer, batch: Uint8Array, at: number): void {
     const { core, clustering, admin, queueMessages, subscriptions } = this.modules;
-    // Ignore requests during shutdown. The subscriber resubscribes after the BYE that follows.
-    if (core.stopping) return;
+    // Ignore requests during shutdown and after a revocation. The subscriber resubscribes after the BYE that follows.
+    if (core.stopping || peer.revocation !== undefined) return;
     const code = readU32(batch, at + OFFSET.code);
     if (code !== 0 && clustering.turnsAway(peer)) return;
     const refused = peer.countRequest();

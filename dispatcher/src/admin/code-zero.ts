@@ -11,7 +11,7 @@ import {
 import { ReaderFlow } from '../peers/outbox/reader-flow.js';
 import type { Peer, QueueReader } from '../peers/peer.js';
 import type { Caller } from './caller.js';
-import { type Admin, isLive, isView } from './index.js';
+import { type Admin, isLive, isReload, isView } from './index.js';
 import type { Watcher } from './live-views.js';
 
 /** Maximum number of concurrent live views per session. */
@@ -41,7 +41,7 @@ export function answerAdmin(admin: Admin, peer: Peer, batch: Uint8Array, at: num
       watch(admin, caller, params, peer, request);
       return;
     }
-    admin
+    const answered = admin
       .ask(caller, params)
       .then((text) => {
         // Before replying with a view, check the flow-control credit again, because other responses may have used it
@@ -51,6 +51,7 @@ export function answerAdmin(admin: Admin, peer: Peer, batch: Uint8Array, at: num
       })
       .catch(refuse)
       .catch((error) => peer.core.log.error({ failure: 'internal', error: String(error) }, 'an admin request failed'));
+    if (isReload(params)) void peer.awaitReload(answered);
   } catch (error) {
     refuse(error);
   }

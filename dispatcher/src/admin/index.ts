@@ -213,6 +213,12 @@ export function isView(params: unknown): boolean {
   return find(actions, given.do) === undefined && find(views, given.show) !== undefined;
 }
 
+/** Whether the params request a reload, which can revoke its own caller. */
+export function isReload(params: unknown): boolean {
+  const given = fieldsOf(params);
+  return given.do === 'reload' && given.dryRun !== true;
+}
+
 /** Whether the params request a live view, which is refreshed periodically. */
 export function isLive(params: unknown): boolean {
   return isView(params) && fieldsOf(params).every !== undefined;

@@ -127,6 +127,10 @@ export class Peer implements TimerOwner {
    * configuration. The client's unacknowledged messages have then not failed.
    */
   isInterrupted = false;
+  /** Number of reloads that the session has requested and that have not been answered yet. */
+  private reloads = 0;
+  /** Set if the session has lost its access, and closes for this reason as soon as its reloads are answered. */
+  revocation: string | undefined = undefined;
   /** Number of responses dropped for this session, across all its subscriptions. */
   lost = 0;
   /** Time of the session's last dropped response, in ms. */
@@ -266,6 +270,31 @@ export class Peer implements TimerOwner {
     const target = `group ${JSON.stringify(group)}`;
     this.core.audit.note(this.subject, verb, `${code} ${target}`, 'FORBIDDEN');
     return this.principal.role.refusal(`may not join the ${target} of ${code}: see its "groups"`);
+  }
+
+  /**
+   * Closes a session that has lost its access. The close is retryable, so that the client reconnects with its current
+   * credentials and resumes. The caller of a reload first gets the answer, because it could not ask for it again.
+   */
+  revoke(reason: string): void {
+    // Do not close a session that is already shutting down, so that its last messages are still processed.
+    if (this.session.state !== 'open') return;
+    this.revocation = reason;
+    if (this.reloads > 0) return;
+    this.core.audit.note(this.subject, 'revoke', reason, 'UNAUTHENTICATED');
+    this.isInterrupted = true;
+    this.session.close('UNAUTHENTICATED', reason, true);
+  }
+
+  /** Keeps the session open until a reload has been answered. */
+  async awaitReload(answered: Promise<unknown>): Promise<void> {
+    this.reloads++;
+    try {
+      await answered;
+    } finally {
+      this.reloads--;
+      if (this.revocation !== undefined) this.revoke(this.revocation);
+    }
   }
 
   /** Counts the session toward the limits of its user. */

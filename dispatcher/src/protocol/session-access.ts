@@ -10,14 +10,8 @@ import { StreamMember } from '../streams/delivery/member.js';
 export class SessionAccess implements PrincipalHolder {
   constructor(private readonly peer: Peer) {}
 
-  /** The close is retryable, so that the client reconnects with its current credentials and resumes. */
   accessRevoked(reason: string): void {
-    const { session, core, subject } = this.peer;
-    // Do not close a session that is already shutting down, so that its last messages are still processed.
-    if (session.state !== 'open') return;
-    core.audit.note(subject, 'revoke', reason, 'UNAUTHENTICATED');
-    this.peer.isInterrupted = true;
-    session.close('UNAUTHENTICATED', reason, true);
+    this.peer.revoke(reason);
   }
 
   /** Ends the subscriptions that are no longer permitted. A change that affects anything else closes the session. */

@@ -52,3 +52,19 @@ test('an admin reload reports the changes, leaves unchanged streams alone and re
   assert.ok(local.dispatcher.registry.service(300) !== undefined);
   assert.deepEqual([subscription.state, started, got], ['live', 1, ['item']]);
 });
+
+for (const [change, tokens] of [
+  ['adds the first token', []],
+  ['replaces the token of its caller', ['previous-token-0123456789']],
+] as const) {
+  test(`a reload that ${change} is answered before the session closes`, async (t) => {
+    const local = await InProcessDaemon.start(t, [], { tokens });
+    await using client = await connect(local.address, { ...quiet, token: tokens[0] ?? '' });
+    const errors: string[] = [];
+    client.on('error', ({ code }) => void errors.push(code));
+    local.write({ listen: ['tcp://127.0.0.1:0'], services: [], tokens: ['another-token-0123456789'] });
+    const answer = await client.request(0, { params: { do: 'reload' } });
+    assert.deepEqual((answer.json() as { live: string[] }).live, ['tokens']);
+    await until(() => errors.includes('UNAUTHENTICATED'), 'the caller is locked out');
+  });
+}
