@@ -9,6 +9,7 @@ import type { Peer } from './peers/peer.js';
 import type { ApplicationMessages } from './protocol/application.js';
 import type { OfferMessages } from './protocol/offer-messages.js';
 import type { Relays } from './protocol/relay/relays.js';
+import { sessionEffects } from './protocol/session-effects.js';
 import type { SourceRunners } from './protocol/sources/source-runners.js';
 import { type CodeUse, noticeChangedOffers } from './protocol/unused-offers.js';
 import type { StaticProviders } from './providers/static-providers.js';
@@ -225,11 +226,14 @@ export class Reloader implements ConfigurationState {
     const { active } = this;
     const { diff, effects: atQueues } = this.check(configuration, options);
     const next = withRestartSettings(configuration, active);
+    const queueName = (code: number) =>
+      (active.queues.find((queue) => queue.code === code) ?? this.parts.queues().entry(code)?.declaration)?.name;
     const effects = [
       ...accessEffects(active, next),
       ...atQueues,
       ...(this.effectsAtHome.get(configuration) ?? []),
       ...streamEffects(this.parts.registry, next, changedSources(active.sources, next.sources)),
+      ...sessionEffects({ ...this.parts, queueName }, active, next),
       ...restartEffects(active, configuration, this.parts.queues()),
     ];
     const total = (wanted: Effect['kind']) =>

@@ -78,6 +78,12 @@ export class Authenticator {
     if (!isSameJwt) this.signingKeysChanged();
   }
 
+  /** Returns the check that `reload` would apply to each connected client. */
+  preview({ access, tokens }: AuthSettings): (principal: Principal) => Principal | undefined {
+    const next = new Access(access, tokens, this.services.credentials);
+    return (principal) => next.recheck(principal);
+  }
+
   /** Verifies the JWTs of all connected clients again, and disconnects the clients whose token is now rejected. */
   signingKeysChanged(): void {
     this.forgetVerified();

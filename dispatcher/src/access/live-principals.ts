@@ -10,6 +10,8 @@ export interface PrincipalHolder {
   permissionsChanged(before: Principal): void;
   /** Called once when the credentials have expired or were withdrawn. The holder must close. */
   accessRevoked(reason: string): void;
+  /** Counts the AMQP consumers that would end if the holder had this principal, or none. */
+  countAmqpLosses?(next: Principal | undefined): number;
 }
 
 /** The clock and timers that token expiry needs. */
@@ -58,6 +60,10 @@ export class LivePrincipal implements TimerOwner {
     if (!principal.role.equals(before.role)) this.holder.permissionsChanged(before);
   }
 
+  countAmqpLosses(recheck: (principal: Principal) => Principal | undefined): number {
+    return this.holder.countAmqpLosses?.(recheck(this.principal)) ?? 0;
+  }
+
   revoke(reason: string): void {
     if (!this.all.has(this)) return;
     this.release();
@@ -104,7 +110,7 @@ export class LivePrincipals {
     return new LivePrincipal(this.all, this.time, principal, holder);
   }
 
-  values(): Iterator<LivePrincipal> {
+  values(): IterableIterator<LivePrincipal> {
     return this.all.values();
   }
 

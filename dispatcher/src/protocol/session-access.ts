@@ -18,15 +18,12 @@ export class SessionAccess implements PrincipalHolder {
   permissionsChanged({ role: before }: Principal): void {
     const { peer } = this;
     const { role } = peer.principal;
-    const members = new Set([...peer.requests.values()].filter((each) => each instanceof StreamMember));
-    const gone = [...members].filter((member) => !role.allowsStream(member.code, member.params, groupIn(member)));
-    for (const member of gone) members.delete(member);
-    const isRefiltered = [...members].some((member) => streamFilter(before, member) !== streamFilter(role, member));
-    if (isRefiltered || this.affectsProvider(before, role) || this.affectsConsumers(before, role)) {
+    const { forbidden, closes } = judgeRole(peer, before, role, ({ lane }) => lane.stream.hasOlderParams);
+    if (closes) {
       this.accessRevoked('the role has changed');
       return;
     }
-    peer.core.bulkTasks.each(gone.values(), (member) => {
+    peer.core.bulkTasks.each(forbidden.values(), (member) => {
       if (member.left || peer.session.state !== 'open') return;
       const { code, message } = role.allowsStream(member.code, member.params)
         ? peer.forbiddenGroup('subscribe', member.code, member.lane.options.group)
@@ -34,21 +31,59 @@ export class SessionAccess implements PrincipalHolder {
       endOne(member, { code, message });
     });
   }
+}
 
-  private affectsProvider(before: AccessRole, now: AccessRole): boolean {
-    if (this.peer.provider === undefined) return false;
-    return JSON.stringify(before.codes('provide')) !== JSON.stringify(now.codes('provide'));
-  }
+/** What another role means for a session. */
+interface Verdict {
+  /** The subscriptions that the role does not permit. */
+  readonly forbidden: readonly StreamMember[];
+  /**
+   * The subscriptions that fail a `restrict` rule with the defaults of an earlier params schema. Only the client knows
+   * which params it gave, so it has to request them again.
+   */
+  readonly undecided: readonly StreamMember[];
+  /** Whether the session must close, so that the client resumes what is still permitted. */
+  readonly closes: boolean;
+}
 
-  /** A consumer of code 0 is a live admin view, which was set up for the previous role. */
-  private affectsConsumers(before: AccessRole, now: AccessRole): boolean {
-    return [...this.peer.consumers.values()].some(
-      ({ code, groupName }) =>
-        code === 0 ||
-        !now.allowsQueue(code, groupName) ||
-        before.filterFor('consume', code, '', groupName) !== now.filterFor('consume', code, '', groupName),
-    );
+/** Decides for both a reload and its plan. */
+export function judgeRole(
+  peer: Peer,
+  before: AccessRole,
+  role: AccessRole,
+  hasOlderParams: (member: StreamMember) => boolean,
+): Verdict {
+  const forbidden: StreamMember[] = [];
+  const undecided: StreamMember[] = [];
+  let isRefiltered = false;
+  for (const member of subscriptionsOf(peer)) {
+    const { code, params } = member;
+    if (role.allowsStream(code, params, groupIn(member)))
+      isRefiltered ||= streamFilter(before, member) !== streamFilter(role, member);
+    else if (hasOlderParams(member) && role.allows('subscribe', code) && !role.allowsStream(code, params))
+      undecided.push(member);
+    else forbidden.push(member);
   }
+  const closes =
+    isRefiltered || undecided.length > 0 || affectsProvider(peer, before, role) || affectsConsumers(peer, before, role);
+  return { forbidden, undecided, closes };
+}
+
+export const subscriptionsOf = ({ requests }: Peer): Set<StreamMember> =>
+  new Set([...requests.values()].filter((each) => each instanceof StreamMember));
+
+function affectsProvider({ provider }: Peer, before: AccessRole, now: AccessRole): boolean {
+  return provider !== undefined && JSON.stringify(before.codes('provide')) !== JSON.stringify(now.codes('provide'));
+}
+
+/** A consumer of code 0 is a live admin view, which was set up for the previous role. */
+function affectsConsumers({ consumers }: Peer, before: AccessRole, now: AccessRole): boolean {
+  return [...consumers.values()].some(
+    ({ code, groupName }) =>
+      code === 0 ||
+      !now.allowsQueue(code, groupName) ||
+      before.filterFor('consume', code, '', groupName) !== now.filterFor('consume', code, '', groupName),
+  );
 }
 
 const groupIn = ({ lane }: StreamMember) => groupOf(lane.options, lane.isGroup);

@@ -5,6 +5,7 @@ import { returnHandlers } from '../handlers/return/index.js';
 import { sendHandlers } from '../handlers/send/index.js';
 import { type OfferedRange, Offers } from '../providers/offers.js';
 import type { Provider } from '../providers/provider.js';
+import { sameValue } from '../options/json.js';
 import { ForwardingTable } from '../table/forwarding-table.js';
 import type { ServiceDefinition } from '../table/service.js';
 import { adoptService } from './adopt-service.js';
@@ -203,6 +204,7 @@ export class Registry implements ServiceOwner {
 
   /** Replaces the forwarding table. Streams of unchanged services are not affected. Returns the removed codes. */
   replace(definitions: readonly ServiceDefinition[], handlers: Handlers): string[] {
+    const previous = this.table;
     this.table = new ForwardingTable(definitions);
     this.handlers = handlers;
     const wanted = new Map(definitions.map((definition) => [nameOf(definition), definition]));
@@ -226,7 +228,10 @@ export class Registry implements ServiceOwner {
         // Another cluster node may still have the service.
         stream.cluster?.dismissNodes();
         stream.end({ code: 'SERVICE_REMOVED', message: `service ${stream.code} was removed` });
-      } else adoptService(stream, service, rehandled);
+        return;
+      }
+      if (!sameValue(previous.find(stream.code)?.params, service.definition.params)) stream.hasOlderParams = true;
+      adoptService(stream, service, rehandled);
     });
     return removed;
   }

@@ -29,6 +29,8 @@ class StreamExtras {
   pinned = false;
   isAskedForRemovals = false;
   isDetached = false;
+  /** Whether the service's params schema has changed since the stream's params were completed. */
+  hasOlderParams = false;
   special: SpecialLanes | undefined = undefined;
   linger: Linger | undefined = undefined;
   outdatedKeys: OutdatedKeys | undefined = undefined;
@@ -140,6 +142,15 @@ export class Stream implements TimerOwner, UpstreamOwner {
   }
 
   /** Whether the stream serves only the subscribers that it has. Equal requests then open another stream. */
+  /** @internal */
+  get hasOlderParams(): boolean {
+    return this.extras?.hasOlderParams === true;
+  }
+
+  set hasOlderParams(hasOlderParams: boolean) {
+    this.ensureExtras().hasOlderParams = hasOlderParams;
+  }
+
   get isDetached(): boolean {
     return this.extras?.isDetached === true;
   }

@@ -169,11 +169,15 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     this.host.checkRight(this.connection.user, right, kind, name);
   }
 
+  consumedQueues(): string[] {
+    return [...this.consumers].flatMap(({ queue: { name }, isCancelled }) =>
+      isCancelled || name === this.replyQueue ? [] : name,
+    );
+  }
+
   checkPermissions(pending: readonly PublishTarget[]): void {
     try {
-      for (const { queue, isCancelled } of this.consumers) {
-        if (!isCancelled && queue.name !== this.replyQueue) this.checkRight('read', 'queue', queue.name);
-      }
+      for (const name of this.consumedQueues()) this.checkRight('read', 'queue', name);
       for (const name of new Set(pending.map(({ exchange }) => exchange))) this.checkRight('write', 'exchange', name);
     } catch (error) {
       this.isRevoked = true;

@@ -139,6 +139,8 @@ export interface BrokerChannel {
    * @throws AmqpError ACCESS_REFUSED
    */
   checkPermissions(pending: readonly PublishTarget[]): void;
+  /** Returns the queue of each consumer that needs the permission `read`. */
+  consumedQueues(): string[];
 
   // ---- Publishing ----
   /**

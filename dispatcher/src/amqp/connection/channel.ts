@@ -463,6 +463,10 @@ export class AmqpChannel implements DeliveryWriter, ChannelPort {
     if (this.busy || this.owner.broker.blockedReason !== undefined || !this.awaitPublishes(close)) close();
   }
 
+  get consumedQueues(): readonly string[] {
+    return this.state === 'open' ? this.broker.consumedQueues() : [];
+  }
+
   /** Closes the channel at once if the user has lost a permission that a consumer or an unfinished publish needs. */
   permissionsChanged(): void {
     if (this.state !== 'open') return;

@@ -1,4 +1,5 @@
 import { Timer, type TimerOwner } from '@trunkline/proto';
+import type { Principal } from '../../access/access.js';
 import type { LivePrincipal, PrincipalHolder } from '../../access/live-principals.js';
 import type { BrokerConnection, ConnectionDetails, ConnectionPort } from '../broker/ports.js';
 import { readU16BE } from '../codec/big-endian.js';
@@ -384,6 +385,16 @@ export class AmqpConnection
     if (this.phase !== 'running') return;
     if (!this.permissions!.mayEnter(this.vhost)) this.accessRevoked('the role has changed');
     else for (const channel of this.channels) this.guard(() => channel.permissionsChanged());
+  }
+
+  countAmqpLosses(next: Principal | undefined): number {
+    const { vhost } = this;
+    let count = 0;
+    for (const { consumedQueues } of this.phase === 'running' ? this.channels : []) {
+      // One forbidden consumer closes its whole channel.
+      if (consumedQueues.some((name) => !next?.role.allowsIn(vhost, 'read', name))) count += consumedQueues.length;
+    }
+    return count;
   }
 
   accessRevoked(reason: string): void {

@@ -266,6 +266,10 @@ class MemoryChannel implements BrokerChannel {
 
   checkPermissions(): void {}
 
+  consumedQueues(): string[] {
+    return [];
+  }
+
   target(exchange: string, routingKey: string): PublishTarget {
     if (exchange !== '') this.checkExchange(exchange);
     return { exchange, routingKey };

@@ -32,6 +32,7 @@ import {
   observeAccess,
   orRefusal,
 } from './observed-plan.js';
+import { RunningClients } from './running-clients.js';
 
 const MESSAGES = 5;
 const server = curveKeyPair();
@@ -127,6 +128,7 @@ export type Outcomes = Record<
   | 'admitted'
   | 'admittedByKey'
   | 'accessChanges'
+  | 'accessLosses'
   | 'declared'
   | 'declareRefused'
   | 'deleted'
@@ -259,6 +261,7 @@ async function checkPair(
     await using operator = client;
     return await operator?.queues.list();
   });
+  await using running = await RunningClients.start(connect, first, second);
   write(second);
   const options = { discard: dice.chance(0.6) };
   const effects = await runPlanned(
@@ -267,6 +270,8 @@ async function checkPair(
   );
   outcomes[effects === undefined ? 'reloadRefused' : 'reloaded']++;
   assert.ok(options.discard || !effects?.some(({ kind }) => kind === 'deleted'));
+  outcomes.accessLosses += await running.assertPlanned(effects ?? []);
+  await running[Symbol.asyncDispose]();
   await assertAccess(daemon, effects === undefined ? [first] : [first, second]);
   const accessAfter = await observeAccess(connect);
   outcomes.accessChanges += assertAccessPlanned(
@@ -296,6 +301,7 @@ export async function checkTransitions(t: TestContext, seeds: readonly number[])
     admitted: 0,
     admittedByKey: 0,
     accessChanges: 0,
+    accessLosses: 0,
     declared: 0,
     declareRefused: 0,
     deleted: 0,

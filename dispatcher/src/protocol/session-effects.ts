@@ -1,0 +1,102 @@
+import type { Principal } from '../access/access.js';
+import type { Authenticator } from '../access/authenticator.js';
+import { counted } from '../core/words.js';
+import { sameValue } from '../options/json.js';
+import type { Peer } from '../peers/peer.js';
+import type { StreamMember } from '../streams/delivery/member.js';
+import type { Configuration } from '../table/configuration.js';
+import { ForwardingTable } from '../table/forwarding-table.js';
+import { type Effect, labelOf } from '../table/plan/effect.js';
+import { judgeRole, subscriptionsOf } from './session-access.js';
+
+/** The connected clients, and the names of the queues that they use. */
+interface Connected {
+  readonly peers: ReadonlyMap<number, Peer>;
+  readonly authenticator: Authenticator;
+  queueName(code: number): string | undefined;
+}
+
+const ending = (count: number, noun: string) => counted(count, `${noun} ends`, `${noun}s end`);
+
+const TEXTS = {
+  forbidden: (count: number, noun: string) => `${ending(count, noun)} with FORBIDDEN`,
+  unauthenticated: (count: number, noun: string) =>
+    `${ending(count, noun)} with UNAUTHENTICATED, unless the client has other credentials`,
+  undecided: (count: number, noun: string) =>
+    `${ending(count, noun)} with FORBIDDEN, unless "restrict" allows the request with the defaults of the current params schema`,
+  unprovided: (count: number) =>
+    `${counted(count, 'stream loses its', 'streams lose their')} provider, whose access is revoked`,
+};
+type Loss = keyof typeof TEXTS;
+
+/** Counts, per service and queue, what connected clients lose through the access settings of a configuration. */
+export function sessionEffects(connected: Connected, running: Configuration, next: Configuration): Effect[] {
+  if (sameValue([running.tokens, running.access], [next.tokens, next.access])) return [];
+  const recheck = connected.authenticator.preview(next);
+  const losses = new Losses(connected, running, next);
+  for (const peer of connected.peers.values()) if (peer.login !== undefined) losses.add(peer, recheck(peer.principal));
+  let count = 0;
+  for (const live of connected.authenticator.principals.values()) count += live.countAmqpLosses(recheck);
+  const text = `AMQP: ${ending(count, 'consumer')}, because access is revoked`;
+  return count === 0 ? losses.effects() : [...losses.effects(), { kind: 'ended', text }];
+}
+
+/** Leaves out the services and queues that the same edit removes, because those have their own effects. */
+class Losses {
+  private readonly table: ForwardingTable;
+  private readonly queues: ReadonlySet<number>;
+  private readonly removedQueues: ReadonlySet<number>;
+  private readonly counts = new Map<string, { code: number; count: number; text: (count: number) => string }>();
+
+  constructor(
+    private readonly connected: Connected,
+    running: Configuration,
+    next: Configuration,
+  ) {
+    this.table = new ForwardingTable(next.services);
+    this.queues = new Set(next.queues.map(({ code }) => code));
+    this.removedQueues = new Set(running.queues.map(({ code }) => code).filter((code) => !this.queues.has(code)));
+  }
+
+  /** @param next The session's principal after the change, or undefined if it must authenticate again. */
+  add(peer: Peer, next: Principal | undefined): void {
+    const [before, role] = [peer.principal.role, next?.role];
+    if (role?.equals(before)) return;
+    const loss = role === undefined ? 'unauthenticated' : 'forbidden';
+    const verdict = role && judgeRole(peer, before, role, (member) => this.hasOlderParams(member));
+    for (const { code, requestCount } of verdict?.forbidden ?? subscriptionsOf(peer))
+      this.atService(code, loss, requestCount);
+    for (const { code, requestCount } of verdict?.undecided ?? []) this.atService(code, 'undecided', requestCount);
+    for (const { stream } of peer.provider?.upstreams ?? [])
+      if (!role?.allows('provide', stream.code)) this.atService(stream.code, 'unprovided', 1);
+    for (const { code, groupName } of peer.consumers.values()) {
+      if (code === 0 || this.removedQueues.has(code) || role?.allowsQueue(code, groupName)) continue;
+      const subject = `queue ${labelOf(this.connected.queueName(code) ?? String(code), code)}`;
+      this.count({ subject, code, noun: 'consumer' }, loss, 1);
+    }
+  }
+
+  private hasOlderParams({ lane: { stream } }: StreamMember): boolean {
+    return stream.hasOlderParams || !sameValue(stream.service.definition.params, this.table.find(stream.code)?.params);
+  }
+
+  private atService(code: number, loss: Loss, count: number): void {
+    const service = this.queues.has(code) ? undefined : this.table.find(code);
+    if (service === undefined) return;
+    const { name, from, to } = service;
+    const subject = `service ${labelOf(name, from === to ? from : `${from}-${to}`)}`;
+    this.count({ subject, code: from, noun: 'subscription' }, loss, count);
+  }
+
+  private count({ subject, code, noun }: { subject: string; code: number; noun: string }, loss: Loss, count: number) {
+    const key = `${subject} ${loss}`;
+    const known = this.counts.get(key) ?? { code, count: 0, text: (all) => `${subject}: ${TEXTS[loss](all, noun)}` };
+    known.count += count;
+    this.counts.set(key, known);
+  }
+
+  /** The effects have no `count`, because a report adds up the counts of streams. */
+  effects(): Effect[] {
+    return [...this.counts.values()].map(({ code, count, text }) => ({ kind: 'ended', code, text: text(count) }));
+  }
+}
