@@ -36,6 +36,7 @@ import {
   withoutConflicts,
 } from './table/plan/queue-effects.js';
 import { type BindingEnds, referenceEffects } from './table/plan/reference-effects.js';
+import { replacedServices } from './table/plan/replaced-services.js';
 import { restartEffects } from './table/plan/restart-effects.js';
 import { diffQueues } from './table/queue-diff.js';
 import { QueueHomes } from './table/queue-homes.js';
@@ -226,13 +227,14 @@ export class Reloader implements ConfigurationState {
     const { active } = this;
     const { diff, effects: atQueues } = this.check(configuration, options);
     const next = withRestartSettings(configuration, active);
+    const sources = changedSources(active.sources, next.sources);
     const queueName = (code: number) =>
       (active.queues.find((queue) => queue.code === code) ?? this.parts.queues().entry(code)?.declaration)?.name;
     const effects = [
       ...accessEffects(active, next),
       ...atQueues,
       ...(this.effectsAtHome.get(configuration) ?? []),
-      ...streamEffects(this.parts.registry, next, changedSources(active.sources, next.sources)),
+      ...streamEffects(this.parts.registry, next, sources, replacedServices(active, next, sources.outdated)),
       ...sessionEffects({ ...this.parts, queueName }, active, next),
       ...restartEffects(active, configuration, this.parts.queues()),
     ];
@@ -250,6 +252,7 @@ export class Reloader implements ConfigurationState {
     application.handlers = handlers.application;
     const { outdated } = changedSources(this.active.sources, configuration.sources);
     const isOutdated = this.isOutdated(configuration);
+    const replaced = replacedServices(this.active, configuration, outdated);
     this.active = withRestartSettings(configuration, this.active);
     this.awaitingRestart = report.diff.restart;
     const queueCodes = new Set([...queues().all()].map(({ declaration }) => declaration.code));
@@ -266,6 +269,8 @@ export class Reloader implements ConfigurationState {
     this.applyQueues({ discard: options.discard, isRunning: true });
     recorder.update(this.active.services);
     authenticator.reload(configuration);
+    // Only now, so that a provider that has lost its access cannot fill the streams again.
+    registry.dropRetainedOf(replaced);
     core.memory.setLimit(configuration.memoryLimit);
     if (configuration.limits !== undefined) core.limits.rates = configuration.limits;
     this.notifyProviders(before);

@@ -48,6 +48,16 @@ export function adoptService(stream: Stream, service: Service, rehandled: Readon
   updateStatus(stream, SOURCE_CHANGED);
 }
 
+/** Drops the retained responses of a stream whose code has passed to a different service, and fetches its state. */
+export function dropRetained(stream: Stream): void {
+  if (stream.history === undefined || !stream.hasBegun) return;
+  stream.history.report(stream.core.memory.retained, 0);
+  stream.history = undefined;
+  adoptService(stream, stream.service, new Set());
+  // No tombstones follow for the dropped keys, so the subscribers' tables must start over.
+  if (stream.isTable && stream.isAskedForRemovals) reportUnknownGap(stream);
+}
+
 /** Starts logging the answer if the service has gained the option `cache`. */
 function adoptCache(stream: Stream): void {
   if (stream.answerLog !== undefined || stream.service.answers === undefined) return;

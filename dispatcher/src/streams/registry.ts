@@ -8,7 +8,7 @@ import type { Provider } from '../providers/provider.js';
 import { sameValue } from '../options/json.js';
 import { ForwardingTable } from '../table/forwarding-table.js';
 import type { ServiceDefinition } from '../table/service.js';
-import { adoptService } from './adopt-service.js';
+import { adoptService, dropRetained } from './adopt-service.js';
 import type { Placement } from './placement.js';
 import { Service, type ServiceOwner } from './services.js';
 import { Notices } from './status/notices.js';
@@ -200,6 +200,15 @@ export class Registry implements ServiceOwner {
   endStreamsOf(code: number): void {
     const message = `${code} is now a queue: read it with consume() or trunkline consume`;
     this.core.bulkTasks.each(this.streamsIn([code], []), (stream) => stream.end({ code: 'SERVICE_REMOVED', message }));
+  }
+
+  /** Drops the retained responses of the given entries of the current table. */
+  dropRetainedOf(definitions: readonly ServiceDefinition[]): void {
+    if (definitions.length === 0) return;
+    const services = new Set(definitions.map((definition) => this.services.get(nameOf(definition))));
+    this.core.bulkTasks.each(this.allStreams(), (stream) => {
+      if (services.has(stream.service)) dropRetained(stream);
+    });
   }
 
   /** Replaces the forwarding table. Streams of unchanged services are not affected. Returns the removed codes. */

@@ -36,6 +36,11 @@ const NOTES = {
     (count: number) =>
       `${counted(count, 'stream keeps', 'streams keep')} the values from the previous credentials; ${OTHER_ACCOUNT}`,
   ],
+  replaced: [
+    'uncached',
+    (count: number) =>
+      `the retained responses of ${counted(count, 'stream')} are dropped, because a different service gets the code`,
+  ],
   renamed: [
     'warning',
     (count: number) =>
@@ -64,8 +69,16 @@ export function displacedStreams(registry: Registry, code: number): Effect[] {
   return count === 0 ? [] : [effectOf(`service ${code}`, code, 'ended', count)];
 }
 
-/** Counts, per service, the streams and cached answers that a configuration affects. */
-export function streamEffects(registry: Registry, next: Configuration, sources: ChangedSources): Effect[] {
+/**
+ * Counts, per service, the streams and cached answers that a configuration affects.
+ * @param replaced The entries that take over the codes of a different service.
+ */
+export function streamEffects(
+  registry: Registry,
+  next: Configuration,
+  sources: ChangedSources,
+  replaced: readonly ServiceDefinition[],
+): Effect[] {
   const table = new ForwardingTable(next.services);
   const queues = new Set(next.queues.map(({ code }) => code));
   const changes = { ...sources, reserved: new Set(reservedCodes(next.sourceServices)) };
@@ -79,7 +92,8 @@ export function streamEffects(registry: Registry, next: Configuration, sources: 
     const definition = queues.has(stream.code) ? undefined : table.find(stream.code);
     add(stream.service.definition, definition === undefined ? 'ended' : fateOf(stream, definition, registry, changes));
     const isRetained = definition !== undefined && definition.keep.mode !== 'none' && stream.history?.hasValues;
-    if (isRetained && definition.name !== stream.service.definition.name) add(stream.service.definition, 'renamed');
+    if (isRetained && definition.name !== stream.service.definition.name)
+      add(stream.service.definition, replaced.includes(definition) ? 'replaced' : 'renamed');
     const losesKeys = definition !== undefined && stream.isTable && definition.keep.mode !== 'lastPerKey';
     if (losesKeys && stream.isAskedForRemovals) add(stream.service.definition, 'tables');
   }

@@ -88,6 +88,47 @@ test('the plan says that a renamed service keeps its retained responses', async 
   assert.match(reload({ code: 1, name: 'green', keep: 'last' }), /1 stream keeps its retained responses/);
 });
 
+for (const keep of ['last', 'lastPerKey', { ring: 10 }]) {
+  test(`a service for other clients does not get the responses of its code with keep ${JSON.stringify(keep)}`, async () => {
+    const access = (subscribe: number[]) => ({
+      anonymous: 'all',
+      roles: { all: { subscribe: [1], provide: [1] }, green: { subscribe } },
+      certificates: [{ name: 'green', role: 'green' }],
+    });
+    const system = await MemorySystem.start([{ code: 1, name: 'red', keep }], { access: access([]) });
+    const red = system.provider();
+    red.provide(1, (subscription) => void subscription.respond({ from: 'red' }, { key: 'red' }));
+    system.client().subscribe(1, {}, () => {});
+    const table = keep === 'lastPerKey' ? system.client().table(1) : undefined;
+    await system.advance(1000);
+    assert.equal(table?.size ?? 1, 1);
+    await settled(system, red.close());
+    const { effects } = system.server.reload(configure([{ code: 1, name: 'green', keep }], { access: access([1]) }));
+    assert.match(textOf(effects), /service red \(1\): the retained responses of 1 stream are dropped/);
+    const got: string[] = [];
+    system.client().subscribe(1, {}, (message) => void got.push(message.text()));
+    await system.advance(1000);
+    system.provider().provide(1, (subscription) => void subscription.respond({ from: 'green' }, { key: 'green' }));
+    await system.advance(10_000);
+    assert.deepEqual(got, ['{"from":"green"}']);
+    if (table !== undefined) assert.deepEqual([...table.keys()], ['green']);
+  });
+}
+
+test('services that swap their codes request their state again', async () => {
+  const named = (...names: string[]) => names.map((name, index) => ({ code: index + 1, name, keep: 'last' }));
+  const { system, client, reload } = await start(...named('red', 'green'));
+  let runs = 0;
+  system.provider().provide(1, (subscription) => void subscription.respond(++runs));
+  client.subscribe(1, {}, () => {});
+  await system.advance(1000);
+  assert.match(reload(...named('green', 'red')), /a different service gets the code/);
+  const got: unknown[] = [];
+  system.client().subscribe(1, {}, (message) => void got.push(message.json()));
+  await system.advance(1000);
+  assert.deepEqual(got, [2]);
+});
+
 test('declare warns of a name in use, and delete of a dead letter queue in use', async () => {
   const { admin } = await start(queue(1, 'jobs'));
   assert.match(await admin({ do: 'declareQueue', code: 2, name: 'jobs' }), /queue 1 has the name "jobs" too/);
