@@ -37,6 +37,8 @@ export interface Settings extends Record<string, unknown> {
 
 export const CODES = [1, 2, 3, 4];
 export const LIVE_CODES = [11, 12, 21];
+/** A queue whose messages have expired, and its dead letter queue, which is too full to take them. */
+export const BLOCKED = { source: 5, target: 6 };
 export const NAMES = ['payroll', 'orders', 'news', 'former', 'prices'];
 export const AMQP_NAMES = ['red', 'green', 'blue'];
 export const TOKENS = ['first-token-0123456789', 'second-token-0123456789'];
@@ -207,6 +209,17 @@ export function drawPair(dice: Dice, directory: string): [Settings, Settings] {
   const section = dice.pick(['services', 'tokens', 'access', 'dataDirectory']);
   const { [section]: value, ...rest } = second;
   return [first, { ...rest, ...(dice.chance(0.5) && { [section.slice(1)]: value ?? [] }) } as Settings];
+}
+
+/** Adds the `BLOCKED` queues to some pairs. The second file may remove `deadLetter`. */
+export function addBlockedQueues(dice: Dice, [first, second]: [Settings, Settings], messages: number): void {
+  if (second.services === undefined || dice.chance(0.7)) return;
+  const entries = (hasDeadLetters: boolean) => [
+    { code: BLOCKED.source, kind: 'queue', ...(hasDeadLetters && { deadLetter: BLOCKED.target }) },
+    { code: BLOCKED.target, kind: 'queue', maxMessages: messages },
+  ];
+  first.services = [...first.services, ...entries(true)];
+  second.services = [...second.services, ...entries(dice.chance(0.4))];
 }
 
 /** Draws the input of `declareQueue` for an orphaned queue, or for one that an operator has declared. */

@@ -3,14 +3,14 @@ import assert from 'node:assert/strict';
 import type { ReloadReport } from '@trunkline/dispatcher';
 import { TrunklineError } from '@trunkline/proto';
 import type { Client, QueueInfo } from '@trunkline/subscriber';
-import { CODES, LIVE_CODES, type Settings, sha256, TOKENS, USER_TOKENS } from './configuration-pairs.js';
+import { BLOCKED, CODES, LIVE_CODES, type Settings, sha256, TOKENS, USER_TOKENS } from './configuration-pairs.js';
 
 export type Effect = NonNullable<ReloadReport['effects']>[number];
 /** Connects with a token, or resolves with undefined if the dispatcher rejects it. */
 export type Connect = (token: string) => Promise<Client | undefined>;
 
 const ALL_TOKENS = ['', ...TOKENS, ...USER_TOKENS];
-const ALL_CODES = [...CODES, ...LIVE_CODES];
+const ALL_CODES = [...CODES, ...Object.values(BLOCKED), ...LIVE_CODES];
 type Verb = 'subscribe' | 'consume';
 type Level = 'none' | 'restricted' | 'all';
 

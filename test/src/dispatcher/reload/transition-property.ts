@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { checkFiles, Daemon, type Queue, queueDefaults } from '@trunkline/dispatcher';
-import { silentLog, singleMessage, TrunklineError, Type } from '@trunkline/proto';
+import { encodeMeta, silentLog, singleMessage, TrunklineError, Type } from '@trunkline/proto';
 import { curveKeyPair } from '@trunkline/proto/zmq';
 import { type Client, connect, type QueueInfo } from '@trunkline/subscriber';
 import { temporaryFolder } from '../../support/cli-daemon.js';
@@ -16,6 +16,8 @@ import { until } from '../../support/wait.js';
 import {
   ALLOWLISTS,
   AMQP_NAMES,
+  addBlockedQueues,
+  BLOCKED,
   drawDeclaration,
   drawPair,
   type Settings,
@@ -81,8 +83,10 @@ async function admitted(daemon: Daemon): Promise<Credentials[]> {
   return (await Promise.all(tries)).flat();
 }
 
-async function fill(queue: Queue): Promise<void> {
-  const message = singleMessage({ type: Type.PUBLISH }, new Uint8Array(100));
+async function fill(queue: Queue, code: number): Promise<void> {
+  const meta = code === BLOCKED.source ? encodeMeta({ ttlMs: 1 }) : new Uint8Array();
+  const body = Buffer.concat([meta, new Uint8Array(100)]);
+  const message = singleMessage({ type: Type.PUBLISH, metaLength: meta.length }, body);
   while (queue.depth < MESSAGES) {
     await new Promise((stored, refused) =>
       queue.publishBuffer.append(message.slice(), 0, message.length, 1, 0, { stored, refused }),
@@ -93,7 +97,7 @@ async function fill(queue: Queue): Promise<void> {
 /** Fills every queue, and returns the codes of those that match `isKept`. */
 async function fillAll({ dispatcher }: Daemon, isKept: (queue: Queue) => boolean): Promise<number[]> {
   const entries = [...dispatcher.queues.all()];
-  await Promise.all(entries.map(({ queue }) => fill(queue)));
+  await Promise.all(entries.map(({ queue, declaration }) => fill(queue, declaration.code)));
   return entries.filter(({ queue }) => isKept(queue)).map(({ declaration }) => declaration.code);
 }
 
@@ -313,6 +317,7 @@ export async function checkTransitions(t: TestContext, seeds: readonly number[])
   for (const seed of seeds) {
     const dice = new Dice(seed);
     const pair = drawPair(dice, directory);
+    addBlockedQueues(new Dice(seed + 1_000_000), pair, MESSAGES);
     await checkPair(dice, directory, pair, outcomes).catch((cause) => {
       throw new Error(`seed ${seed}:\n${pair.map((settings) => JSON.stringify(settings)).join('\n')}`, { cause });
     });
