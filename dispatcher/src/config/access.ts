@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { TrunklineError } from '@trunkline/proto';
 import { curveKeyBytes } from '@trunkline/proto/keys';
 import type { AccessDefinition } from '../access/access.js';
@@ -107,12 +108,17 @@ function checkTokens(
 ): void {
   const names = new Map<string, Path>();
   const hashes = new Map<string, Path>();
+  const unrestricted = asList(asDictionary(document.value).tokens).map((token) =>
+    createHash('sha256').update(String(token)).digest('hex'),
+  );
   for (const [index, token] of tokens.entries()) {
     const { name, sha256, role } = asDictionary(token);
     checkRoleName(['access', 'tokens', index, 'role'], role);
     if (typeof sha256 !== 'string') continue;
     const at = ['access', 'tokens', index, 'sha256'];
     const hash = sha256.toLowerCase();
+    if (unrestricted.includes(hash))
+      document.warn(at, 'this token is also in "tokens", so it keeps full access: remove it there to apply its role');
     const [duplicate, shared] = [names.get(`${hash} ${name}`), hashes.get(hash)];
     if (duplicate !== undefined)
       document.report(at, `duplicate token; first defined at ${document.placeOf(duplicate)}`);

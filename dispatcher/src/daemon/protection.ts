@@ -5,6 +5,7 @@ import { isLoopback } from '../config/address-rules.js';
 import type { Configuration } from '../table/configuration.js';
 import { keptListen } from '../table/configuration-diff.js';
 import { isOpen } from '../table/plan/clients.js';
+import { isWithin } from '../table/plan/permission-changes.js';
 
 /** A listener, with the settings that decide who can reach it and that only a restart can change. */
 interface Entrance {
@@ -50,7 +51,7 @@ export function checkProtection(running: Configuration, next: Configuration): vo
 const hasNew = <T>(before: readonly T[] = [], after: readonly T[] = []) =>
   after.some((entry) => !before.some((known) => isDeepStrictEqual(known, entry)));
 
-/** Whether `next` may permit anything that `running` does not. Any changed role counts as such a permission. */
+/** Whether `next` may permit anything that `running` does not. */
 function grantsMore(running: Configuration, next: Configuration): boolean {
   const allowedKeys = running.curve?.allowedKeys;
   if (allowedKeys !== undefined && hasNew(allowedKeys, next.curve?.allowedKeys)) return true;
@@ -58,7 +59,9 @@ function grantsMore(running: Configuration, next: Configuration): boolean {
   if (hasNew(running.tokens, next.tokens)) return true;
   const [before, after] = [running.access, next.access];
   if (after === undefined) return false;
-  const lists = ['roles', 'tokens', 'users', 'keys', 'certificates'] as const;
+  if (after.roles.some((role) => !before?.roles.some((known) => known.name === role.name && isWithin(role, known))))
+    return true;
+  const lists = ['tokens', 'users', 'keys', 'certificates'] as const;
   const isNew = (name: 'anonymous' | 'jwt') =>
     after[name] !== undefined && !isDeepStrictEqual(before?.[name], after[name]);
   return lists.some((name) => hasNew<object>(before?.[name], after[name])) || isNew('anonymous') || isNew('jwt');

@@ -493,7 +493,8 @@ export class Queues implements QueueHost {
       );
     }
     if (options.storage === 'disk' && this.store === undefined) {
-      throw new TrunklineError('OPTION_INVALID', `queue ${code} is on disk and no dataDirectory is configured`);
+      const cause = `queue ${code} is on disk, but the dispatcher was started without a dataDirectory`;
+      throw new TrunklineError('OPTION_INVALID', `${cause}: restart it with one`);
     }
     if (options.deadLetter === code) {
       throw new TrunklineError('OPTION_INVALID', `queue ${code} cannot be its own dead letter queue`);

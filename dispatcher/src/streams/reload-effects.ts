@@ -1,4 +1,5 @@
 import { TrunklineError } from '@trunkline/proto';
+import { NODE } from '../access/access.js';
 import { counted } from '../core/words.js';
 import { ParamsSchema } from '../params/params-schema.js';
 import type { ChangedSources } from '../sources/changed-values.js';
@@ -30,6 +31,11 @@ const NOTES = {
     'ended',
     (count: number) =>
       `${counted(count, 'stream keeps', 'streams keep')} params that the new schema would complete or reject, and will end with PARAMS_INVALID if the source needs other ones`,
+  ],
+  modes: [
+    'warning',
+    (count: number) =>
+      `${counted(count, 'subscription uses', 'subscriptions use')} a delivery mode or overflow policy that is no longer allowed, and will end at the next reconnect if the client asks for it`,
   ],
   keptValues: [
     'warning',
@@ -94,6 +100,7 @@ export function streamEffects(
     const isRetained = definition !== undefined && definition.keep.mode !== 'none' && stream.history?.hasValues;
     if (isRetained && definition.name !== stream.service.definition.name)
       add(stream.service.definition, replaced.includes(definition) ? 'replaced' : 'renamed');
+    if (definition !== undefined) add(stream.service.definition, 'modes', countOutdatedModes(stream, definition));
     const losesKeys = definition !== undefined && stream.isTable && definition.keep.mode !== 'lastPerKey';
     if (losesKeys && stream.isAskedForRemovals) add(stream.service.definition, 'tables');
   }
@@ -113,6 +120,23 @@ export function streamEffects(
       effectOf(`service ${labelOf(name, from === to ? from : `${from}-${to}`)}`, from, kind, count),
     ),
   );
+}
+
+/** Counts the subscriptions whose `return` or `overflow` the new entry removes. Only a new request is checked. */
+function countOutdatedModes(stream: Stream, next: ServiceDefinition): number {
+  const { returnHandlers, overflow } = stream.service.definition;
+  const modes = returnHandlers.filter((name) => !next.returnHandlers.includes(name));
+  const policies = overflow.filter((name) => !next.overflow.includes(name));
+  if (modes.length + policies.length === 0) return 0;
+  let count = 0;
+  for (const { options, members } of stream.allLanes()) {
+    for (const member of members) {
+      const isOutdated = modes.includes(options.returnHandler) || policies.includes(member.overflow);
+      // Another node checks its own clients.
+      if (isOutdated && member.peer.principal !== NODE) count += member.requestCount;
+    }
+  }
+  return count;
 }
 
 function fateOf(

@@ -18,6 +18,11 @@ export const exclusions: readonly { readonly reason: string; readonly tests: rea
     tests: ['queues/in-flight-at-shutdown: a running job can publish'],
   },
   {
+    reason:
+      'A plan counts the clients of the node that reloads (docs/running.md), and the test reads that of the owner.',
+    tests: ['dispatcher/reload/plan: the plan warns of subscriptions whose delivery mode'],
+  },
+  {
     reason: 'One session is both a provider and a subscriber, so it cannot be connected to different nodes.',
     tests: [
       'dispatcher/protocol/arbitrary-messages:',

@@ -1,6 +1,7 @@
 import { isWellFormed, TrunklineError } from '@trunkline/proto';
 import type { Actor } from '../../access/role.js';
 import { displacedStreams } from '../../streams/reload-effects.js';
+import { accessEffects } from '../../table/plan/access-effects.js';
 import { mayDelete, measureDeletion } from '../../table/plan/deleted-messages.js';
 import { Refusal } from '../../table/plan/effect.js';
 import { planDeclaration } from '../../table/plan/queue-effects.js';
@@ -38,6 +39,11 @@ export async function declareQueue(dispatcher: AdminContext, fields: Fields, act
       conflicts.map(({ message }) => message),
     );
   const before = known && { code, name: known.declaration.name, options: known.declaration.options };
+  // The effects name credentials, which otherwise only a reload reveals.
+  if (!known?.served && actor.role.may('reload')) {
+    const { configuration } = dispatcher;
+    effects.unshift(...accessEffects(configuration, { ...configuration, queues: [...configuration.queues, next] }));
+  }
   const { deadLetter } = next.options;
   if (deadLetter !== 0 && queues.find(deadLetter) === undefined) effects.push(missingDeadLetterQueue(next));
   effects.push(...sharedName(next, queues));

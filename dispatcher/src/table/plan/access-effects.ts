@@ -61,11 +61,14 @@ function arrivalsOf(old: readonly Entry[], fresh: readonly Entry[]): Arrival[] {
   const placeOf = (entry: Entry) => `${entry.isQueue} ${rangeText(entry)}`;
   const [before, after] = [old, fresh].map((entries) => new Map(entries.map((entry) => [placeOf(entry), entry.name])));
   const left = new Map(old.filter((entry) => after!.get(placeOf(entry)) !== entry.name).map((one) => [one.name, one]));
+  const served = joinedCodes(old.filter(({ isQueue }) => !isQueue));
   return fresh.flatMap((entry) => {
     const name = before!.get(placeOf(entry));
     const previous = left.get(entry.name);
     // A new name at the same codes is a rename, unless it comes from other codes.
     if (name === entry.name || (name !== undefined && previous === undefined)) return [];
+    // A new entry for codes that a range has served makes nothing new available.
+    if (previous === undefined && !entry.isQueue && without([entry], served).length === 0) return [];
     return { entry, previous: previous?.isQueue === entry.isQueue ? previous : undefined };
   });
 }

@@ -85,3 +85,15 @@ export function changedConditions(before: RoleDefinition, after: RoleDefinition)
   const names = (['groups', 'limits'] as const).filter((name) => !sameValue(before[name], after[name]));
   return hasOtherPatterns ? [...names, 'amqp'] : names;
 }
+
+/** Whether `after` certainly permits nothing that `before` does not. Two different conditions cannot be compared. */
+export function isWithin(after: RoleDefinition, before: RoleDefinition): boolean {
+  const { codes, admin, amqp } = extraPermissions(after, before);
+  const { unrestricted, conditions } = changedRestrictions(before, after);
+  const extras = [...Object.values(codes), admin, amqp, unrestricted, conditions, changedConditions(before, after)];
+  return (
+    extras.every(({ length }) => length === 0) &&
+    (before.filter === '' || before.filter === after.filter) &&
+    (before.managesAllVirtualHosts === true || after.managesAllVirtualHosts !== true)
+  );
+}

@@ -91,6 +91,8 @@ export function planQueues(wanted: Wanted, queues: Queues, terms: Terms): QueueP
       else if (isTakeover) plan.effects.push(byNewHome(entry.declaration, 'is orphaned by'));
       if (next !== undefined) plan.effects.push(...lostGroups(entry, 'moves to another node'));
       else if (newCode !== undefined) plan.effects.push(...lostGroups(entry, `gets the code ${newCode}`));
+      else if (!entry.queue.durable && entry.queue.depth === 0)
+        plan.effects.push(...lostGroups(entry, 'is removed, and would return'));
       plan.effects.push(...endedConsumers(entry));
     }
   }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { parseConfiguration } from '@trunkline/dispatcher';
+import { checkProtection } from '../../../../dispatcher/dist/daemon/protection.js';
 import { accessEffects } from '../../../../dispatcher/dist/table/plan/access-effects.js';
 import { configure, noHandlers } from '../../support/memory-dispatcher.js';
 import { settled } from '../../support/memory-queue-system.js';
@@ -188,4 +189,60 @@ test('the plan names each credential that gains or loses access, and never a sec
   ]);
   assert.deepEqual(accessTexts(before, before), []);
   assert.deepEqual(accessTexts({}, { tokens: before.tokens }), ['clients without a token: revoked full access']);
+});
+
+test('an entry inside a served range grants nothing', () => {
+  const access = { roles: { reader: { subscribe: ['10-29'] } }, tokens: [token('ada', 'reader')] };
+  const beside = (...more: object[]) => ({ access, services: [{ code: '10-19' }, ...more] });
+  assert.deepEqual(accessTexts(beside(), beside({ code: 11 })), []);
+  assert.deepEqual(accessTexts(beside(), beside({ code: 21 })), ['token "ada": granted subscribe on 21']);
+});
+
+test('a named token that is also a shared token gets a warning', () => {
+  const secret = 'shared-token-0123456789';
+  const { warnings } = parse({ tokens: [secret], access: { roles: { r: {} }, tokens: [token('ada', 'r', secret)] } });
+  assert.match(warnings.map(({ message }) => message).join(), /also in "tokens", so it keeps full access/);
+});
+
+test('a role can be narrowed, but not widened, while a listener waits for a restart', () => {
+  const at = (host: string, role: object) =>
+    parse({ listen: [`tcp://${host}:7400`], access: { anonymous: 'role', roles: { role } } }).configuration;
+  const role = { subscribe: [1, 2], restrict: { 1: 'params.a == 1' } };
+  const change = (edit: object) => () => checkProtection(at('*', role), at('127.0.0.1', { ...role, ...edit }));
+  for (const edit of [{ subscribe: [1] }, { filter: 'key == "a"' }]) assert.doesNotThrow(change(edit));
+  for (const edit of [{ subscribe: [1, 3] }, { restrict: {} }, { restrict: { 1: 'true' } }, { admin: ['view'] }])
+    assert.throws(change(edit), /would admit clients/);
+});
+
+test('a declaration lists who can use the new queue, if its caller may reload', async () => {
+  for (const admin of [['queues', 'reload'], ['queues']]) {
+    const roles = { operator: { admin }, reader: { consume: ['10-19'] } };
+    const access = { anonymous: 'operator', roles, certificates: [{ name: 'ada', role: 'reader' }] };
+    const system = await MemorySystem.start([], { access, dataDirectory: '/data' });
+    const params = { do: 'declareQueue', code: 15, name: 'payroll', dryRun: true };
+    const answer = (await settled(system, system.client().request(0, { params }))).json();
+    assert.deepEqual(
+      (answer as { effects?: { text: string }[] }).effects?.map(({ text }) => text),
+      admin.includes('reload') ? ['certificate "ada": granted consume on payroll (15)'] : undefined,
+    );
+  }
+});
+
+test('the plan warns of subscriptions whose delivery mode is removed', async () => {
+  const system = await MemorySystem.start([{ code: 1 }]);
+  for (const options of [{}, { return: 'group', group: 'g' }]) system.client().subscribe(1, options, () => {});
+  await system.advance(1000);
+  const { effects } = system.server.reload(configure([{ code: 1, returnHandlers: ['broadcast'] }]));
+  assert.match(effects!.map(({ text }) => text).join(), /^service 1: 1 subscription uses a delivery mode/);
+});
+
+test('the plan names the groups of an empty in-memory queue that is removed', async () => {
+  const { system, reload } = await filled(queue(4000, 'fills', { storage: 'memory' }));
+  system.server.owner.queues.find(4000)!.groupSet.ensure('risk', {});
+  assert.match((await reload([])).join(), /is removed, and would return without the consumer groups "risk"/);
+});
+
+test('the first disk queue of a running dispatcher is refused with the advice to restart', async () => {
+  const system = await MemorySystem.start([]);
+  assert.throws(() => system.server.reload(file(queue(1, 'orders'))), /without a dataDirectory: restart it with one/);
 });
