@@ -212,14 +212,20 @@ export function drawPair(dice: Dice, directory: string): [Settings, Settings] {
 }
 
 /** Adds the `BLOCKED` queues to some pairs. The second file may remove `deadLetter`. */
-export function addBlockedQueues(dice: Dice, [first, second]: [Settings, Settings], messages: number): void {
-  if (second.services === undefined || dice.chance(0.7)) return;
+export function withBlockedQueues(
+  dice: Dice,
+  [first, second]: [Settings, Settings],
+  messages: number,
+): [Settings, Settings] {
+  if (second.services === undefined || dice.chance(0.7)) return [first, second];
   const entries = (hasDeadLetters: boolean) => [
     { code: BLOCKED.source, kind: 'queue', ...(hasDeadLetters && { deadLetter: BLOCKED.target }) },
     { code: BLOCKED.target, kind: 'queue', maxMessages: messages },
   ];
-  first.services = [...first.services, ...entries(true)];
-  second.services = [...second.services, ...entries(dice.chance(0.4))];
+  return [
+    { ...first, services: [...first.services, ...entries(true)] },
+    { ...second, services: [...second.services, ...entries(dice.chance(0.4))] },
+  ];
 }
 
 /** Draws the input of `declareQueue` for an orphaned queue, or for one that an operator has declared. */

@@ -16,7 +16,6 @@ import { until } from '../../support/wait.js';
 import {
   ALLOWLISTS,
   AMQP_NAMES,
-  addBlockedQueues,
   BLOCKED,
   drawDeclaration,
   drawPair,
@@ -24,6 +23,7 @@ import {
   sha256,
   TOKENS,
   USER_TOKENS,
+  withBlockedQueues,
 } from './configuration-pairs.js';
 import {
   assertAccessPlanned,
@@ -316,8 +316,7 @@ export async function checkTransitions(t: TestContext, seeds: readonly number[])
   };
   for (const seed of seeds) {
     const dice = new Dice(seed);
-    const pair = drawPair(dice, directory);
-    addBlockedQueues(new Dice(seed + 1_000_000), pair, MESSAGES);
+    const pair = withBlockedQueues(new Dice(seed + 1_000_000), drawPair(dice, directory), MESSAGES);
     await checkPair(dice, directory, pair, outcomes).catch((cause) => {
       throw new Error(`seed ${seed}:\n${pair.map((settings) => JSON.stringify(settings)).join('\n')}`, { cause });
     });
