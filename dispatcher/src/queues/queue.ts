@@ -13,10 +13,14 @@ import type { DeadLetter, QueueHost } from './queue-host.js';
 import type { Range } from './ranges.js';
 import { ChunkSizes } from './storage/chunk-sizes.js';
 import { ChunkSource } from './storage/chunk-source.js';
+import { Compactor } from './storage/compactor.js';
 import { PendingCommit } from './storage/pending-commit.js';
 import { Reclaimer } from './storage/reclaimer.js';
 import { RemovedMessages } from './storage/removed-messages.js';
 import { type QueueSize, Retention, sizeLimitOf } from './storage/retention.js';
+
+/** A smaller queue leaves deleted messages in its oldest chunk, which saves it a timer and a read. */
+const COMPACT_HEAD_FROM = 16 * 1024;
 
 /**
  * A log of messages, stored once and read by any number of consumer groups. Sequence numbers start at 1 and have no
@@ -40,6 +44,7 @@ export class Queue {
   private readonly retention: Retention;
   /** Created on first use, because most queues delete messages only at their head. */
   private lazyReclaimer: Reclaimer | undefined = undefined;
+  private lazyCompactor: Compactor | undefined = undefined;
   private ids: MessageIds | undefined = undefined;
   private storedFloor = 0;
   private lastStored = 0;
@@ -109,6 +114,12 @@ export class Queue {
     this.lazyReclaimer ??= new Reclaimer(this);
     if (this.isStopped) this.lazyReclaimer.stop();
     return this.lazyReclaimer;
+  }
+
+  get compactor(): Compactor {
+    this.lazyCompactor ??= new Compactor(this);
+    if (this.isStopped) this.lazyCompactor.stop();
+    return this.lazyCompactor;
   }
 
   get durable(): boolean {
@@ -282,6 +293,11 @@ export class Queue {
     return this.lazyReclaimer?.takeFrees() ?? [];
   }
 
+  /** Returns the ranges that the next commit cuts out of their chunks. */
+  takeCuts(): readonly Range[] {
+    return this.lazyCompactor?.takeCuts() ?? [];
+  }
+
   /** Deletes messages that no group needs, anywhere in the queue. None of them may be deleted already. */
   discard(first: number, last: number): void {
     if (first === this.floor + 1) {
@@ -309,6 +325,7 @@ export class Queue {
     if (this.removed.size > 0) this.removed.remove(1, upTo);
     this.chunks.cache.trim(upTo);
     if (this.chunkSizes.isWorthTrimming(upTo)) this.trimChunks();
+    if (upTo < this.last && this.durable && this.bytes + this.freed >= COMPACT_HEAD_FROM) this.compactor.floorRaised();
   }
 
   /** Frees the space of the deleted messages at the head of the queue. */
@@ -363,6 +380,7 @@ export class Queue {
     this.isStopped = true;
     this.retention.stop();
     this.lazyReclaimer?.stop();
+    this.lazyCompactor?.stop();
     this.groupSet.stopTimers();
   }
 
@@ -373,6 +391,7 @@ export class Queue {
     this.isStopped = true;
     this.retention.stop();
     this.lazyReclaimer?.stop();
+    this.lazyCompactor?.stop();
     this.groupSet.end(reason);
     this.chunks.cache.clear();
     this.publishBuffer.refuse({ code: 'UNKNOWN_SERVICE', message: reason, retryable: false });

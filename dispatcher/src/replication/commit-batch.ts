@@ -7,6 +7,7 @@ export class CommitBatch implements Commit {
   readonly trim: Commit['trim'][number][] = [];
   readonly drop: number[] = [];
   readonly free: Required<Commit>['free'][number][] = [];
+  readonly cut: Required<Commit>['cut'][number][] = [];
   /** The last appended sequence number of each queue. */
   private readonly ends = new Map<number, number>();
   /** For each queue with deletions, the highest sequence number that they could affect. */
@@ -23,7 +24,7 @@ export class CommitBatch implements Commit {
     });
   }
 
-  add({ append, put, trim, drop, free }: Required<Commit>): void {
+  add({ append, put, trim, drop, free, cut }: Required<Commit>): void {
     for (const chunk of append) {
       this.append.push(chunk);
       this.ends.set(chunk.queue, chunk.last);
@@ -35,6 +36,10 @@ export class CommitBatch implements Commit {
     }
     for (const each of free) {
       this.free.push(each);
+      this.deleted.set(each.queue, Number.POSITIVE_INFINITY);
+    }
+    for (const each of cut) {
+      this.cut.push(each);
       this.deleted.set(each.queue, Number.POSITIVE_INFINITY);
     }
     for (const queue of drop) {

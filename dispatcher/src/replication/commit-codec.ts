@@ -6,9 +6,12 @@ const DELETED = 0xffff_ffff;
 
 export const EMPTY_COMMIT: Commit = { append: [], put: new Map(), trim: [], drop: [], free: [] };
 
-/** Encodes a commit as five counted lists: chunks, records, trims, frees and drops. */
-export function encodeCommit({ append, put, trim, drop, free = [] }: Commit): Uint8Array {
-  let size = 5 * 4 + 16 * trim.length + 24 * free.length + 8 * drop.length;
+/**
+ * Encodes a commit as five counted lists: chunks, records, trims, frees and drops. A cut is a free with a negated queue
+ * ID, which release 1.0.0 ignores.
+ */
+export function encodeCommit({ append, put, trim, drop, free = [], cut = [] }: Commit): Uint8Array {
+  let size = 5 * 4 + 16 * trim.length + 24 * (free.length + cut.length) + 8 * drop.length;
   for (const { bytes } of append) size += 28 + bytes.length;
   for (const [key, value] of put) size += 8 + Buffer.byteLength(key) + (value?.length ?? 0);
   const out = Buffer.allocUnsafe(size);
@@ -38,8 +41,9 @@ export function encodeCommit({ append, put, trim, drop, free = [] }: Commit): Ui
   }
   count(trim.length);
   for (const { queue, upTo } of trim) numbers(queue, upTo);
-  count(free.length);
+  count(free.length + cut.length);
   for (const { queue, first, last } of free) numbers(queue, first, last);
+  for (const { queue, first, last } of cut) numbers(-queue, first, last);
   count(drop.length);
   for (const queue of drop) numbers(queue);
   return out;
@@ -80,5 +84,6 @@ export function decodeCommit({ buffer, byteOffset, length }: Uint8Array): Requir
     drop: list(number),
   };
   if (at !== length) throw malformed();
-  return commit;
+  const cut = commit.free.filter(({ queue }) => queue < 0).map((each) => ({ ...each, queue: -each.queue }));
+  return { ...commit, free: commit.free.filter(({ queue }) => queue >= 0), cut };
 }

@@ -1,6 +1,8 @@
+import { Ranges } from '../queues/ranges.js';
 import { ChunkList } from '../queues/storage/chunk-list.js';
 import type { Chunk, Commit, StoredQueue } from '../queues/storage/store.js';
 import { checkChunk } from './check-chunk.js';
+import { cutChunk } from './cut-chunk.js';
 
 interface PlacedChunk extends Chunk {
   /** Total bytes appended to the queue up to the end of this chunk, including chunks that were later deleted. */
@@ -19,6 +21,20 @@ class StoredChunks extends ChunkList<PlacedChunk> {
   add({ first, last, bytes }: Chunk): void {
     this.done += bytes.byteLength;
     this.push({ first, last, bytes, done: this.done });
+  }
+
+  /** Deletes the messages of a range, except the newest message. */
+  cut(first: number, last: number): void {
+    const range = new Ranges();
+    const end = Math.min(last, this.newest!.last - 1);
+    if (first > end) return;
+    range.add(first, end);
+    this.free({ first, last: end });
+    for (const chunk of new Set([this.find(first), this.find(end)])) {
+      const parts = chunk && cutChunk(chunk, [...range.holes(chunk.first, chunk.last)]);
+      const placed = parts?.map(({ bytesAfter, ...part }) => ({ ...part, done: chunk!.done - bytesAfter }));
+      if (placed !== undefined) this.replace(chunk!, placed);
+    }
   }
 
   /** Size in bytes from the queue's first chunk to its last, including any chunks deleted in between. */
@@ -47,7 +63,7 @@ export class MemoryImage {
   readonly records = new Map<string, Uint8Array>();
   readonly queues = new Map<number, StoredChunks>();
 
-  apply({ append, put, trim, drop, free = [] }: Commit): void {
+  apply({ append, put, trim, drop, free = [], cut = [] }: Commit): void {
     const ends = new Map<number, number | undefined>();
     for (const chunk of append) {
       const end = ends.has(chunk.queue) ? ends.get(chunk.queue) : this.queues.get(chunk.queue)?.newest?.last;
@@ -66,6 +82,7 @@ export class MemoryImage {
       if (value === null) this.records.delete(key);
       else this.records.set(key, value);
     }
+    for (const { queue, first, last } of cut) this.queues.get(queue)?.cut(first, last);
     for (const { queue, upTo } of trim) {
       const list = this.queues.get(queue);
       list?.trim(upTo);

@@ -5,6 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
+import { decodeCommit, EMPTY_COMMIT, encodeCommit } from '../../../dispatcher/dist/replication/commit-codec.js';
 import { CopyDirectory } from '../../../dispatcher/dist/replication/copy-directory.js';
 import type { Topic } from '../../../dispatcher/dist/replication/log.js';
 import { assertChunks, chunk, readAll, record } from '../dispatcher/stores/helpers.js';
@@ -51,6 +52,13 @@ for (const [who, hasCopy] of [
     }
   });
 }
+
+test('a cut is stored as a free with a negated queue ID', () => {
+  const commit = { ...EMPTY_COMMIT, free: [], cut: [{ queue: 2, first: 4, last: 8 }] };
+  const stored = '0000000000000000000000000100000000000000000000c00000000000001040000000000000204000000000';
+  assert.equal(Buffer.from(encodeCommit(commit)).toString('hex'), stored);
+  assert.deepEqual(decodeCommit(Buffer.from(stored, 'hex')), commit);
+});
 
 const changes: readonly (readonly [what: string, offset: number, value: number, error: RegExp])[] = [
   ['a newer format', 0, 2, /has format 2, but this version supports formats up to 1/],

@@ -31,7 +31,8 @@ function frozen(commit: Commit): Commit {
   const put = new Map<string, Uint8Array | null>();
   for (const [key, value] of commit.put) put.set(key, value?.slice() ?? null);
   const append = commit.append.map((chunk) => ({ ...chunk, bytes: chunk.bytes.slice() }));
-  return { append, put, trim: [...commit.trim], drop: [...commit.drop], free: [...(commit.free ?? [])] };
+  const { trim, drop, free = [], cut = [] } = commit;
+  return { append, put, trim: [...trim], drop: [...drop], free: [...free], cut: [...cut] };
 }
 
 /**

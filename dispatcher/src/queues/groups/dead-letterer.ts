@@ -216,6 +216,7 @@ export class DeadLetterer {
           this.defer(sequence, cause);
           return;
         }
+        if (refusal.code === 'STORE_FULL' && queue.durable) queue.compactor.squeeze();
         this.waiting.set(sequence, cause);
         this.loader.retryLater();
       },

@@ -79,6 +79,8 @@ interface ChangedQueues {
   readonly emptied: readonly Queue[];
   /** Ranges in the middle of queues whose chunks the commit deletes. */
   readonly freed: readonly (Range & { readonly queue: Queue })[];
+  /** Ranges that the commit cuts out of their chunks. */
+  readonly cut: readonly (Range & { readonly queue: Queue })[];
 }
 
 /** An in-flight commit, with everything that must be notified or rolled back when the commit finishes. */
@@ -269,6 +271,7 @@ export class Committer implements Flushable {
       trim: changed.trimmed.map(({ id, floor }) => ({ queue: id, upTo: floor })),
       drop: [...drops, ...changed.emptied.map(({ id }) => id)],
       free: changed.freed.map(({ queue, first, last }) => ({ queue: queue.id, first, last })),
+      cut: changed.cut.map(({ queue, first, last }) => ({ queue: queue.id, first, last })),
     };
     const inFlight = { batches, groups, publishers, records, changed, drops, done };
     this.inFlight++;
@@ -319,6 +322,7 @@ export class Committer implements Flushable {
     const trimmed: Queue[] = [];
     const emptied: Queue[] = [];
     const freed: (Range & { queue: Queue })[] = [];
+    const cut: typeof freed = [];
     for (const queue of this.changedRecords.splice(0)) {
       if (queue.closed || !queue.pending.hasRecord) continue;
       const deletion = queue.pending.take();
@@ -326,8 +330,9 @@ export class Committer implements Flushable {
       if (deletion === 'drop') emptied.push(queue);
       else if (deletion === 'trim') trimmed.push(queue);
       for (const range of queue.takeFrees()) freed.push({ queue, ...range });
+      for (const range of queue.takeCuts()) cut.push({ queue, ...range });
     }
-    return { trimmed, emptied, freed };
+    return { trimmed, emptied, freed, cut };
   }
 
   private prepareGroups(): Map<Group, GroupCommit> {
@@ -385,6 +390,7 @@ export class Committer implements Flushable {
     for (const queue of changed.trimmed) queue.pending.add('trim');
     for (const queue of changed.emptied) queue.pending.add('drop');
     for (const { queue, first, last } of changed.freed) queue.reclaimer.removed(Math.max(first, queue.floor + 1), last);
+    for (const { queue, first, last } of changed.cut) queue.compactor.cut({ first, last });
     for (const queue of new Set([...changed.trimmed, ...changed.emptied, ...changed.freed.map(({ queue }) => queue)])) {
       queue.pending.add();
       this.queues.add(queue);

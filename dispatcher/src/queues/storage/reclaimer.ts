@@ -16,7 +16,8 @@ const MAX_RANGES = 4096;
 
 /**
  * Deletes the messages that every group has settled and that `retain` no longer covers, wherever they are in the queue.
- * They stop counting toward the limits one by one, and a stored chunk is deleted with its last message.
+ * They stop counting toward the limits one by one, and a stored chunk is deleted with its last message, unless
+ * the `Compactor` cuts it earlier.
  */
 export class Reclaimer {
   /** Messages that some group has settled. Each is examined again when another group settles it. */
@@ -75,6 +76,7 @@ export class Reclaimer {
     if (!queue.durable) this.freed(hole);
     else {
       this.unfreed.add(first, last);
+      queue.compactor.removed(hole);
       queue.changed(false);
     }
   }

@@ -2,15 +2,15 @@ import { TrunklineError } from '@trunkline/proto/errors';
 import type { RecordSet } from './record-set.js';
 
 /**
- * The storage interface for queues. A store holds chunks of messages and small key-value records, and does not
- * interpret either. All implementations pass the same contract tests.
+ * The storage interface for queues. A store holds chunks of messages and small key-value records, and interprets
+ * only the lengths of the messages. All implementations pass the same contract tests.
  */
 
 /** The record in which a copy of a replicated store keeps its position in the log. */
 export const POSITION_RECORD = 'log';
 
 /**
- * The messages of one queue that were stored by one commit, concatenated in wire format.
+ * The messages of one queue that were stored by one commit, or a part of them, concatenated in wire format.
  * @internal
  */
 export interface Chunk {
@@ -42,6 +42,12 @@ export interface Commit {
    * the next sequence number.
    */
   readonly free?: readonly { readonly queue: number; readonly first: number; readonly last: number }[];
+  /**
+   * Deletes the messages of a range, and keeps the other messages of their chunks as smaller chunks. A queue's newest
+   * message is always kept. The store may do this later or not at all, so the records must already mark the messages as
+   * deleted.
+   */
+  readonly cut?: readonly { readonly queue: number; readonly first: number; readonly last: number }[];
 }
 
 /**

@@ -18,6 +18,8 @@ import { Transactions } from './transactions.js';
 /** Maximum number of pages written, and of message bytes deleted, in one step of background cleanup. */
 const STEP_PAGES = 32;
 const STEP_BYTES = 8 * 1024 * 1024;
+/** Estimated number of pages that cutting a chunk writes in addition to its remaining messages. */
+const CUT_PAGES = 4;
 /** Number of times a commit is retried after it has hit a corrupt page. */
 const CORRUPT_RETRIES = 4;
 /** Number of free pages that vacuuming leaves in the database file for future messages. */
@@ -105,6 +107,7 @@ export class StoreDatabase {
       this.suspect = true;
       this.recover(error, commit);
     }
+    this.queues.cutLater(commit);
     this.no++;
     this.logged += bytes + (2 * commit.append.length + commit.put.size + commit.trim.length + 4) * PAGE_BYTES;
     this.marker.write(this.no);
@@ -187,7 +190,7 @@ export class StoreDatabase {
   housekeep(quiet: boolean): boolean {
     if (this.broken !== undefined) return false;
     try {
-      if (this.reclaim(quiet)) return true;
+      if (this.reclaim(quiet) || this.cut()) return true;
       if (!this.pinned.active) {
         if (this.migrate() || this.vacuum(quiet)) return true;
         if (quiet && this.logged >= this.logBytes / 4) this.checkpoint();
@@ -321,6 +324,19 @@ export class StoreDatabase {
   private reclaim(quiet: boolean): boolean {
     if (!this.queues.reclaim({ pages: STEP_PAGES, bytes: STEP_BYTES }, quiet)) return false;
     this.wrote(STEP_PAGES * PAGE_BYTES);
+    return true;
+  }
+
+  private cut(): boolean {
+    if (this.queues.cuts.isEmpty) return false;
+    this.queues.cuts.step((size) => {
+      const bytes = size + CUT_PAGES * PAGE_BYTES;
+      if (!this.space.fitsLog(this.logged, bytes)) this.makeRoom();
+      if (this.stalled || !this.space.fitsLog(this.logged, bytes)) return false;
+      this.logged += bytes;
+      return true;
+    });
+    this.afterCommit();
     return true;
   }
 

@@ -103,9 +103,9 @@ export class SqliteStore implements Store {
     // Copy each record, because the caller keeps the original and cloning a view would copy its entire underlying
     // buffer.
     for (const [key, value] of commit.put) put.set(key, value === null ? null : new Uint8Array(value));
-    const { trim, drop, free = [] } = commit;
+    const { trim, drop, free = [], cut = [] } = commit;
     return this.request(
-      { kind: 'commit', failures: this.failures, commit: { append, put, trim, drop, free } },
+      { kind: 'commit', failures: this.failures, commit: { append, put, trim, drop, free, cut } },
       transfer,
     );
   }

@@ -1,8 +1,9 @@
-import { type Chunk, type Damage, StoreDamage, type StoredQueue } from '../../queues/storage/store.js';
+import { type Chunk, type Commit, type Damage, StoreDamage, type StoredQueue } from '../../queues/storage/store.js';
 import { checkChunk } from '../check-chunk.js';
 import type { ChunkTable } from './chunk-table.js';
 import { isCorrupt } from './faults.js';
 import type { Database } from './library.js';
+import { PendingCuts } from './pending-cuts.js';
 import { Segment, type StepBudget } from './segment.js';
 import { SegmentList } from './segment-list.js';
 import type { TablePool } from './table-pool.js';
@@ -30,6 +31,7 @@ interface Hole {
 export class QueueChunks {
   /** Old per-queue tables that the migration should examine next, each with the queue data it still holds. */
   readonly surplus = new Map<ChunkTable, Segment | undefined>();
+  readonly cuts: PendingCuts;
   private readonly list: SegmentList;
   /** The table ranges (segments) that hold each queue's messages, oldest first. */
   private readonly queues = new Map<number, readonly Segment[]>();
@@ -45,6 +47,7 @@ export class QueueChunks {
     private readonly tables: TablePool,
   ) {
     this.list = new SegmentList(database);
+    this.cuts = new PendingCuts(transactions);
   }
 
   /** Returns the stored queues, the damaged queues, and the number of the latest commit that wrote a chunk. */
@@ -125,6 +128,14 @@ export class QueueChunks {
       this.holes.add(hole);
       this.transactions.onRollback(() => this.holes.delete(hole));
     }
+  }
+
+  /** Leaves the cuts of a commit to background cleanup. Call it after the transaction, which may be rolled back. */
+  cutLater({ cut = [], free = [] }: Commit): void {
+    for (const { queue, first, last } of cut)
+      for (const segment of this.segmentsOf(queue)) this.cuts.add(segment, first, last);
+    for (const { queue, first, last } of this.cuts.isEmpty ? [] : free)
+      for (const segment of this.segmentsOf(queue)) this.cuts.widen(segment, first, last);
   }
 
   private deleteHoles(budget: StepBudget): void {

@@ -1,4 +1,6 @@
+import type { Range } from '../../queues/ranges.js';
 import { type Chunk, type Damage, StoreDamage, type StoredQueue } from '../../queues/storage/store.js';
+import { type ChunkPart, cutChunk } from '../cut-chunk.js';
 import { chunkSum } from './checksum.js';
 import type { ChunkTable, Row } from './chunk-table.js';
 import { isCorrupt } from './faults.js';
@@ -178,6 +180,20 @@ export class Segment implements Place {
     return isDone ? undefined : next;
   }
 
+  /** @throws StoreDamage if the chunk is corrupt. */
+  partsOf(row: Row, kept: readonly Range[]): ChunkPart[] | undefined {
+    return kept.length === 0 ? [] : cutChunk({ ...row, bytes: this.bytesOf(row) }, kept);
+  }
+
+  /** Replaces a chunk with parts of it, which keep its commit number and their place in the running total of bytes. */
+  replace({ first, last, no, done }: Row, parts: readonly ChunkPart[]): void {
+    this.table.deleteWithin(this.slot, first, last);
+    for (const part of parts) {
+      const sum = chunkSum(this.queue, part.first, part.last, part.bytes);
+      this.table.insert(this.slot, part, { sum, no, done: done - part.bytesAfter });
+    }
+  }
+
   private moveBase(upTo: number, later: boolean): void {
     try {
       const row = this.floor(upTo);
@@ -253,7 +269,7 @@ export class Segment implements Place {
   }
 
   /** Returns the chunk that contains a sequence number, or else the next chunk. */
-  private seek(sequence: number): Row | undefined {
+  seek(sequence: number): Row | undefined {
     const row = this.floor(sequence);
     return row !== undefined && row.last >= sequence ? row : this.table.ceiling(this.slot, sequence);
   }

@@ -71,6 +71,12 @@ export class DiskSpace {
     return left >= 0;
   }
 
+  /** Whether a write that does not enlarge the database fits, without taking the space that new messages need. */
+  fitsLog(logged: number, bytes: number): boolean {
+    const growth = Math.min(bytes, logged + bytes - this.logFileBytes());
+    return growth <= 0 || growth + MARGIN <= this.headroom();
+  }
+
   /**
    * Creates the file that reserves emergency disk space, if it is missing and fits. Returns whether the file exists.
    */

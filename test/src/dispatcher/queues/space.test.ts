@@ -155,15 +155,51 @@ test('a group without consumers dead-letters the expired messages that its filte
 });
 
 test('dead letters move in smaller commits when only those fit on the disk', async () => {
-  const world = await MemoryQueueEngine.start({ maxDeliveries: 1, deadLetter: 4002 });
-  for (let round = 0; round < 40; round++) await publish(world, jobs(5, 20_000));
-  await world.crash();
-  world.disk.behaviour.capacity = world.disk.usage().bytes + 320_000;
-  const worker = world.consume('g', 200);
-  await world.advance(100);
-  worker.nack(1, 200);
-  await world.advance(60_000);
-  assert.deepEqual([world.queue.depth, world.second.depth], [0, 200]);
+  for (const perCommit of [5, 50]) {
+    for (const room of [280_000, 300_000]) {
+      const world = await MemoryQueueEngine.start({ maxDeliveries: 1, deadLetter: 4002 });
+      for (let count = 0; count < 200; count += perCommit) await publish(world, jobs(perCommit, 20_000));
+      await world.crash();
+      world.disk.behaviour.capacity = world.disk.usage().bytes + room;
+      const worker = world.consume('g', 200);
+      await world.advance(100);
+      worker.nack(1, 200);
+      await world.advance(60_000);
+      assert.deepEqual([world.queue.depth, world.second.depth], [0, 200], `${perCommit} per commit, ${room} bytes`);
+    }
+  }
+});
+
+for (const every of [2, 21, 100]) {
+  test(`a scheduled message on disk does not keep the messages that were stored with it: 1 in ${every}`, async () => {
+    const world = await MemoryQueueEngine.start({ ackTimeout: 0 });
+    const isLeft = (sequence: number) => sequence % every === 0;
+    const bodyOf = (sequence: number) => `${sequence}`.padEnd(isLeft(sequence) ? 10 : 5000);
+    const sequences = Array.from({ length: 500 }, (_, index) => index + 1);
+    for (let at = 0; at < 500; at += 100) await publish(world, sequences.slice(at, at + 100).map(bodyOf));
+    const worker = world.consume('g', 1000);
+    await world.advance(100);
+    // Each acknowledgement has its own commit.
+    for (const { sequence } of worker.take()) {
+      void (isLeft(sequence) ? worker.nack(sequence, sequence, DAY) : worker.ack(sequence));
+      await world.advance(60);
+    }
+    await world.advance(2000);
+    const left = sequences.filter(isLeft);
+    assert.ok(world.disk.usage().bytes < 15_000 + 100 * left.length, `${world.disk.usage().bytes} bytes`);
+    await world.crash();
+    const next = world.consume('g', 1000);
+    await world.advance(DAY);
+    assert.deepEqual([next.got.map(({ body }) => body), next.lost], [left.map(bodyOf), []]);
+  });
+}
+
+test('the last unfinished message of a queue does not keep the messages before it on disk', async () => {
+  const world = await MemoryQueueEngine.start({ ackTimeout: 0 });
+  await publish(world, jobs(100, 5000));
+  await work(world, world.consume('g', 1000), (sequence) => sequence < 100);
+  await world.advance(2000);
+  assert.ok(world.disk.usage().bytes < 10_000, `${world.disk.usage().bytes} bytes`);
 });
 
 test('an unfinished message in memory does not keep the messages that were stored with it', async () => {

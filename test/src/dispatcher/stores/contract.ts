@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { type Commit, MemoryImage, type Store, type StoreContents } from '@trunkline/dispatcher/stores';
 import fc from '../../support/fast-check.js';
+import { until } from '../../support/wait.js';
 import { assertChunks, chunk, commit, put, ranges, readAll, record, rejects } from './helpers.js';
 
 /** A storage location at which stores can be opened repeatedly. */
@@ -138,6 +139,28 @@ function chunks(check: Check): void {
     }
     await store.commit(commit({ trim: [{ queue: 1, upTo: 35 }] }));
     assert.equal(ranges(await readAll(store, 1)), contents.queues.length > 0 ? '31-40 41-41' : '');
+  });
+
+  check('cuts messages out of their chunks, but keeps the newest message', async (opened) => {
+    const messages = (first: number, last: number) => {
+      const words = Uint32Array.from({ length: 2 * (last - first + 1) }, (_, at) => (at % 2 ? first + (at >> 1) : 8));
+      return { queue: 1, first, last, bytes: new Uint8Array(words.buffer) };
+    };
+    const range = (first: number, last: number) => ({ queue: 1, first, last });
+    const expect = async (store: Store, expected: string) => {
+      await until(async () => ranges(await readAll(store, 1)) === expected, `the chunks are ${expected}`);
+      for (const { first, last, bytes } of await readAll(store, 1))
+        assert.deepEqual([...bytes], [...messages(first, last).bytes]);
+    };
+    await opened.store.commit(commit({ append: [messages(1, 10), messages(11, 20), messages(21, 30)] }));
+    await opened.store.commit(commit({ cut: [range(1, 2), range(4, 5), range(9, 22), range(26, 30)] }));
+    await opened.store.commit(commit({ free: [range(4, 22)] }));
+    await expect(opened.store, '3-3 23-25 30-30');
+    const { contents, store } = await opened.reopen();
+    if (contents.queues.length === 0) return;
+    assert.deepEqual([contents.queues, contents.damages], [[{ queue: 1, first: 3, last: 30, bytes: 28 * 8 }], []]);
+    await store.commit(commit({ append: [messages(31, 32)], trim: [{ queue: 1, upTo: 24 }] }));
+    await expect(store, '23-25 30-30 31-32');
   });
 
   check('trims thousands of chunks and continues appending', async ({ store }) => {
