@@ -156,13 +156,16 @@ test('dead letters that are processed and only retained raise nothing', async ()
   assert.deepEqual(await warnings(), []);
 });
 
-test('messages that expire into a dead letter exchange need a consumer once the queue has had one', async () => {
+test('messages that expire into a dead letter exchange need a consumer once the queue has had one, also after a restart', async () => {
   for (const hadConsumer of [false, true]) {
     const { system, publish, after, leaveGroup } = await start({ messageTtl: '1d' });
-    const queue = system.server.owner.queues.find(QUEUE)!;
-    queue.onDeadLetter = () => {};
-    queue.groupSet.ensure('g', {});
+    const queue = () => system.server.owner.queues.find(QUEUE)!;
+    queue().groupSet.ensure('g', {});
     if (hadConsumer) await leaveGroup();
+    await system.advance(100);
+    await system.server.restart();
+    await system.advance(10_000);
+    queue().onDeadLetter = () => {};
     assert.equal(/no consumers/.test((await after(3, () => publish(1))).join()), hadConsumer);
   }
 });

@@ -33,6 +33,8 @@ export interface GroupHead {
   readonly paused: boolean;
   /** Number of deliveries that the dispatcher has interrupted, by sequence number. Undefined if there are none. */
   readonly interrupted?: ReadonlyMap<number, number> | undefined;
+  /** Whether the group has ever had a push consumer. */
+  readonly hadConsumer?: boolean | undefined;
 }
 
 /** The initial state of a consumer group, either new or restored from the store. */
@@ -42,6 +44,7 @@ export interface GroupState {
   readonly lost: LostMessages;
   readonly states: MessageStates;
   readonly paused?: boolean;
+  readonly hadConsumer?: boolean | undefined;
 }
 
 const NOTHING_LOST: LostMessages = Object.freeze({ count: 0, first: 0, last: 0 });
@@ -52,7 +55,7 @@ export function newGroup(position: number, lost = NOTHING_LOST): GroupState {
 }
 
 export function encodeGroup(head: GroupHead): Uint8Array {
-  const { filter, position, next, reserved, begun, lost, active, paused, interrupted } = head;
+  const { filter, position, next, reserved, begun, lost, active, paused, interrupted, hadConsumer } = head;
   const writer = new RecordWriter()
     .integer(2)
     .text(filter)
@@ -68,11 +71,10 @@ export function encodeGroup(head: GroupHead): Uint8Array {
   }
   writer.integer(active ? 1 : 0);
   // Write the later fields only when they are set, so that other records stay identical to the older format.
-  if (paused || interrupted !== undefined) writer.integer(paused ? 1 : 0);
-  if (interrupted !== undefined) {
-    writer.integer(interrupted.size);
-    for (const [sequence, count] of interrupted) writer.integer(sequence - position).integer(count);
-  }
+  if (paused || interrupted !== undefined || hadConsumer) writer.integer(paused ? 1 : 0);
+  if (interrupted !== undefined || hadConsumer) writer.integer(interrupted?.size ?? 0);
+  for (const [sequence, count] of interrupted ?? []) writer.integer(sequence - position).integer(count);
+  if (hadConsumer) writer.integer(1);
   return writer.finish();
 }
 
@@ -125,7 +127,8 @@ export function decodeGroup(bytes: Uint8Array): GroupHead & { readonly firstForm
   if (reader.done) return head;
   const interrupted = new Map<number, number>();
   for (let left = reader.integer(); left > 0; left--) interrupted.set(position + reader.integer(), reader.integer());
-  return { ...head, interrupted };
+  const hadConsumer = !reader.done && reader.integer() === 1;
+  return { ...head, interrupted: interrupted.size > 0 ? interrupted : undefined, hadConsumer };
 }
 
 function decodeLost(reader: RecordReader): LostMessages {

@@ -97,7 +97,7 @@ export class GroupStorage {
   /** Encodes the group's changes for the next commit. */
   prepareCommit(): GroupCommit {
     const { listeners, group } = this;
-    const { states, next, lost, paused } = group;
+    const { states, next, lost, paused, hadConsumer } = group;
     this.listeners = [];
     const reserved = this.reservation();
     this.reservations.push(reserved);
@@ -107,8 +107,9 @@ export class GroupStorage {
     const filter = group.filter?.text ?? '';
     const pages = states.takeChanges();
     const interrupted = group.unfinishedInterruptions();
+    const begun = this.begun();
     return {
-      head: encodeGroup({ filter, position, next, reserved, begun: this.begun(), lost, active, paused, interrupted }),
+      head: encodeGroup({ filter, position, next, reserved, begun, lost, active, paused, interrupted, hadConsumer }),
       pages,
       flushed: () => {
         this.hasGroup = true;

@@ -37,7 +37,7 @@ export class Group implements TimerOwner {
   private isClosed = false;
   private readonly totals = { redelivered: 0, deadLettered: 0, expired: 0 };
   private isStopped = false;
-  private wasConsumed = false;
+  private wasConsumed: boolean;
   /** Deliveries that the dispatcher has interrupted, by sequence number. They raise the delivery count, but have not failed. */
   private interrupted: Map<number, number> | undefined = undefined;
   // The timer and the helpers are created on first use, which saves 1.6 kB per idle group.
@@ -52,12 +52,13 @@ export class Group implements TimerOwner {
      */
     readonly name: string,
     private currentFilter: MessageFilter | undefined,
-    { next, reserved, lost, states, paused = false }: GroupState,
+    { next, reserved, lost, states, paused = false, hadConsumer = false }: GroupState,
   ) {
     this.states = states;
     this.nextUnread = next;
     this.unreported = lost;
     this.isPaused = paused;
+    this.wasConsumed = hadConsumer;
     this.storage = new GroupStorage(this, reserved);
     this.arm();
   }
@@ -152,7 +153,7 @@ export class Group implements TimerOwner {
     return count;
   }
 
-  /** Whether the group has had a push consumer since the dispatcher started. */
+  /** Whether the group has ever had a push consumer. */
   get hadConsumer(): boolean {
     return this.wasConsumed;
   }
@@ -218,7 +219,10 @@ export class Group implements TimerOwner {
     let at = members.length;
     while (at > 0 && members[at - 1]!.priority < member.priority) at--;
     members.splice(at, 0, member);
-    if (member.window > 0) this.wasConsumed = true;
+    if (member.window > 0 && !this.wasConsumed) {
+      this.wasConsumed = true;
+      this.changed(false);
+    }
     if (member.selection !== undefined) this.reportReturns();
     return member;
   }

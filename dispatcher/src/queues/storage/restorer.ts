@@ -224,7 +224,7 @@ export class Restorer {
     head: GroupHead & { firstFormat?: FirstFormat },
     pages: readonly [number, MessagePage][],
   ): GroupState {
-    const { firstFormat, lost, paused } = head;
+    const { firstFormat, lost, paused, hadConsumer } = head;
     const known = firstFormat === undefined ? head.next - 1 : Math.max(head.position, lastSettled(firstFormat));
     if (known > last) {
       const message = `the group ${name} had read message ${known}, but the queue ends at ${last}`;
@@ -244,7 +244,7 @@ export class Restorer {
       states.settle(range.first, end);
     }
     states.restored(next);
-    return { next, reserved, lost, states, paused };
+    return { next, reserved, lost, states, paused, hadConsumer };
   }
 
   private filter(text: string): MessageFilter | undefined {
