@@ -149,6 +149,20 @@ async def test_a_consumer_without_a_group_receives_a_scheduled_message_after_lat
 
 
 @in_loop
+async def test_a_consumer_without_a_group_receives_each_scheduled_message_once_across_a_restart(start_dispatcher):
+    dispatcher = start_dispatcher()
+    async with trunkline.connect(dispatcher.address) as client, client.consumer(QUEUE) as consumer:
+        await consumer.accepted()
+        await client.publish(QUEUE, "late", delay=3)
+        await client.publish(QUEUE, "early", delay=0.2)
+        early = await consumer.receive(10)
+        await early.ack()
+        dispatcher.restart()
+        await client.publish(QUEUE, "plain")
+        assert {early.sequence} | {(await consumer.receive(20)).sequence for _ in range(2)} == {1, 2, 3}
+
+
+@in_loop
 async def test_a_generator_is_not_accepted_as_a_handler(address, n):
     async def generator(message):
         yield message

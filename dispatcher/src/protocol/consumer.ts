@@ -3,7 +3,7 @@ import { ReaderFlow } from '../peers/outbox/reader-flow.js';
 import type { Peer, QueueReader } from '../peers/peer.js';
 import type { Contender, FairShare } from '../queues/groups/fair-share.js';
 import type { DeliveryTerms, Member, MemberPort } from '../queues/groups/member.js';
-import type { Range } from '../queues/ranges.js';
+import { type Range, Ranges } from '../queues/ranges.js';
 import { deliveryCopy, storedAt } from '../queues/storage/stored-message.js';
 
 /** Maximum number of ranges in one RECALL message. */
@@ -36,6 +36,8 @@ export class Consumer implements MemberPort, QueueReader, Contender {
   private early: Partial<payload.Gap> & { count: number } = { count: 0 };
   /** Storage time of the last delivery, on the queue's clock. */
   private lastTime = -1;
+  /** Scheduled messages that the client must learn of before a later message moves its position past them. */
+  private passed: Ranges | undefined = undefined;
   readonly flow = new ReaderFlow();
 
   constructor(
@@ -79,6 +81,7 @@ export class Consumer implements MemberPort, QueueReader, Contender {
     const fields = { code, line, count: delivery, redelivered };
     const copy = deliveryCopy(bytes, start, end, fields, readNative, this.peer.core);
     this.flow.spend(copy.length);
+    if (this.passed !== undefined) this.announceScheduled();
     // The messages of one delivery belong to one chunk, so they were stored at the same time.
     this.announceTime(storedAt(bytes, start));
     this.credit.delivered(count);
@@ -92,6 +95,19 @@ export class Consumer implements MemberPort, QueueReader, Contender {
     const { code, line, peer, member } = this;
     if (!peer.session.peerFeatures.includes('timestamp')) return;
     peer.session.send({ type: Type.TIMESTAMP, code, line, sequence: member.group.queue.host.dateOf(time) });
+  }
+
+  scheduled(sequence: number): void {
+    if (!this.peer.session.peerFeatures.includes('recall')) return;
+    this.passed ??= new Ranges();
+    this.passed.add(sequence, sequence);
+  }
+
+  private announceScheduled(): void {
+    const { code, line, passed = [] } = this;
+    this.passed = undefined;
+    for (const range of passed)
+      this.peer.session.send({ type: Type.GAP, code, line }, payload.gap.encode({ ...range, reason: 'scheduled' }));
   }
 
   /** Starts deliveries once the consumer has been accepted. First reports any messages that were lost before that. */
@@ -128,6 +144,7 @@ export class Consumer implements MemberPort, QueueReader, Contender {
       return;
     }
     const { code, line } = this;
+    this.passed?.remove(first, last);
     this.peer.core.counters.gaps += count;
     this.peer.core.lostAt = this.peer.core.roughNow();
     this.peer.session.send({ type: Type.GAP, code, line }, payload.gap.encode({ count, first, last, reason }));

@@ -366,10 +366,7 @@ export class Queue {
     this.chunkSizes.free(sequence, sequence);
     this.reclaimer.removed(sequence, sequence);
     for (const group of this.allGroups()) {
-      if (sequence >= group.next || group.isDone(sequence)) continue;
-      group.settle(sequence, sequence);
-      for (const member of group.members) member.removed(sequence);
-      group.pump();
+      if (sequence < group.next && !group.isDone(sequence)) group.removed(sequence);
     }
     this.changed();
     return true;

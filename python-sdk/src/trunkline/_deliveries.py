@@ -73,6 +73,11 @@ def extend_settlement(name: str, seconds: float | None) -> Settlement:
     return Settlement(Type.EXTEND, None if seconds is None else round(check_seconds(name, seconds, 0.001) * 1000))
 
 
+# Maximum number of unfinished messages among which a consumer without a group tracks scheduled ones singly.
+MAX_TRACKED = 100_000
+MAX_SEQUENCE = 2**53
+
+
 def _is_scheduled(message: Message) -> bool:
     try:
         return message._decoded_meta().delay_ms > 0
@@ -118,13 +123,20 @@ class Deliveries(Reader):
         self._epoch: bytes | None = None
         self._highest = 0
         self._unacknowledged: set[int] = set()
+        # The first scheduled message that did not fit into that set. None until the dispatcher has reported one (M-99).
+        self._untracked_from: int | None = None
+        # Up to this sequence number, the set had all outstanding scheduled messages at the last reconnect.
+        self._tracked_up_to = 0
         self._requested_after = 0
         self._options = options
 
     def request(self, session: Session) -> payloads.Request:
         request = dataclasses.replace(self._request, request=self.id)
         if self._epoch is not None:
-            self._requested_after = min(self._unacknowledged, default=self._highest + 1) - 1
+            after = self._highest
+            if self._untracked_from is not None:
+                after = self._tracked_up_to = min(after, self._untracked_from - 1)
+            self._requested_after = min(after, min(self._unacknowledged, default=MAX_SEQUENCE) - 1)
             request.start = payloads.Start(payloads.AFTER, self._requested_after, self._epoch)
         return request
 
@@ -208,6 +220,7 @@ class Deliveries(Reader):
         other = Deliveries(self.table, self.code, self._options)
         other.is_scoped = True
         other._epoch, other._highest = self._epoch, self._highest
+        other._untracked_from = self._untracked_from
         other._unacknowledged = self._unacknowledged - self._held.keys()
         self.table.add(other)
         return other
@@ -283,6 +296,7 @@ class Deliveries(Reader):
             self._epoch = accepted.epoch
             self._highest = route.sequence
             self._unacknowledged.clear()
+            self._untracked_from, self._tracked_up_to = None, 0
         if self.is_stopping:
             self._stop()
             self._close_if_left()
@@ -315,14 +329,29 @@ class Deliveries(Reader):
     def _is_new(self, message: Message) -> bool:
         """Detects duplicates. After a reconnect, a private group restarts at its oldest unacknowledged message.
 
-        A scheduled message arrives after later ones, so its sequence number cannot show it to be a duplicate.
+        A scheduled message arrives after later ones, so it is a duplicate only if all outstanding ones are known.
         """
         sequence = message.sequence
-        if sequence <= self._highest and sequence not in self._unacknowledged and not _is_scheduled(message):
+        is_passed = sequence <= self._highest and sequence not in self._unacknowledged
+        if is_passed and (sequence <= self._tracked_up_to or not _is_scheduled(message)):
             return False
         self._highest = max(self._highest, sequence)
         self._unacknowledged.add(sequence)
         return True
+
+    def _track_scheduled(self, first: int, last: int) -> None:
+        """Keeps the resume position before scheduled messages that later ones are about to overtake."""
+        end = min(last + 1, first + max(0, MAX_TRACKED - len(self._unacknowledged)))
+        self._unacknowledged.update(range(first, end))
+        self._untracked_from = min(self._untracked_from or MAX_SEQUENCE, end if end <= last else MAX_SEQUENCE)
+
+    def _forget(self, first: int, last: int) -> None:
+        if first == last:
+            self._unacknowledged.discard(first)
+        else:
+            self._unacknowledged = {each for each in self._unacknowledged if not first <= each <= last}
+        if self._untracked_from is not None and first <= self._untracked_from <= last:
+            self._untracked_from = last + 1
 
     def on_frame(self, frame: Frame) -> None:
         if frame.type == Type.TIMESTAMP:
@@ -335,8 +364,11 @@ class Deliveries(Reader):
                 self._hand_back()
             self._close_if_left()
         elif frame.type == Type.GAP and (gap := decode(payloads.Gap, frame)):
-            self._unacknowledged = {each for each in self._unacknowledged if not gap.first <= each <= gap.last}
-            # A range with a count of 0 lists dead letters, which are not lost (M-99).
+            if gap.count == 0 and gap.reason == "scheduled":
+                self._track_scheduled(gap.first, gap.last)
+            else:
+                self._forget(gap.first, gap.last)
+            # A range with a count of 0 lists dead letters or scheduled messages, which are not lost (M-99).
             if gap.count > 0 or gap.first == 0:
                 self._report(Gap(gap.count, gap.first, gap.last, gap.reason))
         elif frame.type == Type.END and (end := decode(payloads.End, frame)):

@@ -62,6 +62,8 @@ interface ConsumerTarget {
 }
 
 const NOTHING = new Uint8Array(0);
+/** Maximum number of unfinished messages among which a consumer without a group tracks scheduled ones singly. */
+const MAX_TRACKED = 100_000;
 
 /**
  * Reads a queue, alone or as a member of a consumer group. Create a consumer with `client.consume`. Messages are
@@ -106,7 +108,15 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   epoch: Uint8Array = NOTHING;
   /** The sequence number that the consumer sent as its resume position in its last request. */
   private requestedAfter = 0;
+  /** The unacknowledged messages of a consumer without a group, and the scheduled ones that it has passed. */
   private readonly inFlight = new Set<number>();
+  /**
+   * The first scheduled message that did not fit into `inFlight`. Undefined until the dispatcher has reported a
+   * scheduled message, which release 1.0.0 never does.
+   */
+  private untrackedFrom: number | undefined = undefined;
+  /** Up to this sequence number, `inFlight` had all outstanding scheduled messages at the last reconnect. */
+  private trackedUpTo = 0;
   private wasAccepted = false;
   private running = 0;
   /**
@@ -385,7 +395,8 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    */
   resumeAfter(): number | undefined {
     if (!this.private || !this.hasPosition) return undefined;
-    let after = this.highestSequence;
+    let after = Math.min(this.highestSequence, (this.untrackedFrom ?? Number.POSITIVE_INFINITY) - 1);
+    if (this.untrackedFrom !== undefined) this.trackedUpTo = after;
     for (const sequence of this.inFlight) after = Math.min(after, sequence - 1);
     this.requestedAfter = after;
     return after;
@@ -453,12 +464,13 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
 
   /**
    * Deduplicates messages for a consumer without a group. After a reconnect, the dispatcher redelivers everything from
-   * the oldest unacknowledged message onwards. A scheduled message arrives after later ones, so its sequence number
-   * cannot show it to be a duplicate.
+   * the oldest unacknowledged message onwards. A scheduled message arrives after later ones, so it is a duplicate only
+   * if the dispatcher has reported all outstanding ones.
    */
   private isNew(message: QueueMessage): boolean {
     const { sequence } = message;
-    if (sequence <= this.highestSequence && !this.inFlight.has(sequence) && !isScheduled(message)) return false;
+    const isPassed = sequence <= this.highestSequence && !this.inFlight.has(sequence);
+    if (isPassed && (sequence <= this.trackedUpTo || !isScheduled(message))) return false;
     this.highestSequence = Math.max(this.highestSequence, sequence);
     this.inFlight.add(sequence);
     return true;
@@ -498,6 +510,8 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     this.requestedAfter = 0;
     this.highestSequence = position;
     this.inFlight.clear();
+    this.untrackedFrom = undefined;
+    this.trackedUpTo = 0;
     if (!this.hasPosition) this.hasPosition = true;
     else this.gap({ count: 0, first: 0, last: 0, reason: 'history lost' });
   }
@@ -521,12 +535,26 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
 
   /** @internal */
   gap(gap: GapEvent): void {
+    if (gap.count === 0 && gap.reason === 'scheduled') {
+      this.trackScheduled(gap);
+      return;
+    }
+    const covers = (sequence: number) => sequence >= gap.first && sequence <= gap.last;
     // Stop tracking the lost messages as in flight, so that the consumer does not ask for them again after a reconnect.
-    for (const sequence of this.inFlight)
-      if (sequence >= gap.first && sequence <= gap.last) this.inFlight.delete(sequence);
+    for (const sequence of gap.first === gap.last ? [gap.first] : this.inFlight)
+      if (covers(sequence)) this.inFlight.delete(sequence);
+    if (this.untrackedFrom !== undefined && covers(this.untrackedFrom)) this.untrackedFrom = gap.last + 1;
     // Emit no `gap` event for dead-lettered messages. The dispatcher reports them as a gap that has a sequence range
     // but a count of 0.
     if (gap.count > 0 || gap.first === 0) this.emit('gap', gap);
+  }
+
+  /** Keeps the resume position before scheduled messages that later ones are about to overtake. */
+  private trackScheduled({ first, last }: GapEvent): void {
+    let sequence = first;
+    while (sequence <= last && this.inFlight.size < MAX_TRACKED) this.inFlight.add(sequence++);
+    this.untrackedFrom ??= Number.POSITIVE_INFINITY;
+    if (sequence <= last) this.untrackedFrom = Math.min(this.untrackedFrom, sequence);
   }
 
   /** @internal */

@@ -123,3 +123,28 @@ for (const reconnects of [false, true]) {
     assert.ok(!eventLog.some((event) => event.startsWith('gap')), eventLog.join());
   });
 }
+
+for (const cutsFirst of [false, true]) {
+  test(`a consumer without a group receives each scheduled message once across restarts, cut first: ${cutsFirst}`, async () => {
+    const system = await startQueueSystem();
+    const [client, provider] = [system.client(), system.provider()];
+    const got: QueueMessage[] = [];
+    const eventLog = events(client.consume(QUEUE, {}, (message) => void got.push(message)));
+    await stored(system);
+    await settled(system, provider.publish(QUEUE, 'late', { delayMs: 100_000 }));
+    await settled(system, provider.publish(QUEUE, 'early', { delayMs: 1000 }));
+    await settled(system, provider.publish(QUEUE, 'middle', { delayMs: 30_000 }));
+    if (cutsFirst) (client.connection.session!.link as MemoryLink).cut();
+    await system.settle();
+    system.server.network.restore(system.server.configuration.listen[0]!.address);
+    await system.advance(10_000);
+    await settled(system, provider.publish(QUEUE, 'plain'));
+    for (const expected of [['early', 'plain', 'middle'], ['late'], []]) {
+      await system.advance(100);
+      await system.server.restart();
+      await system.advance(60_000);
+      assert.deepEqual(texts(got.splice(0)), expected);
+    }
+    assert.ok(!eventLog.some((event) => event.startsWith('gap')), eventLog.join());
+  });
+}

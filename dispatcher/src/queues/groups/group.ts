@@ -243,6 +243,34 @@ export class Group implements TimerOwner {
     this.changed();
   }
 
+  /** Tells a reconnected consumer without a group about its scheduled messages, in case it has missed the reports. */
+  notifyScheduled(): void {
+    if (this.name !== '') return;
+    const { states, next } = this;
+    let sequence = this.position + 1;
+    for (const { first, last } of [...states.settledIn(sequence, next - 1), { first: next, last: next }]) {
+      for (; sequence < first; sequence++) if (this.isScheduled(sequence)) this.reportScheduled(sequence);
+      sequence = last + 1;
+    }
+  }
+
+  private isScheduled(sequence: number): boolean {
+    return this.states.stateOf(sequence) === State.DELAYED && this.states.countOf(sequence) === 0;
+  }
+
+  private reportScheduled(sequence: number): void {
+    if (this.name === '') for (const { port } of this.members) port.scheduled?.(sequence);
+  }
+
+  /** Finishes a message that an operator has removed after the group had read it. */
+  removed(sequence: number): void {
+    if (this.name === '' && this.isScheduled(sequence))
+      for (const { port } of this.members) port.lost(0, sequence, sequence, 'removed');
+    this.settle(sequence, sequence);
+    for (const member of this.members) member.removed(sequence);
+    this.pump();
+  }
+
   /** Removes a consumer from the group and requeues its unacknowledged messages for the other consumers. */
   leave(member: Member, lost = true, isInterrupted = member.port.isShuttingDown === true): void {
     const at = this.members.indexOf(member);
@@ -407,6 +435,7 @@ export class Group implements TimerOwner {
   /** Delays a message until `due`. `fresh` is true if the message has never been delivered. */
   delay(sequence: number, due: number, fresh: boolean): void {
     this.states.delay(sequence, due, fresh);
+    if (fresh) this.reportScheduled(sequence);
     this.changed(false);
     this.arm();
   }

@@ -42,6 +42,8 @@ export interface MemberPort {
   askToHandBack?(): void;
   /** Reports that the queue dropped `count` messages in the range before any consumer of the group received them. */
   lost(count: number, first: number, last: number, reason: string): void;
+  /** Tells a consumer without a group that later messages will overtake this scheduled one. */
+  scheduled?(sequence: number): void;
   /** Reports that the queue or group no longer exists. No further messages follow. */
   ended(reason: string): void;
 }
@@ -234,6 +236,7 @@ export class Member {
   /** Starts deliveries after the consumer has been accepted. */
   start(): void {
     this.group.notifyLost();
+    this.group.notifyScheduled();
     this.group.pump();
   }
 
