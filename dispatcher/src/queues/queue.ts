@@ -205,6 +205,7 @@ export class Queue {
     for (const { first, last } of state.removed) this.removed.add(first, last);
     if (this.floor > 0) this.removed.remove(1, this.floor);
     if (stored === undefined) return;
+    this.retention.restored();
     const freed = Math.min(state.freed ?? 0, stored.bytes);
     const removed = { count: this.removed.countIn(stored.first, stored.last), bytes: freed };
     this.chunkSizes.append(stored.first, stored.last, stored.bytes - freed, stored.last > stored.first, removed);
@@ -276,6 +277,11 @@ export class Queue {
   /** Deletes the oldest settled messages, even if `retain` covers them, until the queue is no larger than `size`. */
   makeRoom(size: QueueSize): void {
     this.retention.makeRoom(size);
+  }
+
+  /** Whether deliveries must wait for the first check of `maxAge` after a restart. */
+  holdsDeliveries(): boolean {
+    return this.retention.holdsDeliveries();
   }
 
   /** Examines which messages can be deleted, after a restart or a change of the groups or options. */

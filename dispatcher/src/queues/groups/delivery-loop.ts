@@ -94,6 +94,7 @@ export class DeliveryLoop {
     }
     const member = take?.member ?? (group.paused ? undefined : this.choice.next());
     if (member === undefined) return this.expiresUnread && this.expireHead();
+    if (group.queue.holdsDeliveries()) return false;
     const { selection, overdue } = member;
     if (overdue !== undefined && take === undefined) return this.deliverOverdue(member, overdue);
     if (selection === undefined && group.states.readyCount === 0) return this.deliverNew(member);

@@ -28,7 +28,30 @@ export class Retention {
   /** The time at which those messages must be checked again. */
   private rescanAt = Number.POSITIVE_INFINITY;
 
+  /** Whether the queue was restored with messages whose age has not been checked since. */
+  private isUnchecked = false;
+
   constructor(private readonly queue: Queue) {}
+
+  restored(): void {
+    this.isUnchecked = true;
+  }
+
+  /**
+   * Whether deliveries must wait until the messages that exceeded `maxAge` during the downtime are dropped. Starts that
+   * check, which resumes the groups.
+   */
+  holdsDeliveries(): boolean {
+    if (!this.isUnchecked) return false;
+    if (this.queue.options.maxAge === 0) this.isUnchecked = false;
+    else if (!this.checking) this.queue.timers.start(this.ageTimer, 0);
+    return this.isUnchecked;
+  }
+
+  private get ageTimer(): Timer {
+    this.timer ??= new Timer({ onTimer: () => this.checkAge() });
+    return this.timer;
+  }
 
   enforceBounds(): void {
     const { queue } = this;
@@ -106,8 +129,9 @@ export class Retention {
       this.stop();
       return;
     }
-    this.timer ??= new Timer({ onTimer: () => this.checkAge() });
-    queue.timers.start(this.timer, Math.min(MAX_AGE_CHECK, Math.max(MIN_AGE_CHECK, age / 10)));
+    // Deliveries may be waiting for a check that is due.
+    if (this.timer?.active && this.timer.deadline <= queue.clock.now()) return;
+    queue.timers.start(this.ageTimer, Math.min(MAX_AGE_CHECK, Math.max(MIN_AGE_CHECK, age / 10)));
   }
 
   private async checkAge(): Promise<void> {
@@ -131,6 +155,9 @@ export class Retention {
     }
     if (isRescan) this.rescanAt = Math.max(this.rescanAt, began + RESCAN_SPACING * (queue.time() - began));
     this.checking = false;
+    if (!this.isUnchecked) return;
+    this.isUnchecked = false;
+    for (const group of queue.allGroups()) group.pump();
   }
 
   /**

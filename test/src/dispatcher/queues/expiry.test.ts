@@ -167,3 +167,17 @@ test('after a crash, a routed dead letter is in either its source queue or its t
     assert.equal(left.got.length + world.second.depth, 5, `after ${wait} ms`);
   }
 });
+
+test('messages that have exceeded maxAge during a downtime are not delivered', async () => {
+  const world = await MemoryQueueEngine.start({ maxAge: 3_600_000 });
+  world.consume('g').member.leave(false);
+  await world.store('old');
+  await world.advance(1_800_000);
+  await world.store('young');
+  world.queue.stopTimers();
+  await world.advance(2_000_000);
+  await world.crash();
+  const worker = world.consume('g');
+  await world.advance(100);
+  assert.deepEqual([worker.got.map(({ body }) => body), worker.lost.length], [['young'], 1]);
+});
