@@ -26,6 +26,7 @@ export class BacklogWatch {
   /** The smallest backlog since the last consumer left. */
   private baseline: number;
   private delivered: number;
+  private deliveredAhead = 0;
   private next: number;
   /** The last unread message that a search has examined, and the examined message that is due first. */
   private searched = 0;
@@ -62,6 +63,10 @@ export class BacklogWatch {
       this.oldest = this.findOldest(hasConsumer);
       this.oldestSince = now;
     }
+    // A message that waits its turn behind higher priorities is not stuck while those move.
+    const deliveredAhead = group?.rules.deliveredAhead?.() ?? 0;
+    if (deliveredAhead !== this.deliveredAhead && group?.inFlightCount === 0) this.oldestSince = now;
+    this.deliveredAhead = deliveredAhead;
     const isUnattended = !hasConsumer && !wasPolled;
     this.baseline = isUnattended ? Math.min(this.baseline, this.backlog) : this.backlog;
     this.unattendedSince = isUnattended && this.oldest !== undefined ? (this.unattendedSince ?? now) : undefined;

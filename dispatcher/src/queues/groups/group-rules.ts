@@ -22,6 +22,8 @@ export interface GroupRules {
   sizeOf?(bytes: Uint8Array, at: number): number;
   /** Whether the length limits are suspended, for example while further messages are about to be requeued. */
   defersLimits?(): boolean;
+  /** Number of deliveries from other queues that have precedence over this group, such as higher AMQP priorities. */
+  deliveredAhead?(): number;
   /** Called when the group's backlog of ready messages becomes empty. */
   drained?(): void;
   /** Called after each delivery round. Used to enforce limits that span several queues. */

@@ -139,6 +139,13 @@ class LevelRules implements GroupRules {
     return defersLimits || (args.messageTtl === 0 && args.maxLength !== 0);
   }
 
+  deliveredAhead(): number {
+    let count = 0;
+    for (const { priority, queue } of this.owner.levels)
+      if (priority > this.level.priority) count += queue.counters.delivered;
+    return count;
+  }
+
   drained(): void {
     this.owner.drained(this.level);
   }
