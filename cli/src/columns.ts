@@ -42,6 +42,8 @@ export interface GroupRow {
   readonly name: string;
   readonly position: number;
   readonly waiting: number;
+  /** The part of `waiting` that is scheduled or waits for a retry. */
+  readonly delayed?: number;
   readonly outstanding: number;
   readonly members: readonly unknown[];
   readonly paused?: boolean;
@@ -68,8 +70,10 @@ const usage =
     return `${text(Number(row[field]))}${max > 0 && max < Number.MAX_SAFE_INTEGER ? ` of ${text(max)}` : ''}`;
   };
 
-const shortGroupText = ({ name, waiting, members }: GroupRow): string =>
-  `${name}(${compactText(waiting)}${members.length === 0 ? ', no consumers' : ''})`;
+const shortGroupText = ({ name, waiting, delayed = 0, members }: GroupRow): string => {
+  const notes = `${delayed > 0 ? `, ${compactText(delayed)} delayed` : ''}${members.length === 0 ? ', no consumers' : ''}`;
+  return `${name}(${compactText(waiting - delayed)}${notes})`;
+};
 
 /**
  * Columns with a special header, width or format. Any other column shows its field as plain text under the field's

@@ -4,9 +4,10 @@ import { table } from './table.js';
 /** Formats the consumer groups of the `queues` view, with one row per group. */
 export function groupTable(queues: readonly ViewRow[]): string[] {
   const rows = queues.flatMap(({ name: queue, groups }) =>
-    (groups as GroupRow[]).map(({ name, members, waiting, outstanding, position, paused }) => {
+    (groups as GroupRow[]).map(({ name, members, waiting, delayed = 0, outstanding, position, paused }) => {
       const state = paused === true ? 'paused' : members.length === 0 ? 'no consumers' : 'active';
-      return [queue, name, members.length, waiting, outstanding, position, state];
+      const note = delayed > 0 ? `, ${delayed} delayed` : '';
+      return [queue, name, members.length, waiting - delayed, outstanding, position, state + note];
     }),
   );
   if (rows.length === 0) return [];

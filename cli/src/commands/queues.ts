@@ -1,3 +1,4 @@
+import { durationText } from '@trunkline/dispatcher/words';
 import { printable, readJson } from '@trunkline/proto';
 import type { PeekedMessage } from '@trunkline/subscriber/core';
 import type { Input } from '../command.js';
@@ -65,10 +66,12 @@ function peekedJson({ json = false, ...item }: Peeked): string {
   return body === undefined ? toJson(item) : withJsonBody(fields, body);
 }
 
-function peeked({ sequence, ageMs, id, tag = '', key = '', attrs = {}, body, text, hex, size }: Peeked): string {
+function peeked(message: Peeked): string {
+  const { sequence, ageMs, delayMs = 0, id, tag = '', key = '', attrs = {}, body, text, hex, size } = message;
   const parts = [
     String(sequence),
     `${Math.round(ageMs / 1000)}s`,
+    delayMs > ageMs ? `(due in ${durationText(delayMs - ageMs)})` : '',
     id === undefined ? '' : `id=${id}`,
     tag === '' ? '' : `tag=${tag}`,
     key === '' ? '' : `key=${key}`,
