@@ -9,6 +9,7 @@ from support import IMPATIENT_QUEUE, QUEUE, in_loop, until
 
 import trunkline
 from trunkline import Publication, PublishManyError, TrunklineError
+from trunkline._deliveries import _reason_of
 
 
 @in_loop
@@ -160,6 +161,10 @@ async def test_a_consumer_without_a_group_receives_each_scheduled_message_once_a
         dispatcher.restart()
         await client.publish(QUEUE, "plain")
         assert {early.sequence} | {(await consumer.receive(20)).sequence for _ in range(2)} == {1, 2, 3}
+
+
+def test_the_reason_of_a_key_error_has_its_type():
+    assert [_reason_of(KeyError("order")), _reason_of(ValueError("no"))] == ["KeyError: 'order'", "no"]
 
 
 @in_loop

@@ -78,6 +78,11 @@ MAX_TRACKED = 100_000
 MAX_SEQUENCE = 2**53
 
 
+def _reason_of(error: BaseException) -> str:
+    """The text of a KeyError is only the key, so it needs its type."""
+    return f"{type(error).__name__}: {describe(error)}" if isinstance(error, KeyError) else describe(error)
+
+
 def _is_scheduled(message: Message) -> bool:
     try:
         return message._decoded_meta().delay_ms > 0
@@ -249,7 +254,7 @@ class Deliveries(Reader):
         if delivery.is_settled or self.is_ended:
             return
         try:
-            self._settle(delivery, ACK if error is None else nack_settlement(None, describe(error)), None)
+            self._settle(delivery, ACK if error is None else nack_settlement(None, _reason_of(error)), None)
         except TrunklineError as failure:
             log.warning("queue %d: %s", self.code, failure.message)
 
