@@ -6,6 +6,7 @@ import type { Peer } from '../peers/peer.js';
 import type { StreamMember } from '../streams/delivery/member.js';
 import type { Configuration } from '../table/configuration.js';
 import { ForwardingTable } from '../table/forwarding-table.js';
+import { isOpen } from '../table/plan/clients.js';
 import { type Effect, labelOf } from '../table/plan/effect.js';
 import { judgeRole, subscriptionsOf } from './session-access.js';
 
@@ -31,7 +32,8 @@ type Loss = keyof typeof TEXTS;
 
 /** Counts, per service and queue, what connected clients lose through the access settings of a configuration. */
 export function sessionEffects(connected: Connected, running: Configuration, next: Configuration): Effect[] {
-  if (sameValue([running.tokens, running.access], [next.tokens, next.access])) return [];
+  // An open dispatcher accepts every client that reconnects.
+  if (isOpen(next) || sameValue([running.tokens, running.access], [next.tokens, next.access])) return [];
   const recheck = connected.authenticator.preview(next);
   const losses = new Losses(connected, running, next);
   for (const peer of connected.peers.values()) if (peer.login !== undefined) losses.add(peer, recheck(peer.principal));
