@@ -157,6 +157,26 @@ test('fetches the keys again for an unknown key, at most once per cooldown', asy
   assert.equal(await status(last.sign()), 200);
 });
 
+test('a key that the provider replaces under the same ID ends only the sessions of the old key', async (t) => {
+  const [kept, replacement] = [new SigningKey('kept'), new SigningKey(key.kid)];
+  const server = await KeyServer.start(t, key, kept);
+  const { local, status } = await start(t, { jwksUrl: `${server.url}/keys`, jwksRefresh: '20ms' });
+  const statesOf = async (token: string) => {
+    const client = await connect(local.address, { ...quiet, token });
+    t.after(() => client.close());
+    const states: string[] = [];
+    client.on('error', () => {});
+    client.on('state', (state) => states.push(state));
+    return states;
+  };
+  const token = key.sign();
+  const [affected, bystander] = [await statesOf(token), await statesOf(kept.sign())];
+  server.keys = [replacement.jwk, kept.jwk];
+  await until(() => affected.includes('closed'), 'the session of the old key has ended');
+  assert.deepEqual([await status(token), await status(replacement.sign())], [401, 200]);
+  assert.deepEqual(bystander, []);
+});
+
 test('keeps the cached keys when the provider answers wrongly, also across a reload', async (t) => {
   const server = await KeyServer.start(t, key);
   const { local, status, reason } = await start(t, { issuer: server.url, jwksCooldown: '1ms', jwksRefresh: '20ms' });

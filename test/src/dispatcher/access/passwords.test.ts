@@ -12,6 +12,7 @@ import { temporaryFolder } from '../../support/cli-daemon.js';
 import { trunkline } from '../../support/command.js';
 import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
 import { configure } from '../../support/memory-dispatcher.js';
+import { until } from '../../support/wait.js';
 
 const PASSWORD = 'pässword 1';
 /** Hashes of `PASSWORD`, computed by RabbitMQ 3.13.7. */
@@ -97,6 +98,21 @@ test('a user with localOnly is rejected from other addresses and through a proxy
       address,
     );
   }
+});
+
+test('a reload that sets localOnly revokes a remote login, and spares a user who already had it', async (t) => {
+  const guest = user('guest', hashes.md5, { localOnly: true });
+  const { local, reload } = await start(t, { roles, users: [user('ada', hashes.md5), guest] });
+  const { authenticator } = local.dispatcher;
+  const revoked: string[] = [];
+  for (const [name, address] of Object.entries({ ada: '192.0.2.1', guest: '127.0.0.1' })) {
+    const principal = await authenticator.identifyUser(name, PASSWORD, address);
+    assert.ok(principal !== undefined && !(principal instanceof Error));
+    authenticator.principals.add(principal, { permissionsChanged() {}, accessRevoked: () => revoked.push(name) });
+  }
+  await reload({ roles, users: [user('ada', hashes.md5, { localOnly: true }), guest] });
+  await until(() => revoked.length > 0, 'a login is revoked');
+  assert.deepEqual(revoked, ['ada']);
 });
 
 test('limits the slow checks that wait, and serves client addresses in turn', async () => {

@@ -21,7 +21,10 @@ async function start() {
   const base = configure([{ code: 1 }], { access: { roles: { viewer: { subscribe: 'all' }, nobody: {} } } });
   const jwt = { algorithms: [], keys: '', issuer: undefined, audience: undefined, role: '' };
   const configuration = { ...base, access: { ...base.access!, jwt } };
+  /** The verification of these tokens waits for the promise, and fails if it rejects. */
+  const slowChecks = new Map<string, Promise<void>>();
   const verify = async (token: string) => {
+    await slowChecks.get(token);
     const claims = await simCredentials.verify(token, jwt);
     assert.ok(date() < claims.expires!, 'the token has expired');
     return claims;
@@ -42,7 +45,7 @@ async function start() {
     return { client, events };
   };
   const issue = (role = 'viewer', name = 'ada') => `eyJ${name}.${role}.${date() + MINUTE}`;
-  return { runtime, dispatcher, warnings, date, dial, open, issue };
+  return { runtime, dispatcher, warnings, date, dial, open, issue, slowChecks };
 }
 
 test('renews the token within the session, despite calls that hang, throw or return an unusable token', async () => {
@@ -92,6 +95,38 @@ test("a token of another user does not extend the session, which ends at the fir
   assert.ok(dispatcher.core.audit.newest().some(({ action, result }) => `${action} ${result}` === 'renew FORBIDDEN'));
   await runtime.advance(1000);
   assert.deepEqual(events, ['disconnected', 'connected']);
+});
+
+test('a session that is renewed while its old token is verified again survives the rejection of that token', async () => {
+  const { runtime, dispatcher, open, issue, slowChecks } = await start();
+  const first = issue();
+  const replies = [first];
+  const [renewed, unchanged] = [await open(() => replies.shift() ?? issue()), await open(first)];
+  let reject = (_: Error) => {};
+  slowChecks.set(first, new Promise((_, fail) => (reject = fail)));
+  dispatcher.authenticator.signingKeysChanged();
+  await runtime.advance(MINUTE / 2 + 100);
+  reject(new Error('the key was withdrawn'));
+  await runtime.advance(1000);
+  assert.deepEqual([renewed.events, unchanged.events], [[], ['disconnected', 'closed', 'UNAUTHENTICATED']]);
+});
+
+test('a reload applies to a token that is being verified, and to later logins with that token', async () => {
+  const { runtime, dispatcher, open, issue, slowChecks } = await start();
+  const token = issue();
+  let finish = () => {};
+  slowChecks.set(token, new Promise((resolve) => (finish = resolve)));
+  const early = await open(token);
+  const { configuration } = dispatcher;
+  const { roles } = configure([], { access: { roles: { viewer: {} } } }).access!;
+  dispatcher.reload({ ...configuration, access: { ...configuration.access!, roles } }, noHandlers);
+  await runtime.advance(100);
+  finish();
+  for (const { client } of [early, await open(token)]) {
+    const lines = record(client.subscribe(1));
+    await runtime.advance(100);
+    assert.match(lines.join(), /FORBIDDEN/);
+  }
 });
 
 test('ignores RENEW from a peer without the feature', async () => {
