@@ -33,6 +33,17 @@ test('a 401 renews the token although a hook has moved it', async () => {
   assert.equal(await clients.tokenOf(client), 'access-2');
 });
 
+test('a late 401 for the previous token is repeated with the current one, which stays in use', async () => {
+  const clients = new SimulatedClients();
+  const client = clients.open({ oauth });
+  const [first, late] = [await clients.prepare(client), await clients.prepare(client)];
+  client.judge(first, answer(401));
+  assert.equal(await clients.tokenOf(client), 'access-2');
+  assert.equal(client.judge(late, answer(401)).hasNewToken, true);
+  await clients.pass(10);
+  assert.equal(await clients.tokenOf(client), 'access-2');
+});
+
 test('three answers with 403 in a row renew the token, with backoff, unless they are a rate limit', async () => {
   const clients = new SimulatedClients();
   const client = clients.open({ oauth });

@@ -53,6 +53,20 @@ test('a saved event ID is not used after a reload has changed the selection', ()
   assert.deepEqual(restores, [true, false]);
 });
 
+test('a saved event ID is used for an hour', (t) => {
+  let now = 0;
+  t.mock.method(Date, 'now', () => now);
+  const saved = new MemoryState();
+  new EventPosition(saved, 'request').advance('7');
+  const idAfter = (minutes: number) => {
+    now = minutes * 60_000;
+    const position = new EventPosition(saved, 'request');
+    position.restore(false);
+    return position.next;
+  };
+  assert.deepEqual([59, 61].map(idAfter), ['7', '']);
+});
+
 test('a topic that a shared event stream has rejected is stale for a later subscriber', () => {
   const clock = { now: () => 0 };
   const context = { clock, timers: new Timers(clock), log: silentLog, redact: String };

@@ -79,6 +79,25 @@ for (const [what, status, headers, seconds] of [
   });
 }
 
+test('the longest pause applies if concurrent requests are told different ones', async () => {
+  for (const pauses of [
+    ['120', '5'],
+    ['5', '120'],
+  ]) {
+    const api = new SimulatedApi(plenty, { every: '10s' });
+    api.answer = ({ at }) => (at === 0 ? { status: 429, headers: { 'retry-after': pauses.shift()! } } : { body: '1' });
+    for (const id of [1, 2]) api.subscribe(id);
+    await api.run(121);
+    assert.deepEqual(
+      [api.timesOf(1), api.timesOf(2)],
+      [
+        [0, 120],
+        [0, 120],
+      ],
+    );
+  }
+});
+
 test('a pause without a stated duration doubles until a request succeeds', async () => {
   const api = new SimulatedApi(plenty, { every: '10s' }, { every: '24h' });
   const slow = api.subscribe(2, 1);
@@ -199,6 +218,17 @@ test('each redirect is paid from the budget', async () => {
     [[0], [1], [2]],
   );
   assert.deepEqual(stream.events, ['1']);
+});
+
+test('the redirects 307 and 308 keep the body of a POST, and the others drop it', async () => {
+  for (const status of [301, 302, 303, 307, 308]) {
+    const api = new SimulatedApi(plenty, { every: '1h', post: { id: '{id}' } });
+    api.answer = ({ path }) => (path === '/moved' ? { body: '1' } : { status, headers: { location: '/moved' } });
+    api.subscribe(1);
+    await api.run(1);
+    const bodies = api.requests.map(({ body }) => body);
+    assert.deepEqual(bodies, ['{"id":1}', status === 307 || status === 308 ? '{"id":1}' : undefined], `${status}`);
+  }
 });
 
 test('maxUrls refuses further URLs, but unused ones make room', () => {

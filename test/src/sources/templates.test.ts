@@ -99,3 +99,9 @@ test('no param becomes an option or a further argument of a command, or leaves i
     },
   );
 });
+
+test('a param may start with "-" only if its placeholder follows "--"', () => {
+  const template = ['{before}', '--', '{after}'];
+  assert.deepEqual(fillArguments(template, { before: 'a', after: '-v' }), ['a', '--', '-v']);
+  assert.throws(() => fillArguments(template, { before: '-v', after: 'a' }), { code: 'REFUSED' });
+});

@@ -3,7 +3,9 @@ import { type TestContext, test } from 'node:test';
 import { silentLog } from '@trunkline/proto';
 import { connect } from '@trunkline/publisher';
 import type { ServerOptions } from 'ws';
+import type { WebSocketServiceDefinition } from '../../../dispatcher/dist/sources/kinds/websocket.js';
 import { SourceRunner } from '../../../dispatcher/dist/sources/process/runner.js';
+import { Topic, TopicGroup } from '../../../dispatcher/dist/sources/process/websocket/topic-group.js';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { until } from '../support/wait.js';
 import { connectClient, definitionOf, figuresOf, observe, stringParams } from './harness.js';
@@ -79,6 +81,22 @@ test('reconnecting never stops, and subscribers see stale, live and a gap', asyn
   }
   const closed = 'feed: the source closed the connection (1006)';
   assert.deepEqual(seen.reasons, [closed, closed, 'feed: the source answered 503', closed]);
+});
+
+test('an unsubscribe message that is waiting when the connection is lost is not sent on the next one', () => {
+  const group = new TopicGroup(undefined);
+  const topicOf = (name: string) => new Topic(name, 'ticker', {} as WebSocketServiceDefinition, undefined, group);
+  const [kept, removed] = [topicOf('A'), topicOf('B')];
+  const nextMessage = () => {
+    const change = group.nextChange(10, 0);
+    return change && `${change.verb} ${change.topics.map(({ name }) => name)}`;
+  };
+  group.add(kept);
+  group.add(removed);
+  assert.equal(nextMessage(), 'subscribe A,B');
+  group.remove(removed);
+  group.lost('the source closed the connection');
+  assert.deepEqual([nextMessage(), nextMessage()], ['subscribe A', undefined]);
 });
 
 test('Retry-After in a rejected handshake stops further attempts, even after a reload', async (t) => {
