@@ -80,6 +80,17 @@ test('a reload empties the cache only if the service has changed', async () => {
   assert.equal(topology.system.dispatchers.get(CENTRE)!.core.memory.cache.bytes, 0);
 });
 
+test('an answer that began before a reload added the cache is not cached', async () => {
+  const topology = await standalone({});
+  const requests = await topology.provide((request) => void request.respond('first'));
+  await ask(topology);
+  await topology.system.reload(CENTRE, [{ code: CODE, cache: '1m' }]);
+  requests[0]!.respond('last', { final: true });
+  await topology.advance(300);
+  assert.deepEqual(await ask(topology), ['first']);
+  assert.equal(requests.length, 2);
+});
+
 test('a range forgets the answers of a code that has had its own entry', async () => {
   const range = { code: '1-10', cache: '1m' };
   const topology = await standalone(range);

@@ -24,3 +24,20 @@ for (const [filter, expected, scans] of [
     assert.deepEqual([seen.slice(1), scan.mock.callCount() > 0], [expected, scans]);
   });
 }
+
+test('a subscriber that resumes with a key filter receives only the values after its position', async () => {
+  const { provide, client, advance } = await standalone({ keep: 'lastPerKey', linger: '1h' });
+  const runs = await provide((run) => {
+    for (const key of ['a', 'b', 'c']) run.respond(`${key}1`, { key });
+  });
+  const filter = 'key in ["a", "c"]';
+  const first = client().subscribe(CODE, { filter }, () => {});
+  await advance(300);
+  const start = { after: first.sequence, epoch: first.epoch };
+  await first.close();
+  runs[0]!.respond('a2', { key: 'a' });
+  await advance(300);
+  const seen = observe(client().subscribe(CODE, { filter, start }));
+  await advance(300);
+  assert.deepEqual(seen, ['live', 'a2']);
+});

@@ -206,6 +206,23 @@ test('a stream lingers for http.linger even if an SDK leaves last, and a new epo
   assert.deepEqual(again.named('gap'), [{ count: 0, first: 0, last: 0, reason: 'history' }]);
 });
 
+test('a reader with a short linger time does not shorten that of a reader who left earlier', async (t) => {
+  const lingering = (linger: string) => ({ http: { address: '127.0.0.1:0', linger } });
+  const site = await Site.start(t, [ring], lingering('1h'));
+  const first = await site.open('/services/1/stream');
+  (await site.source()).respond(1);
+  await site.cut(await first.received('data: 1'));
+  site.local.write({ listen: ['tcp://127.0.0.1:0'], ...lingering('50ms'), drain: '1s', services: [ring] });
+  await site.local.daemon.reloadOrThrow();
+  await site.cut(await (await site.open('/services/1/stream')).received('data: 1'));
+  // This stream is left later, so its end shows that the short time has passed.
+  const other = await site.open('/services/1/stream?params=1');
+  (await site.source(1)).respond(1);
+  await site.cut(await other.received('data: 1'));
+  await until(() => site.upstream[1]!.over, 'the provider is told to stop');
+  assert.equal(site.upstream[0]!.over, false);
+});
+
 test('every event ID resumes exactly, inside a snapshot and with a filter, also over TLS', async (t) => {
   const tls = { certificateFile: CERTIFICATE, keyFile: CERTIFICATE.replace('.pem', '.key') };
   const http = { address: '127.0.0.1:0', basePath: '/bus', tls };
