@@ -27,6 +27,7 @@ import { Violation } from '../support/simulated-runtime.js';
 import { amqpCanaries } from './amqp/canaries.js';
 import { dropMessages, patch } from './patch.js';
 import { queueCanaries } from './queues/canaries.js';
+import { searchSeeds } from './seed-search.js';
 import { type Outcome, simulate, simulateAmqp, simulateChannels, simulateQueues } from './simulation.js';
 import { streamCanaries } from './streams/canaries.js';
 import { simulateStreams } from './streams/simulation.js';
@@ -36,8 +37,6 @@ export interface Canary {
   readonly name: string;
   /** Names of the checkers that may detect the bug first. */
   readonly checkers: readonly string[];
-  /** First seed to try. Set for bugs that only rare seeds trigger. */
-  readonly from?: number;
   /** Simulation to run, or its name. The default is the simulation of live streams. */
   readonly world?: keyof typeof simulations | ((seed: number) => Promise<Outcome>);
   /** Injects the bug and returns a function that removes the bug. */
@@ -68,7 +67,6 @@ export const canaries: readonly Canary[] = [
   {
     name: 'an unanswered request is not resent (rule 3)',
     checkers: ['resend'],
-    from: 12,
     break: () => patch(Upstream, 'onTimer', (self, original) => (self.state === 'requested' ? undefined : original())),
   },
   {
@@ -90,7 +88,6 @@ export const canaries: readonly Canary[] = [
   {
     name: 'a stuck request keeps its slot in the request window (rule 4)',
     checkers: ['request window'],
-    from: 75,
     break: () => patch(Pacer, 'review', ignore),
   },
   {
@@ -107,7 +104,6 @@ export const canaries: readonly Canary[] = [
   {
     name: 'a restarted provider ignores a probe for an unknown subscription (rule 5)',
     checkers: ['convergence'],
-    from: 15,
     break: () =>
       patch(ProviderSession, 'receiveRequest', (self, original, args) => {
         const [type, batch, at] = args as [number, Uint8Array, number];
@@ -118,7 +114,6 @@ export const canaries: readonly Canary[] = [
   {
     name: 'streams are not resubscribed when their provider returns (rule 6)',
     checkers: ['one upstream', 'convergence'],
-    from: 6,
     break: () => patch(Registry, 'providerUp', ignore),
   },
   {
@@ -129,13 +124,11 @@ export const canaries: readonly Canary[] = [
   {
     name: 'a stale stream is not reported (rule 7)',
     checkers: ['generations'],
-    from: 6,
     break: () => dropMessages(Type.STATUS, (message) => statusIn(message).state === 'stale'),
   },
   {
     name: 'responses of an older generation are delivered (rule 7)',
     checkers: ['own answers', 'generations', 'arrivals', 'probe'],
-    from: 38,
     break: () =>
       patch(ProviderMessages, 'find', (_self, original, args) => {
         const [peer, batch, at] = args as [Peer, Uint8Array, number];
@@ -199,7 +192,6 @@ export const canaries: readonly Canary[] = [
   {
     name: 'a truncated history is not reported (rule 9)',
     checkers: ['sequences'],
-    from: 7,
     break: () =>
       patch(Stream, 'answer', (self, original, args) => {
         if (self.history !== undefined) Reflect.set(self.history, 'dropped', 0);
@@ -222,7 +214,6 @@ export const canaries: readonly Canary[] = [
   {
     name: 'lost batches go unnoticed (rule 11)',
     checkers: ['damage', 'convergence', 'losses'],
-    from: 6,
     break: () =>
       patch(Session, 'receiveOwn', (_self, original, args) =>
         args[2] === Type.HEARTBEAT ? undefined : original(...args),
@@ -256,13 +247,11 @@ export const canaries: readonly Canary[] = [
   {
     name: 'a GAP counts one too many (Flow)',
     checkers: ['sequences'],
-    from: 211,
     break: () => patchGap(({ count, ...where }) => ({ count: count + 1, ...where })),
   },
   {
     name: 'a GAP undercounts the dropped responses (Flow)',
     checkers: ['sequences'],
-    from: 66,
     break: () =>
       patch(GapEntry, 'add', (self, original, args) => (self.missed.count === 0 ? original(...args) : undefined)),
   },
@@ -274,7 +263,6 @@ export const canaries: readonly Canary[] = [
   {
     name: 'a response is both reported in a GAP and delivered (Flow)',
     checkers: ['sequences', 'snapshots'],
-    from: 54,
     break: () =>
       patch(Outbox, 'drop', (self, original, args) => {
         const entries = Reflect.get(self, 'entries') as OutboxEntry[];
@@ -286,7 +274,6 @@ export const canaries: readonly Canary[] = [
   {
     name: 'conflation keeps the oldest instead of the newest (Flow)',
     checkers: ['sequences'],
-    from: 16,
     break: () =>
       patch(Outbox, 'queueLatest', (self, original, args) => {
         const [member, buffer, at] = args as [StreamMember, Uint8Array, number];
@@ -333,25 +320,21 @@ export const canaries: readonly Canary[] = [
   {
     name: 'a response held back by conflation counts as delivered (rule 11)',
     checkers: ['losses', 'sequences'],
-    from: 48,
     break: () => patch(SpecialLane, 'findPosition', (self) => self.stream.sequence),
   },
   {
     name: 'the same loss is reported repeatedly (rule 11)',
     checkers: ['losses', 'sequences', 'snapshots'],
-    from: 201,
     break: () => patch(SubscriptionEntry, 'moveTo', ignore),
   },
   {
     name: 'filtered responses count as lost (rule 11)',
     checkers: ['losses'],
-    from: 4,
     break: () => patch(DeliveryCounter, 'since', (self, _original, args) => self.count - Number(args[0]) + 1),
   },
   {
     name: 'a loss is not reported (rule 11)',
     checkers: ['losses'],
-    from: 15,
     break: () => patch(SubscriptionEntry, 'lacks', ignore),
   },
   {
@@ -371,13 +354,11 @@ export const canaries: readonly Canary[] = [
   {
     name: 'a graceful shutdown does not wait for work in flight (Stop)',
     checkers: ['stops'],
-    from: 66,
     break: () => patch(Drain, 'isBusy', () => false),
   },
   {
     name: 'a graceful shutdown sends BYE to subscribers while providers still send (Stop)',
     checkers: ['stops'],
-    from: 55,
     break: () => patch(Drain, 'dismiss', () => false),
   },
   {
@@ -388,7 +369,6 @@ export const canaries: readonly Canary[] = [
   {
     name: 'the filter of a role is ignored (Access)',
     checkers: ['access', 'sequences'],
-    from: 13,
     break: () => patch(ClientAdmission, 'filter', (_self, original, [peer, text]) => original(peer, text, '')),
   },
   {
@@ -412,22 +392,16 @@ const simulations = {
 /** Maximum number of seeds to try per canary. */
 const SEEDS = 150;
 
-export async function runCanary({
-  name,
-  checkers,
-  world = 'live',
-  from = 1,
-  break: breakIt,
-}: Canary): Promise<CanaryOutcome> {
+export async function runCanary({ name, checkers, world = 'live', break: breakIt }: Canary): Promise<CanaryOutcome> {
   const restore = breakIt();
   try {
-    for (let seed = from; seed < from + SEEDS; seed++) {
-      const { failure } = await (typeof world === 'string' ? simulations[world] : world)(seed);
-      if (failure === undefined) continue;
-      const found = failure instanceof Violation && checkers.includes(failure.checker) ? failure.checker : undefined;
-      return { name, caught: found, seed, failure };
-    }
-    return { name, caught: undefined, seed: SEEDS, failure: undefined };
+    let failure: unknown;
+    const seed = await searchSeeds(name, SEEDS, async (seed) => {
+      ({ failure } = await (typeof world === 'string' ? simulations[world] : world)(seed));
+      return failure !== undefined;
+    });
+    const caught = failure instanceof Violation && checkers.includes(failure.checker) ? failure.checker : undefined;
+    return { name, caught, seed: seed ?? SEEDS, failure };
   } finally {
     restore();
   }

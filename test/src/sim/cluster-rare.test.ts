@@ -12,6 +12,7 @@ import { SubscriptionEntry } from '../../../subscriber-sdk/dist/subscriptions/su
 import { ClusterSimulation, type ClusterTerms } from './cluster.js';
 import { dropMessages, patch } from './patch.js';
 import { record, ScriptedCluster, SETTLED } from './scripted-cluster.js';
+import { searchSeeds } from './seed-search.js';
 
 interface RareCase {
   readonly what: string;
@@ -19,8 +20,6 @@ interface RareCase {
   /** Injects the bug and returns a function that removes the bug. */
   readonly break: () => () => void;
   readonly finds: RegExp;
-  /** First seed to try, chosen to keep the search short. */
-  readonly from: number;
 }
 
 const SEEDS = 200;
@@ -31,32 +30,27 @@ const cases: RareCase[] = [
     what: 'a subscriber resumes on a node that lags behind',
     break: () => patch(SubscriptionEntry, 'take', (_self, original, args) => original(...args) || true),
     finds: /order|sequences/,
-    from: 25,
   },
   {
     what: 'two partitions have assigned the same sequence numbers',
     terms: { slow: true, alone: 'keep' },
     break: () => patch(ClusterHistory, 'reached', ignore),
     finds: /sequences|convergence/,
-    from: 59,
   },
   {
     what: 'the owner changes while a node keeps its upstream subscription',
     break: () => dropMessages(Type.GAP),
     finds: /no gap|without a gap/,
-    from: 1,
   },
 ];
 
-for (const { what, terms = { slow: true }, break: breakIt, finds, from } of cases) {
-  test(`sequence numbers and upstream subscriptions stay consistent when ${what}`, async (t) => {
+for (const { what, terms = { slow: true }, break: breakIt, finds } of cases) {
+  test(`sequence numbers and upstream subscriptions stay consistent when ${what}`, async () => {
     const run = (seed: number) => new ClusterSimulation(seed, terms).run();
     const restore = breakIt();
-    let seed = from;
-    while (seed < from + SEEDS && !finds.test(await run(seed).then(String, String))) seed++;
+    const seed = await searchSeeds(what, SEEDS, async (seed) => finds.test(await run(seed).then(String, String)));
     restore();
-    assert.ok(seed < from + SEEDS, 'no seed reaches this situation');
-    if (seed > from) t.diagnostic(`found sooner with "from: ${seed}"`);
+    assert.ok(seed !== undefined, 'no seed reaches this situation');
     assert.ok((await run(seed)) > 100);
   });
 }

@@ -43,14 +43,12 @@ export const amqpCanaries: readonly Canary[] = [
     name: 'publishes are accepted during a memory alarm',
     checkers: ['memory budget'],
     world: 'amqp',
-    from: 4,
     break: () => patch(MemoryBudget, 'admits', () => true),
   },
   {
     name: 'the body of a fanned-out message is not accounted',
     checkers: ['memory budget'],
     world: 'amqp',
-    from: 4,
     break: () =>
       patch(SharedMessages, 'retain', (self, original) => {
         original();
@@ -110,7 +108,6 @@ export const amqpCanaries: readonly Canary[] = [
   {
     name: 'an AMQP acknowledgement is not stored',
     checkers: ['acks', 'convergence'],
-    from: 16,
     world: 'amqp',
     break: () => patch(MessageStates, 'takeChanges', () => new Map()),
   },

@@ -30,7 +30,6 @@ export const queueCanaries: readonly Canary[] = [
     name: 'a resent publish is stored twice (§17)',
     checkers: ['stored once'],
     world: 'queues',
-    from: 8,
     break: () => patch(Publisher, 'find', ignore),
   },
   {
@@ -136,7 +135,6 @@ export const queueCanaries: readonly Canary[] = [
     name: 'a buffered message that reached no handler counts as delivered (§17)',
     checkers: ['unseen'],
     world: 'queues',
-    from: 10,
     break: () =>
       patch(Group, 'requeue', (_self, original, [parts, delay, reason]) => original(parts, delay, reason, true)),
   },
@@ -144,7 +142,6 @@ export const queueCanaries: readonly Canary[] = [
     name: 'delayed messages lose their redelivered flag in a crash (§17)',
     checkers: ['marks'],
     world: 'queues',
-    from: 8,
     break: () =>
       patch(MessageStates, 'restorePage', (_self, original, [index, page, last]) =>
         original(index, page, last, Number.NEGATIVE_INFINITY),
