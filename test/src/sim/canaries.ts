@@ -277,8 +277,8 @@ export const canaries: readonly Canary[] = [
     break: () =>
       patch(Outbox, 'queueLatest', (self, original, args) => {
         const [member, buffer, at] = args as [StreamMember, Uint8Array, number];
-        const waiting = Reflect.get(self, 'latest') as Map<StreamMember, Map<string, unknown>>;
-        return waiting.get(member)?.has(messageKey(buffer, at)) ? undefined : original(...args);
+        const waiting = Reflect.get(self, 'latest') as Map<StreamMember, Map<string, unknown>> | undefined;
+        return waiting?.get(member)?.has(messageKey(buffer, at)) ? undefined : original(...args);
       }),
   },
   {

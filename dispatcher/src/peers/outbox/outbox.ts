@@ -66,8 +66,8 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
    * keep in memory.
    */
   private forgottenBytes = 0;
-  /** Buffered entries with overflow `latest`, by subscriber and message key. */
-  protected readonly latest = new Map<Recipient, Map<string, OutboxEntry>>();
+  /** Buffered entries with overflow `latest`, by subscriber and message key. Created on first use. */
+  protected latest: Map<Recipient, Map<string, OutboxEntry>> | undefined = undefined;
   /** Bytes dropped since the last response was sent. */
   private droppedBytes = 0;
   /** The size of the outbox when memory became low, in bytes, or 0. The outbox may not grow beyond that size. */
@@ -89,7 +89,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
   /** Number of keys with a buffered response under the overflow policy `latest`. */
   get latestKeys(): number {
     let count = 0;
-    for (const keys of this.latest.values()) count += keys.size;
+    for (const keys of this.latest?.values() ?? []) count += keys.size;
     return count;
   }
 
@@ -278,7 +278,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
   private queueLatest(member: Recipient, buffer: Uint8Array, at: number): void {
     const end = at + readU32(buffer, at);
     const key = messageKey(buffer, at);
-    const older = this.latest.get(member)?.get(key);
+    const older = this.latest?.get(member)?.get(key);
     if (older !== undefined) {
       this.discard(older);
       this.core.counters.conflated++;
@@ -295,16 +295,17 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
   }
 
   private rememberKey(member: Recipient, key: string, entry: OutboxEntry): void {
+    this.latest ??= new Map();
     const keys = this.latest.get(member);
     if (keys === undefined) this.latest.set(member, new Map([[key, entry]]));
     else keys.set(key, entry);
   }
 
   private forgetKey(member: Recipient, key: string, entry: OutboxEntry): void {
-    const keys = this.latest.get(member);
+    const keys = this.latest?.get(member);
     if (keys?.get(key) !== entry) return;
     keys.delete(key);
-    if (keys.size === 0) this.latest.delete(member);
+    if (keys.size === 0) this.latest?.delete(member);
   }
 
   /**
@@ -378,7 +379,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     this.account(entry, entry.bytes);
     // Earlier responses must no longer be replaced by newer ones, because the delivery count of ACCEPTED or the
     // complete state of LOAD already includes them.
-    if (entry.isBarrier) this.latest.delete(entry.member);
+    if (entry.isBarrier) this.latest?.delete(entry.member);
   }
 
   private account({ member, count, hold, isReserved }: OutboxEntry, bytes: number): void {
@@ -517,6 +518,6 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
   private clear(): void {
     this.empty();
     this.snapshots.clear();
-    this.latest.clear();
+    this.latest = undefined;
   }
 }

@@ -64,7 +64,7 @@ export class SnapshotQueue implements Resumable {
    * Subscribers with a snapshot in progress. `SnapshotQueue` sends not only their snapshots but also their other
    * buffered messages.
    */
-  private readonly readers = new Set<Recipient>();
+  private readers: Set<Recipient> | undefined = undefined;
   private untilClock = CLOCK_EVERY;
 
   constructor(
@@ -74,11 +74,11 @@ export class SnapshotQueue implements Resumable {
   ) {}
 
   get size(): number {
-    return this.readers.size;
+    return this.readers?.size ?? 0;
   }
 
   has(member: Recipient): boolean {
-    return this.readers.size > 0 && this.readers.has(member);
+    return this.size > 0 && this.readers!.has(member);
   }
 
   /**
@@ -86,6 +86,7 @@ export class SnapshotQueue implements Resumable {
    * have been sent.
    */
   begin(entry: SnapshotEntry): void {
+    this.readers ??= new Set();
     this.readers.add(entry.member);
     this.waiting.push(entry);
   }
@@ -103,11 +104,11 @@ export class SnapshotQueue implements Resumable {
   }
 
   forget(member: Recipient): void {
-    this.readers.delete(member);
+    this.readers?.delete(member);
   }
 
   clear(): void {
-    this.readers.clear();
+    this.readers = undefined;
     this.waiting.take();
     this.core.context.turns.remove(this);
   }
@@ -163,7 +164,7 @@ export class SnapshotQueue implements Resumable {
       if (entry.count > 0 && session.credit <= minCredit) return false;
       this.outbox.sendEntry(entry);
     }
-    this.readers.delete(member);
+    this.readers?.delete(member);
     this.outbox.discard(first);
     this.outbox.caughtUp(member);
     return true;

@@ -59,7 +59,7 @@ export class StateOutbox extends Outbox {
   override sendEntry(entry: OutboxEntry): void {
     const { member, key } = entry;
     // The responses that wait now make up the round, and later ones no longer replace them.
-    if (key !== undefined && this.latest.get(member)?.get(key) === entry) this.latest.delete(member);
+    if (key !== undefined && this.latest?.get(member)?.get(key) === entry) this.latest?.delete(member);
     super.sendEntry(entry);
   }
 }
