@@ -55,3 +55,11 @@ test('a reload applies to all roles that a JWT names, including a role that the 
   assert.equal(access(roles).recheck(principal)?.role.name, 'eu, us');
   assert.equal(access(roles.slice(2)).recheck(principal), undefined);
 });
+
+test('a client whose token an open dispatcher has ignored logs in again, instead of becoming anonymous', () => {
+  const open = new Access(undefined, [], simCredentials);
+  const closed = new Access({ roles, tokens: [], jwt: undefined, anonymous: 'open' }, [], simCredentials);
+  const [bare, withToken] = ['', 'a-token'].map((token) => open.identify(token) as Principal);
+  assert.equal(closed.recheck(bare!)?.role.name, 'open');
+  assert.equal(closed.recheck(open.recheck(withToken!)!), undefined);
+});
