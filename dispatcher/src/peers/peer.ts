@@ -169,7 +169,7 @@ export class Peer implements TimerOwner {
   ) {
     const { link, peerFeatures } = session;
     const isPage = link.isWebSocket === true || link.http !== undefined;
-    this.paced = isPage && peerFeatures.includes('marks') ? new PacedPort(session, core) : undefined;
+    this.paced = isPage && peerFeatures.includes('marks') ? new PacedPort(session, core, this) : undefined;
     this.takesDeltas = peerFeatures.includes('delta') && !session.isInitiator;
     this.outbox = new Outbox(this.port, core, currentHold);
     this.since = Math.floor(core.now());
@@ -419,6 +419,11 @@ export class Peer implements TimerOwner {
     (isStateFirst ? outbox : stateOutbox).drain();
   }
 
+  /** Reports every subscriber with buffered responses as behind, although none of them can be sent. */
+  stalled(): void {
+    for (const subscriber of this.requests.values()) subscriber.dequeued?.(Number.NEGATIVE_INFINITY);
+  }
+
   /** Applies a FLOW message, which limits how many more bytes one subscription or consumer may receive. */
   flow(flow: payload.Flow): void {
     const { request } = flow;
@@ -513,6 +518,7 @@ export class Peer implements TimerOwner {
     this.setQuotas(NO_QUOTAS);
     this.outbox.close();
     this.stateOutbox?.close();
+    this.paced?.stop();
     this.deltas?.forgetAll();
     if (this.busyTimer !== undefined) this.core.context.timers.stop(this.busyTimer);
     this.slow?.close();

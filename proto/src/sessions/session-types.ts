@@ -106,7 +106,7 @@ export interface SessionEvents {
   onBusy?(session: Session): void;
   /** Whether no other peer depends on this one, so that it may pause its heartbeats (PROTOCOL.md §34.2). */
   mayPause?(session: Session): boolean;
-  /** Called, possibly repeatedly, while one large batch has been arriving for more than 5 seconds. */
+  /** Called, possibly repeatedly, while one large batch has been arriving for more than 5 seconds, or a MARK has. */
   onDelay?(session: Session): void;
   /** The session ended. This callback runs exactly once and is always the last. */
   onClosed(session: Session, reason: TrunklineError): void;

@@ -36,6 +36,8 @@ const transitions: Record<SessionState, readonly SessionState[]> = {
   closed: [],
 };
 
+import { Transit } from './transit.js';
+
 const NO_FEATURES: readonly Feature[] = [];
 const NO_NONCE = new Uint8Array(0);
 const NO_CREDENTIALS: ShownCredentials = {};
@@ -77,6 +79,7 @@ export class Session extends SendingEnd implements TimerOwner {
   private readonly incoming: Incoming;
   private helloWait: number;
   private beatAfter: number;
+  private transit: Transit | undefined = undefined;
   private readonly heartbeatTimer = new Timer(this);
   readonly liveness: Liveness;
   private readonly helloTimer = new Timer(this);
@@ -289,6 +292,7 @@ export class Session extends SendingEnd implements TimerOwner {
       if (credit !== undefined && this.state === 'open' && this.addCredit(credit.limit)) this.events.onCredit(this);
     } else if (type === Type.MARK) {
       this.send({ type: Type.MARKED, sequence: readU53(batch, at + OFFSET.sequence) });
+      if (this.isInitiator) this.measureTransit(readU32(batch, at + OFFSET.generation));
     } else if (type === Type.BYE) {
       this.receiveBye(batch, at);
     } else if (type === Type.RESET) {
@@ -296,6 +300,22 @@ export class Session extends SendingEnd implements TimerOwner {
     } else {
       this.countFault('unexpected');
     }
+  }
+
+  private measureTransit(sentAt: number): void {
+    const now = this.context.clock.now();
+    const wasLate = this.isLate;
+    this.transit ??= new Transit(sentAt, now);
+    this.transit.arrived(sentAt, now);
+    if (this.isLate && !wasLate) this.delayed();
+  }
+
+  /**
+   * Whether the peer's messages take more than 5 seconds to arrive.
+   * @internal
+   */
+  get isLate(): boolean {
+    return this.transit?.isLate === true;
   }
 
   private receiveHeartbeat({ batches, nextBytes, pauseMs, received }: payload.Heartbeat): void {

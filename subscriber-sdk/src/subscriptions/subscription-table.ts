@@ -167,17 +167,17 @@ export class SubscriptionTable implements EntryOwner {
     for (const entry of [...this.entries.values()]) this.send(entry);
   }
 
-  /** Reports all subscriptions as behind until shortly after the batch that is arriving. */
+  /** Reports all subscriptions as behind until shortly after the batch that is arriving, and while marks arrive late. */
   delayed(session: Session): void {
     const { lastReceived } = session;
-    let hasArrived = false;
+    let hasArrived = session.isLate;
     const onTimer = () => {
-      if (hasArrived) {
+      if (hasArrived && !session.isLate) {
         this.stopDelay();
         this.reportDelay();
         return;
       }
-      hasArrived = session.lastReceived !== lastReceived;
+      hasArrived ||= session.lastReceived !== lastReceived;
       this.timers.start(this.delay!, DELAY_CHECK);
     };
     this.stopDelay();

@@ -1,5 +1,4 @@
-import { type Session, Type } from '@trunkline/proto';
-import { BEHIND, CAUGHT_UP } from '../../streams/delivery/lateness.js';
+import { BEHIND, CAUGHT_UP, type Session, Type } from '@trunkline/proto';
 
 /** Minimum interval between two measurements, in ms. */
 const INTERVAL = 1000;

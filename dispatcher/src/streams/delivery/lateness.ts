@@ -1,9 +1,5 @@
-import { Type } from '@trunkline/proto';
+import { BEHIND, CAUGHT_UP, Type } from '@trunkline/proto';
 import type { StreamMember } from './member.js';
-
-/** A subscriber is behind once a response has waited for this many ms, and until one has waited less than `CAUGHT_UP`. */
-export const BEHIND = 5000;
-export const CAUGHT_UP = 2000;
 
 const behind = new WeakSet<StreamMember>();
 

@@ -4,6 +4,8 @@ import type { Client } from '@trunkline/subscriber/core';
 import { record } from '../../support/memory-system.js';
 import { documentOf, startPages } from './pages.js';
 
+type World = Awaited<ReturnType<typeof startPages>>;
+
 const TEXT = documentOf(0).text;
 const version = (value: unknown) => (value as { version: number } | undefined)?.version ?? 0;
 
@@ -23,7 +25,7 @@ const readers = {
 };
 
 /** Sends a version of a 200 kB document every second, and returns the largest lag of the last 20 seconds. */
-async function lagOf(world: Awaited<ReturnType<typeof startPages>>, read: () => readonly [number, string]) {
+async function lagOf(world: World, read: () => readonly [number, string], status = 'live') {
   let lag = 0;
   await world.system.advance(200);
   for (let next = 1; next <= 60; next++) {
@@ -31,7 +33,7 @@ async function lagOf(world: Awaited<ReturnType<typeof startPages>>, read: () => 
     await world.system.advance(1000);
     if (next <= 40) continue;
     lag = Math.max(lag, next - read()[0]);
-    assert.equal(read()[1], 'live');
+    assert.equal(read()[1], status);
   }
   return lag;
 }
@@ -44,7 +46,7 @@ for (const [name, follow] of Object.entries(readers)) {
   ] as const) {
     test(`${name} on ${speed / 125} kbit/s${delta ? ' with deltas' : ''} is at most ${limit} versions behind`, async () => {
       const world = await startPages({ keep: 'lastPerKey', delta });
-      const lag = await lagOf(world, follow((await world.page(speed)).client));
+      const lag = await lagOf(world, follow((await world.page(speed)).client), limit > 5 ? 'stale' : 'live');
       assert.ok(lag <= limit, `${lag} versions behind`);
     });
   }
@@ -234,4 +236,96 @@ test('a round trip of more than a second does not limit the throughput', async (
   }
   await world.system.advance(2000);
   assert.equal(count, 600);
+});
+
+/** Sends a numbered row of `bytes` four times a second. Returns the table's largest lag while it was live, in seconds. */
+function counter(world: World, client: Client, bytes: number) {
+  const table = client.table(1, undefined, { filter: 'key == "count"' });
+  let sent = 0;
+  const run = async (seconds: number) => {
+    let lag = 0;
+    for (let step = 0; step < seconds * 4; step++) {
+      world.respond({ version: ++sent, text: TEXT.slice(0, bytes) }, { key: 'count' });
+      await world.system.advance(250);
+      if (table.status === 'live') lag = Math.max(lag, sent - version(table.get('count')));
+    }
+    return lag / 4;
+  };
+  return { table, run };
+}
+
+async function sendRows(world: World, count: number): Promise<void> {
+  for (let key = 0; key < count; key++) world.respond({ text: TEXT.slice(0, 1000) }, { key: `${key}` });
+  await world.system.settle();
+}
+
+for (const [pause, limit, what] of [
+  [0, 10, 'is stale while a burst for the earlier speed is in transit'],
+  [5, 4, 'stays current, because the earlier speed is soon forgotten'],
+] as const) {
+  test(`after a link has become slow, a small table ${what}`, async () => {
+    const world = await startPages({ keep: 'lastPerKey' });
+    const { client, link } = await world.page(2_000_000, { livenessFactor: 3 });
+    Object.assign(client.connection.session!.link, { partSilence: () => 0 });
+    const { table, run } = counter(world, client, 10);
+    client.table(1, undefined, { filter: 'key != "count"' });
+    await world.system.advance(200);
+    await sendRows(world, 1000);
+    await run(1);
+    link.bytesPerSecond = 20_000;
+    await run(pause);
+    const states = new Set<string>();
+    table.on('status', (status) => states.add(status));
+    await sendRows(world, 1000);
+    const lag = await run(70);
+    assert.ok(lag <= limit, `live although ${lag} s behind`);
+    assert.deepEqual([states.has('stale'), table.status], [pause === 0, 'live']);
+  });
+}
+
+test('a table is stale while the answers of its client do not arrive', async () => {
+  const world = await startPages({ keep: 'lastPerKey' });
+  const { client, link } = await world.page(1_000_000);
+  const { table, run } = counter(world, client, 5000);
+  await world.system.advance(200);
+  await run(2);
+  link.peer!.pause();
+  const lag = await run(20);
+  assert.ok(lag <= 6, `live although ${lag} s behind`);
+  assert.equal(table.status, 'stale');
+  link.peer!.resume();
+  await run(1);
+  assert.equal(table.status, 'live');
+});
+
+test('a table stays live and current while its client uploads a large message', async () => {
+  const world = await startPages({ keep: 'lastPerKey' });
+  const { client, link } = await world.page(1_000_000);
+  const { table, run } = counter(world, client, 5000);
+  await world.system.advance(200);
+  await run(2);
+  const states: string[] = [];
+  table.on('status', (status) => states.push(status));
+  link.peer!.pause();
+  Object.assign(link, { partSilence: () => 0 });
+  assert.ok((await run(30)) <= 1);
+  link.peer!.resume();
+  assert.ok((await run(10)) <= 1);
+  assert.deepEqual(states, []);
+});
+
+test('a round trip that grows during the session does not limit the throughput', async () => {
+  const world = await startPages({});
+  world.runtime.latency = 20;
+  const { client } = await world.page(1_000_000);
+  let count = 0;
+  const subscription = client.subscribe(1, {}, () => void count++);
+  await world.system.advance(500);
+  for (let sent = 0; sent < 400; sent++) {
+    if (sent === 30) world.runtime.latency = 700;
+    world.respond(TEXT.slice(0, 8000));
+    await world.system.advance(100);
+  }
+  await world.system.advance(2000);
+  assert.deepEqual([count, subscription.state], [400, 'live']);
 });
