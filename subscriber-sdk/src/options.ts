@@ -135,10 +135,10 @@ export function tableFields<Value>(
   ];
 }
 
-function checkObject(options: unknown): void {
-  if (typeof options !== 'object' || options === null) {
-    throw new TrunklineError('OPTION_INVALID', 'options must be an object');
-  }
+function checkObject(options: unknown, takesHandler = false): void {
+  if (typeof options === 'object' && options !== null) return;
+  const hint = takesHandler && typeof options === 'function' ? ': the handler is the third argument, after {}' : '';
+  throw new TrunklineError('OPTION_INVALID', `options must be an object${hint}`);
 }
 
 /** Options of `client.consume()`. */
@@ -213,7 +213,7 @@ const DEFAULT_WINDOW = 256;
  */
 export function consumeFields(code: number, options: ConsumeOptions, hasHandler: boolean, log: Log): ConsumeFields {
   integer('code', code, 1, MAX_U32);
-  checkObject(options);
+  checkObject(options, true);
   knownToConsume.check(options, log);
   checkSignal(options.signal);
   const { window = DEFAULT_WINDOW, concurrency = 1, ack = 'auto' } = options;
@@ -298,7 +298,7 @@ export function checkSignal(signal: AbortSignal | undefined): void {
  */
 export function requestFields(code: number, options: SubscribeOptions, log: Log): RequestFields {
   checkCode(code);
-  checkObject(options);
+  checkObject(options, true);
   knownToSubscribe.check(options, log);
   checkSignal(options.signal);
   if (options.ordered !== undefined && typeof options.ordered !== 'boolean') {
