@@ -2,7 +2,7 @@ import type { Principal } from '../access/access.js';
 import type { PrincipalHolder } from '../access/live-principals.js';
 import type { AccessRole } from '../access/role.js';
 import type { Peer } from '../peers/peer.js';
-import { endOne } from '../streams/delivery/announcements.js';
+import { revoke } from '../streams/delivery/announcements.js';
 import { groupOf } from '../streams/delivery/lane.js';
 import { StreamMember } from '../streams/delivery/member.js';
 
@@ -28,7 +28,7 @@ export class SessionAccess implements PrincipalHolder {
       const { code, message } = role.allowsStream(member.code, member.params)
         ? peer.forbiddenGroup('subscribe', member.code, member.lane.options.group)
         : peer.forbidden('subscribe', member.code);
-      endOne(member, { code, message });
+      revoke(member, { code, message });
     });
   }
 }

@@ -84,6 +84,10 @@ export class OutboxEntry {
     entry.older = this;
   }
 
+  get isAccepted(): boolean {
+    return this.count === 0 && this.buffer[this.start + OFFSET.type] === Type.ACCEPTED;
+  }
+
   /** Whether the entry is an ACCEPTED or a LOAD message, which both speak for the responses before them. */
   get isBarrier(): boolean {
     const type = this.buffer[this.start + OFFSET.type];

@@ -451,7 +451,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     this.onCaughtUp();
   }
 
-  /** Discards the buffered entries of a cancelled subscription. */
+  /** Discards the buffered entries of a subscription that was cancelled or cut short. */
   forget(member: Recipient): void {
     this.snapshots.forget(member);
     while (member.newestEntry !== undefined) {

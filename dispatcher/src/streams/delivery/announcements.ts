@@ -66,7 +66,9 @@ export function endAll(stream: Stream, ending: Ending): void {
     const message = endMessage(lane, ending, { hidden });
     const extended = ending.retryable ? endMessage(lane, ending, { retryable: true }) : undefined;
     for (const member of [...lane.members]) {
-      remove(member, ending, extended !== undefined && member.takesSource ? extended : message);
+      // A removed service has no current state, so a subscriber that wants only that has no use for its backlog.
+      const isImmediate = ending.code === 'SERVICE_REMOVED' && member.overflow === 'latest';
+      remove(member, ending, extended !== undefined && member.takesSource ? extended : message, isImmediate);
     }
   }
 }
@@ -80,6 +82,11 @@ export function endOne(member: StreamMember, ending: Ending): void {
   );
 }
 
+/** Ends a subscription that is no longer permitted, without sending its backlog or the rest of its snapshot. */
+export function revoke(member: StreamMember, ending: Ending): void {
+  remove(member, ending, endMessage(member.lane, ending, {}), true);
+}
+
 function endMessage(
   { line, stream }: Lane,
   { code: reason, message, exit }: Ending,
@@ -91,8 +98,9 @@ function endMessage(
   return singleMessage({ type: Type.END, code, line, generation, sequence }, bytes);
 }
 
-function remove(member: StreamMember, ending: Ending, message: Uint8Array): void {
+function remove(member: StreamMember, ending: Ending, message: Uint8Array, isImmediate = false): void {
   member.peer.refusePending(member, ending);
-  if (member.answered) member.sendEnd(message, isSuccess(ending));
+  if (member.answered && isImmediate) member.sendEndNow(message, ending);
+  else if (member.answered) member.sendEnd(message, isSuccess(ending));
   member.peer.detach(member);
 }

@@ -5,7 +5,7 @@ import type { OutboxEntry } from '../../peers/outbox/outbox-entry.js';
 import type { OutboxPort } from '../../peers/outbox/outbox-port.js';
 import type { Missed, Subscriber } from '../../peers/outbox/recipient.js';
 import type { Snapshot } from '../../peers/outbox/snapshot-source.js';
-import type { Peer } from '../../peers/peer.js';
+import type { Peer, Refusal } from '../../peers/peer.js';
 import type { Overflow } from '../../table/service.js';
 import { gapMessage, NOWHERE } from './announcements.js';
 import { DeliveryCounter } from './delivery-counter.js';
@@ -264,6 +264,19 @@ export class StreamMember implements LaneMember, Subscriber {
 
   sendEnd(message: Uint8Array, isSuccess: boolean): void {
     this.peer.outboxOf(this).sendEnd(this, message, isSuccess);
+  }
+
+  /** Discards the backlog and sends END at once. A request whose ACCEPTED was in the backlog is refused instead. */
+  sendEndNow(message: Uint8Array, refusal: Refusal): void {
+    const { peer } = this;
+    const unanswered = new Set<number>();
+    for (let entry = this.newestEntry; entry !== undefined; entry = entry.older) {
+      if (entry.isAccepted) unanswered.add(payload.readPayload(payload.accepted, entry.buffer, entry.start).request);
+    }
+    peer.outboxOf(this).forget(this);
+    if (peer.session.state !== 'open') return;
+    for (const request of this.requests()) if (unanswered.has(request)) peer.refuse(this.code, request, refusal);
+    peer.session.sendEncoded(message);
   }
 
   /** Sends the reply to a request. The reply waits only for earlier messages to this subscriber. */
