@@ -53,7 +53,10 @@ export interface ConnectOptions {
   readonly log?: Log;
   /** Overrides for session limits such as the heartbeat interval and the receive window. */
   readonly limits?: Partial<SessionLimits>;
-  /** Time to try one address before failing over to the next, in milliseconds. Default: 2,000. */
+  /**
+   * Time to try one address before failing over to the next, in milliseconds. For an address that stays silent, it
+   * doubles with each round, up to five times this value. Default: 2,000.
+   */
   readonly attemptMs?: number;
   /** Tries the addresses in random order, which spreads clients over the nodes of a cluster. Default: false. */
   readonly shuffle?: boolean;

@@ -4,12 +4,15 @@ import asyncio
 import socket
 import ssl
 import sys
+import time
+from types import SimpleNamespace
 
 import pytest
 from support import KEYED, LOSSLESS, PLAIN, QUEUE, REPOSITORY, in_loop, until
 
 import trunkline
 from trunkline import Gap, TrunklineError
+from trunkline._connection import Connection
 
 TLS = REPOSITORY / "test/fixtures/tls"
 
@@ -67,6 +70,38 @@ async def test_a_subscription_and_its_provider_continue_after_a_restart(start_di
 async def test_an_unreachable_address_is_skipped(address, refusing_address):
     async with trunkline.connect([refusing_address, address.upper() + "\r\n"]) as client:
         assert client.address == address
+
+
+@in_loop
+async def test_a_handshake_may_take_longer_than_the_first_attempt(address, refusing_address, monkeypatch):
+    dial = Connection._dial
+
+    async def dial_slowly(*args):
+        await asyncio.sleep(0.3)
+        return await dial(*args)
+
+    monkeypatch.setattr(Connection, "_dial", dial_slowly)
+    async with trunkline.connect([refusing_address, address], attempt_timeout=0.2, timeout=30) as client:
+        assert client.address == address
+
+
+@in_loop
+async def test_the_time_for_a_new_token_does_not_pass_offline(start_dispatcher, monkeypatch):
+    valid = "a-token-that-is-long-enough-for-the-dispatcher"
+    dispatcher, offline = start_dispatcher(tokens=[valid]), [0]
+    monkeypatch.setattr("trunkline._connection.time", SimpleNamespace(monotonic=lambda: time.monotonic() + offline[0]))
+    # Each token comes with the seconds that the client has spent offline so far.
+    tokens = [(valid, 0), ("expired", 0), ("expired", 600), (valid, 600)]
+
+    def token():
+        value, offline[0] = tokens.pop(0) if len(tokens) > 1 else tokens[0]
+        return value
+
+    states = []
+    async with trunkline.connect(dispatcher.address, token=token, on_state=lambda state, _: states.append(state)):
+        dispatcher.restart()
+        await until(lambda: len(states) == 3)
+        assert states == ["connected", "disconnected", "connected"]
 
 
 @in_loop

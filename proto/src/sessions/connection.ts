@@ -63,7 +63,7 @@ export interface ConnectionOptions {
   readonly log: Log;
   /**
    * Time to try one address before moving to the next, in milliseconds. If there is only one address, the connection
-   * waits five times as long and then reconnects.
+   * waits five times as long and then reconnects. Otherwise the time doubles up to that limit for a silent address.
    */
   readonly attempt?: number;
   /** @internal Whether the token function only reads a setting, so that calling it again yields no fresher token. */
@@ -83,7 +83,8 @@ const WAITING_DELAY = 1000;
 
 /** A session that lasts this many milliseconds counts as stable and resets the reconnect backoff. */
 const STABLE_AFTER = 1000;
-const SINGLE_ADDRESS_FACTOR = 5;
+/** The longest attempt, as a multiple of the option `attempt`. A single address gets it from the start. */
+const MAX_ATTEMPT_FACTOR = 5;
 /**
  * Short connect timeout, in milliseconds, used when failing over to another address that is just as suitable. It
  * applies to the first attempt at each address, and later attempts get the normal timeout.
@@ -94,6 +95,11 @@ const FAST_FAILOVER = 300;
  * key rotation, the identity provider may sign with a key that the dispatcher does not have yet.
  */
 const REJECTION_PATIENCE = 30_000;
+/**
+ * The most that the time between two rejections counts toward that patience, in milliseconds. It exceeds the backoff,
+ * so a longer interval means that the client was offline or suspended.
+ */
+const MAX_REJECTION_INTERVAL = 5000;
 
 /** @internal */
 export type ConnectionState = 'connecting' | 'open' | 'closed';
@@ -121,9 +127,13 @@ export class Connection implements TimerOwner {
   /** The token in the latest HELLO. */
   private token = '';
   private renewal: TokenRenewal | undefined = undefined;
-  /** Time of the first rejected token since the last session. */
-  private rejectedSince: number | undefined = undefined;
+  /** Time of the latest rejected token since the last session. */
+  private rejectedAt: number | undefined = undefined;
+  /** The part of `REJECTION_PATIENCE` that has been used since the last session. */
+  private rejectedFor = 0;
   private index = 0;
+  /** The length of the next attempt as a multiple of the option `attempt`, by address index. The default is 1. */
+  private attemptFactors: number[] = [];
   /** Number of remaining connection attempts that use the short failover timeout instead of the normal timeout. */
   private fastFailovers = 0;
   private readonly failoverTimer = new Timer(this);
@@ -263,7 +273,17 @@ export class Connection implements TimerOwner {
 
   private get attempt(): number {
     const { attempt = 2000 } = this.options;
-    return this.single ? attempt * SINGLE_ADDRESS_FACTOR : attempt;
+    return attempt * (this.single ? MAX_ATTEMPT_FACTOR : (this.attemptFactors[this.index] ?? 1));
+  }
+
+  /**
+   * Called when an attempt has timed out. A silent address may be behind a slow link, so it gets more time in the next
+   * round. One that has failed does not, because waiting for it would only delay the others.
+   */
+  private adjustAttempt(): void {
+    const { attemptFactors, index } = this;
+    const hasFailed = !this.linkUp && this.link?.trouble;
+    attemptFactors[index] = hasFailed ? 1 : Math.min(MAX_ATTEMPT_FACTOR, 2 * (attemptFactors[index] ?? 1));
   }
 
   private get single(): boolean {
@@ -378,6 +398,7 @@ export class Connection implements TimerOwner {
       return;
     }
     if (this.state !== 'connecting') return;
+    if (timer === this.attemptTimer) this.adjustAttempt();
     this.nextAddress();
   }
 
@@ -408,7 +429,9 @@ export class Connection implements TimerOwner {
     this.fastFailovers = 0;
     this.previous = session.nonce;
     this.openedAt = this.options.context.clock.now();
-    this.rejectedSince = undefined;
+    this.rejectedAt = undefined;
+    this.rejectedFor = 0;
+    this.attemptFactors = [];
     this.refusedBy.clear();
     this.problems.clear();
     this.refusal = '';
@@ -484,10 +507,12 @@ export class Connection implements TimerOwner {
   private triesAnotherToken({ code }: TrunklineError): boolean {
     const { token, context, hasFixedToken = false } = this.options;
     if (code !== 'UNAUTHENTICATED' || typeof token !== 'function') return false;
-    const isFirstRejection = this.rejectedSince === undefined;
-    this.rejectedSince ??= context.clock.now();
+    const now = context.clock.now();
+    const isFirstRejection = this.rejectedAt === undefined;
+    this.rejectedFor += Math.min(MAX_REJECTION_INTERVAL, now - (this.rejectedAt ?? now));
+    this.rejectedAt = now;
     if (this.previous === undefined) return isFirstRejection && !hasFixedToken && this.waiting.size === 0;
-    return context.clock.now() - this.rejectedSince < REJECTION_PATIENCE;
+    return this.rejectedFor < REJECTION_PATIENCE;
   }
 
   private isTolerated(reason: TrunklineError): boolean {

@@ -38,6 +38,11 @@ WARN_AFTER = 1
 STABLE_AFTER = 1
 # During a key rotation, the identity provider may sign with a key that the dispatcher does not have yet.
 REJECTION_PATIENCE = 30
+# The most that the time between two rejections counts. A longer interval means that the client was offline.
+MAX_REJECTION_INTERVAL = 5
+
+# The longest attempt at one of several addresses, as a multiple of `attempt_timeout`.
+MAX_ATTEMPT_FACTOR = 5
 
 ConnectionState: TypeAlias = Literal["connected", "disconnected", "closed"]
 
@@ -190,7 +195,9 @@ class Connection:
         self._previous = b""
         self._problems: dict[str, str] = {}
         self._refused: set[str] = set()
-        self._rejected_since: float | None = None
+        self._attempt_factors: dict[str, int] = {}
+        self._rejected_at: float | None = None
+        self._rejected_for = 0.0
         self._settled = asyncio.Event()
         self._failure: TrunklineError | None = None
         self._warning: asyncio.TimerHandle | None = None
@@ -283,22 +290,28 @@ class Connection:
     async def _use(self, attempt: Attempt, address: Address) -> TrunklineError:
         """Opens a session and waits until it ends. Returns the reason for the end or for the failure to connect."""
         session = attempt.session
+        factor = self._attempt_factors.pop(address.text, 1)
         try:
-            async with asyncio.timeout(self._attempt_timeout):
+            async with asyncio.timeout(self._attempt_timeout * factor):
                 attempt.link = await self._dial(address, attempt)
             session.hello.token = await fetch_token(self._token) if callable(self._token) else self._token
-            async with asyncio.timeout(self._attempt_timeout):
+            async with asyncio.timeout(self._attempt_timeout * factor):
                 await attempt.greet()
         except TrunklineError as error:
             return error
         except OSError as error:
             if attempt.opened_at is None:
+                # A silent address may be behind a slow link, so it gets more time in the next round.
+                if isinstance(error, TimeoutError) and len(self._addresses) > 1:
+                    self._attempt_factors[address.text] = min(MAX_ATTEMPT_FACTOR, 2 * factor)
                 return session_lost(_describe(error))
         if attempt.opened_at is not None:
             log.info("connected to %s", address.text)
             self._previous = session.hello.nonce
             self._problems.clear()
-            self._rejected_since = None
+            self._attempt_factors.clear()
+            self._rejected_at = None
+            self._rejected_for = 0.0
             self._stop_warning()
             self._settled.set()
         await attempt.ended.wait()
@@ -320,8 +333,10 @@ class Connection:
             if self._previous or any(each.text not in self._refused for each in self._addresses):
                 return
         if reason.code == "UNAUTHENTICATED" and not was_open and self._previous and callable(self._token):
-            self._rejected_since = self._rejected_since or time.monotonic()
-            if time.monotonic() - self._rejected_since < REJECTION_PATIENCE:
+            now = time.monotonic()
+            self._rejected_for += min(MAX_REJECTION_INTERVAL, now - (self._rejected_at or now))
+            self._rejected_at = now
+            if self._rejected_for < REJECTION_PATIENCE:
                 return
         raise reason
 

@@ -104,6 +104,54 @@ test('replaces a half-open link to a single address, and leaves reconnecting a c
   assert.deepEqual(made.network.links(A), links);
 });
 
+test('connects to one of several addresses although the handshake takes longer than the first attempt', async () => {
+  const made = new ConnectionWorld();
+  made.world.latency = 1500;
+  await made.listen(B);
+  await made.listen(C);
+  const connection = made.connect([A, B, C]);
+  await made.world.advance(12_000);
+  assert.deepEqual([connection.state, connection.address], ['open', B]);
+});
+
+test('lengthens the attempt up to five times for a silent address, but not for one that has failed', async () => {
+  const made = new ConnectionWorld();
+  await made.network.listen(A, { onBatch: () => {} });
+  const connection = made.connect([A, B], { attempt: 1000 });
+  let tried = '';
+  for (let step = 0; step < 22; step++) {
+    tried += connection.address === A ? 'A' : 'B';
+    await made.world.advance(1000);
+  }
+  assert.equal(tried, 'ABAABAAAABAAAAABAAAAAB');
+});
+
+test('tries new tokens for 30 seconds, not counting the time offline', async () => {
+  const made = new ConnectionWorld();
+  let isExpired = false;
+  const refuse = () => (isExpired ? new TrunklineError('UNAUTHENTICATED', 'expired') : undefined);
+  await made.listen(A, refuse);
+  const connection = made.connect([A], { token: () => 'cached' });
+  const expire = async (ms: number) => {
+    isExpired = true;
+    made.sessions.at(-1)!.close('UNAUTHENTICATED', 'expired', true);
+    await made.world.advance(ms);
+  };
+  await made.world.settle();
+  await expire(2000);
+  made.network.cut(A);
+  await made.world.advance(60_000);
+  made.network.restore(A);
+  await made.world.advance(15_000);
+  isExpired = false;
+  await made.world.advance(5000);
+  assert.equal(connection.state, 'open');
+  await expire(29_000);
+  assert.equal(connection.state, 'connecting');
+  await made.world.advance(6000);
+  assert.equal(connection.closedBy?.code, 'UNAUTHENTICATED');
+});
+
 test('fails over immediately after a retryable rejection', async () => {
   const made = new ConnectionWorld();
   await made.listen(A, busy);

@@ -112,6 +112,8 @@ export class MemoryLink implements Link {
   readonly serial = MemoryLink.created++;
   peer: MemoryLink | undefined;
   closed = false;
+  /** Set while nothing listens at the dialed address. */
+  trouble = '';
   /** While true, sent batches are silently dropped. */
   dropping = false;
   /** Whether the runtime's latency applies to sent batches. */
@@ -247,6 +249,7 @@ export class MemoryNetwork implements Transport {
     const entry = { link: new MemoryLink(this.world, address, events), address, backend };
     this.outgoing.push(entry);
     if (this.listeners.has(address)) this.connect(entry);
+    else entry.link.trouble = 'no connection';
     return entry.link;
   }
 
@@ -283,6 +286,7 @@ export class MemoryNetwork implements Transport {
     if (events === undefined) return;
     const accepted = new MemoryLink(this.world, `from ${address}`, events, true);
     for (const end of [link, accepted]) end.hasLatency = this.hasLatency;
+    link.trouble = '';
     link.peer = accepted;
     accepted.peer = link;
     this.world.later(() => {
