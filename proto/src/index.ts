@@ -93,6 +93,7 @@ export { isReadableMeta } from './wire/meta-check.js';
 export { MetaScan } from './wire/meta-scan.js';
 export { MetaWriter } from './wire/meta-writer.js';
 export { decodeParams, encodeParams, keyBytes, keyOf, MAX_PARAMS_DEPTH, packParams, paramsKey } from './wire/params.js';
+// A bundler keeps every codec of this namespace, so the subscriber SDK imports `internal/payload` instead.
 export * as payload from './wire/payload.js';
 export { joinBytes, sameBytes, singleMessage } from './wire/single-message.js';
 export { isWellFormed, printable, printableJson, printableLines, printableMessage, sameText } from './wire/text.js';

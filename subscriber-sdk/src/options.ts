@@ -5,10 +5,10 @@ import {
   KnownOptions,
   type Log,
   packParams,
-  payload,
   TrunklineError,
   text as textOf,
 } from '@trunkline/proto';
+import * as payload from '@trunkline/proto/internal/payload';
 import type { Message } from './message.js';
 
 /**

@@ -1,4 +1,5 @@
-import { payload, type Session, type SessionContext, Timer, type TimerOwner, Type } from '@trunkline/proto';
+import { type Session, type SessionContext, Timer, type TimerOwner, Type } from '@trunkline/proto';
+import * as payload from '@trunkline/proto/internal/payload';
 import type { Consumer } from './consumers/consumer.js';
 import type { CreditSink } from './message.js';
 import type { Subscription } from './subscriptions/subscription.js';

@@ -3,7 +3,6 @@ import {
   knownCode,
   type Log,
   OFFSET,
-  payload,
   readU32,
   readU53,
   type Session,
@@ -11,6 +10,7 @@ import {
   TrunklineError,
   Type,
 } from '@trunkline/proto';
+import * as payload from '@trunkline/proto/internal/payload';
 import type { ConsumeFields } from '../options.js';
 import { type SharedWindow, WindowShare } from '../window-share.js';
 import { Consumer, type QueueHandler } from './consumer.js';

@@ -1,4 +1,5 @@
-import { type Flushable, type Flusher, knownCode, payload, type Session, TrunklineError, Type } from '@trunkline/proto';
+import { type Flushable, type Flusher, knownCode, type Session, TrunklineError, Type } from '@trunkline/proto';
+import * as payload from '@trunkline/proto/internal/payload';
 import { notHeld } from './queue-message.js';
 
 /**

@@ -5,10 +5,10 @@ import {
   type Log,
   onAbort,
   paramsKey,
-  payload,
   type Timers,
   type TrunklineError,
 } from '@trunkline/proto';
+import * as payload from '@trunkline/proto/internal/payload';
 import type { RequestFields } from '../options.js';
 import type { WindowShare } from '../window-share.js';
 import type { GapEvent, Subscription, SubscriptionInput, SubscriptionOwner } from './subscription.js';

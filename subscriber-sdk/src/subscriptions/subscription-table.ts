@@ -6,7 +6,6 @@ import {
   LoadPhase,
   type Log,
   OFFSET,
-  payload,
   readU32,
   readU53,
   type Session,
@@ -16,6 +15,7 @@ import {
   Type,
   type WaitingEvent,
 } from '@trunkline/proto';
+import * as payload from '@trunkline/proto/internal/payload';
 import { charge, Message, separate, settle } from '../message.js';
 import type { RequestFields } from '../options.js';
 import { SharedResponse, type SharedWindow, WindowShare } from '../window-share.js';
