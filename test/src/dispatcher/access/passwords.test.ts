@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { createHash } from 'node:crypto';
+import { createHash, randomBytes, scryptSync } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,6 +23,13 @@ const hashes = {
 };
 const roles = { worker: { amqp: 'all', admin: ['view', 'reload'] }, reader: { amqp: 'all' } };
 const user = (name: string, passwordHash: string, more = {}) => ({ name, passwordHash, role: 'worker', ...more });
+
+/** The pause after a wrong password grows with the cost of its hash, and could outlast the AMQP handshake. */
+function quickScrypt(password: string): string {
+  const salt = randomBytes(16);
+  const parts = [salt, scryptSync(password, salt, 32, { N: 16, r: 1, p: 1 })];
+  return `$scrypt$ln=4,r=1,p=1$${parts.map((part) => part.toString('base64').replace(/=+$/, '')).join('$')}`;
+}
 
 async function start(t: TestContext, access: object) {
   const local = await InProcessDaemon.start(t, [], { http: '127.0.0.1:0', amqp: { address: '127.0.0.1:0' }, access });
@@ -49,8 +56,8 @@ test("accepts RabbitMQ's hashes and a hash from trunkline password, for AMQP and
   const users = [...Object.entries(hashes).map(([name, hash]) => user(name, hash)), JSON.parse(command.out)];
   const { local, logIn, manage } = await start(t, { roles, users });
   for (const { name } of users) {
-    await assert.rejects(logIn(name, 'wrong'), /403/, name);
     await (await logIn(name)).close();
+    await assert.rejects(logIn(name, 'wrong'), /403/, name);
     assert.deepEqual([await manage(name), await manage(name, 'wrong'), await manage(name, '')], [200, 401, 401], name);
   }
   await assert.rejects(logIn('stranger'), /403/);
@@ -60,11 +67,11 @@ test("accepts RabbitMQ's hashes and a hash from trunkline password, for AMQP and
 });
 
 test("a changed password ends only that user's connections, although another user had the same password", async (t) => {
-  const slow = await hashPassword(PASSWORD);
+  const slow = quickScrypt(PASSWORD);
   const { logIn, reload } = await start(t, { roles, users: [user('ada', slow), user('bob', slow)] });
   const [ada, bob] = [await logIn('ada'), await logIn('bob')];
   const closed = new Promise((resolve) => ada.once('close', resolve));
-  await reload({ roles, users: [user('ada', await hashPassword('new')), user('bob', slow)] });
+  await reload({ roles, users: [user('ada', quickScrypt('new')), user('bob', slow)] });
   assert.match(String(await closed), /access was revoked/);
   await assert.rejects(logIn('ada'), /403/);
   await (await logIn('ada', 'new')).close();
