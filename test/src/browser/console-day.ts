@@ -66,8 +66,8 @@ const views = [
   '#/',
 ];
 
-/** Time spent on each page, in simulated seconds. */
-const LOOK = 100;
+/** Maximum time spent on each page, in simulated seconds. */
+const MAX_LOOK = 100;
 
 /**
  * Cycles through the console's pages for a simulated duration, and asserts that memory, DOM nodes and listeners do not
@@ -78,12 +78,13 @@ export async function assertSteadyPage(t: TestContext, seconds: number): Promise
   const page = await ConsolePage.open(await Browser.start(t), origin, '', { '/trunkline.js': lapse });
   await until(async () => (await page.run('typeof after')) === 'function', 'the page is connected');
   const now = async () => (await page.run('seconds')) as number;
+  const look = Math.min(MAX_LOOK, Math.ceil(seconds / views.length));
   const round = async () => {
     for (const view of views) {
       await page.go(view);
       if (view.startsWith('#/stream?')) await page.press('Watch');
       // Wait inside the page, because the browser retains every expression evaluated by polling from the test.
-      await page.run(`after(${LOOK}).then(() => {})`);
+      await page.run(`after(${look}).then(() => {})`);
     }
   };
   // Warm up for one round, so that every page has been loaded once.

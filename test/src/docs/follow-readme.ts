@@ -31,8 +31,8 @@ function install(folder: string): void {
   }
   cpSync(join(libraries, own), join(folder, 'node_modules', own), { recursive: true, verbatimSymlinks: true });
   const { workspaces } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as { workspaces: string[] };
-  for (const name of [...workspaces, 'test']) {
-    cpSync(join(repository, name, 'dist'), join(folder, name, 'dist'), { recursive: true });
+  for (const built of ['lib', ...workspaces.map((name) => `${name}/dist`)]) {
+    cpSync(join(repository, built), join(folder, built), { recursive: true });
   }
 }
 
@@ -75,12 +75,15 @@ export async function follow(context: TestContext, markdown: string, realInstall
   return done;
 }
 
-/** Replaces slow installation commands, and narrows `npm test` so that the README test does not run itself. */
+/**
+ * Replaces slow installation commands, and narrows `npm test` so that the README test does not run itself. Without a real
+ * installation, `npm test` would only repeat the build of the current run.
+ */
 function adapted(command: string, clone: string, realInstall: boolean): string {
   if (command.startsWith('npm install git+')) {
     if (realInstall) return `npm install --prefer-offline ${gitAddressOf(clone)}`;
     return linkPackage(clone);
   }
-  const shorter = realInstall ? command : command.replace('npm ci && ', '');
-  return shorter.replace(/npm test$/, 'npm test -- proto/id-map');
+  if (realInstall) return command.replace(/npm test$/, 'npm test -- proto/id-map');
+  return command.replace('npm ci && ', '').replace(/npm test$/, 'npm pkg get scripts.test | grep test/run.mjs');
 }
