@@ -87,7 +87,16 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The oldest unfinished message of a consumer group in {{ $labels.queue }} has not moved for over {{ $value | humanizeDuration }}."
+          summary: "A consumer group of {{ $labels.queue }} has been stuck for over {{ $value | humanizeDuration }}."
+          action: trunkline top queues
+
+      - alert: TrunklineQueueFailingMessages
+        expr: trunkline_queue_failing_messages > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.queue }} has {{ $value | humanize }} unfinished messages that have failed three times or more."
           action: trunkline top queues
 
       - alert: TrunklineQueueWithoutConsumer

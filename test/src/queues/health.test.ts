@@ -6,6 +6,7 @@ import { DEAD, QUEUE, settled, startQueueSystem, stored } from '../support/memor
 const MINUTE = 60_000;
 const WEEK = 7 * 24 * 60 * MINUTE;
 const hang = () => new Promise<void>(() => {});
+const fail = () => Promise.reject(new Error('the endpoint is down'));
 
 async function start(options: object = {}, services: object[] = []) {
   const system = await startQueueSystem({ name: 'jobs', ...options }, services);
@@ -79,6 +80,40 @@ test('one hung job is a warning while the other jobs move', async () => {
   const { client, publish, after } = await start({ ackTimeout: '0s' });
   client.consume(QUEUE, { group: 'g', concurrency: 2 }, ({ sequence }) => (sequence === 1 ? hang() : undefined));
   assert.match((await after(6, () => publish(3))).join(), /^group g is stuck at message 1/);
+});
+
+test('a job in a long retry delay does not hide a hung worker', async () => {
+  const { system, client, publish, after } = await start({ retry: { initialDelay: '1h' } });
+  client.consume(QUEUE, { group: 'g' }, ({ sequence }) => (sequence === 1 ? fail() : hang())).on('error', () => {});
+  await publish(1);
+  await system.advance(1000);
+  assert.match((await after(7, () => publish(2))).join(), /group g is stuck at message [2-9]/);
+});
+
+test('a hung worker is a warning although its messages expire', async () => {
+  const { client, publish, after } = await start({ messageTtl: '2m' });
+  client.consume(QUEUE, { group: 'g' }, hang);
+  assert.match((await after(7, () => publish(2))).join(), /group g is stuck at message/);
+});
+
+test('a worker that rejects every job is a warning during the retry delays, until it acknowledges one', async () => {
+  const { client, publish, after } = await start({ retry: { immediateRetries: 0, initialDelay: '1h' } });
+  let isBroken = true;
+  client.consume(QUEUE, { group: 'g' }, () => isBroken && fail()).on('error', () => {});
+  await publish(4);
+  assert.deepEqual(await after(4), []);
+  assert.deepEqual(await after(3), ['group g is stuck because its consumers reject every message, with 4 unfinished']);
+  isBroken = false;
+  await publish(1);
+  assert.deepEqual(await after(7), []);
+});
+
+test('rejected jobs that are finished raise nothing in an idle queue with scheduled jobs', async () => {
+  const { client, publish, after } = await start({ maxDeliveries: 1 });
+  client.consume(QUEUE, { group: 'g' }, fail).on('error', () => {});
+  await publish(1, { delayMs: WEEK });
+  await publish(4);
+  assert.doesNotMatch((await after(7)).join(), /stuck/);
 });
 
 test('a long backlog that moves raises nothing, and neither does a job within its ackTimeout', async () => {

@@ -19,6 +19,10 @@ export class BacklogWatch {
   oldest: number | undefined = undefined;
   /** Time at which `oldest` was first seen, on the monotonic clock. */
   oldestSince = 0;
+  /** A message that waits for its retry, if every consumer has rejected its last several messages. */
+  rejected: number | undefined = undefined;
+  /** Time since which the consumers have had a due or rejected message and acknowledged none, on the monotonic clock. */
+  fruitlessSince: number | undefined = undefined;
   /** Time since which a message has been due without a consumer, on the monotonic clock. */
   unattendedSince: number | undefined = undefined;
   /** Time of the last search, so that the watches take turns when the budget runs out. */
@@ -27,6 +31,7 @@ export class BacklogWatch {
   private baseline: number;
   private delivered: number;
   private deliveredAhead = 0;
+  private acknowledged = 0;
   private next: number;
   /** The last unread message that a search has examined, and the examined message that is due first. */
   private searched = 0;
@@ -65,19 +70,32 @@ export class BacklogWatch {
     }
     // A message that waits its turn behind higher priorities is not stuck while those move.
     const deliveredAhead = group?.rules.deliveredAhead?.() ?? 0;
-    if (deliveredAhead !== this.deliveredAhead && group?.inFlightCount === 0) this.oldestSince = now;
+    const waitsItsTurn = deliveredAhead !== this.deliveredAhead && group?.inFlightCount === 0;
+    if (waitsItsTurn) this.oldestSince = now;
     this.deliveredAhead = deliveredAhead;
+    this.watchAcknowledgements(hasConsumer && !waitsItsTurn, now);
     const isUnattended = !hasConsumer && !wasPolled;
     this.baseline = isUnattended ? Math.min(this.baseline, this.backlog) : this.backlog;
     this.unattendedSince = isUnattended && this.oldest !== undefined ? (this.unattendedSince ?? now) : undefined;
     return !hasConsumer && this.oldest === undefined && this.firstUnread(this.searched + 1) <= queue.last;
   }
 
+  /** Expiry, dead-lettering and retry delays replace the oldest message too, so only an acknowledgement is progress. */
+  private watchAcknowledgements(canProceed: boolean, now: number): void {
+    const { group } = this;
+    if (group === undefined) return;
+    const rejectsAll = canProceed && group.members.every(({ health }) => health.isFailing);
+    this.rejected = rejectsAll ? group.states.delayedRetry : undefined;
+    const isFruitless = canProceed && group.acknowledged === this.acknowledged;
+    this.acknowledged = group.acknowledged;
+    const hasWork = (this.oldest ?? this.rejected) !== undefined;
+    this.fruitlessSince = isFruitless && hasWork ? (this.fruitlessSince ?? now) : undefined;
+  }
+
   private isDue(sequence: number): boolean {
     const { group, queue } = this;
     if (sequence <= queue.floor || queue.removed.has(sequence) || group?.isDone(sequence)) return false;
-    // A message that keeps failing is not moving, although it spends most of its time in retry delays.
-    return group?.states.stateOf(sequence) !== State.DELAYED || group.states.firstFailing === sequence;
+    return group?.states.stateOf(sequence) !== State.DELAYED;
   }
 
   private firstUnread(from = 0): number {
@@ -88,7 +106,7 @@ export class BacklogWatch {
   private findOldest(hasConsumer: boolean): number | undefined {
     const { group, queue } = this;
     const none = Number.POSITIVE_INFINITY;
-    let oldest = Math.min(group?.states.firstReady(1)?.first ?? none, group?.states.firstFailing ?? none);
+    let oldest = group?.states.firstReady(1)?.first ?? none;
     for (const { inFlight } of group?.members ?? []) {
       for (const { first, last } of inFlight.all()) {
         let sequence = Math.max(first, group!.position + 1);

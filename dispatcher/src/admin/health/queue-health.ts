@@ -7,23 +7,26 @@ import { BacklogWatch } from './backlog-watch.js';
 
 /** The fraction of a size limit from which a queue is nearly full. */
 export const NEARLY_FULL = 0.8;
-/** Time beyond the queue's `ackTimeout` after which a group whose oldest message has not moved is stuck, in ms. */
+/** Time beyond the queue's `ackTimeout` after which a group that makes no progress is stuck, in ms. */
 export const STUCK_AFTER = 300_000;
 /** Time for which a backlog may grow without a consumer, as during a deployment, in ms. */
 const UNATTENDED_AFTER = 60_000;
 /** Maximum number of unread messages that one check examines for delays. */
 const MAX_SEARCHED = 8192;
 
-/** The state of a backlog with a message that is due. */
+/** The state of a backlog with a message that is due, or that failing consumers have rejected. */
 export interface Backlog {
   /** Undefined if the queue has no groups. */
   readonly group: Group | undefined;
   readonly messages: number;
   readonly hasConsumer: boolean;
-  /** Sequence number of the oldest unfinished message that is due, and the time since it became the oldest, in ms. */
+  /** Whether every consumer has rejected its last several messages. `oldest` is then one of the rejected ones. */
+  readonly rejectsAll: boolean;
+  /** Sequence number of the oldest unfinished message that is due. */
   readonly oldest: number;
-  readonly oldestMs: number;
-  /** The part of `oldestMs` beyond the queue's `ackTimeout`. 0 if the backlog has no group or is unattended. */
+  /** The time for which that message has been the oldest, or the consumers have acknowledged nothing, in ms. */
+  readonly standstillMs: number;
+  /** The part of `standstillMs` beyond the queue's `ackTimeout`. 0 if the backlog has no group or is unattended. */
   readonly stalledMs: number;
   /** The time without a consumer in ms, if the backlog has grown in that time and the time is too long. Otherwise 0. */
   readonly unattendedMs: number;
@@ -93,14 +96,16 @@ export async function checkQueues(
 const fillOf = ({ used, max }: QueueLimit): number => used / max;
 
 function backlogOf(queue: Queue, watch: BacklogWatch, now: number): Backlog | undefined {
-  const { group, oldest, oldestSince, unattendedSince } = watch;
+  const { group, rejected, oldestSince, fruitlessSince = now, unattendedSince } = watch;
+  const oldest = rejected ?? watch.oldest;
   if (oldest === undefined) return undefined;
   const alone = now - (unattendedSince ?? now);
   const unattendedMs = alone >= UNATTENDED_AFTER && watch.hasGrown ? alone : 0;
-  const oldestMs = now - oldestSince;
-  const stalledMs = group === undefined || unattendedMs > 0 ? 0 : Math.max(0, oldestMs - queue.options.ackTimeout);
+  const standstillMs = now - Math.min(oldestSince, fruitlessSince);
+  const stalledMs = group === undefined || unattendedMs > 0 ? 0 : Math.max(0, standstillMs - queue.options.ackTimeout);
   const hasConsumer = unattendedSince === undefined;
-  return { group, messages: watch.backlog, hasConsumer, oldest, oldestMs, stalledMs, unattendedMs };
+  const rejectsAll = rejected !== undefined;
+  return { group, messages: watch.backlog, hasConsumer, rejectsAll, oldest, standstillMs, stalledMs, unattendedMs };
 }
 
 function limitsOf(queue: Queue): QueueLimit[] {

@@ -29,8 +29,12 @@ export async function addQueueProblems(
     for (const backlog of health.backlogs) {
       const problem = backlogProblem(backlog, code);
       if (problem === undefined) continue;
-      const { group, unattendedMs, oldestMs } = backlog;
-      add({ ...problem, since: Math.round(at.date - (unattendedMs || oldestMs)), ...(group && { group: group.name }) });
+      const { group, unattendedMs, standstillMs } = backlog;
+      add({
+        ...problem,
+        since: Math.round(at.date - (unattendedMs || standstillMs)),
+        ...(group && { group: group.name }),
+      });
       reported.add(group);
     }
     return undefined;
@@ -119,8 +123,19 @@ function backlogProblem(backlog: Backlog, code: number): GroupProblem | undefine
     };
   }
   if (group.hasUnselected && isUnread(group)) return { ...unreadProblem(group, code)!, severity: 'warning' };
-  // A failing message has its own problem.
-  if (group.states.firstFailing === oldest) return undefined;
+  if (backlog.rejectsAll) {
+    const unfinished = group.waitingCount + group.inFlightCount;
+    return {
+      kind: 'stuck',
+      text: `${groupText(group.name)} is stuck because its consumers reject every message, with ${exactText(unfinished)} unfinished`,
+      messages: unfinished,
+      advice:
+        "Check the consumers' logs for the error. After fixing it, end the retry delays with trunkline redeliver.",
+      command,
+    };
+  }
+  // Failing messages have their own problem, which does not cover others that wait behind them.
+  if (group.states.firstFailing === oldest && messages <= group.states.failingCount) return undefined;
   const counts = `${exactText(group.inFlightCount)} unacknowledged and ${exactText(group.readyCount)} waiting`;
   return {
     kind: 'stuck',

@@ -30,6 +30,8 @@ export class Group implements TimerOwner {
   readonly members: Member[] = [];
   readonly readyMessages = new ReadyMessages(this);
   readonly storage: GroupStorage;
+  /** Number of messages that the group's consumers have acknowledged since the dispatcher started. */
+  acknowledged = 0;
   private nextUnread: number;
   private currentRules: GroupRules = groupDefaults;
   private unreported: LostMessages;

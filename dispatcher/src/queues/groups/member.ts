@@ -293,6 +293,7 @@ export class Member {
     this.health.succeeded();
     this.bypass = undefined;
     this.acked += last - first + 1;
+    this.group.acknowledged += last - first + 1;
     this.group.queue.counters.acknowledged += last - first + 1;
   }
 

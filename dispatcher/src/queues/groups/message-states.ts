@@ -93,6 +93,17 @@ export class MessageStates {
     return first * PAGE_MESSAGES + offset;
   }
 
+  /** Sequence number of some message that is waiting for a retry delay. Scans the delayed messages. */
+  get delayedRetry(): number | undefined {
+    for (const [index, page] of this.pages) {
+      if (page.stateCounts[State.DELAYED] === 0) continue;
+      for (let offset = 0; offset < PAGE_MESSAGES; offset++) {
+        if (page.countOf(offset) > 0 && page.stateOf(offset) === State.DELAYED) return index * PAGE_MESSAGES + offset;
+      }
+    }
+    return undefined;
+  }
+
   stateOf(sequence: number): number {
     if (sequence <= this.position) return State.SETTLED;
     return this.pageAt(pageOf(sequence))?.stateOf(sequence % PAGE_MESSAGES) ?? State.OPEN;
