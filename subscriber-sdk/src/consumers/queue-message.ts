@@ -9,17 +9,17 @@ export const MAX_REASON = 1000;
 /** Options of `message.nack()`. */
 export interface NackOptions {
   /**
-   * Minimum delay before redelivery, in milliseconds (0..2^31-1). 0 redelivers the message immediately. Default: the
+   * Minimum delay before redelivery, in milliseconds (0..2^31-1, rounded up). 0 redelivers the message immediately. Default: the
    * delay of the queue's `retry` policy.
    */
   readonly delayMs?: number;
-  /** Reason that is attached to the message if it is dead-lettered. At most 1000 characters. */
+  /** Reason that is attached to the message if it is dead-lettered. Truncated to 1000 characters. */
   readonly reason?: string;
 }
 
 /** Options of `message.extend()`. */
 export interface ExtendOptions {
-  /** New acknowledgement timeout from now, in milliseconds (1..2^31-1). Default: the queue's `ackTimeout`. */
+  /** New acknowledgement timeout from now, in milliseconds (1..2^31-1, rounded up). Default: the queue's `ackTimeout`. */
   readonly timeMs?: number;
 }
 
@@ -101,7 +101,7 @@ export class QueueMessage extends DataMessage {
    */
   extend({ timeMs }: ExtendOptions = {}): Promise<void> {
     return checked(
-      () => (timeMs === undefined ? 0 : integer('timeMs', timeMs, 1, MAX_TIME)),
+      () => (timeMs === undefined ? 0 : duration('timeMs', timeMs, 1)),
       async (time) => {
         if (this.settled) throw notHeld(this.sequence);
         await this[CONSUMER].extend(this, time);
@@ -117,9 +117,12 @@ export class QueueMessage extends DataMessage {
 }
 
 function nackTerms({ delayMs, reason = '' }: NackOptions): NackOptions {
-  const delay = delayMs === undefined ? undefined : { delayMs: integer('delayMs', delayMs, 0, MAX_TIME) };
-  if (text('reason', reason).length <= MAX_REASON) return { ...delay, reason };
-  throw new TrunklineError('OPTION_INVALID', `reason must be at most ${MAX_REASON} characters long`);
+  const delay = delayMs === undefined ? undefined : { delayMs: duration('delayMs', delayMs, 0) };
+  return { ...delay, reason: typeof reason === 'string' ? reason.slice(0, MAX_REASON) : text('reason', reason) };
+}
+
+function duration(name: string, ms: number, min: number): number {
+  return integer(name, Number.isFinite(ms) && ms > 0 ? Math.ceil(ms) : ms, min, MAX_TIME);
 }
 
 /**

@@ -36,10 +36,10 @@ test('an out-of-range delay fails only its own call, and the messages stay in fl
   const one = await member(system);
   await items(system, system.provider(), 3);
   await stored(system);
-  for (const delayMs of [1e12, -1, 1.5, Number.NaN]) {
+  for (const delayMs of [1e12, -1, -0.5, Number.NaN]) {
     await assert.rejects(settled(system, one.got[0]!.nack({ delayMs })), { code: 'OPTION_INVALID' });
   }
-  for (const timeMs of [0, 1e12, 1.5]) {
+  for (const timeMs of [0, 1e12, -0.5]) {
     await assert.rejects(settled(system, one.got[0]!.extend({ timeMs })), { code: 'OPTION_INVALID' });
   }
   assert.equal(system.server.owner.queues.find(4001)!.groups.get('g')!.inFlightCount, 3);

@@ -30,6 +30,26 @@ test('a handler that throws a value without a string form rejects its message, a
   assert.equal((await settled(system, client.queues.peek(DEAD))).length, jobs.length);
 });
 
+test('nack truncates a long reason, and nack and extend round a fractional time', async () => {
+  const system = await startQueueSystem({ maxDeliveries: 2, deadLetter: DEAD });
+  const client = system.client();
+  // The second reason is cut within a surrogate pair.
+  const reasons = ['x'.repeat(5000), `x${'😀'.repeat(600)}`];
+  const calls: Promise<void>[] = [];
+  client.consume(QUEUE, { group: 'g', ack: 'manual' }, (message) => {
+    calls.push(message.extend({ timeMs: 5000.5 }));
+    calls.push(message.nack({ delayMs: 1.5 ** 4, reason: reasons[message.sequence - 1]! }));
+  });
+  await settled(system, system.provider().publishMany(QUEUE, [{ body: 0 }, { body: 0 }]));
+  await system.advance(1000);
+  await settled(system, Promise.all(calls));
+  const dead = await settled(system, client.queues.peek(DEAD));
+  assert.deepEqual(
+    dead.map(({ attrs }) => String(attrs.deadReason).length),
+    [1000, 1000],
+  );
+});
+
 test("a provider's handler that throws such a value fails only its request", async () => {
   const system = await startQueueSystem({}, [{ code: 1 }]);
   const [provider, client] = [system.provider(), system.client()];

@@ -184,7 +184,6 @@ test('splits replies with thousands of ranges for a client with a small message 
   const even = unacked.filter(({ sequence }) => sequence % 2 === 0);
   await settled(system, Promise.all(even.map((message) => message.ack())));
   assert.equal(system.server.owner.queues.find(QUEUE)!.groups.get('g')!.inFlightCount, 1000);
-  await assert.rejects(unacked[0]!.nack({ reason: 'x'.repeat(1001) }), { code: 'OPTION_INVALID' });
   const long = client.consume(QUEUE, { group: 'x'.repeat(70 * 1024 * 1024) }, () => {});
   let ended = '';
   long.on('end', ({ code }) => {
