@@ -35,6 +35,7 @@ export const consume: Command = {
     ...watchOptions,
   },
   details: `A message is acknowledged after it has been written to the output. Unwritten messages return to the group.
+If the output is a pipe and the reading program fails, the messages in the pipe are not redelivered.
 
 With --json, a message has the format of \`sub --json\`, plus "deliveries" (the delivery count), "redelivered"
 (a consumer may have received it before), "publishedAt" (ms since the Unix epoch) and "id".
