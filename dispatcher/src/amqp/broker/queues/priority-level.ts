@@ -47,10 +47,21 @@ export class PriorityLevel {
   /** Returns the AMQP consumer group. The group is created on first use, starting at the oldest message. */
   consumers(): Group {
     if (this.group === undefined) {
+      this.warnOfLateStart();
       this.group = this.queue.groupSet.ensure(AMQP_GROUP, new LevelRules(this.owner, this));
       if (this.priority > 0) this.group.pause(this.owner.paused);
     }
     return this.group;
+  }
+
+  /** AMQP clients expect a queue to keep its messages for them, and cannot be told of a gap. */
+  private warnOfLateStart(): void {
+    const { groups, last, depth, log } = this.queue;
+    if (groups.size === 0 || groups.has(AMQP_GROUP) || last === depth) return;
+    log.warn(
+      { queue: this.owner.place, messages: last - depth },
+      `AMQP consumers will not receive the messages that were deleted before the first of them created the group ${AMQP_GROUP}: start one before publishing to a shared queue`,
+    );
   }
 
   get hadConsumer(): boolean {

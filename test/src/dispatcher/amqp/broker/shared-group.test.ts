@@ -39,6 +39,23 @@ test('a native consumer that creates the group of the AMQP consumers cannot make
   assert.equal(await one.drain('orders'), 'a b');
 });
 
+test('the first AMQP consumer of a shared queue causes a warning if it has missed messages', async () => {
+  for (const retain of [0, 60_000]) {
+    const { world, one } = await start();
+    const { queues } = world.queues;
+    const options = { ...queueDefaults, retain };
+    queues.configure([{ code: 500, name: 'orders', options, amqp: { vhost: '/', name: 'orders' } }]);
+    const audit = queues.find(500)!.groupSet.ensure('audit', {});
+    await one.fill('orders', 'a', 'b');
+    audit.dropReady(2, 'purged');
+    await world.settle();
+    const log: string[] = [];
+    world.queues.onLog = (text) => log.push(text);
+    assert.equal(await one.drain('orders'), retain > 0 ? 'a b' : '');
+    assert.equal(/AMQP consumers will not receive/.test(log.join()), retain === 0);
+  }
+});
+
 test('a message that an AMQP client requeues is redelivered without backoff', async () => {
   const { world, one } = await start();
   await one.fill('tasks', 'a');
