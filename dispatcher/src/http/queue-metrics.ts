@@ -165,7 +165,7 @@ async function addBacklogs(text: MetricsText, queues: ReadonlyMap<QueueEntry, st
     for (const group of queue.groups.values()) {
       if (waiting.size >= MAX_LABELS) break;
       const both = `${own},${label('group', group.name)}`;
-      addTo(waiting, both, group.waitingCount);
+      addTo(waiting, both, group.waitingCount - group.states.delayedCount);
       addTo(unacknowledged, both, group.inFlightCount);
       paused.set(both, group.paused ? 1 : 0);
     }
@@ -174,7 +174,7 @@ async function addBacklogs(text: MetricsText, queues: ReadonlyMap<QueueEntry, st
   text.add(
     'trunkline_queue_group_waiting',
     'gauge',
-    'Number of messages waiting for delivery to the consumer group.',
+    'Number of messages waiting for delivery to the consumer group, without those that are known to be delayed.',
     waiting,
   );
   text.add(

@@ -144,3 +144,14 @@ test('a full store is reported without further publishes, until it has space aga
   limit('unlimited');
   await until(async () => !(await reports()).includes(true), 'the store is reported as healthy');
 });
+
+test("a group's waiting messages exclude scheduled ones", async (t) => {
+  const { daemon, channel, scrape } = await start(t, {
+    services: [{ code: 41, name: 'jobs', kind: 'queue', amqp: 'jobs', storage: 'memory' }],
+  });
+  await channel.consume('jobs', () => {});
+  await using publisher = await connectPublisher(daemon.address);
+  await publisher.publish(41, 'job', { delayMs: 3_600_000 });
+  await until(async () => (await scrape()).get('queue_delayed_messages{queue="jobs"}') === 1, 'the delay is known');
+  assert.equal((await scrape()).get('queue_group_waiting{queue="jobs",group="amqp"}'), 0);
+});
