@@ -10,12 +10,23 @@ export function textOf(thrown: unknown): string {
   }
 }
 
-/** Returns the message of an error, or any other value as text. Never throws. */
+/** Returns the `message` of an error or similar object, or any other value as text. Never throws. */
 export function messageOf(thrown: unknown): string {
   try {
-    return String(thrown instanceof Error ? thrown.message : thrown);
+    return String((thrown as Partial<Error> | undefined)?.message ?? thrown);
   } catch {
     return UNPRINTABLE;
+  }
+}
+
+/** Like `messageOf`, followed by the error's cause, without which an error such as `fetch failed` says nothing. */
+export function reasonOf(thrown: unknown): string {
+  const message = messageOf(thrown);
+  try {
+    const cause = messageOf((thrown as Error).cause ?? '');
+    return message.includes(cause) ? message : `${message}: ${cause}`;
+  } catch {
+    return message;
   }
 }
 

@@ -153,7 +153,7 @@ export interface ConsumeOptions {
    * filter.
    */
   readonly filter?: string;
-  /** Maximum number of unacknowledged messages for this consumer (prefetch), 1..65536. Default: 256. */
+  /** Maximum number of unacknowledged messages for this consumer (prefetch), 1..65536. Default: 256, or `concurrency` if higher. */
   readonly window?: number;
   /** Start position if the consumer group is new. Default: `'earliest'` with a group, `'latest'` without one. */
   readonly start?: 'earliest' | 'latest' | { readonly after: number };
@@ -216,7 +216,9 @@ export function consumeFields(code: number, options: ConsumeOptions, hasHandler:
   checkObject(options, true);
   knownToConsume.check(options, log);
   checkSignal(options.signal);
-  const { window = DEFAULT_WINDOW, concurrency = 1, ack = 'auto' } = options;
+  const { concurrency = 1, ack = 'auto' } = options;
+  integer('concurrency', concurrency, 1, MAX_WINDOW);
+  const { window = Math.max(DEFAULT_WINDOW, hasHandler ? concurrency : 1) } = options;
   if (ack !== 'auto' && ack !== 'manual') {
     throw new TrunklineError('OPTION_INVALID', "ack must be 'auto' or 'manual'");
   }
@@ -231,7 +233,7 @@ export function consumeFields(code: number, options: ConsumeOptions, hasHandler:
     window: integer('window', window, 1, MAX_WINDOW),
     start: queueStart(options.start ?? (group === '' ? 'latest' : 'earliest')),
     auto: ack === 'auto',
-    concurrency: integer('concurrency', concurrency, 1, MAX_WINDOW),
+    concurrency,
   };
 }
 

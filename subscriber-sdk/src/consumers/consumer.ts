@@ -10,7 +10,7 @@ import {
   Waiters,
   type WaitingEvent,
 } from '@trunkline/proto';
-import { messageOf } from '@trunkline/proto/internal/thrown';
+import { reasonOf } from '@trunkline/proto/internal/thrown';
 import { type CallablePromise, callablePromise } from '../callable-promise.js';
 import { Events } from '../events.js';
 import { type LoopSource, MessageIterator } from '../iterator.js';
@@ -336,7 +336,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
 
   private handlerFailed(message: QueueMessage, error: unknown): void {
     this.failed(error, 'message');
-    this.settleFor(message, new TrunklineError('HANDLER_FAILED', messageOf(error), { cause: error }));
+    this.settleFor(message, new TrunklineError('HANDLER_FAILED', reasonOf(error), { cause: error }));
   }
 
   // ---- Iteration ----

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DEAD, events, QUEUE, settled, startQueueSystem, stored } from '../support/memory-queue-system.js';
+import { items } from '../support/queue-clients.js';
 
 const refuse = () => {
   throw new Error('no text');
@@ -28,6 +29,25 @@ test('a handler that throws a value without a string form rejects its message, a
   await stored(system);
   assert.deepEqual(log, ['active', ...jobs.map(() => 'error HANDLER_FAILED')]);
   assert.equal((await settled(system, client.queues.peek(DEAD))).length, jobs.length);
+});
+
+test("a dead letter's reason includes the error's cause, or the message of a thrown object", async () => {
+  const system = await startQueueSystem({ maxDeliveries: 1, deadLetter: DEAD });
+  const client = system.client();
+  const cause = new Error('refused');
+  const thrown = [
+    new Error('fetch failed', { cause }),
+    new Error('was refused', { cause }),
+    { message: 'declined' },
+    null,
+  ];
+  client.consume(QUEUE, { group: 'g' }, ({ sequence }) => Promise.reject(thrown[sequence - 1])).on('error', () => {});
+  await items(system, system.provider(), thrown.length);
+  await system.advance(1000);
+  assert.deepEqual(
+    (await settled(system, client.queues.peek(DEAD))).map(({ attrs }) => attrs.deadReason),
+    ['fetch failed: refused', 'was refused', 'declined', 'null'],
+  );
 });
 
 test('nack truncates a long reason, and nack and extend round a fractional time', async () => {

@@ -24,3 +24,12 @@ test('a stuck handler affects neither the session nor other consumers, and its m
   assert.deepEqual([client.state, system.server.sessions.length], ['connected', 3]);
   assert.equal(system.server.owner.queues.find(QUEUE)!.depth, 0);
 });
+
+test('the default window does not limit the concurrency', async () => {
+  const system = await startQueueSystem();
+  let running = 0;
+  system.client().consume(QUEUE, { group: 'g', concurrency: 300 }, () => new Promise(() => running++));
+  await items(system, system.provider(), 310);
+  await system.advance(1000);
+  assert.equal(running, 300);
+});
