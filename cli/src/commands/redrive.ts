@@ -46,7 +46,9 @@ Exit codes: 1 some messages cannot be moved, 3 request rejected, 4 timeout.`,
         const request = (params: object) => adminRequest(client, input, params);
         const result = await redriveInSteps(request, input.code(), { ...definedOnly(selection), dryRun, onProgress });
         progress.stop();
-        for (const line of input.flag('json') ? [toJson(result)] : lines(result, dryRun)) stdout.line(line);
+        const isSelective = (selection.filter ?? selection.group) !== undefined;
+        for (const line of input.flag('json') ? [toJson(result)] : lines(result, dryRun, isSelective))
+          stdout.line(line);
         return result.skipped === 0 ? Exit.OK : Exit.FAILED;
       } catch (error) {
         progress.stop();
@@ -60,13 +62,19 @@ function summary({ redriven }: RedriveResult, dryRun: boolean): string {
   return `${redriven} ${redriven === 1 ? 'message' : 'messages'} ${dryRun ? 'would be redriven' : 'redriven'}`;
 }
 
-function lines(result: RedriveResult, dryRun: boolean): string[] {
-  const { deadLetterQueue, destinations, reasons } = result;
+function lines(result: RedriveResult, dryRun: boolean, isSelective: boolean): string[] {
+  const { deadLetterQueue, destinations, reasons, examined, redriven, skipped } = result;
+  const matchedNothing = isSelective && examined > 0 && redriven + skipped === 0;
   return [
     `${summary(result, dryRun)} from queue ${deadLetterQueue}`,
     ...destinations.map(
       ({ code, group, messages }) => `  ${messages} to queue ${code}, ${group === '' ? 'no group' : `group ${group}`}`,
     ),
     ...reasons.map(({ reason, messages }) => `  ${messages} skipped: ${reason}`),
+    ...(matchedNothing
+      ? [
+          `  ${examined} examined, but none matches --group or --filter: see their attributes with trunkline peek ${deadLetterQueue}`,
+        ]
+      : []),
   ].map((line) => printable(line));
 }

@@ -63,6 +63,10 @@ test('trunkline redrive returns AMQP dead letters to their queue only, with thei
   const items = JSON.parse((await run('queues', '--json')).out) as { code: number; name: string }[];
   const [dead, jobs] = ['dead', 'jobs'].map((name) => String(items.find((queue) => queue.name === name)!.code));
 
+  assert.match(
+    (await run('redrive', dead!, '--group', 'ampq')).out,
+    /^0 messages .*\n {2}3 examined, but none matches/,
+  );
   const preview = await run('redrive', dead!, '--dry-run');
   assert.equal(preview.out, `3 messages would be redriven from queue ${dead}\n  3 to queue ${jobs}, group amqp\n`);
   assert.equal((await run('redrive', dead!)).exit, 3, 'the third message exceeds the length limit');
