@@ -45,7 +45,7 @@ test("a dead letter's reason includes the error's cause, or the message of a thr
   await items(system, system.provider(), thrown.length);
   await system.advance(1000);
   assert.deepEqual(
-    (await settled(system, client.queues.peek(DEAD))).map(({ attrs }) => attrs.deadReason),
+    (await settled(system, client.queues.peek(DEAD))).map(({ attrs }) => attrs?.deadReason),
     ['fetch failed: refused', 'was refused', 'declined', 'null'],
   );
 });
@@ -65,7 +65,7 @@ test('nack truncates a long reason, and nack and extend round a fractional time'
   await settled(system, Promise.all(calls));
   const dead = await settled(system, client.queues.peek(DEAD));
   assert.deepEqual(
-    dead.map(({ attrs }) => String(attrs.deadReason).length),
+    dead.map(({ attrs }) => String(attrs?.deadReason).length),
     [1000, 1000],
   );
 });
