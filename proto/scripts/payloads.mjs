@@ -6,9 +6,9 @@
  */
 const FREQUENT = ['Cancel', 'Accepted', 'Status', 'Gap'];
 
-/** Flags of protocol extensions, which a decoded payload has only if they are set. */
+/** Fields of protocol extensions, which a decoded payload has only if they are set. */
 const OPTIONAL = {
-  Accepted: ['answer', 'partial', 'table', 'loading'],
+  Accepted: ['answer', 'partial', 'table', 'loading', 'position', 'copy'],
   Status: ['restart', 'report'],
   End: ['hidden'],
 };
@@ -44,7 +44,7 @@ const defaultsOf = (fields) => `{ ${fields.map(({ name, empty }) => `${name}: ${
 function readerOf(name, type, fields) {
   const branches = fields.map(({ name, tag, read, isOptional }) =>
     isOptional
-      ? `if (tag === ${tag} && ${read}) fields.${name} = true;`
+      ? `if (tag === ${tag}) { if (!(fields.${name} = ${read})) reader.odd = true; }`
       : `if (tag === ${tag}) fields.${name} = ${read};`,
   );
   return `export function ${name}(batch: Uint8Array, start: number, end: number) {
@@ -69,7 +69,7 @@ function codecOf(message, fields) {
   const name = message[0].toLowerCase() + message.slice(1);
   const plain = `/* @__PURE__ */ codec<${message}>(trunkline.${message} as never, ${defaultsOf(fields)})`;
   const flags = OPTIONAL[message];
-  const general = flags ? `/* @__PURE__ */ withOptionalFlags(${plain}, ${JSON.stringify(flags)})` : plain;
+  const general = flags ? `/* @__PURE__ */ withOptionalFields(${plain}, ${JSON.stringify(flags)})` : plain;
   if (!FREQUENT.includes(message)) return `export const ${name}: Codec<${message}> = ${general};`;
   const isKeyed = KEYED.includes(message);
   const keyed = fields.map(asKey);
@@ -96,7 +96,7 @@ export function payloadsOf(tables) {
     const fields = fieldsOf(message, table);
     return `export type ${message} = ${typeOf(fields)};\n${codecOf(message, fields)}\n`;
   });
-  return `import { type Codec, codec, none, withOptionalFlags } from '../wire/codec.js';
+  return `import { type Codec, codec, none, withOptionalFields } from '../wire/codec.js';
 import { trunkline } from '../wire/schema.js';
 import { FieldReader, FieldWriter } from '../wire/wire-fields.js';
 

@@ -215,18 +215,15 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     const subscription = this.#owner.subscribe((message) => this.#apply(message));
     this.#subscription = subscription;
     this.#subscribedAt = context.clock.now();
-    this.#target = new Map();
-    this.#undecoded.clear();
-    this.#hasGap = false;
-    this.#isTorn = false;
-    this.#hasSnapshot = false;
-    this.#phase = LoadPhase.COMPLETE;
-    this.#awaitsResponse = false;
+    this.#startOver();
+    this.#awaitSnapshot();
     context.timers.stop(this.#retry);
-    context.timers.stop(this.#markWait);
-    subscription.on('accepted', ({ snapshot }) => {
-      subscription.once('snapshot', () => this.#snapshotEnded(snapshot));
+    let hasSnapshot = false;
+    subscription.on('accepted', ({ snapshot, resumed }) => {
+      hasSnapshot = snapshot;
+      if (!resumed) this.#startOver();
     });
+    subscription.on('snapshot', () => this.#snapshotEnded(hasSnapshot));
     loadListeners.set(subscription, (phase) => this.#load(phase));
     subscription.on('waiting', ({ code, message }) => {
       this.#setOutage(message);
@@ -234,8 +231,10 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     });
     subscription.on('status', ({ state, reason }) => {
       this.#setOutage(state === 'live' ? '' : reason || state);
-      // A resumed subscription would get only the changes, which do not always make up the state.
-      if (state === 'disconnected') this.#resubscribe();
+      if (state !== 'disconnected') return;
+      // The dispatcher resumes a table only if the changes make up its state, but it does not know of earlier gaps.
+      if (this.#hasGap || this.#owner.isLatestOnly) this.#resubscribe();
+      else this.#awaitSnapshot();
     });
     subscription.on('gap', ({ reason }) => this.#gap(reason));
     subscription.on('error', (error) => {
@@ -247,6 +246,26 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     });
     // Close the previous subscription last, so that the dispatcher keeps the stream and its retained keys.
     void previous?.close();
+  }
+
+  #startOver(): void {
+    this.#target = new Map();
+    this.#undecoded.clear();
+    this.#hasGap = false;
+    this.#isTorn = false;
+  }
+
+  #awaitSnapshot(): void {
+    this.#hasSnapshot = false;
+    this.#phase = LoadPhase.COMPLETE;
+    this.#awaitsResponse = false;
+    this.#owner.context.timers.stop(this.#markWait);
+    this.#keepRows();
+  }
+
+  /** Leaves the visible rows as they are until the new state is complete. */
+  #keepRows(): void {
+    if (this.#hasLoaded && this.#target === this.#rows) this.#target = new Map(this.#rows);
   }
 
   #resubscribe(): void {
@@ -306,8 +325,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     if (phase === this.#phase) return;
     const { context, isLatestOnly } = this.#owner;
     this.#phase = phase;
-    if (phase === LoadPhase.LOADING && this.#hasLoaded && this.#target === this.#rows)
-      this.#target = new Map(this.#rows);
+    if (phase === LoadPhase.LOADING) this.#keepRows();
     context.timers.stop(this.#markWait);
     if (phase === LoadPhase.ASSUMED && !isLatestOnly && this.#expectsMark)
       context.timers.start(this.#markWait, MARK_WAIT);

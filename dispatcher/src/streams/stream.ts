@@ -97,7 +97,12 @@ export class Stream implements TimerOwner, UpstreamOwner {
    * shared buffer and are valid until any stream's epoch is read.
    */
   get epoch(): Uint8Array {
-    return this.service.placement?.history.epochOf(this) ?? this.core.epoch(this.serial);
+    return this.service.placement?.history.epochOf(this) ?? this.localEpoch;
+  }
+
+  /** Like `epoch`, but it also differs between the nodes of a cluster, and after a node has reopened the stream. */
+  get localEpoch(): Uint8Array {
+    return this.core.epoch(this.serial);
   }
 
   get lastNotice(): Missing {

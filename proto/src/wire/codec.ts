@@ -54,15 +54,17 @@ function encodable<T extends object>(value: T, fields: readonly (keyof T)[]): T 
   return result;
 }
 
-/** Makes a codec omit the named flags of a protocol extension from a decoded payload unless they are set. */
-export function withOptionalFlags<T extends object, Flag extends keyof T>(
+/** Makes a codec omit the named fields of a protocol extension from a decoded payload unless they are set. */
+export function withOptionalFields<T extends object, Name extends keyof T>(
   codec: Codec<T>,
-  flags: readonly Flag[],
-): Codec<Omit<T, Flag> & Partial<Pick<T, Flag>>> {
+  names: readonly Name[],
+): Codec<Omit<T, Name> & Partial<Pick<T, Name>>> {
   return {
     encode: (value) => codec.encode(value as Partial<T>),
     decode(bytes) {
-      const set = Object.entries(codec.decode(bytes)).filter(([name, value]) => value || !flags.includes(name as Flag));
+      const set = Object.entries(codec.decode(bytes)).filter(
+        ([name, value]) => (value?.length ?? value) || !names.includes(name as Name),
+      );
       return Object.fromEntries(set) as T;
     },
   };

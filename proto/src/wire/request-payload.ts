@@ -27,6 +27,8 @@ export interface Start {
    * responses.
    */
   count?: number;
+  /** The sequence number at which the rows of a resuming table were current (PROTOCOL.md §31.3). */
+  base?: number;
 }
 
 interface RequestFields {
@@ -94,16 +96,17 @@ function whole(bytes: Uint8Array): Written {
 
 function readStart(): Start | undefined {
   const end = reader.length() + reader.position;
-  const start = { from: 0, sequence: 0, epoch: none, count: 0 };
+  const start: Start = { from: 0, sequence: 0, epoch: none, count: 0 };
   while (reader.more && reader.position < end) {
     const tag = reader.tag();
     if (tag === 0x08) start.from = reader.u32();
     else if (tag === 0x10) start.sequence = reader.varint();
     else if (tag === 0x1a) start.epoch = reader.view();
     else if (tag === 0x20) start.count = reader.varint();
+    else if (tag === 0x28) start.base = reader.varint();
     else reader.odd = true;
   }
-  if (reader.position !== end) reader.odd = true;
+  if (reader.position !== end || start.base === 0) reader.odd = true;
   return start;
 }
 
@@ -208,7 +211,10 @@ function fillRequest(request: number, params: Uint8Array | string, terms: Terms,
   if (start === undefined) return;
   const from = writer.open(0x42);
   writer.number(0x08, start.from).u64(0x10, start.sequence).block(0x1a, start.epoch);
-  writer.u64(0x20, start.count ?? 0).close(from);
+  writer
+    .u64(0x20, start.count ?? 0)
+    .u64(0x28, start.base ?? 0)
+    .close(from);
 }
 
 /** @internal */
@@ -244,7 +250,8 @@ export const request: Codec<Request> = {
       epoch: given.epoch ?? none,
       count: plain(given.count ?? 0) as number,
     };
-    return { ...fields, start: read };
+    const base = plain(given.base ?? 0) as number;
+    return { ...fields, start: base === 0 ? read : { ...read, base } };
   },
   read: readRequest,
 };
@@ -349,8 +356,9 @@ export const accepted: Codec<Accepted> = generated.accepted;
  * per byte.
  * @internal
  */
-export interface KeyedAccepted extends Omit<Accepted, 'epoch'> {
+export interface KeyedAccepted extends Omit<Accepted, 'epoch' | 'copy'> {
   epoch: string;
+  copy?: string;
 }
 
 /**
@@ -359,8 +367,8 @@ export interface KeyedAccepted extends Omit<Accepted, 'epoch'> {
  */
 export const keyedAccepted: Readable<KeyedAccepted> = {
   decode(bytes) {
-    const fields = accepted.decode(bytes);
-    return { ...fields, epoch: paramsKey(fields.epoch) };
+    const { copy, ...fields } = accepted.decode(bytes);
+    return { ...fields, epoch: paramsKey(fields.epoch), ...(copy && { copy: paramsKey(copy) }) };
   },
   read: generated.readKeyedAccepted,
 };

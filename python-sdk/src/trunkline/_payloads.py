@@ -60,6 +60,7 @@ class Start(Payload):
     sequence: int = 0
     epoch: bytes = b""
     count: int = 0
+    base: int = 0
 
 
 @dataclass
@@ -113,6 +114,8 @@ class Accepted(Payload):
     partial: bool = False
     table: bool = False
     loading: bool = False
+    position: int = 0
+    copy: bytes = b""
 
 
 @dataclass

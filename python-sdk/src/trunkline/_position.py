@@ -23,6 +23,8 @@ class Position:
         # Responses received beyond `sequence`, on a line that delivers out of order.
         self._ahead: set[int] = set()
         self._is_late = False
+        # How far a snapshot may advance `sequence` while delayed responses are expected (M-115).
+        self._snapshot_limit = 0
         self._is_resuming = False
         self._is_node_behind = False
 
@@ -55,6 +57,7 @@ class Position:
         self.epoch = accepted.epoch
         self._is_known = True
         self._is_late = accepted.late
+        self._snapshot_limit = accepted.position
         self.is_gap_due = not was_empty and (is_new_epoch or (self._is_resuming and not accepted.resumed))
         return joined, not is_start_valid
 
@@ -80,7 +83,9 @@ class Position:
     def take_snapshot(self, messages: list[Message]) -> list[Message]:
         self._since = min(self._since, messages[0].sequence)
         if self._expects_delayed:
-            return [each for each in messages if self._take_ahead(each.sequence)]
+            new = [each for each in messages if self._take_ahead(each.sequence)]
+            self.sequence = max(self.sequence, min(messages[-1].sequence, self._snapshot_limit))
+            return new
         self.move_to(messages[-1].sequence)
         return messages
 
@@ -96,7 +101,7 @@ class Position:
         return True
 
     def move_to(self, sequence: int) -> None:
-        if sequence > self.sequence:
+        if sequence >= self.sequence:
             self.sequence = sequence
             if self._ahead:
                 self._ahead = {each for each in self._ahead if each > sequence}

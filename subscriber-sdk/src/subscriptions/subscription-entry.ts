@@ -40,7 +40,6 @@ const EntryFlag = {
   LOSS: 128,
   OVERFLOW: 256,
   PARTIAL: 512,
-  TABLE: 1024,
 } as const;
 
 /** The part of the client's subscription table that an individual subscription uses. */
@@ -64,6 +63,8 @@ export class Line {
   count = 0;
   /** Whether the dispatcher has reported that the responses arrive late (PROTOCOL.md §36). */
   isBehind = false;
+  /** How far the current snapshot may advance the position of a subscription that awaits delayed responses. */
+  snapshotLimit = 0;
   only: SubscriptionEntry | undefined = undefined;
   /**
    * The subscriptions, if several share this line ID. Removing one creates a new array, so that a loop over the old
@@ -154,6 +155,8 @@ export class SubscriptionEntry implements SubscriptionOwner {
    */
   share: WindowShare | undefined = undefined;
 
+  /** What a table needs to resume, besides its position (PROTOCOL.md §31.3). Undefined for other subscriptions. */
+  private rows: { copy: string; base: number } | undefined = undefined;
   /** Removes the abort listener. Undefined if the subscription has no signal. */
   private unlisten: (() => void) | undefined = undefined;
   private inside: SubscriptionInput | undefined = undefined;
@@ -232,11 +235,11 @@ export class SubscriptionEntry implements SubscriptionOwner {
 
   /** Marks the subscription as that of a table, which needs a snapshot with the last response per key. */
   makeTable(): void {
-    this.set(EntryFlag.TABLE, true);
+    this.rows = { copy: '', base: 0 };
   }
 
   get isTable(): boolean {
-    return (this.flags & EntryFlag.TABLE) !== 0;
+    return this.rows !== undefined;
   }
 
   /** Handles the report that the provider's handler starts over, which outdates the response that a call has so far. */
@@ -304,7 +307,10 @@ export class SubscriptionEntry implements SubscriptionOwner {
    * @param exact Whether the dispatcher supports the `position` protocol extension.
    */
   start(exact: boolean): payload.Start {
-    const { from: start, resume: sequence, count } = this;
+    const { from: start, resume: sequence, count, rows } = this;
+    if (rows !== undefined) {
+      return rows.copy === '' ? start : { ...start, sequence, epoch: keyBytes(rows.copy), base: rows.base };
+    }
     const { LIVE, AFTER } = payload.StartFrom;
     const again = sequence !== NO_POSITION && (start.from !== LIVE || exact);
     this.set(EntryFlag.RESUMING, again || start.from === AFTER);
@@ -313,7 +319,10 @@ export class SubscriptionEntry implements SubscriptionOwner {
 
   /** Clears the subscription's per-session state after the session is lost. */
   detach(): void {
-    this.count = this.line?.count ?? this.count;
+    const { rows, line } = this;
+    // Inside a snapshot, the rows that have not been sent again are as old as before.
+    if (rows !== undefined && line !== undefined && line.joining !== this) rows.base = Math.max(rows.base, this.resume);
+    this.count = line?.count ?? this.count;
     this.line = undefined;
     this.share = undefined;
   }
@@ -322,7 +331,17 @@ export class SubscriptionEntry implements SubscriptionOwner {
    * Updates the resume position when the dispatcher accepts the subscription. Returns true if responses were lost and
    * the client must emit the `gap` event itself, because the dispatcher will send no GAP message.
    */
-  begin({ epoch, late, snapshot, resumed, answer, partial }: payload.KeyedAccepted): boolean {
+  begin({ epoch, late, snapshot, resumed, answer, partial, copy = '' }: payload.KeyedAccepted): boolean {
+    if (this.rows !== undefined) {
+      this.flags = resumed ? EntryFlag.RESUMING : 0;
+      // A table that was not resumed receives a whole snapshot, like a new subscription.
+      if (!resumed) {
+        this.rows = { copy, base: this.joined };
+        this.epoch = '';
+        this.resume = NO_POSITION;
+        this.ahead = undefined;
+      }
+    }
     if (answer) this.set(EntryFlag.ANSWER, true);
     if (partial) this.set(EntryFlag.PARTIAL, true);
     if (partial && this.epoch === '' && (this.flags & EntryFlag.CALL) !== 0) this.input.gap(JOINED_LATE);
@@ -366,10 +385,13 @@ export class SubscriptionEntry implements SubscriptionOwner {
   /** Records a snapshot response, and returns false for a duplicate. Snapshot responses arrive in sequence order. */
   takeSnapshot(sequence: number): boolean {
     this.since = Math.min(this.since, sequence);
-    if (this.late && this.resuming && !this.takeAhead(sequence)) return false;
-    if (!this.late || !this.resuming) this.moveTo(sequence);
-    this.snapshotCount++;
-    return true;
+    const awaitsDelayed = this.late && this.resuming;
+    const isNew = !awaitsDelayed || this.takeAhead(sequence);
+    // `moveTo` would scan `ahead` for each response. The POSITION after the snapshot cleans it up.
+    if (awaitsDelayed) this.resume = Math.max(this.resume, Math.min(sequence, this.line!.snapshotLimit));
+    else this.moveTo(sequence);
+    if (isNew) this.snapshotCount++;
+    return isNew;
   }
 
   private takeAhead(sequence: number): boolean {
@@ -394,7 +416,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
 
   /** Advances the resume position. Every response up to `sequence` has been received or reported as a gap. */
   moveTo(sequence: number): void {
-    if (sequence <= this.resume) return;
+    if (sequence < this.resume) return;
     this.resume = sequence;
     if (this.ahead === undefined) return;
     for (const each of this.ahead) if (each <= sequence) this.ahead.delete(each);

@@ -369,6 +369,7 @@ export class SubscriptionTable implements EntryOwner {
     const { epoch } = answer;
     this.join(entry, id, sequence, answer.snapshot);
     entry.line!.count = answer.count;
+    entry.line!.snapshotLimit = answer.position ?? 0;
     if (entry.begin(answer) || (entry.gapDue && !this.exact)) Promise.resolve().then(() => entry.reportGap());
     const generation = readU32(batch, at + OFFSET.generation);
     const { snapshot, resumed, status } = answer;

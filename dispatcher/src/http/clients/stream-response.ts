@@ -66,7 +66,8 @@ export class StreamResponse implements SessionListener {
   private floor = 0;
   /** Whether responses can arrive out of order, so that only POSITION advances the position (PROTOCOL.md M-115). */
   private late = false;
-  private isResuming = false;
+  /** How far the snapshot may advance the position. Delayed responses from before a reconnect may follow it. */
+  private snapshotLimit = 0;
   /** Whether the responses form an answer, which must end with an error if any is missing (PROTOCOL.md §28.1). */
   private isAnswer = false;
   /** Whether the stream had responses that this request does not receive. */
@@ -175,8 +176,9 @@ export class StreamResponse implements SessionListener {
     this.late = late;
     this.count = count;
     this.cacheKey = [format.name, readU32(batch, at + OFFSET.line), this.epoch, key].join(' ');
-    this.isResuming = after?.epoch === this.epoch;
-    if (after !== undefined && this.isResuming) this.position = after.sequence;
+    const isResuming = after?.epoch === this.epoch;
+    if (isResuming) this.position = after.sequence;
+    this.snapshotLimit = late && isResuming ? (accepted.position ?? 0) : Number.POSITIVE_INFINITY;
     if (this.position > this.joined) this.floor = this.position;
     this.isTable = accepted.table === true;
     this.isLoading = this.isTable && accepted.loading === true;
@@ -184,7 +186,7 @@ export class StreamResponse implements SessionListener {
     this.hasMissedStart = this.isPartial && !snapshot && this.request.isFromStart;
     this.reportStatus({ state: status, reason });
     // The dispatcher reports the losses within an epoch. It cannot know what the client missed in an earlier epoch.
-    if (after !== undefined && !this.isResuming && after.sequence + this.joined > 0) this.unknownGap();
+    if (after !== undefined && !isResuming && after.sequence + this.joined > 0) this.unknownGap();
     this.snapshotCount = 0;
     if (snapshot) return;
     this.advance(this.joined);
@@ -252,15 +254,10 @@ export class StreamResponse implements SessionListener {
       at += length;
       if (flags === 0) this.session.consume(length);
       else {
-        if (this.advancesInSnapshot) this.advance(sequence);
+        this.advance(Math.min(sequence, this.snapshotLimit));
         this.endSnapshot(length);
       }
     }
-  }
-
-  /** Delayed responses from before a reconnect may follow the snapshot, which then must not advance the position. */
-  private get advancesInSnapshot(): boolean {
-    return !this.late || !this.isResuming;
   }
 
   /** Writes consecutive live responses whose bytes are the same for all clients, and returns the offset after them. */
@@ -281,7 +278,8 @@ export class StreamResponse implements SessionListener {
   private individual(batch: Uint8Array, start: number, limit: number, flags: number): number {
     const { format } = this.request;
     const isLive = flags === 0;
-    const advances = isLive ? !this.late : this.advancesInSnapshot;
+    const liveLimit = this.late ? 0 : Number.POSITIVE_INFINITY;
+    const furthest = isLive ? liveLimit : this.snapshotLimit;
     let { position, count } = this;
     let end = start;
     for (; end < limit && (batch[end + OFFSET.flags]! & SNAPSHOT_FLAGS) === flags; end += readU32(batch, end)) {
@@ -289,7 +287,7 @@ export class StreamResponse implements SessionListener {
       if (isLive && sequence <= this.floor) break;
       if (isLive) this.count++;
       else this.snapshotCount = (this.snapshotCount ?? 0) + 1;
-      if (advances) this.advance(sequence);
+      this.advance(Math.min(sequence, furthest));
     }
     const events = this.services.cache.of(this.cacheKey, format);
     const encode = () => {
@@ -297,7 +295,7 @@ export class StreamResponse implements SessionListener {
       for (let at = start; at < end; at += readU32(batch, at)) {
         const sequence = readU53(batch, at + OFFSET.sequence);
         if (isLive) count++;
-        if (advances && sequence > position) position = sequence;
+        position = Math.max(position, Math.min(sequence, furthest));
         text += format.head(this.idAt(position, count)) + events.text(batch, at, sequence);
       }
       return text;

@@ -135,6 +135,8 @@ export class KeyRemovals {
     const keys = lane.keys!;
     // The list of a table's lane does not record that a removed key was shown again.
     const isSure = !this.stream.isTable && (keys.has(key) || !keys.isLossy);
+    // A disconnected subscriber misses the gap, and must not rely on the list when it resumes.
+    if (this.stream.isTable) keys.reset();
     if (isSure || keys.hasWarned) return;
     keys.hasWarned = true;
     announceLaneGap(lane, { ...NOWHERE, reason: 'history' });

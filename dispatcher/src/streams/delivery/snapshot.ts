@@ -11,12 +11,14 @@ import type { StreamMember } from './member.js';
 import { StreamSnapshot } from './stream-snapshot.js';
 import { passes } from './visible-keys.js';
 
-const { LIVE, AFTER } = payload.StartFrom;
+const { KEPT, LIVE, AFTER } = payload.StartFrom;
 /** Marks a loss of an unknown number of responses. */
 const UNKNOWN = Number.POSITIVE_INFINITY;
 
 /** Length of the role filter's hash at the end of an epoch (PROTOCOL.md §28.4). */
 export const ROLE_HASH_BYTES = 4;
+
+const NO_COPY = new Uint8Array(0);
 
 type Loss = Omit<payload.Gap, 'reason' | 'request'>;
 
@@ -32,15 +34,17 @@ export function sendSnapshot(member: StreamMember, request: number, start: paylo
   if (counter !== undefined && counter.joinedAt < 0) counter.start(sequence, lane.delaysResponses);
   const roleFilter = roleFilterOf(member);
   lane.keys?.accepted(roleFilter);
+  const copy = copyOf(member, roleFilter);
   const epoch = epochOf(member, roleFilter);
+  const continues = copy !== undefined && continuesTable(lane, start, copy);
   const live = start.from === LIVE;
   // A request for earlier responses that names no epoch refers to the current one.
   const known = start.epoch.length === 0 ? !live : sameBytes(start.epoch, epoch);
-  const resuming = known && (start.from === AFTER || (live && exact));
+  const resuming = continues || (known && (start.from === AFTER || (live && exact)));
   const after = resuming ? start.sequence : 0;
   const source = isDuplicate ? undefined : sourceFor(member, live);
   const isNode = stream.cluster?.nodes.includes(member) === true;
-  const loss = resuming ? lossOf(member, start, source, isNode) : undefined;
+  const loss = resuming && !continues ? lossOf(member, start, source, isNode) : undefined;
   const hasAll = answerLog?.isWhole === true && (source === answerLog || answerLog.count === 0);
   // A subscriber that resumes from a retained state does not receive the responses that newer ones have replaced.
   const skips = after > 0 ? after < sequence && source !== undefined && history?.isState === true : stream.hasBegun;
@@ -50,7 +54,7 @@ export function sendSnapshot(member: StreamMember, request: number, start: paylo
     !isDuplicate;
   const isUnsure =
     after > 0
-      ? loss === undefined && after <= stream.continuity.unknownGapAt
+      ? loss === undefined && !continues && after <= stream.continuity.unknownGapAt
       : source !== undefined && source === history && isIncomplete(stream, resuming, isNode);
   const resumed = resuming && loss === undefined && !(isUnsure && after > 0);
 
@@ -73,6 +77,8 @@ export function sendSnapshot(member: StreamMember, request: number, start: paylo
     partial: partial && takesAnswers,
     table: stream.isTable && (member.isRelay || stream.isAskedForRemovals || member.takesLoad),
     loading: startsLoading(member) && !isDuplicate,
+    position: late && (resuming || start.from === AFTER) && source !== undefined ? lane.findPosition() : 0,
+    copy: copy ?? NO_COPY,
   });
   member.sendAnswer({ type: Type.ACCEPTED, code, line: lane.line, generation, sequence }, accepted);
   if (loss !== undefined) sendLoss(member, request, loss);
@@ -89,7 +95,30 @@ export function sendSnapshot(member: StreamMember, request: number, start: paylo
   const only = conflates ? newestOf(lane, source, after) : undefined;
   // Subscribers resume at any node, so another node needs the tombstones from the start.
   const reader = source.read(after, position !== undefined || isNode, lane.options.filter?.keys);
-  member.sendSnapshot(new StreamSnapshot(member, reader, { request, after: position, late, repeatsKeys, only }));
+  const options = { request, after: continues ? start.base : position, late, repeatsKeys, only };
+  member.sendSnapshot(new StreamSnapshot(member, reader, options));
+}
+
+/** Returns the ID with which a client's table can resume at this dispatcher (PROTOCOL.md §31.3). */
+function copyOf(member: StreamMember, roleFilter: string): Uint8Array | undefined {
+  const { stream, isGroup } = member.lane;
+  if (!stream.isTable || !stream.isAskedForRemovals || stream.answerLog !== undefined) return undefined;
+  if (isGroup || !member.takesLoad || member.peer.isDownstream) return undefined;
+  return roleFilter === '' ? stream.localEpoch.slice() : withRole(stream.localEpoch, roleFilter);
+}
+
+/**
+ * Whether the retained responses after a table's position bring it to the state that it would have without the
+ * interruption. That takes the same copy of the stream, no gap since its base, and every removal since then.
+ */
+function continuesTable({ stream, keys }: Lane, start: payload.Start, copy: Uint8Array): boolean {
+  const { from, sequence, epoch, base = 0 } = start;
+  if (from !== KEPT || sequence === 0 || !sameBytes(epoch, copy)) return false;
+  const { continuity, cluster } = stream;
+  const { isIncomplete, dropped } = stream.history!;
+  const removalsSince = keys === undefined ? 0 : Math.max(keys.since, continuity.skippedUpTo);
+  const knownSince = Math.max(dropped, continuity.unknownGapAt + 1, cluster?.continuousSince ?? 0, removalsSince);
+  return !isIncomplete && knownSince <= base && Math.max(base, sequence) <= stream.sequence;
 }
 
 /**
@@ -125,6 +154,10 @@ function epochOf(member: StreamMember, roleFilter: string): Uint8Array {
   if (roleFilter === '') return epoch;
   // A relay that asks for removals holds a state, even if this dispatcher does not.
   if (history?.isState !== true && answerLog === undefined && !(member.isRelay && stream.needsRemovals)) return epoch;
+  return withRole(epoch, roleFilter);
+}
+
+function withRole(epoch: Uint8Array, roleFilter: string): Uint8Array {
   const extended = new Uint8Array(epoch.length + ROLE_HASH_BYTES);
   extended.set(epoch);
   writeU32(extended, epoch.length, hashOf(roleFilter));

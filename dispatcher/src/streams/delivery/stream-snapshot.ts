@@ -18,6 +18,7 @@ abstract class FilteredResponses implements Snapshot {
   private sentKeys: Map<string, boolean> | undefined = undefined;
   /** Whether the subscriber may hold a key whose removal the lane cannot report. */
   private isUnsure = false;
+  private hasReportedHistory = false;
   private readonly wanted = (message: Uint8Array): boolean => {
     this.selected = this.isSkipped(message) ? undefined : this.select(message);
     return this.selected !== undefined;
@@ -106,10 +107,17 @@ abstract class FilteredResponses implements Snapshot {
 
   takeGap(): Uint8Array | undefined {
     const { missed, member } = this;
-    if (missed === undefined) return undefined;
+    if (missed === undefined) return this.takeHistoryGap();
     this.missed = undefined;
     member.unreported -= missed.count;
     return this.gap({ ...missed, reason: 'overflow' });
+  }
+
+  /** The gap must precede the next response, which moves the subscriber's position past its cause. */
+  private takeHistoryGap(): Uint8Array | undefined {
+    if (this.hasReportedHistory || !(this.reader.isIncomplete || this.isUnsure)) return undefined;
+    this.hasReportedHistory = true;
+    return this.gap({ ...NOWHERE, reason: 'history' });
   }
 
   /** Encodes a GAP that applies only to this request, even if identical requests share the subscription. */
@@ -120,10 +128,7 @@ abstract class FilteredResponses implements Snapshot {
   }
 
   end(): Uint8Array[] {
-    const gap = this.takeGap();
-    const messages = gap === undefined ? [] : [gap];
-    if (this.reader.isIncomplete || this.isUnsure) messages.push(this.gap({ ...NOWHERE, reason: 'history' }));
-    return messages;
+    return [this.takeGap(), this.takeHistoryGap()].filter((gap) => gap !== undefined);
   }
 
   hold(): void {

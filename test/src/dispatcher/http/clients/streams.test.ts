@@ -362,3 +362,21 @@ test('an answer whose beginning is missing has a gap before its error', async (t
   await late.closed();
   assert.deepEqual([late.named('gap').length, late.named('end')[0]?.code], [1, 'SESSION_LOST']);
 });
+
+test('with return=latest, the IDs advance during a resumed snapshot', async (t) => {
+  const site = await Site.start(t, [{ code: 1, keep: 'lastPerKey' }]);
+  await site.open('/services/1/stream');
+  const source = await site.source();
+  for (const key of numbers(1, 5)) source.respond(key, { key });
+  await site.arrived(1, 5);
+  let lastId: string | undefined;
+  for (const first of [1, 2, 3]) {
+    const headers = lastId === undefined ? SSE : { ...SSE, 'last-event-id': lastId };
+    const reader = await site.open('/services/1/stream?return=latest', headers);
+    await until(() => reader.named('snapshot').length > 0, 'the snapshot ends');
+    assert.deepEqual(reader.messages, numbers(first, 5));
+    // The connection breaks after the first row.
+    lastId = /^id: (.*)$/m.exec(reader.text)![1];
+    await site.cut(reader);
+  }
+});
