@@ -124,6 +124,30 @@ test('a worker that has recovered from an outage takes over the retries behind a
   assert.equal(free.done.length, 4);
 });
 
+for (const window of [1, 256]) {
+  test(`failing jobs do not slow down a worker while the other runs a long job (window ${window})`, async () => {
+    const system = await startQueueSystem({ ackTimeout: '10m', retry: { immediateRetries: 0, initialDelay: '5m' } });
+    const provider = system.provider();
+    await worker(system, 300_000, { window });
+    await items(system, provider, 1);
+    const free = await worker(system, 1);
+    free.fails = (message) => message.text() === 'bad';
+    for (let count = 0; count < 30; count++) await settled(system, provider.publish(QUEUE, 'bad'));
+    await settled(system, provider.publish(QUEUE, 'good'));
+    await system.advance(8000);
+    assert.deepEqual(texts(free.done), ['good']);
+  });
+}
+
+test('a broken worker dead-letters nothing while the healthy one runs long jobs', async () => {
+  const system = await startQueueSystem({ maxDeliveries: 3, deadLetter: DEAD });
+  const [healthy, broken] = [await worker(system, 20_000), await worker(system, 0)];
+  broken.fails = () => true;
+  await items(system, system.provider(), 10);
+  await system.advance(210_000);
+  assert.deepEqual([healthy.done.length, deadCount(system)], [10, 0]);
+});
+
 test('due jobs and other retries pass a last attempt that waits for a healthier worker', async () => {
   const system = await startQueueSystem({ maxDeliveries: 3, deadLetter: DEAD, ackTimeout: '10m' });
   const provider = system.provider();

@@ -39,8 +39,9 @@ export class MemberChoice {
     const isAvailable = (each: Member) => {
       const { health, inFlight } = each;
       if (!health.isFailing || !outranked.has(each)) return true;
-      if (now >= health.restsUntil) return inFlight.size === 0;
-      group.arm(health.restsUntil);
+      const end = restEnd(each, now);
+      if (now >= end) return inFlight.size === 0;
+      group.arm(end);
       return false;
     };
     const isHealthiest = (each: Member) => !outranked.has(each);
@@ -58,10 +59,7 @@ export class MemberChoice {
   }
 
   private hasHealthier(member: Member): boolean {
-    const { trouble } = member.health;
-    const isHealthier = (other: Member) =>
-      other.health.trouble < trouble && other.window > 0 && !other.inFlight.isStuck && other.covers(member);
-    return trouble > 0 && this.group.members.some(isHealthier);
+    return member.health.trouble > 0 && this.group.members.some((other) => isHealthier(other, member));
   }
 
   /** Advances the round-robin position after a delivery to the chosen consumer. */
@@ -155,6 +153,24 @@ export class MemberChoice {
     }
     return true;
   }
+}
+
+/**
+ * Returns the end of a failing consumer's rest. It ends early if all healthier consumers are occupied by long jobs,
+ * unless a single failure would dead-letter a message.
+ */
+export function restEnd(member: Member, now: number): number {
+  const { group, health } = member;
+  if (group.queue.options.maxDeliveries === 1) return health.restsUntil;
+  let end = 0;
+  for (const other of group.members) {
+    if (isHealthier(other, member)) end = Math.max(end, other.health.standsInUntil(other.inFlight.hasFreeHandler, now));
+  }
+  return Math.min(end, health.restsUntil);
+}
+
+function isHealthier(one: Member, other: Member): boolean {
+  return one.health.trouble < other.health.trouble && one.window > 0 && !one.inFlight.isStuck && one.covers(other);
 }
 
 function isBefore({ inFlight: one }: Member, { inFlight: other }: Member): boolean {

@@ -3,6 +3,8 @@ const FAILING_AFTER = 3;
 /** Bounds of the rest of a failing consumer, which doubles with each failed trial, in ms. */
 const MIN_REST = 100;
 const MAX_REST = 5000;
+/** Time after which a busy consumer that acknowledges nothing is no reason for others to rest, in ms. */
+const MAX_BUSY = 5000;
 
 /** Tracks the rejections of one consumer since its last acknowledgement, like a circuit breaker. */
 export class MemberHealth {
@@ -10,6 +12,8 @@ export class MemberHealth {
   private rest = 0;
   /** End of the current rest, on the monotonic clock. */
   restsUntil = 0;
+  /** Time at which the consumer was first seen without a free handler since its last acknowledgement, or -1. */
+  private busySince = -1;
 
   /** 0 for a healthy consumer, 1 after a rejection, and 2 for a failing consumer. */
   get trouble(): number {
@@ -24,6 +28,14 @@ export class MemberHealth {
     this.failures = 0;
     this.rest = 0;
     this.restsUntil = 0;
+    this.busySince = -1;
+  }
+
+  /** Returns the time until which this consumer can be expected to take the jobs of a resting one. */
+  standsInUntil(hasFreeHandler: boolean, now: number): number {
+    if (hasFreeHandler) this.busySince = -1;
+    else if (this.busySince < 0) this.busySince = now;
+    return (hasFreeHandler ? now : this.busySince) + MAX_BUSY;
   }
 
   /** @param firstFailures Number of messages that had not failed before. A repeated failure points to the message. */

@@ -1,6 +1,7 @@
 import { Timer } from '@trunkline/proto';
 import type { Group } from './group.js';
 import type { Member } from './member.js';
+import { restEnd } from './member-choice.js';
 import { isReserved } from './retry-bypass.js';
 
 /** Time for which a prefetched message must wait beside an idle consumer before it is moved, in ms. */
@@ -54,8 +55,10 @@ export class Rebalancer {
     if (!idle.covers(busy) || idle.port.maxMessage < busy.port.maxMessage) return false;
     if (idle.health.trouble <= busy.health.trouble) return true;
     if (idle.health.isFailing && idle.inFlight.size > 0) return false;
-    if (queue.clock.now() < idle.health.restsUntil) {
-      this.group.arm(idle.health.restsUntil);
+    const now = queue.clock.now();
+    const end = restEnd(idle, now);
+    if (now < end) {
+      this.group.arm(end);
       return false;
     }
     for (const { first, last } of busy.inFlight.bufferedRanges) {
