@@ -162,6 +162,8 @@ export function acceptTunnels({ tunnels }: NodeServices, listener: AmqpListener)
     const socket = Object.assign(new TunnelSocket(tunnel), local, checksAccess && { entry: new EntryAccess(tunnel) });
     const connection = listener.accept(socket, peer, certificateName);
     socket.on('stop', (drains: boolean) => (drains ? connection.shutDownWhenIdle() : connection.shutDown()));
+    // The messages that a draining connection leaves behind count no failed attempt.
+    socket.on('interrupted', () => connection.drain());
     socket.on('buffered', () => connection.inputBuffered());
   };
 }

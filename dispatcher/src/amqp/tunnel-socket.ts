@@ -4,6 +4,7 @@ import type { Tunnel } from '../cluster/rpc/tunnels.js';
 /**
  * Adapts a tunnel between two nodes to a socket. Emits `stop` when the other node shuts down, `buffered` when data
  * arrives although the buffer is full, and `ended` when the tunnel closes, even if data is still unread.
+ * `interrupted` precedes `ended` if the other node was lost.
  */
 export class TunnelSocket extends Duplex {
   hasEnded = false;
@@ -17,7 +18,8 @@ export class TunnelSocket extends Duplex {
         return false;
       },
       onStop: (drains) => void this.emit('stop', drains),
-      onEnd: () => {
+      onEnd: (isInterrupted) => {
+        if (isInterrupted) this.emit('interrupted');
         this.hasEnded = true;
         this.push(null);
         this.emit('ended');

@@ -38,6 +38,6 @@ export class NodeServices {
   /** @param lost True if the session ended abruptly, without a BYE message. */
   closed(peer: Peer, lost: boolean): void {
     this.queues.closed(peer, lost);
-    this.tunnels.closed(peer.session);
+    this.tunnels.closed(peer.session, peer.isInterrupted);
   }
 }

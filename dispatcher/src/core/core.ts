@@ -11,6 +11,7 @@ import { DeltaStore } from './delta-store.js';
 import { countingLog, Failures } from './failures.js';
 import { Limits } from './limits.js';
 import { LineTable } from './lines.js';
+import { StallWatch } from './stall-watch.js';
 import { Timeline } from './timeline.js';
 import { Users } from './users.js';
 
@@ -73,6 +74,7 @@ export class Core implements Flushable {
   readonly background: Background;
   readonly memory: MemoryBudget;
   readonly deltas: DeltaStore;
+  readonly stalls: StallWatch;
   /** True during shutdown, when no more requests are sent to providers. */
   stopping = false;
   /** True while this node hands its replicated queues over. Local queues then deliver no more messages. */
@@ -110,6 +112,7 @@ export class Core implements Flushable {
     this.handlerFailures = new Throttle(context.clock, HANDLER_LOG_PAUSE);
     this.bulkTasks = new BulkTaskQueue(context);
     this.background = new Background(context);
+    this.stalls = new StallWatch(context);
     this.limits = new Limits(context.clock, log, audit, failures);
     this.refusedOrigins = new RefusedOrigins(context.clock, log, audit);
     this.scratch.set(context.random.bytes(8));

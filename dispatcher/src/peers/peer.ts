@@ -88,6 +88,7 @@ class Readers extends Map<number, QueueReader> {
   private count(reader: QueueReader | undefined, change: 1 | -1): void {
     if (reader === undefined || reader.code === 0) return;
     this.queues += change;
+    this.peer.core.stalls.countConsumer(change);
     this.peer.recount();
   }
 }
@@ -124,7 +125,8 @@ export class Peer implements TimerOwner {
   isLost = false;
   /**
    * Whether this dispatcher, or the node that proxies the client, closed the session for a shutdown or a change of its
-   * configuration. The client's unacknowledged messages have then not failed.
+   * configuration, or lost it through a stall or crash of its own. The client's unacknowledged messages have then not
+   * failed.
    */
   isInterrupted = false;
   /** Number of reloads that the session has requested and that have not been answered yet. */

@@ -18,8 +18,8 @@ export interface TunnelEvents {
    * @param drains Whether the client may first finish its messages. A second call follows when its time is up.
    */
   onStop(drains: boolean): void;
-  /** Called when the tunnel has closed. */
-  onEnd(): void;
+  /** Called when the tunnel has closed. `isInterrupted` is true if a node has ended it, and not the client. */
+  onEnd(isInterrupted: boolean): void;
 }
 
 /** A bidirectional byte stream between two nodes. Each tunnel has a dedicated session and closes with that session. */
@@ -85,9 +85,9 @@ export class Tunnel {
     this.waiting.drain(this.session);
   }
 
-  ended(): void {
+  ended(isInterrupted = false): void {
     this.waiting.drop();
-    this.events?.onEnd();
+    this.events?.onEnd(isInterrupted);
   }
 }
 
@@ -148,7 +148,7 @@ export class Tunnels {
     this.accepted.get(session)?.wake();
   }
 
-  closed(session: Session): void {
-    this.accepted.get(session)?.ended();
+  closed(session: Session, isInterrupted: boolean): void {
+    this.accepted.get(session)?.ended(isInterrupted);
   }
 }

@@ -383,9 +383,14 @@ export class DeliveryLoop {
       this.deliverLarge(chunk, start, run);
       return true;
     }
+    const isAlone = group.runsAlone(first) && this.takes.length === 0;
+    if (isAlone && member.inFlight.size > 0) {
+      member.isolated = { sequence: first, isHeld: false };
+      return true;
+    }
     let at = start + length;
     let sequence = first + 1;
-    while (sequence <= Math.min(last, chunk.last)) {
+    while (!isAlone && sequence <= Math.min(last, chunk.last) && !group.runsAlone(sequence)) {
       if (messageTtl > 0 || isTimed(bytes, at) || !this.isWanted(bytes, at, sequence)) break;
       if (!member.selects(bytes, at) || group.interruptionsOf(sequence) !== group.interruptionsOf(first)) break;
       if (at + readU32(bytes, at) - start > Math.min(RUN_BYTES, member.port.maxMessage)) break;
@@ -414,6 +419,7 @@ export class DeliveryLoop {
     if (!member.noAck) member.inFlight.add(first, last, deadline);
     if (this.firstExpiry !== Number.POSITIVE_INFINITY) member.expiresAt(this.firstExpiry);
     member.delivered += count;
+    member.isolated = before > 0 && group.runsAlone(first) ? { sequence: first, isHeld: true } : undefined;
     if (redelivered) member.lastRedelivery = member.inFlight.lastNumber;
     group.queue.counters.delivered += count;
     group.arm(deadline);

@@ -3,6 +3,7 @@ import type { MessageFilter } from '../options.js';
 import type { Queue } from '../queue.js';
 import { type Range, Ranges } from '../ranges.js';
 import { backoffDelay } from './backoff.js';
+import { CrashSuspects } from './crash-suspects.js';
 import { DeadLetterer } from './dead-letterer.js';
 import { DeliveryLoop } from './delivery-loop.js';
 import { currentPort, type FirstMemberPort } from './first-member-port.js';
@@ -14,6 +15,7 @@ import { Member, type MemberPort, type MemberTerms, type RetryDelay } from './me
 import { PAGE_MESSAGES, State } from './message-page.js';
 import type { MessageStates } from './message-states.js';
 import { ReadyMessages } from './ready-messages.js';
+import { StallGrace } from './stall-grace.js';
 
 /** Maximum number of delayed messages released per timer event, so that other work is not starved. */
 const MAX_DUE_AT_ONCE = 4096;
@@ -46,6 +48,8 @@ export class Group implements TimerOwner {
   private timer: Timer | undefined = undefined;
   private loop: DeliveryLoop | undefined = undefined;
   private letterer: DeadLetterer | undefined = undefined;
+  private grace: StallGrace | undefined = undefined;
+  private suspects: CrashSuspects | undefined = undefined;
 
   constructor(
     readonly queue: Queue,
@@ -286,8 +290,17 @@ export class Group implements TimerOwner {
     const taken = member.inFlight.takeAll(lost);
     if (isInterrupted) this.requeueInterrupted(taken);
     else this.requeueReclaimed(taken, member.retryDelay, 'the consumer left');
+    if (lost && !isInterrupted && this.queue.options.maxDeliveries > 0) {
+      this.suspects ??= new CrashSuspects(this);
+      this.suspects.crashed(taken.begun);
+    }
     this.changed(false);
     this.pump();
+  }
+
+  /** Whether a message must be the only one of its consumer. See `CrashSuspects`. */
+  runsAlone(sequence: number): boolean {
+    return this.suspects?.has(sequence) === true && this.rules.deal === 'share';
   }
 
   pump(): void {
@@ -539,16 +552,18 @@ export class Group implements TimerOwner {
     const now = this.queue.clock.now();
     let next = Number.POSITIVE_INFINITY;
     const { consumerCount } = this;
+    this.grace ??= new StallGrace();
+    const cutoff = this.grace.cutoff(now, now - this.timer!.deadline, this.queue.options.ackTimeout);
     for (const member of this.members) {
       const { inFlight, port, retryDelay, window } = member;
       const isAlone = window > 0 && consumerCount === 1;
-      const taken = inFlight.takeDue(now, isAlone ? this.queue.deadline() : undefined);
+      const taken = inFlight.takeDue(cutoff, isAlone ? this.queue.deadline() : undefined);
       if (taken.begun.length + taken.buffered.length > 0) {
         member.timedOut(taken.begun);
         this.requeueReclaimed(taken, retryDelay, 'not acknowledged in time');
         port.recall([...taken.begun, ...taken.buffered]);
       }
-      next = Math.min(next, inFlight.earliestDeadline, member.recallExpired(now));
+      next = Math.min(next, Math.max(inFlight.earliestDeadline, this.grace.until), member.recallExpired(now));
     }
     if (this.states.endDelays(this.queue.time(), MAX_DUE_AT_ONCE) > 0) this.changed(false);
     this.arm(Math.min(next, this.nextDue()));

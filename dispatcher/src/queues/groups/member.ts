@@ -3,6 +3,7 @@ import type { Range } from '../ranges.js';
 import type { Group } from './group.js';
 import { InFlight } from './in-flight.js';
 import { MemberHealth } from './member-health.js';
+import { State } from './message-page.js';
 import { PrefetchExpiry } from './prefetch-expiry.js';
 import { RetryBypass } from './retry-bypass.js';
 import { Selection } from './selection.js';
@@ -32,7 +33,7 @@ export interface MemberPort {
   readonly room: number;
   /** Maximum message size that the receiver accepts, in bytes. */
   readonly maxMessage: number;
-  /** Whether a shutdown or a reload is ending the consumer. The messages that it then leaves behind have not failed. */
+  /** Whether a shutdown, a reload or a lost node is ending the consumer. The messages that it leaves have not failed. */
   readonly isShuttingDown?: boolean;
   /** Delivers consecutive stored messages. The receiver must not modify `bytes`. */
   deliver(bytes: Uint8Array, start: number, end: number, terms: DeliveryTerms): void;
@@ -114,6 +115,8 @@ export class Member {
   private bypass: RetryBypass | undefined = undefined;
   /** The messages that were waiting behind a job that timed out. This consumer gets them before that job's retry. */
   overdue: Range | undefined = undefined;
+  /** A message that must run alone. The consumer holds it, or is finishing its other messages to receive it. */
+  isolated: { readonly sequence: number; readonly isHeld: boolean } | undefined = undefined;
   /** Delivery number of the consumer's most recent redelivery. */
   lastRedelivery = 0;
   acked = 0;
@@ -150,7 +153,15 @@ export class Member {
     const { size, bufferedCount, isStuck } = this.inFlight;
     const free = this.window - size;
     const room = isStuck ? Math.min(free, 1 - bufferedCount) : free;
-    return room <= 0 || this.selection?.isExhausted || this.isHandingBack ? 0 : Math.min(room, this.port.room);
+    if (room <= 0 || this.selection?.isExhausted || this.isHandingBack || this.isIsolating) return 0;
+    return Math.min(room, this.port.room);
+  }
+
+  /** Whether the consumer gets no further message because of one that must run alone. */
+  get isIsolating(): boolean {
+    const { isolated } = this;
+    if (isolated === undefined || this.inFlight.size === 0) return false;
+    return isolated.isHeld || this.group.states.stateOf(isolated.sequence) === State.READY;
   }
 
   /**

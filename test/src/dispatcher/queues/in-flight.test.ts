@@ -27,7 +27,8 @@ test('messages that no handler started are requeued without counting an attempt 
 test('a crashing consumer counts an attempt only for as many messages as its concurrency', async () => {
   const world = await MemoryQueueEngine.start({ maxDeliveries: 3, deadLetter: 4002 });
   await world.store(...bodies(6));
-  for (let round = 0; round < 3; round++) {
+  // Two crashes together, and then one for each last attempt.
+  for (let round = 0; round < 4; round++) {
     const one = world.consume('g', 10, { concurrency: 2 });
     await world.settle();
     one.member.leave(true);
