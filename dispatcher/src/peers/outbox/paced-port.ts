@@ -16,9 +16,11 @@ const MIN_WINDOW = 16 * 1024;
 const MARK_BYTES = 4 * 1024;
 /** A burst has a MARK after this many bytes, so that the client notices when the burst takes long. */
 const BURST_BYTES = 16 * 1024;
+/** Maximum number of these marks per `TARGET`. Without a limit, they would cost a fast link a quarter of its throughput. */
+const BURST_MARKS = 32;
 /** Minimum interval between other marks while one is unanswered, in ms. */
 const MARK_PAUSE = 50;
-const MAX_MARKS = 512;
+const MAX_MARKS = 256;
 const MAX_SPARE = 64 * MIB;
 
 interface Mark {
@@ -60,6 +62,7 @@ export class PacedPort extends SessionPort implements Flushable, TimerOwner {
   /** Runs while a mark is unanswered. */
   private timer: Timer | undefined = undefined;
   private isDue = false;
+  private burstMarks = 0;
   /** The shortest time in which a mark has been answered since `measuredAt`, in ms. */
   private roundTrip = 0;
   private measuredAt = 0;
@@ -119,7 +122,9 @@ export class PacedPort extends SessionPort implements Flushable, TimerOwner {
   }
 
   private markBurst(): void {
-    if (this.sent - this.marked >= BURST_BYTES) this.mark(false);
+    if (this.sent - this.marked < BURST_BYTES || this.burstMarks >= BURST_MARKS) return;
+    this.burstMarks++;
+    this.mark(false);
   }
 
   protected spend(bytes: number): void {
@@ -193,6 +198,7 @@ export class PacedPort extends SessionPort implements Flushable, TimerOwner {
 
   onTimer(timer: Timer): void {
     this.granted = 0;
+    this.burstMarks = 0;
     if (this.marks === undefined) {
       this.timer = undefined;
       return;
