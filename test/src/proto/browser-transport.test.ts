@@ -51,3 +51,21 @@ test('a page replaces an abandoned connection at once, unless its link is closed
   link.abandon!();
   assert.deepEqual(closed(), [true, true]);
 });
+
+test('a page replaces a connection whose handshake gets no answer, and keeps one that has opened', async (context) => {
+  context.mock.timers.enable({ apis: ['setTimeout'] });
+  const sockets = fakeSockets(context);
+  const transport = new BrowserTransport(() => {});
+  transport.dial(ADDRESS, { onBatch() {} });
+  const closedAfter = async (ms: number) => {
+    context.mock.timers.tick(ms);
+    await Promise.resolve();
+    return sockets.map(({ isClosed }) => isClosed);
+  };
+  assert.deepEqual(await closedAfter(0), [false]);
+  transport.reconnectNow();
+  assert.deepEqual(await closedAfter(10_000), [true, false]);
+  sockets[1]!.onopen!();
+  assert.deepEqual(await closedAfter(60_000), [true, false]);
+  await transport.close();
+});

@@ -7,6 +7,8 @@ import { SUBPROTOCOL } from './subprotocol.js';
 
 /** Initial and maximum reconnect delay, in milliseconds. */
 const pauses = { reconnectMs: 100, reconnectMaxMs: 5000 };
+/** Time for opening a connection, in milliseconds. A browser itself waits for minutes. */
+const HANDSHAKE_MS = 10_000;
 
 /** The part of the browser's WebSocket API that this file uses. */
 interface BrowserSocket {
@@ -21,6 +23,8 @@ interface BrowserSocket {
 const browser = globalThis as unknown as { readonly WebSocket: new (url: string, protocol: string) => BrowserSocket };
 
 const OPEN = 1;
+/** The close code of a connection that has failed or broken. */
+const NO_CONNECTION = 1006;
 
 /** Outgoing link over the browser's WebSocket. It reconnects after a lost connection. */
 class BrowserLink implements Link {
@@ -58,16 +62,8 @@ class BrowserLink implements Link {
 
   close(): void {
     this.closed = true;
-    clearTimeout(this.timer);
     this.drop();
     this.over(this);
-  }
-
-  /** Reconnects immediately if a reconnect is scheduled. */
-  reconnectNow(): void {
-    if (this.timer === undefined || this.closed) return;
-    clearTimeout(this.timer);
-    this.dial();
   }
 
   abandon(): void {
@@ -78,6 +74,7 @@ class BrowserLink implements Link {
   }
 
   private drop(): void {
+    clearTimeout(this.timer);
     const { socket } = this;
     this.socket = undefined;
     if (socket === undefined) return;
@@ -87,9 +84,10 @@ class BrowserLink implements Link {
     socket.close();
   }
 
-  private dial(): void {
-    this.timer = undefined;
+  /** Connects now, unless the link is up or an attempt is in progress. */
+  dial(): void {
     if (this.closed || this.socket !== undefined) return;
+    clearTimeout(this.timer);
     try {
       const socket = new browser.WebSocket(this.label, SUBPROTOCOL);
       this.socket = socket;
@@ -97,6 +95,7 @@ class BrowserLink implements Link {
       socket.onopen = () => this.opened();
       socket.onmessage = ({ data }) => this.receive(data);
       socket.onclose = ({ code }) => this.ended(code);
+      this.timer = setTimeout(() => this.ended(NO_CONNECTION), HANDSHAKE_MS);
     } catch (error) {
       // Creating the WebSocket can throw, for example if the page's security policy forbids the connection.
       this.trouble = (error as Error).message;
@@ -105,6 +104,7 @@ class BrowserLink implements Link {
   }
 
   private opened(): void {
+    clearTimeout(this.timer);
     this.attempts = 0;
     this.trouble = '';
     this.up = true;
@@ -128,9 +128,9 @@ class BrowserLink implements Link {
   }
 
   private ended(code: number): void {
-    this.socket = undefined;
+    this.drop();
     this.wake();
-    this.trouble = code === 1006 ? 'no connection' : `closed with code ${code}`;
+    this.trouble = code === NO_CONNECTION ? 'no connection' : `closed with code ${code}`;
     this.scheduleReconnect();
     if (this.up) this.down('connection lost');
   }
@@ -177,7 +177,7 @@ export class BrowserTransport implements Transport {
 
   /** Runs all scheduled reconnects immediately. */
   reconnectNow(): void {
-    for (const link of this.links) link.reconnectNow();
+    for (const link of this.links) link.dial();
   }
 
   /** Time of the last data received on any link, from `Date.now()`. */
