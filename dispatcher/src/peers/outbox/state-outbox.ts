@@ -33,6 +33,12 @@ export class StateOutbox extends Outbox {
     super.discard(entry);
   }
 
+  override moveTo(member: Recipient, other: Outbox): void {
+    super.moveTo(member, other);
+    // The subscriber's list has continued with the moved entries, which belong to the other outbox.
+    this.oldest.delete(member);
+  }
+
   protected override sendWaiting(minCredit: number): void {
     const { session, snapshots, oldest, debts } = this;
     // The loop reaches a subscriber again after it has been moved to the end.

@@ -329,3 +329,21 @@ test('a round trip that grows during the session does not limit the throughput',
   await world.system.advance(2000);
   assert.deepEqual([count, subscription.state], [400, 'live']);
 });
+
+test('a table with a backlog is complete after its client has throttled it for a while', async () => {
+  const world = await startPages({ keep: 'lastPerKey' });
+  const { client } = await world.page(100_000);
+  const table = client.table(1);
+  await world.system.advance(200);
+  await sendRows(world, 200);
+  const peer = world.system.server.sessions.find(({ paced }) => paced !== undefined)!;
+  const [request] = [...peer.requests.values()][0]!.requests();
+  for (const open of [false, true]) {
+    peer.flow({ request: request!, room: 0, held: 0, open });
+    await world.system.advance(5000);
+    assert.equal(table.size < 200, !open);
+  }
+  await sendRows(world, 400);
+  await world.system.advance(10_000);
+  assert.deepEqual([table.status, table.size, peer.waitingBytes], ['live', 400, 0]);
+});
