@@ -100,7 +100,8 @@ export function drawScenario(dice: Dice, hasPages = false): Scenario {
     ...(hasRoles ? drawRoles(dice) : { userRole: NO_FILTER, relayRole: NO_FILTER }),
     cache: drawCache(dice),
     overflow: dice.chance(0.6) ? OVERFLOWS[0] : dice.pick(OVERFLOWS),
-    outbox: isTight && dice.chance(0.7) ? SMALL : LARGE,
+    // The responses of pages are twice as large. With `disconnect`, a smaller outbox would never take their state.
+    outbox: isTight && dice.chance(0.7) ? SMALL * (hasPages ? 2 : 1) : LARGE,
     receiveWindow: dice.chance(isTight ? 0.6 : 0.15) ? SMALL : LARGE,
     ...(hasPages && { delta: dice.chance(0.85) }),
   }));

@@ -124,7 +124,7 @@ export class StreamSimulation {
     model.count(`topology: ${scenario.topology}`);
     await this.wait(scenario.topology.includes('cluster') ? 3000 : 500);
     model.count(`providers: ${scenario.style}`);
-    if (scenario.tiers.some(({ outbox }) => outbox === SMALL)) model.disturb('small outbox');
+    if (scenario.tiers.some(({ outbox }) => outbox <= 2 * SMALL)) model.disturb('small outbox');
     const { tiers } = scenario;
     if (tiers.some(({ receiveWindow }, tier) => receiveWindow === SMALL && tiers[tier - 1]?.overflow === 'latest'))
       model.disturb('conflation for a relay');
