@@ -27,7 +27,7 @@ export interface Start {
    * responses.
    */
   count?: number;
-  /** The sequence number at which the rows of a resuming table were current (PROTOCOL.md §31.3). */
+  /** The sequence number at which the rows of a resuming table were current (PROTOCOL.md §37). */
   base?: number;
 }
 

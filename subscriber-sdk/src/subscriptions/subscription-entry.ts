@@ -155,7 +155,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
    */
   share: WindowShare | undefined = undefined;
 
-  /** What a table needs to resume, besides its position (PROTOCOL.md §31.3). Undefined for other subscriptions. */
+  /** What a table needs to resume, besides its position (PROTOCOL.md §37). Undefined for other subscriptions. */
   private rows: { copy: string; base: number } | undefined = undefined;
   /** Removes the abort listener. Undefined if the subscription has no signal. */
   private unlisten: (() => void) | undefined = undefined;

@@ -99,7 +99,7 @@ export function sendSnapshot(member: StreamMember, request: number, start: paylo
   member.sendSnapshot(new StreamSnapshot(member, reader, options));
 }
 
-/** Returns the ID with which a client's table can resume at this dispatcher (PROTOCOL.md §31.3). */
+/** Returns the ID with which a client's table can resume at this dispatcher (PROTOCOL.md §37). */
 function copyOf(member: StreamMember, roleFilter: string): Uint8Array | undefined {
   const { stream, isGroup } = member.lane;
   if (!stream.isTable || !stream.isAskedForRemovals || stream.answerLog !== undefined) return undefined;
