@@ -18,7 +18,7 @@ const MAX_BYTES = 256 * MIB;
 const MEMORY_SHARE = 1 / 8;
 /** Heap size of a `Base` and its buffer, in bytes. */
 const VALUE_OVERHEAD = 256;
-/** Fractions of the elapsed time that may be spent on all deltas, and in vain on those of one stream. */
+/** Fractions of the elapsed time for all deltas, and for the changed parts of one stream's values. */
 const TIME_SHARE = 0.25;
 const STREAM_TIME_SHARE = 0.1;
 /** Time over which unused shares accumulate, in ms. */

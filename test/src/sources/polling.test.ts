@@ -79,7 +79,7 @@ for (const [what, status, headers, seconds] of [
   });
 }
 
-test('the longest pause applies if concurrent requests are told different ones', async () => {
+test('the longest pause applies if concurrent responses ask for different pauses', async () => {
   for (const pauses of [
     ['120', '5'],
     ['5', '120'],

@@ -37,7 +37,7 @@ interface Mark {
 export interface PacedPeer {
   /** Sends buffered messages. */
   drain(): void;
-  /** Called repeatedly while the client has confirmed nothing for so long that buffered responses are late. */
+  /** Called once a second while a mark has been unanswered for more than 5 seconds. */
   stalled(): void;
 }
 

@@ -156,7 +156,7 @@ export class DeadLetterer {
     return true;
   }
 
-  /** If the destination was removed while the message waited, the current options decide anew, as after a restart. */
+  /** If the destination was removed while the message waited, the current options apply, as after a restart. */
   private dropOrRequeue(sequence: number, { reason }: DeadLetterCause): void {
     const { group } = this;
     const { maxDeliveries } = group.queue.options;
