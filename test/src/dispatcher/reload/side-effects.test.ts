@@ -131,7 +131,10 @@ test('the plan counts the messages that a changed cluster leaves behind', async 
   const effectsOf = (more: object) => textOf(restartEffects(file({}), file(more), queues));
   for (const more of [{ home: 'b' }, { node: 'b' }, { name: 'u' }, { home: ['b', 'c'], replicas: 1 }])
     assert.match(effectsOf(more), /after a restart, 1 stored message/);
-  assert.doesNotMatch(effectsOf({ home: ['a', 'b'], replicas: 1 }), /stored message/);
+  const joining = restartEffects(file({}), file({ home: ['a', 'b'], replicas: 1 }), queues);
+  assert.equal(joining.length, 1);
+  assert.match(textOf(joining), /restart .* first/);
+  assert.doesNotMatch(textOf(joining), /stored message/);
 });
 
 test('every node warns of a restart that starts an empty log or loses the log', async () => {
