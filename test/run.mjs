@@ -19,6 +19,7 @@ const { installCondaPackages, installCurrentNats, installSystemPackages } = awai
 const { parseOptions, usage } = await import('./dist/runner/options.js');
 const { batchFiles } = await import('./dist/runner/batches.js');
 const { selectFiles } = await import('./dist/runner/selection.js');
+const { hideExtraCertificates } = await import('./dist/support/registry.js');
 const { REQUIRE_ALL_VARIABLE } = await import('./dist/support/requirements.js');
 
 /** Time limit for one test file. A file that hangs fails, and the other files still run. */
@@ -44,7 +45,7 @@ function runFiles(files, options) {
     ...(options.title === undefined ? [] : [`--test-name-pattern=${options.title}`]),
     ...files,
   ];
-  const env = { ...process.env, [REQUIRE_ALL_VARIABLE]: options.requireAll ? '1' : '' };
+  const env = { ...hideExtraCertificates(process.env), [REQUIRE_ALL_VARIABLE]: options.requireAll ? '1' : '' };
   if (options.suite === 'long') {
     env.PROPERTY_SEED ||= String(randomInt(2 ** 31));
     console.log(`Property tests use PROPERTY_SEED=${env.PROPERTY_SEED}`);

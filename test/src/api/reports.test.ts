@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { filesUnder, read, root, withoutComments } from '../docs/repository.js';
+import { registryEnvironment } from '../support/registry.js';
 import { requires } from '../support/requirements.js';
 import { incompatible, reportLines, subjectOf } from './compatibility.js';
 
@@ -63,7 +64,10 @@ test('the upgrade notes mention every exception', () => {
 });
 
 test('api/current.txt matches the built declarations', requires('typescript-5'), async () => {
-  const { stdout } = await promisify(execFile)(process.execPath, ['scripts/api/report.mjs'], { cwd: root });
+  const { stdout } = await promisify(execFile)(process.execPath, ['scripts/api/report.mjs'], {
+    cwd: root,
+    env: registryEnvironment(),
+  });
   assert.deepEqual(
     stdout.split('\n'),
     read('api/current.txt').split(/\r?\n/),

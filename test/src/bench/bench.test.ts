@@ -7,6 +7,7 @@ import { type TestContext, test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { runScript } from '../support/command.js';
+import { registryEnvironment } from '../support/registry.js';
 
 const main = fileURLToPath(new URL('../../../bench/main.mjs', import.meta.url));
 
@@ -27,7 +28,7 @@ function start(t: TestContext, args: readonly string[], variables: NodeJS.Proces
   const folder = mkdtempSync(join(tmpdir(), 'trunkline-test-'));
   const temporary = join(folder, 'tmp');
   mkdirSync(temporary);
-  const env = { ...process.env, TMPDIR: temporary, ...variables };
+  const env = { ...process.env, ...variables, TMPDIR: temporary };
   const child = spawn(process.execPath, [main, ...args], { env, cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
   child.stdout.on('data', (data) => {
@@ -110,7 +111,7 @@ test('exits with 1 if an installed peer fails, and still reports the other syste
   const programs = temporaryFolder(t);
   const server = `#!${process.execPath}\nconsole.log('v2.0.0');\nprocess.exit(process.argv[2] === '--version' ? 0 : 1);\n`;
   writeFileSync(join(programs, 'nats-server'), server, { mode: 0o755 });
-  const variables = { NATS_SERVER_CURRENT: join(programs, 'nats-server') };
+  const variables = { ...registryEnvironment(), NATS_SERVER_CURRENT: join(programs, 'nats-server') };
   const run = start(t, ['--quick', '--only', 'pair-16k', '--peers', 'nats', '--json', 'result.json'], variables);
   assert.equal(await run.exited, 1, run.output());
   assert.match(run.output(), /^FAILED: pair-16k: NATS: nats did not start/m);

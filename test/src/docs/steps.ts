@@ -1,8 +1,10 @@
 // Reads the steps that a page tells its reader to take, and runs their commands.
+
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import type { TestContext } from 'node:test';
 import { RunningCommand } from '../support/command.js';
+import { registryEnvironment } from '../support/registry.js';
 
 export type Step =
   | { readonly command: string }
@@ -40,8 +42,9 @@ function* instructionsOf(prose: string): Iterable<Step> {
 
 /** Starts a shell command in its own process group, as a terminal does. The group is stopped when the test ends. */
 export function start(context: TestContext, command: string, cwd: string): RunningCommand {
+  const env = /\bnpm (ci|install)\b/.test(command) ? registryEnvironment() : process.env;
   const running = new RunningCommand(
-    spawn('bash', ['-c', command], { cwd, detached: true, stdio: ['ignore', 'pipe', 'pipe'] }),
+    spawn('bash', ['-c', command], { cwd, env, detached: true, stdio: ['ignore', 'pipe', 'pipe'] }),
   );
   context.after(() => {
     if (running.ended === undefined) process.kill(-running.pid, 'SIGTERM');

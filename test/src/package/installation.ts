@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { logOf, temporaryFolder } from '../support/cli-daemon.js';
 import { RunningCommand, repository, runScript } from '../support/command.js';
+import { registryEnvironment } from '../support/registry.js';
 import { copyRepository } from '../support/repository-copy.js';
 
 /** Despite `--ignore-scripts`, `npm pack` of npm 10 runs `prepare`, which would replace the build under other tests. */
@@ -12,7 +13,8 @@ export const NO_SCRIPTS = ['--ignore-scripts', '--script-shell=true'];
 
 /** Runs a program, asserts that it exits with 0, and returns its standard output. */
 export async function run(context: TestContext, folder: string, program: string, ...args: string[]): Promise<string> {
-  const running = new RunningCommand(spawn(program, args, { cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] }));
+  const env = registryEnvironment();
+  const running = new RunningCommand(spawn(program, args, { cwd: folder, env, stdio: ['ignore', 'pipe', 'pipe'] }));
   context.after(() => running.child.kill('SIGKILL'));
   assert.equal(await running.exited, 0, `${program} ${args.join(' ')}\n${running.out}\n${running.err}`);
   return running.out;

@@ -6,6 +6,7 @@ import { accessSync, constants, existsSync, readdirSync } from 'node:fs';
 import { homedir, tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { repository } from './command.js';
+import { registryEnvironment } from './registry.js';
 
 export interface Requirement {
   isMet(): boolean;
@@ -58,7 +59,7 @@ export function findPrograms(name: string, path = process.env.PATH ?? ''): strin
 }
 
 function succeeds(command: string, args: readonly string[], path = process.env.PATH): boolean {
-  const env = { ...process.env, PATH: path };
+  const env = { ...registryEnvironment(), PATH: path };
   return spawnSync(command, args, { cwd: repository, env, stdio: 'ignore', timeout: PROBE_TIMEOUT_MS }).status === 0;
 }
 
