@@ -30,7 +30,9 @@ if (![types, distOutput, distFields, payloads].every((file) => existsSync(file))
   copyFileSync(output, distOutput);
   const tables = tablesOf(run('pbjs', '-t', 'json', ...schemas));
   writeFileSync(payloads, payloadsOf(tables));
-  writeFileSync(fields, `export const fields = ${JSON.stringify(tables, null, 2)};\n`);
+  // The most common type is the default, which makes browser bundles smaller.
+  const short = JSON.stringify(tables, null, 2).replace(/:string(?!:)/g, '');
+  writeFileSync(fields, `export const fields = ${short};\n`);
   writeFileSync(fields.replace('.js', '.d.ts'), 'export const fields: Readonly<Record<string, string>>;\n');
   copyFileSync(fields, distFields);
 }

@@ -14,7 +14,7 @@ import { Events } from './events.js';
 import type { Message } from './message.js';
 import type { TableSettings } from './options.js';
 import { isSameValue } from './same-value.js';
-import { type EndEvent, isSuccess, loadListeners, type Subscription } from './subscriptions/subscription.js';
+import { type EndEvent, isSuccess, type Subscription, tableListeners } from './subscriptions/subscription.js';
 
 /**
  * Status of a table:
@@ -82,6 +82,8 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
   #awaitsResponse = false;
   /** The keys of `#target` whose latest value could not be decoded. */
   readonly #undecoded = new Set<string>();
+  /** While the dispatcher sends a round of changes, the tombstones that wait for its end. */
+  #removals: Map<string, Message> | undefined;
   #hasGap = false;
   /** Whether there has been a gap since the state was last complete, which explains the wait. */
   #hasHadGap = false;
@@ -224,7 +226,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
       if (!resumed) this.#startOver();
     });
     subscription.on('snapshot', () => this.#snapshotEnded(hasSnapshot));
-    loadListeners.set(subscription, (phase) => this.#load(phase));
+    tableListeners.set(subscription, { load: (phase) => this.#load(phase), round: (isOpen) => this.#round(isOpen) });
     subscription.on('waiting', ({ code, message }) => {
       this.#setOutage(message);
       if (!this.hasListener('status')) this.log.warn({ code }, message);
@@ -235,6 +237,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
       // The dispatcher resumes a table only if the changes make up its state, but it does not know of earlier gaps.
       if (this.#hasGap || this.#owner.isLatestOnly) this.#resubscribe();
       else this.#awaitSnapshot();
+      this.#round(false);
     });
     subscription.on('gap', ({ reason }) => this.#gap(reason));
     subscription.on('error', (error) => {
@@ -250,6 +253,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
 
   #startOver(): void {
     this.#target = new Map();
+    this.#removals = undefined;
     this.#undecoded.clear();
     this.#hasGap = false;
     this.#isTorn = false;
@@ -273,8 +277,21 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     this.#notify();
   }
 
+  /** A slow link skips rows, so applying its tombstones at once would empty a table whose keys come and go. */
+  #round(isOpen: boolean): void {
+    const removals = this.#removals;
+    this.#removals = isOpen ? (removals ?? new Map()) : undefined;
+    if (!isOpen) for (const message of removals?.values() ?? []) this.#apply(message);
+  }
+
   #apply(message: Message): void {
     const { key } = message;
+    const removals = this.#removals;
+    if (removals !== undefined && message.removed) {
+      removals.set(key, message);
+      return;
+    }
+    removals?.delete(key);
     const target = this.#target;
     const rows = this.#rows;
     const undecoded = this.#undecoded;
@@ -292,7 +309,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
       }
     }
     const { maxKeys } = this.#settings;
-    if (target.size + undecoded.size > maxKeys) {
+    if (!message.removed && target.size + undecoded.size - (removals?.size ?? 0) > maxKeys) {
       this.#finish(new TrunklineError('LIMIT_EXCEEDED', `the table has more than ${maxKeys} keys (maxKeys)`), true);
     }
     // A latest value repairs any earlier gap.

@@ -35,6 +35,7 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
   lane.keys?.copyFrom(member.lane.keys!);
   const { counter } = dedicated;
   counter?.start(stream.sequence, lane.delaysResponses);
+  if (counter !== undefined) counter.rowsSince = member.counter?.rowsSince ?? 0;
   member.removeRequest(request);
   stream.join(dedicated);
   peer.requests.set(request, dedicated);

@@ -6,6 +6,7 @@ import { noteCall } from '../streams/answers/calls.js';
 import { callerLeaves, callOutlasted } from '../streams/answers/detaching.js';
 import { groupOf, type Lane, type LaneOptions } from '../streams/delivery/lane.js';
 import { StreamMember } from '../streams/delivery/member.js';
+import { noteMirror } from '../streams/delivery/new-keys.js';
 import type { Registry } from '../streams/registry.js';
 import type { Service } from '../streams/services.js';
 import type { Stream } from '../streams/stream.js';
@@ -135,6 +136,7 @@ export class Subscriptions {
     }
     peer.addRequest(request, member);
     noteCall(peer, fields);
+    noteMirror(member, fields);
     if (stream.members === 1 && !stream.served) stream.assign();
     if (!waits) stream.answer(member, request, start);
     else if (stream.lastNotice !== '') this.registry.notices.join(stream, member, request);

@@ -6,6 +6,7 @@ import { AnswerLog } from './answers/answer-log.js';
 import { endAll, loadMessage } from './delivery/announcements.js';
 import { BROADCAST, Lane, type LaneOptions, laneKey, type SpecialLane } from './delivery/lane.js';
 import type { StreamMember } from './delivery/member.js';
+import { TableBatch } from './delivery/new-keys.js';
 import { sendSnapshot, startsLoading } from './delivery/snapshot.js';
 import { SpecialLanes } from './delivery/special-lanes.js';
 import { holdTime, Linger, lingerTime } from './linger.js';
@@ -42,6 +43,7 @@ class StreamExtras {
    */
   statusAt = -1;
   cluster: StreamClusterState | undefined = undefined;
+  batch: TableBatch | undefined = undefined;
 }
 
 /** One distinct request (service code and params) with its subscribers and upstream subscriptions (protocol rule 1). */
@@ -424,15 +426,23 @@ export class Stream implements TimerOwner, UpstreamOwner {
   deliver(buffer: Uint8Array, start: number, end: number, count: number): void {
     const { history, extras, service } = this;
     extras?.answerLog?.add(buffer, start, end, count, service.definition.limits.maxKept);
-    const replaced: Replaced | undefined = extras?.special?.tracksKeys && this.isTable ? [] : undefined;
+    const tracksKeys = extras !== undefined && (extras.isAskedForRemovals || extras.special?.tracksKeys === true);
+    const replaced: Replaced | undefined = tracksKeys && this.isTable ? [] : undefined;
     const forgotten = history?.add(buffer, start, end, this.core.memory.retained, replaced) ?? 0;
     if (forgotten > 0) service.keysForgotten(this, forgotten);
     // While the stream is pending, only retain the responses. They are the snapshot from an upstream dispatcher, and
     // local subscribers receive the retained copies once their requests are accepted.
     if (this.status === 'pending') return;
+    if (replaced !== undefined) extras!.batch = new TableBatch(buffer, start, replaced);
     this.plain?.deliver(buffer, start, end, count);
     extras?.special?.deliver(buffer, start, end, count, replaced);
+    if (replaced !== undefined) extras!.batch = undefined;
     this.completeness?.received();
+  }
+
+  /** The responses that are being delivered to tables. */
+  get batch(): TableBatch | undefined {
+    return this.extras?.batch;
   }
 
   /** Whether the stream retains the last response per key. */

@@ -31,7 +31,7 @@ const tables: ReadonlyMap<string, readonly FieldEntry[]> = new Map(
   Object.entries(schema).map(([message, text]) => [
     message,
     text.split(' ').map((field, index) => {
-      const [name = '', type = '', rule = ''] = field.split(':');
+      const [name = '', type = 'string', rule = ''] = field.split(':');
       return { name, type, rule, id: index + 1 };
     }),
   ]),

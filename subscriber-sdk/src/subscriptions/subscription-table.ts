@@ -1,4 +1,5 @@
 import {
+  BehindFlag,
   Flag,
   HEADER_BYTES,
   IdMap,
@@ -267,10 +268,14 @@ export class SubscriptionTable implements EntryOwner {
         return true;
       }
       case Type.BEHIND: {
-        const isBehind = readU53(batch, at + OFFSET.sequence) !== 0;
+        const flags = readU53(batch, at + OFFSET.sequence);
+        const isBehind = (flags & BehindFlag.LATE) !== 0;
         const line = this.lines.get(readU32(batch, at + OFFSET.line));
         if (line !== undefined) line.isBehind = isBehind;
-        this.each(batch, at, (entry) => entry.input.behind?.(isBehind || this.delay !== undefined));
+        this.each(batch, at, ({ input }) => {
+          input.round?.((flags & BehindFlag.ROUND) !== 0);
+          input.behind?.(isBehind || this.delay !== undefined);
+        });
         return true;
       }
       case Type.DETACH:

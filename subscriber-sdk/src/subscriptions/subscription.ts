@@ -131,6 +131,8 @@ export interface SubscriptionInput {
   load(phase: number): void;
   /** Called when the responses begin or cease to arrive late (PROTOCOL.md §36). */
   behind?(isBehind: boolean): void;
+  /** Called when tombstones begin or cease to precede the rows that replace theirs (PROTOCOL.md §36). */
+  round?(isOpen: boolean): void;
   /** Called when later callers must not join the request (PROTOCOL.md §32). */
   detached?(): void;
   /** Emits the `waiting` event. Returns false if the event has no listener. */
@@ -176,7 +178,7 @@ export const isSuccess = ({ code, exit = 0 }: Pick<EndEvent, 'code' | 'exit'>): 
   code === 'COMPLETED' || (code === 'EXITED' && exit === 0);
 
 /** The tables' listeners for the completeness of a stream's state, which are called in order with the events. */
-export const loadListeners = new WeakMap<Subscription, (phase: number) => void>();
+export const tableListeners = new WeakMap<Subscription, Required<Pick<SubscriptionInput, 'load' | 'round'>>>();
 
 const BEHIND = 'the client is more than 5 seconds behind the stream';
 
@@ -397,8 +399,13 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     }
 
     load(phase: number): void {
-      const listener = loadListeners.get(this.subscription);
-      if (listener !== undefined) this.event(() => listener(phase));
+      const table = tableListeners.get(this.subscription);
+      if (table !== undefined) this.event(() => table.load(phase));
+    }
+
+    round(isOpen: boolean): void {
+      const table = tableListeners.get(this.subscription);
+      if (table !== undefined) this.event(() => table.round(isOpen));
     }
 
     waiting(waiting: WaitingEvent): boolean {

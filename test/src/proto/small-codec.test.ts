@@ -34,7 +34,7 @@ const scalars: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
 /** Generates any value of a message type, with exactly one field set for a `oneof`. */
 function anyOf(message: string): fc.Arbitrary<object> {
   const entries = fields[message]!.split(' ').map((field) => {
-    const [name = '', type = '', rule] = field.split(':');
+    const [name = '', type = 'string', rule] = field.split(':');
     const one = scalars[type] ?? anyOf(type);
     if (rule === 'map') return [name, fc.dictionary(fc.string({ minLength: 1 }), one, { noNullPrototype: true })];
     return [name, rule === 'repeated' ? fc.array(one, { maxLength: 4 }) : one];

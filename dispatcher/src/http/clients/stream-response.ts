@@ -1,5 +1,6 @@
 import type { ServerResponse } from 'node:http';
 import {
+  BehindFlag,
   Flag,
   incompleteAnswer,
   LoadPhase,
@@ -21,6 +22,7 @@ import type { LocalSession, SessionListener } from './local-session.js';
 const ANSWER_MS = 1000;
 const LOADING = 'waiting for the current state';
 const BEHIND: Status = { state: 'stale', reason: 'the client is more than 5 seconds behind the stream' };
+const MID_ROUND: Status = { state: 'stale', reason: 'the client is behind the stream, and some rows are missing' };
 const SNAPSHOT_FLAGS = Flag.SNAPSHOT | Flag.SNAPSHOT_END;
 
 /** The objects that all streams of a listener share. */
@@ -80,8 +82,8 @@ export class StreamResponse implements SessionListener {
   private status: Status = { state: 'pending', reason: '' };
   private isTable = false;
   private isLoading = false;
-  /** Whether the dispatcher has reported that the responses are late. */
-  private isBehind = false;
+  /** The status that replaces `live` while the dispatcher reports that the client is behind. */
+  private behind: Status | undefined = undefined;
   /** Whether the rows of a table's snapshot are still to be written. */
   private awaitsRows = false;
   /** Whether the client has had a complete state, in this response or in the one that it resumes. */
@@ -156,10 +158,8 @@ export class StreamResponse implements SessionListener {
       const { state, reason } = payload.readPayload(payload.status, batch, at);
       this.reportStatus({ state, reason });
     } else if (type === Type.LOAD) this.load(readU53(batch, at + OFFSET.sequence) === LoadPhase.LOADING);
-    else if (type === Type.BEHIND) {
-      this.isBehind = readU53(batch, at + OFFSET.sequence) !== 0;
-      if (this.status.state === 'live') this.reportStatus({ state: 'live', reason: '' });
-    } else if (type === Type.NOTICE) {
+    else if (type === Type.BEHIND) this.fallBehind(readU53(batch, at + OFFSET.sequence));
+    else if (type === Type.NOTICE) {
       this.waitingFor = payload.readPayload(payload.notice, batch, at).message;
       if (this.socket !== undefined) this.reportWaiting();
     }
@@ -200,7 +200,15 @@ export class StreamResponse implements SessionListener {
     if (isComplete) this.hasLoaded = true;
     if (status.state !== 'live') this.event('status', status);
     else if (!isComplete) this.event('status', { state: this.hasLoaded ? 'stale' : 'pending', reason: LOADING });
-    else this.event('status', this.isBehind ? BEHIND : status);
+    else this.event('status', this.behind ?? status);
+  }
+
+  private fallBehind(flags: number): void {
+    const lacksRows = this.isTable && (flags & BehindFlag.ROUND) !== 0;
+    const behind = (flags & BehindFlag.LATE) !== 0 ? BEHIND : lacksRows ? MID_ROUND : undefined;
+    if (behind === this.behind) return;
+    this.behind = behind;
+    if (this.status.state === 'live') this.reportStatus({ state: 'live', reason: '' });
   }
 
   private load(isLoading: boolean): void {

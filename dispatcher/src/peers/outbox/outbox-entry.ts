@@ -1,4 +1,4 @@
-import { OFFSET, readU32, readU53, Type } from '@trunkline/proto';
+import { Flag, OFFSET, readU32, readU53, Type } from '@trunkline/proto';
 import type { LineTable } from '../../core/lines.js';
 import type { Allocator, Slab, Slabs } from '../../core/slabs.js';
 import type { CreditHold } from './credit-hold.js';
@@ -17,6 +17,8 @@ export class OutboxEntry {
   discarded = false;
   /** Whether the responses are a part of an answer, which the overflow policy must neither drop nor count. */
   isReserved = false;
+  /** Whether the subscriber lacks the response's key until the entry is sent. */
+  addsKey = false;
   /** Time since which the responses, or those that they have replaced, have been waiting, in ms. */
   since = 0;
   /** Links in the list of entries for the same subscriber. */
@@ -82,6 +84,10 @@ export class OutboxEntry {
     this.newer = entry;
     if (older !== undefined) older.newer = this;
     entry.older = this;
+  }
+
+  get isTombstone(): boolean {
+    return this.count > 0 && (this.buffer[this.start + OFFSET.flags]! & Flag.REMOVED) !== 0;
   }
 
   get isAccepted(): boolean {

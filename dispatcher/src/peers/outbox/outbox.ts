@@ -1,4 +1,4 @@
-import { Flag, type Header, messageKey, OFFSET, type payload, readU32, singleMessage } from '@trunkline/proto';
+import { Flag, type Header, messageKey, OFFSET, type payload, readU32, readU53, singleMessage } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 import { Slabs } from '../../core/slabs.js';
 import type { CreditHold } from './credit-hold.js';
@@ -279,11 +279,16 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     const end = at + readU32(buffer, at);
     const key = messageKey(buffer, at);
     const older = this.latest?.get(member)?.get(key);
+    const isRemoval = (buffer[at + OFFSET.flags]! & Flag.REMOVED) !== 0;
     if (older !== undefined) {
       this.discard(older);
-      this.core.counters.conflated++;
-      member.conflate();
+      this.conflate(member);
       if (this.ending) return;
+      if (older.addsKey && isRemoval) {
+        this.conflate(member);
+        member.dequeued?.();
+        return;
+      }
     }
     if (!this.freeSpace(end - at)) {
       this.miss(member, buffer, at, end, 1);
@@ -291,7 +296,14 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     }
     const entry = this.enqueue(member, buffer, at, end, 1, undefined, key);
     if (older !== undefined) entry.since = older.since;
+    entry.addsKey = older?.addsKey ?? (!isRemoval && member.addsKey?.(readU53(buffer, at + OFFSET.sequence)) === true);
     this.rememberKey(member, key, entry);
+  }
+
+  /** Records that a response is skipped. */
+  protected conflate(member: Recipient): void {
+    this.core.counters.conflated++;
+    member.conflate();
   }
 
   private rememberKey(member: Recipient, key: string, entry: OutboxEntry): void {
@@ -498,6 +510,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     const { member, bytes, count, hold, key } = from;
     const entry = new OutboxEntry(member, buffer, start, start + bytes, count, hold, key);
     entry.isReserved = from.isReserved;
+    entry.addsKey = from.addsKey;
     entry.since = from.since;
     this.push(entry);
     this.reviewNewest();

@@ -33,6 +33,10 @@ export interface Recipient {
   sendDeltas?(port: OutboxPort, buffer: Uint8Array, start: number, end: number): void;
   /** Called after a buffered message was sent, with the time at which it was buffered if it is a response. */
   dequeued?(since?: number): void;
+  /** Called before the first tombstone of a round that has skipped responses, and after the round. */
+  reportRound?(isOpen: boolean): void;
+  /** Whether the response that is being delivered adds a key to a table, so that it and its tombstone cancel out. */
+  addsKey?(sequence: number): boolean;
 }
 
 /** A session's subscription to a stream, shared by one or more of the session's requests. */

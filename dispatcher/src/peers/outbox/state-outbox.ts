@@ -6,16 +6,27 @@ import { SnapshotEntry } from './snapshot-queue.js';
 /** Number of bytes that each subscriber may send in its turn. */
 const TURN_BYTES = 4096;
 
+/** Consecutive responses to one subscriber that newer ones no longer replace. */
+interface Round {
+  readonly last: OutboxEntry;
+  /** Time since which the round's oldest change has been waiting, in ms. */
+  readonly since: number;
+}
+
 /**
  * The outbox of a paced session's subscribers with the overflow policy `latest`. They share the link equally, so that
  * a large table does not hold up a small one. Each sends in rounds, because a replaced response goes to the end of the
- * queue, where a key that changes all the time would stay forever.
+ * queue, where a key that changes all the time would stay forever. A table is a state that its provider has had only
+ * between rounds, so a round is as late as its oldest change, and tables keep deleted rows until it ends.
  */
 export class StateOutbox extends Outbox {
   /** The oldest entry of each subscriber that has any, in the order of their turns. */
   private readonly oldest = new Map<Recipient, OutboxEntry>();
   /** Number of bytes that a subscriber has sent beyond its turns. */
   private readonly debts = new WeakMap<Recipient, number>();
+  private readonly rounds = new WeakMap<Recipient, Round>();
+  /** The subscribers that have had a response skipped since they were last sent everything. */
+  private readonly skipping = new WeakSet<Recipient>();
 
   protected override append(entry: OutboxEntry, isServed: boolean): void {
     super.append(entry, isServed);
@@ -34,6 +45,7 @@ export class StateOutbox extends Outbox {
   }
 
   override moveTo(member: Recipient, other: Outbox): void {
+    this.endRound(member);
     super.moveTo(member, other);
     // The subscriber's list has continued with the moved entries, which belong to the other outbox.
     this.oldest.delete(member);
@@ -62,10 +74,45 @@ export class StateOutbox extends Outbox {
     super.sendWaiting(minCredit);
   }
 
+  protected override conflate(member: Recipient): void {
+    this.skipping.add(member);
+    super.conflate(member);
+  }
+
   override sendEntry(entry: OutboxEntry): void {
-    const { member, key } = entry;
-    // The responses that wait now make up the round, and later ones no longer replace them.
-    if (key !== undefined && this.latest?.get(member)?.get(key) === entry) this.latest?.delete(member);
+    const { member, count } = entry;
+    if (count === 0) this.endRound(member);
+    else {
+      const { since, last } = this.roundOf(entry);
+      entry.since = since;
+      if (entry !== last && entry.isTombstone && this.skipping.has(member)) member.reportRound?.(true);
+    }
     super.sendEntry(entry);
+    if (this.rounds.get(member)?.last.discarded) this.endRound(member);
+    if (member.newestEntry === undefined) this.skipping.delete(member);
+  }
+
+  private roundOf(entry: OutboxEntry): Round {
+    const { member } = entry;
+    const current = this.rounds.get(member);
+    if (current !== undefined) return current;
+    let last = entry;
+    let { since } = entry;
+    while (last.newer !== undefined && last.newer.count > 0) {
+      last = last.newer;
+      since = Math.min(since, last.since);
+    }
+    if (this.isReplaceable(entry) || this.isReplaceable(last)) this.latest!.delete(member);
+    const round = { last, since };
+    this.rounds.set(member, round);
+    return round;
+  }
+
+  private isReplaceable(entry: OutboxEntry): boolean {
+    return entry.key !== undefined && this.latest?.get(entry.member)?.get(entry.key) === entry;
+  }
+
+  private endRound(member: Recipient): void {
+    if (this.rounds.delete(member)) member.reportRound?.(false);
   }
 }

@@ -10,6 +10,10 @@ export class DeliveryCounter {
   joinedAt = -1;
   /** True while the session is lost. Responses are then counted but not sent. */
   disconnected = false;
+  /** The subscriber's rows are at least as new as this sequence number, also if its snapshot was interrupted. */
+  rowsSince = Number.POSITIVE_INFINITY;
+  /** Whether the counter was taken over from the client's previous session. */
+  isCarried = false;
   private base = 0;
 
   /**

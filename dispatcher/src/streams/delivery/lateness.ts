@@ -1,7 +1,17 @@
-import { BEHIND, CAUGHT_UP, Type } from '@trunkline/proto';
+import { BEHIND, BehindFlag, CAUGHT_UP, Type } from '@trunkline/proto';
 import type { StreamMember } from './member.js';
 
-const behind = new WeakSet<StreamMember>();
+/** The flags of the last BEHIND that each subscriber has been sent. */
+const reported = new WeakMap<StreamMember, number>();
+
+const has = (member: StreamMember, flag: number): boolean => ((reported.get(member) ?? 0) & flag) !== 0;
+
+function report(member: StreamMember, flag: number, isSet: boolean): void {
+  if (has(member, flag) === isSet) return;
+  const flags = (reported.get(member) ?? 0) ^ flag;
+  reported.set(member, flags);
+  member.peer.session.send({ type: Type.BEHIND, code: member.code, line: member.lane.line, sequence: flags });
+}
 
 /**
  * Notifies a subscriber when its responses begin or cease to be late (PROTOCOL.md §36). One that has been sent
@@ -9,13 +19,13 @@ const behind = new WeakSet<StreamMember>();
  * @param since Time at which the response that was just sent was buffered. Undefined after a control message.
  */
 export function reportLateness(member: StreamMember, since: number | undefined): void {
-  const { peer, lane } = member;
-  const wasBehind = behind.has(member);
   const hasBacklog = member.newestEntry !== undefined;
   if (hasBacklog && since === undefined) return;
-  const isBehind = hasBacklog && peer.core.roughNow() - since! > (wasBehind ? CAUGHT_UP : BEHIND);
-  if (isBehind === wasBehind) return;
-  if (isBehind) behind.add(member);
-  else behind.delete(member);
-  peer.session.send({ type: Type.BEHIND, code: member.code, line: lane.line, sequence: isBehind ? 1 : 0 });
+  const limit = has(member, BehindFlag.LATE) ? CAUGHT_UP : BEHIND;
+  report(member, BehindFlag.LATE, hasBacklog && member.peer.core.roughNow() - since! > limit);
+}
+
+/** Notifies a subscriber that tombstones precede the rows that replace theirs, or that those rows have been sent. */
+export function reportRound(member: StreamMember, isOpen: boolean): void {
+  report(member, BehindFlag.ROUND, isOpen);
 }

@@ -10,7 +10,7 @@ import type { Overflow } from '../../table/service.js';
 import { gapMessage, NOWHERE } from './announcements.js';
 import { DeliveryCounter } from './delivery-counter.js';
 import type { Lane } from './lane.js';
-import { reportLateness } from './lateness.js';
+import { reportLateness, reportRound } from './lateness.js';
 
 /**
  * Added to the load of a subscriber whose client has asked for slower delivery. The value exceeds any real load, so
@@ -216,6 +216,7 @@ export class StreamMember implements LaneMember, Subscriber {
     for (const request of [...former.requests()]) peer.cancel(request);
     if (counter === undefined) return;
     counter.disconnected = false;
+    counter.isCarried = true;
     this.counter = counter;
   }
 
@@ -235,6 +236,14 @@ export class StreamMember implements LaneMember, Subscriber {
 
   dequeued(since?: number): void {
     if (this.peer.paced !== undefined && this.index >= 0) reportLateness(this, since);
+  }
+
+  reportRound(isOpen: boolean): void {
+    if (this.index >= 0) reportRound(this, isOpen);
+  }
+
+  addsKey(sequence: number): boolean {
+    return this.lane.stream.batch?.addsKey(this, sequence) === true;
   }
 
   /** Buffers a copy of another subscriber's backlog, which applies backpressure to its provider through `hold`. */

@@ -42,6 +42,7 @@ export function sendSnapshot(member: StreamMember, request: number, start: paylo
   const known = start.epoch.length === 0 ? !live : sameBytes(start.epoch, epoch);
   const resuming = continues || (known && (start.from === AFTER || (live && exact)));
   const after = resuming ? start.sequence : 0;
+  const base = baseOf(member, start, resuming);
   const source = isDuplicate ? undefined : sourceFor(member, live);
   const isNode = stream.cluster?.nodes.includes(member) === true;
   const loss = resuming && !continues ? lossOf(member, start, source, isNode) : undefined;
@@ -95,8 +96,25 @@ export function sendSnapshot(member: StreamMember, request: number, start: paylo
   const only = conflates ? newestOf(lane, source, after) : undefined;
   // Subscribers resume at any node, so another node needs the tombstones from the start.
   const reader = source.read(after, position !== undefined || isNode, lane.options.filter?.keys);
-  const options = { request, after: continues ? start.base : position, late, repeatsKeys, only };
+  const options = {
+    request,
+    after: continues ? start.base : position === undefined ? undefined : base,
+    late,
+    repeatsKeys,
+    only,
+  };
   member.sendSnapshot(new StreamSnapshot(member, reader, options));
+}
+
+/**
+ * Returns the sequence number after which a resuming subscriber needs the removals from its filter. That is its
+ * position, unless the position is that of an old row in an interrupted snapshot of a table.
+ */
+function baseOf({ counter, lane }: StreamMember, { sequence, count = 0 }: payload.Start, resuming: boolean): number {
+  if (counter === undefined) return sequence;
+  const isFollowed = resuming && counter.isCarried && counter.since(count) !== undefined;
+  if (!isFollowed) counter.rowsSince = Math.min(counter.rowsSince, resuming ? sequence : lane.stream.sequence);
+  return isFollowed && lane.stream.isTable ? Math.max(sequence, counter.rowsSince) : sequence;
 }
 
 /** Returns the ID with which a client's table can resume at this dispatcher (PROTOCOL.md §37). */

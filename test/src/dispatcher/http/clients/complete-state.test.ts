@@ -198,3 +198,25 @@ test('a download that joins after the first row receives a gap before its end', 
     ['message', 'gap', 'end'],
   );
 });
+
+test('an interrupted snapshot with a filter continues, and reports the rows that have left the filter', async (t) => {
+  const site = await Site.start(t, [TABLE]);
+  const opening = site.open('/services/1/stream');
+  const source = await site.source();
+  await opening;
+  for (const key of 'abcd') source.respond({ open: key !== 'd' }, { key });
+  source.loaded();
+  await site.arrived(1, 4);
+  const path = '/services/1/stream?filter=body.open&removals=true&output=json';
+  const first = await (await site.open(path)).received('event: snapshot');
+  await site.cut(first);
+  source.respond({ open: false }, { key: 'a' });
+  await site.arrived(1, 5);
+  const afterA = /^id: ?(.+)$/m.exec(first.text)![1];
+  const second = await (await site.open(`${path}&after=${afterA}`)).received('event: snapshot');
+  assert.deepEqual(
+    second.events.filter(({ name }) => name !== 'status').map(({ name, data }) => JSON.parse(data).key ?? name),
+    ['b', 'c', 'a', 'snapshot'],
+  );
+  assert.equal(second.named('removed').length, 1);
+});
