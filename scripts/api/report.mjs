@@ -41,7 +41,7 @@ const reports = new URL('../../api/', import.meta.url);
 /** The names that a release's report lists, such as `proto.Fifo` and `proto.Fifo#push`. */
 const released = new Set(
   readdirSync(reports)
-    .filter((file) => /^[0-9a-f]{7,}\.txt$/.test(file))
+    .filter((file) => /^[0-9a-f.]+\.txt$/.test(file))
     .flatMap((file) => [
       ...readFileSync(new URL(file, reports), 'utf8').matchAll(/^\w+ ([\w.$]+)(?:<.*?>)?(#[^\s?:]+)?\??: /gm),
     ])

@@ -9,12 +9,13 @@ import { registryEnvironment } from '../support/registry.js';
 import { requires } from '../support/requirements.js';
 import { incompatible, reportLines, subjectOf } from './compatibility.js';
 
-const releases = readdirSync(join(root, 'api')).flatMap((name) => /^([0-9a-f]{7,})\.txt$/.exec(name)?.[1] ?? []);
+const releases = readdirSync(join(root, 'api')).flatMap((name) => /^([0-9a-f.]+)\.txt$/.exec(name)?.[1] ?? []);
 const exceptions = reportLines('exceptions.txt');
 const mentions = (text: string, name: string) => new RegExp(`\`[^\`\n]*\\b${name}\\b[^\`\n]*\``).test(text);
 
 test('there is an API report for every release', () => {
-  for (const release of ['2d09149', '974b0e0', '310997f1', 'c347545b']) assert.ok(releases.includes(release), release);
+  for (const release of ['2d09149', '974b0e0', '310997f1', 'c347545b', '1.1.0'])
+    assert.ok(releases.includes(release), release);
 });
 
 for (const release of releases) {
