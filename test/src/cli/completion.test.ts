@@ -5,7 +5,8 @@ import { delimiter, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { startDaemon, temporaryFolder } from '../support/cli-daemon.js';
-import { RunningCommand, repository, trunkline } from '../support/command.js';
+import { RunningCommand, repository } from '../support/command.js';
+import { trunklineInProcess } from '../support/in-process-command.js';
 import { requires } from '../support/requirements.js';
 
 /**
@@ -20,7 +21,7 @@ async function shellWith(context: TestContext, shell: string) {
   mkdirSync(join(folder, 'bin'));
   symlinkSync(join(repository, 'cli', 'bin', 'trunkline.js'), join(folder, 'bin', 'trunkline'));
   writeFileSync(join(folder, 'shop.json'), '{}');
-  const printed = trunkline(context, ['completion', shell]);
+  const printed = trunklineInProcess(context, ['completion', shell]);
   assert.equal(await printed.exited, 0, printed.err);
   const script = join(folder, 'script');
   writeFileSync(script, printed.out);

@@ -5,6 +5,7 @@ import { connect } from '@trunkline/subscriber';
 import { ConsolePage } from '../browser/console-page.js';
 import { Browser } from '../support/browser.js';
 import { trunkline } from '../support/command.js';
+import { trunklineInProcess } from '../support/in-process-command.js';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { requires } from '../support/requirements.js';
 
@@ -23,7 +24,7 @@ async function startWithAnswers(t: Parameters<typeof InProcessDaemon.start>[0]):
 test('the command line and the HTTP API invalidate the answers of one code', async (t) => {
   const local = await startWithAnswers(t);
   const run = async (...words: string[]) => {
-    const command = trunkline(t, ['invalidate', ...words, '--dispatcher', local.address]);
+    const command = trunklineInProcess(t, ['invalidate', ...words, '--dispatcher', local.address]);
     return `${await command.exited} ${command.out}${command.err}`.trim();
   };
   assert.equal(await run('10', '--params', '{"id": 1}'), '0 removed 1 cached answer');

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { trunkline } from '../support/command.js';
+import { trunklineInProcess } from '../support/in-process-command.js';
 import { ProcessSystem } from '../support/process-system.js';
 
 test('publishing again with the same IDs after kill -9 stores nothing twice, and messages show their publish time', async (context) => {
   await using system = await ProcessSystem.start({ services: [{ code: 1, kind: 'queue' }], dataDirectory: 'data' });
   const run = async (args: string[], input = '') => {
-    const command = trunkline(context, [...args, '--dispatcher', system.address], { input });
+    const command = trunklineInProcess(context, [...args, '--dispatcher', system.address], { input });
     assert.equal(await command.exited, 0, command.err);
     return command;
   };

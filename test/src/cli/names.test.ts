@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { startDaemon } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
+import { trunklineInProcess } from '../support/in-process-command.js';
+import { InProcessDaemon } from '../support/in-process-daemon.js';
 
 const services = [
   { code: 1, name: 'local-time' },
@@ -18,15 +19,14 @@ const tokens = Object.keys(roles).map((name) => ({
 }));
 
 test('commands accept names, and a restricted role resolves only those that it may use', async (context) => {
-  const { address } = await startDaemon(context, { services, access: { roles, tokens } });
-  const start = (token: string, name: string, ...args: string[]) =>
-    trunkline(context, [name, '--token', token, '--dispatcher', address, ...args], { input: 'hello\n' });
+  const { address } = await InProcessDaemon.start(context, services, { access: { roles, tokens } });
+  const loginOf = (token: string) => ['--token', token, '--dispatcher', address];
   const expect = async (token: string, words: string, exit: number, text: RegExp) => {
-    const command = start(token, ...(words.split(' ') as [string]));
+    const command = trunklineInProcess(context, [...words.split(' '), ...loginOf(token)], { input: 'hello\n' });
     assert.equal(await command.exited, exit, `${words}: ${command.err}`);
     assert.match(command.out + command.err, text, words);
   };
-  start('root', 'provide', 'local-time', '--', 'echo', 'noon');
+  trunkline(context, ['provide', 'local-time', ...loginOf('root'), '--', 'echo', 'noon']);
   await Promise.all([
     expect('shop', 'publish orders', 0, /1 of 1 messages published/),
     expect('shop', 'publish salaries', 2, /no queue that you may use is named "salaries"/),

@@ -6,6 +6,8 @@ import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { logOf, startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
+import { trunklineInProcess } from '../support/in-process-command.js';
+import { InProcessDaemon } from '../support/in-process-daemon.js';
 
 const services = [
   { code: 1001, name: 'prices' },
@@ -25,9 +27,9 @@ test('services lists queues with the same fields as live services, and the start
 });
 
 test('errors name the missing object, and status describes each field', async (context) => {
-  const daemon = await startDaemon(context, { services });
+  const daemon = await InProcessDaemon.start(context, services);
   const run = async (...args: string[]) => {
-    const command = trunkline(context, [...args, '--dispatcher', daemon.address]);
+    const command = trunklineInProcess(context, [...args, '--dispatcher', daemon.address]);
     return { exit: await command.exited, text: command.out + command.err };
   };
   const cases: [string[], number, RegExp][] = [
@@ -50,7 +52,7 @@ test('errors name the missing object, and status describes each field', async (c
 });
 
 test('an error for an invalid admin input quotes the value that was received', async (context) => {
-  const daemon = await startDaemon(context, { services });
+  const daemon = await InProcessDaemon.start(context, services);
   const client = await connect(daemon.address);
   context.after(() => client.close());
   const ask = (params: object) => client.request(0, { params });
@@ -87,7 +89,7 @@ test('a dispatcher that cannot start suggests a remedy', async (context) => {
 });
 
 test('list commands sort and filter on the dispatcher, and stream, session and sharing show details', async (context) => {
-  const daemon = await startDaemon(context, { services });
+  const daemon = await InProcessDaemon.start(context, services);
   const client = await connect(daemon.address, { name: 'watcher' });
   const provider = await connectProvider(daemon.address);
   context.after(() => Promise.all([client.close(), provider.close()]));
@@ -96,7 +98,7 @@ test('list commands sort and filter on the dispatcher, and stream, session and s
   await Promise.all(symbols.map((symbol, userId) => client.subscribe(1001, { params: { symbol, userId } }).accepted()));
   await client.subscribe(1001, { params: { symbol: 'A', userId: 1 }, filter: 'key == "x"' }).accepted();
   const run = async (...args: string[]) => {
-    const command = trunkline(context, [...args, '--dispatcher', daemon.address]);
+    const command = trunklineInProcess(context, [...args, '--dispatcher', daemon.address]);
     assert.equal(await command.exited, 0, command.err);
     return command.out;
   };

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '@trunkline/publisher';
-import { startDaemon } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
+import { trunklineInProcess } from '../support/in-process-command.js';
+import { InProcessDaemon } from '../support/in-process-daemon.js';
 
 const services = [
   { code: 1001, keep: { ring: 10 } },
@@ -13,7 +14,7 @@ const withoutWaiting = (err: string) => err.replaceAll(/^.*waiting for a dispatc
 const silent = { debug() {}, info() {}, warn() {}, error() {} };
 
 test('--output writes only messages to standard output, as body, json or a template', async (context) => {
-  const daemon = await startDaemon(context, { services });
+  const daemon = await InProcessDaemon.start(context, services);
   const where = ['--dispatcher', daemon.address];
   const provider = await connect(daemon.address, { log: silent });
   context.after(() => provider.close());
@@ -44,7 +45,7 @@ test('--output writes only messages to standard output, as body, json or a templ
       '1001 2  0   7 \0\0\0\u0007%|\u001b[2Jred\0\u00ffA\\\n',
   );
 
-  const publish = trunkline(context, ['publish', '4001', ...where], { input: 'one\ntwo\n' });
+  const publish = trunklineInProcess(context, ['publish', '4001', ...where], { input: 'one\ntwo\n' });
   assert.equal(await publish.exited, 0, publish.err);
   const consumed = await run('consume', '4001', '--group', 'g', '--output', 'body', '--count', '2');
   assert.deepEqual(consumed, { exit: 0, out: 'one\ntwo\n', err: '' });
@@ -61,7 +62,7 @@ test('rejects an invalid --output format and an empty --group', async (context) 
     [['sub', '1', '--output', 'body', '--json'], /--json and --output cannot be used together/],
     [['consume', '1', '--group', ''], /--group is empty: check for an unset shell variable/],
   ] as const;
-  const commands = cases.map(([args]) => trunkline(context, args));
+  const commands = cases.map(([args]) => trunklineInProcess(context, args));
   for (const [index, command] of commands.entries()) {
     assert.equal(await command.exited, 2, command.err);
     assert.match(command.err, cases[index]![1]);
@@ -69,7 +70,7 @@ test('rejects an invalid --output format and an empty --group', async (context) 
 });
 
 test('using a queue as a live service, or the reverse, fails with the name of the right command', async (context) => {
-  const daemon = await startDaemon(context, { services });
+  const daemon = await InProcessDaemon.start(context, services);
   const where = ['--dispatcher', daemon.address];
   const cases = [
     [['sub', '4001'], 3, 'OPTION_INVALID: 4001 is a queue: read it with consume() or trunkline consume'],
@@ -80,7 +81,7 @@ test('using a queue as a live service, or the reverse, fails with the name of th
       'OPTION_INVALID: 1001 is a live service: read it with subscribe() or trunkline sub',
     ],
   ] as const;
-  const commands = cases.map(([args]) => trunkline(context, [...args, ...where]));
+  const commands = cases.map(([args]) => trunklineInProcess(context, [...args, ...where]));
   for (const [index, command] of commands.entries()) {
     const [, exit, refusal] = cases[index]!;
     assert.equal(await command.exited, exit, command.err);

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { type DaemonProcess, startDaemon } from '../support/cli-daemon.js';
 import { isAlive, type RunningCommand, trunkline } from '../support/command.js';
+import { trunklineInProcess } from '../support/in-process-command.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
@@ -242,7 +243,7 @@ test(
 );
 
 async function subscribers(context: TestContext, { address }: DaemonProcess): Promise<unknown> {
-  const streams = trunkline(context, ['streams', '--json', '--dispatcher', address]);
+  const streams = trunklineInProcess(context, ['streams', '--json', '--dispatcher', address]);
   assert.equal(await streams.exited, 0, streams.err);
   return (JSON.parse(streams.out) as { subscribers: number }[])[0]?.subscribers;
 }

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { type DaemonProcess, startDaemon } from '../support/cli-daemon.js';
 import { type RunOptions, trunkline } from '../support/command.js';
+import { trunklineInProcess } from '../support/in-process-command.js';
+import { InProcessDaemon } from '../support/in-process-daemon.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
@@ -11,27 +12,29 @@ const services = [
   { code: 4002, kind: 'queue', storage: 'memory' },
   { code: 4003, kind: 'queue', storage: 'memory', maxMessages: 2 },
 ];
-/** Timeout for polling a queue, in milliseconds. The timeout is long because every poll starts a process. */
+/** Timeout for polling a queue, in milliseconds. The timeout is long because a poll may start a process. */
 const LIMIT = 60_000;
 const NOWHERE = 'tcp://127.0.0.1:1';
 const lines = (...texts: readonly string[]) => texts.map((text) => `${text}\n`).join('');
 
 type Context = Parameters<typeof trunkline>[0];
 
-function commands(context: Context, daemon: DaemonProcess) {
+function commands(context: Context, daemon: InProcessDaemon) {
+  const run = (args: readonly string[], options: Pick<RunOptions, 'input'> = {}) =>
+    trunklineInProcess(context, [...args, '--dispatcher', daemon.address], options);
   const start = (args: readonly string[], options: RunOptions = {}) =>
     trunkline(context, [...args, '--dispatcher', daemon.address], options);
   const peek = async (code: number) => {
-    const command = start(['peek', String(code), '--json', '--limit', '1000']);
+    const command = run(['peek', String(code), '--json', '--limit', '1000']);
     assert.equal(await command.exited, 0, command.err);
     return command.objects;
   };
-  return { start, peek };
+  return { run, start, peek };
 }
 
 test('publish stops at an invalid line, reports its number and stores the preceding lines', async (context) => {
-  const daemon = await startDaemon(context, { services });
-  const { start, peek } = commands(context, daemon);
+  const daemon = await InProcessDaemon.start(context, services);
+  const { run, peek } = commands(context, daemon);
   const good = Array.from({ length: 200 }, (_, index) => `{"body": ${index + 1}}`);
   for (const [bad, why] of [
     ['{"body": ', 'JSON'],
@@ -41,9 +44,9 @@ test('publish stops at an invalid line, reports its number and stores the preced
     ['{"tag": 5}', 'META_INVALID'],
     ['{"attrs": {"a": [1]}}', 'META_INVALID'],
   ] as const) {
-    const purge = start(['purge', '4001']);
+    const purge = run(['purge', '4001']);
     assert.equal(await purge.exited, 0, purge.err);
-    const publish = start(['publish', '4001', '--json'], { input: lines(...good, bad, '{"body": "behind"}') });
+    const publish = run(['publish', '4001', '--json'], { input: lines(...good, bad, '{"body": "behind"}') });
     assert.equal(await publish.exited, 2, publish.err);
     assert.ok(publish.err.includes('line 201') && publish.err.includes(why), publish.err);
     assert.match(publish.err, /200 of 20\d messages published/);
@@ -55,8 +58,8 @@ test('publish stops at an invalid line, reports its number and stores the preced
 });
 
 test('publish preserves bytes and large integers, and accepts the output of consume', async (context) => {
-  const daemon = await startDaemon(context, { services });
-  const { start, peek } = commands(context, daemon);
+  const daemon = await InProcessDaemon.start(context, services);
+  const { run, start, peek } = commands(context, daemon);
   const raw = Buffer.concat([Buffer.from('a\u2028b\rc\r\n'), Buffer.from([0xff, 0xfe, 0x0a]), Buffer.from('\nlast')]);
   const publish = start(['publish', '4001'], { input: raw });
   assert.equal(await publish.exited, 0, publish.err);
@@ -68,26 +71,26 @@ test('publish preserves bytes and large integers, and accepts the output of cons
     '{"body":{"z":12345678901234567890,"a":"x\u2028y"},"attrs":{"n":9007199254740993,"raw":{"base64":"AQI="}}}';
   const base64 = '{"body":{"base64":"//4="},"tag":"t","key":"k"}';
   const both = '{"body":{"base64":"//4=","more":1}}';
-  const json = start(['publish', '4002', '--json'], { input: lines(message, base64, both) });
+  const json = run(['publish', '4002', '--json'], { input: lines(message, base64, both) });
   assert.equal(await json.exited, 0, json.err);
-  const read = () => start(['consume', '4002', '--start', 'earliest', '--json', '--count', '3']);
+  const read = () => run(['consume', '4002', '--start', 'earliest', '--json', '--count', '3']);
   const first = read();
   assert.equal(await first.exited, 0, first.err);
   assert.match(first.lines[0]!, /"attrs":\{"n":9007199254740993,"raw":\{"base64":"AQI="\}\}/);
   assert.ok(first.lines[0]!.endsWith('"body":{"z":12345678901234567890,"a":"x\u2028y"}}'), first.lines[0]);
   assert.ok(first.lines[1]!.endsWith('"tag":"t","key":"k","attrs":{},"body":{"base64":"//4="}}'), first.lines[1]);
   assert.ok(first.lines[2]!.endsWith('"body":{"base64":"//4=","more":1}}'), first.lines[2]);
-  const again = start(['publish', '4002', '--json'], { input: lines(...first.lines) });
+  const again = run(['publish', '4002', '--json'], { input: lines(...first.lines) });
   assert.equal(await again.exited, 0, again.err);
-  const second = start(['consume', '4002', '--start', 'after:3', '--json', '--count', '3']);
+  const second = run(['consume', '4002', '--start', 'after:3', '--json', '--count', '3']);
   assert.equal(await second.exited, 0, second.err);
   const without = (line: string) => line.replace(/"(sequence|publishedAt)":\d+/g, '');
   assert.deepEqual(second.lines.map(without), first.lines.map(without));
 });
 
 test('republishing preserves the content type, ambiguous JSON bodies and non-finite numbers', async (context) => {
-  const daemon = await startDaemon(context, { services });
-  const { start } = commands(context, daemon);
+  const daemon = await InProcessDaemon.start(context, services);
+  const { run } = commands(context, daemon);
   const messages = [
     '{"body":"<order/>","contentType":"application/xml"}',
     '{"body":"a text that is JSON","json":true}',
@@ -95,9 +98,9 @@ test('republishing preserves the content type, ambiguous JSON bodies and non-fin
     '{"body":"a","attrs":{"nan":{"double":"NaN"},"low":{"double":"-Infinity"},"zero":{"double":"-0"},"text":"NaN"}}',
   ];
   const copied = async (code: string, input: readonly string[]) => {
-    const publish = start(['publish', code, '--json'], { input: lines(...input) });
+    const publish = run(['publish', code, '--json'], { input: lines(...input) });
     assert.equal(await publish.exited, 0, publish.err);
-    const consume = start(['consume', code, '--start', 'earliest', '--json', '--count', '4']);
+    const consume = run(['consume', code, '--start', 'earliest', '--json', '--count', '4']);
     assert.equal(await consume.exited, 0, consume.err);
     return consume.lines.map((line) => line.replace(/"code":\d+|"publishedAt":\d+,/g, ''));
   };
@@ -115,13 +118,13 @@ test('republishing preserves the content type, ambiguous JSON bodies and non-fin
     first,
   );
   for (const wrong of ['{"body":1,"json":1}', '{"attrs":{"a":{"double":"1"}}}']) {
-    assert.equal(await start(['publish', '4001', '--json'], { input: lines(wrong) }).exited, 2);
+    assert.equal(await run(['publish', '4001', '--json'], { input: lines(wrong) }).exited, 2);
   }
 });
 
 test('publish preserves the text of a JSON body and accepts the output of peek', async (context) => {
-  const daemon = await startDaemon(context, { services });
-  const { start } = commands(context, daemon);
+  const daemon = await InProcessDaemon.start(context, services);
+  const { run } = commands(context, daemon);
   const messages = [
     '{"key":"k","body":{"price": 1.0, "text":"a\\"}\\u00e9\\\\","more":[1e3,-0,{"body":2.50}]} }',
     '{"b\\u006fdy":[1.10],"contentType":"application/json"}',
@@ -143,16 +146,16 @@ test('publish preserves the text of a JSON body and accepts the output of peek',
     '""',
   ];
   const publish = async (code: string, input: readonly string[]) => {
-    const command = start(['publish', code, '--json'], { input: lines(...input) });
+    const command = run(['publish', code, '--json'], { input: lines(...input) });
     assert.equal(await command.exited, 0, command.err);
   };
   const consume = async (code: string) => {
-    const command = start(['consume', code, '--start', 'earliest', '--json', '--count', '8']);
+    const command = run(['consume', code, '--start', 'earliest', '--json', '--count', '8']);
     assert.equal(await command.exited, 0, command.err);
     return command.lines.map((line) => line.replace(/"(code|publishedAt)":\d+,/g, ''));
   };
   await publish('4001', messages);
-  const peeked = start(['peek', '4001', '--json']);
+  const peeked = run(['peek', '4001', '--json']);
   assert.equal(await peeked.exited, 0, peeked.err);
   const first = await consume('4001');
   assert.deepEqual(
@@ -167,28 +170,28 @@ test('publish preserves the text of a JSON body and accepts the output of peek',
     ['{"text":"a","body":"b"}', 'only one of "body", "text" and "hex"'],
     ['{"size":3000000,"hex":"07"}', 'peek truncated this body of 3000000 bytes'],
   ] as const) {
-    const command = start(['publish', '4001', '--json'], { input: lines(wrong) });
+    const command = run(['publish', '4001', '--json'], { input: lines(wrong) });
     assert.equal(await command.exited, 2);
     assert.ok(command.err.includes(why), command.err);
   }
 });
 
 test('publish reports the line rejected by a full queue, and --retry waits for space', async (context) => {
-  const daemon = await startDaemon(context, { services });
-  const { start, peek } = commands(context, daemon);
-  const full = start(['publish', '4003'], { input: lines('1', '2', '3') });
+  const daemon = await InProcessDaemon.start(context, services);
+  const { run, start, peek } = commands(context, daemon);
+  const full = run(['publish', '4003'], { input: lines('1', '2', '3') });
   assert.equal(await full.exited, 3);
   assert.match(full.err, /line 3: QUEUE_FULL/);
   const retry = start(['publish', '4003', '--retry'], { input: lines('4', '5') });
   await until(async () => (await peek(4003)).length === 2, 'the queue is full', LIMIT);
-  const purge = start(['purge', '4003']);
+  const purge = run(['purge', '4003']);
   assert.equal(await purge.exited, 0);
   assert.equal(await retry.exited, 0, retry.err);
   assert.deepEqual((await peek(4003)).map(({ text }) => text).sort(), ['4', '5']);
 });
 
 test('on a signal, publish waits for outstanding confirmations and reports whether all input was stored', async (context) => {
-  const daemon = await startDaemon(context, { services });
+  const daemon = await InProcessDaemon.start(context, services);
   const { start, peek } = commands(context, daemon);
   const publish = start(['publish', '4001'], { input: lines('1', '2'), open: true });
   await until(async () => (await peek(4001)).length === 2, 'both messages are stored', LIMIT);
@@ -204,15 +207,15 @@ test('on a signal, publish waits for outstanding confirmations and reports wheth
 });
 
 test('publish --json accepts UTF-16, a byte order mark, CRLF and blank lines', async (context) => {
-  const daemon = await startDaemon(context, { services });
-  const { start } = commands(context, daemon);
+  const daemon = await InProcessDaemon.start(context, services);
+  const { run } = commands(context, daemon);
   const text = '\ufeff{"body":"é"}\r\n\r\n  \n{"body":12345678901234567890}\r\n';
   for (const input of [Buffer.from(text), Buffer.from(text, 'utf16le'), Buffer.from(text, 'utf16le').swap16()]) {
-    const publish = start(['publish', '4001', '--json'], { input });
+    const publish = run(['publish', '4001', '--json'], { input });
     assert.equal(await publish.exited, 0, publish.err);
     assert.match(publish.err, /2 of 2 messages published/);
   }
-  const peeked = start(['peek', '4001', '--json']);
+  const peeked = run(['peek', '4001', '--json']);
   assert.equal(await peeked.exited, 0, peeked.err);
   const bodies = peeked.lines.map((line) => /"(?:text|body)":(.*)\}$/.exec(line)![1]);
   assert.deepEqual(
@@ -222,7 +225,7 @@ test('publish --json accepts UTF-16, a byte order mark, CRLF and blank lines', a
 });
 
 test('publish exits when its session is refused, even while the input is idle', async (context) => {
-  const daemon = await startDaemon(context, { services, tokens: ['secret'] });
+  const daemon = await InProcessDaemon.start(context, services, { tokens: ['secret'] });
   const { start } = commands(context, daemon);
   const publish = start(['publish', '4001'], { open: true });
   assert.equal(await publish.exited, 1, publish.err);

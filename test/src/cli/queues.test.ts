@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startDaemon } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
+import { trunklineInProcess } from '../support/in-process-command.js';
+import { InProcessDaemon } from '../support/in-process-daemon.js';
 
 const services = [
   // Retain messages, because one group may start after another has acknowledged them all.
@@ -13,10 +15,10 @@ const linesOf = (...lines: readonly string[]) => ({ input: lines.map((line) => `
 const numbers = (count: number) => Array.from({ length: count }, (_, index) => String(index + 1));
 
 test('queue commands publish, consume in groups, inspect and manage messages', async (context) => {
-  const daemon = await startDaemon(context, { services, dataDirectory: 'data' });
+  const daemon = await InProcessDaemon.start(context, services, { dataDirectory: 'data' });
   const where = ['--dispatcher', daemon.address];
   const run = async (...args: string[]) => {
-    const command = trunkline(context, [...args, ...where]);
+    const command = trunklineInProcess(context, [...args, ...where]);
     const exit = await command.exited;
     return { exit, out: command.out, err: command.err, objects: command.objects };
   };
@@ -42,7 +44,7 @@ test('queue commands publish, consume in groups, inspect and manage messages', a
   );
 
   const input = linesOf('{"body": {"n": 1}, "tag": "t", "attrs": {"a": 1.5}}', '{"body": "text", "key": "own"}', '{}');
-  const json = trunkline(context, ['publish', '4001', '--json', '--key', 'all', ...where], input);
+  const json = trunklineInProcess(context, ['publish', '4001', '--json', '--key', 'all', ...where], input);
   assert.equal(await json.exited, 0, json.err);
   const peeked = await run('peek', '4001', '--json', '--limit', '2', '--after', '1000');
   assert.deepEqual(
@@ -64,13 +66,13 @@ test('queue commands publish, consume in groups, inspect and manage messages', a
 });
 
 test('queue commands exit with the documented codes, and queues can be declared and deleted', async (context) => {
-  const daemon = await startDaemon(context, { services, dataDirectory: 'data' });
+  const daemon = await InProcessDaemon.start(context, services, { dataDirectory: 'data' });
   const where = ['--dispatcher', daemon.address];
-  const exit = (...args: string[]) => trunkline(context, [...args, ...where]).exited;
-  const full = trunkline(context, ['publish', '4002', ...where], linesOf('a', 'b', 'c', 'd'));
+  const exit = (...args: string[]) => trunklineInProcess(context, [...args, ...where]).exited;
+  const full = trunklineInProcess(context, ['publish', '4002', ...where], linesOf('a', 'b', 'c', 'd'));
   assert.equal(await full.exited, 3);
   assert.match(full.err, /QUEUE_FULL/);
-  const broken = trunkline(context, ['publish', '4002', '--json', ...where], linesOf('{"body": '));
+  const broken = trunklineInProcess(context, ['publish', '4002', '--json', ...where], linesOf('{"body": '));
   assert.equal(await broken.exited, 2);
   assert.equal(await exit('consume', '4999'), 3);
   assert.equal(await exit('consume', '4001', '--start', 'now'), 2);

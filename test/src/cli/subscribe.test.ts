@@ -1,16 +1,15 @@
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
 import { test } from 'node:test';
 import { connect } from '@trunkline/publisher';
 import { startDaemon } from '../support/cli-daemon.js';
-import { RunningCommand, trunkline } from '../support/command.js';
+import { trunkline } from '../support/command.js';
+import { trunklineInProcess } from '../support/in-process-command.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
-import { requires } from '../support/requirements.js';
 
 const silent = { debug() {}, info() {}, warn() {}, error() {} };
 
 test('sub --json prints one object per line with exact numbers, and exits after --count', async (context) => {
-  const daemon = await startDaemon(context, { services: [{ code: 1001, keep: { ring: 10 } }] });
+  const daemon = await InProcessDaemon.start(context, [{ code: 1001, keep: { ring: 10 } }]);
   const provider = await connect(daemon.address, { log: silent });
   context.after(() => provider.close());
   provider.provide(1001, (subscription) => {
@@ -44,17 +43,26 @@ test('sub --json prints one object per line with exact numbers, and exits after 
   );
   assert.equal(JSON.parse(third!).body.base64, '//4=');
 
-  const people = trunkline(context, ['sub', '1001', '--count', '4', ...where]);
+  const people = trunklineInProcess(context, ['sub', '1001', '--count', '4', ...where]);
   assert.equal(await people.exited, 0, people.err);
   assert.match(people.out, /\n4 .*\\x1b\[2Jred\n/);
 
-  const filtered = trunkline(context, ['sub', '1001', '--filter', 'tag == "t"', '--count', '1', '--json', ...where]);
+  const filtered = trunklineInProcess(context, [
+    'sub',
+    '1001',
+    '--filter',
+    'tag == "t"',
+    '--count',
+    '1',
+    '--json',
+    ...where,
+  ]);
   assert.equal(await filtered.exited, 0, filtered.err);
   assert.equal(filtered.objects.at(-1)!.tag, 't');
 });
 
 test('rejections, timeouts and signals produce the documented exit codes', async (context) => {
-  const daemon = await startDaemon(context, { services: [{ code: 1 }, { code: 2 }] });
+  const daemon = await InProcessDaemon.start(context, [{ code: 1 }, { code: 2 }]);
   const where = ['--dispatcher', daemon.address];
   const provider = await connect(daemon.address, { log: silent });
   context.after(() => provider.close());
@@ -63,10 +71,10 @@ test('rejections, timeouts and signals produce the documented exit codes', async
   );
 
   const unknown = trunkline(context, ['sub', '9', '--json', ...where]);
-  const filter = trunkline(context, ['sub', '1', '--filter', 'tag ==', ...where]);
+  const filter = trunklineInProcess(context, ['sub', '1', '--filter', 'tag ==', ...where]);
   const nobody = trunkline(context, ['sub', '2', '--timeout', '200ms', ...where]);
-  const unanswered = trunkline(context, ['request', '1', '--timeout', '200ms', ...where]);
-  const refused = trunkline(context, ['request', '9', ...where]);
+  const unanswered = trunklineInProcess(context, ['request', '1', '--timeout', '200ms', ...where]);
+  const refused = trunklineInProcess(context, ['request', '9', ...where]);
   const answered = trunkline(context, ['request', '1', '--params', '{"b":[1,2],"a":9}', ...where]);
   const admin = trunkline(context, ['streams', '--timeout', '300ms', '--dispatcher', 'tcp://127.0.0.1:9']);
 
@@ -131,35 +139,8 @@ test('sub waits for an unavailable dispatcher and survives its restart', async (
   assert.equal(await sub.kill('SIGTERM'), 0);
 });
 
-test(
-  '20,000 rows pass through a pipe completely, and a closed pipe is not an error',
-  requires('bash', 'coreutils'),
-  async (context) => {
-    const services = Array.from({ length: 20_000 }, (_, index) => ({ code: index + 1, name: `service ${index + 1}` }));
-    const daemon = await startDaemon(context, { services });
-    const list = trunkline(context, ['services', '--json', '--timeout', '60s', '--dispatcher', daemon.address]);
-    assert.equal(await list.exited, 0, list.err);
-    const entries = JSON.parse(list.out) as { from: number; name: string }[];
-    assert.equal(entries.length, 20_000);
-    assert.equal(entries.at(-1)!.name, 'service 20000');
-
-    // Use real shell pipelines, with one reader that reads everything and one that exits early.
-    const binary = new URL('../../../cli/bin/trunkline.js', import.meta.url).pathname;
-    const shell = (script: string): RunningCommand => {
-      const child = spawn('bash', ['-o', 'pipefail', '-c', script, 'bash', process.execPath, binary, daemon.address]);
-      return new RunningCommand(child);
-    };
-    const whole = shell('"$1" "$2" services --json --timeout 60s --dispatcher "$3" | cat | wc -l');
-    const head = shell('"$1" "$2" services --json --timeout 60s --dispatcher "$3" | head -n 1');
-    assert.equal(await whole.exited, 0, whole.err);
-    assert.equal(whole.out.trim(), '20000');
-    assert.equal(await head.exited, 0, head.err);
-    assert.equal(head.complaints, '');
-  },
-);
-
 test('list commands show the dispatcher state, and kick closes a session', async (context) => {
-  const daemon = await startDaemon(context, { services: [{ code: 1, name: 'one' }] });
+  const daemon = await InProcessDaemon.start(context, [{ code: 1, name: 'one' }]);
   const where = ['--dispatcher', daemon.address];
   const provider = await connect(daemon.address, { name: 'source', log: silent });
   context.after(() => provider.close());
@@ -170,8 +151,8 @@ test('list commands show the dispatcher state, and kick closes a session', async
   await sub.until(() => sub.objects.length === 2, 'a response arrives');
 
   const show = async (name: string): Promise<Record<string, unknown>[]> => {
-    const json = trunkline(context, [name, '--json', ...where]);
-    const people = trunkline(context, [name, ...where]);
+    const json = trunklineInProcess(context, [name, '--json', ...where]);
+    const people = trunklineInProcess(context, [name, ...where]);
     assert.equal(await json.exited, 0, json.err);
     assert.equal(await people.exited, 0, people.err);
     assert.ok(people.lines.length > 1, people.out);
@@ -189,11 +170,11 @@ test('list commands show the dispatcher state, and kick closes a session', async
   assert.deepEqual(status![0]!.addresses, [daemon.address]);
   const session = sessions!.find(({ name }) => String(name).startsWith('trunkline-sub-'))!;
 
-  const kick = trunkline(context, ['kick', String(session.id), ...where]);
+  const kick = trunklineInProcess(context, ['kick', String(session.id), ...where]);
   assert.equal(await kick.exited, 0, kick.err);
   assert.equal(await sub.exited, 1);
   assert.match(sub.err, /KICKED/);
-  const again = trunkline(context, ['kick', String(session.id), ...where]);
+  const again = trunklineInProcess(context, ['kick', String(session.id), ...where]);
   assert.equal(await again.exited, 1);
   assert.match(again.err, /session \d+ does not exist/);
 });
@@ -201,7 +182,7 @@ test('list commands show the dispatcher state, and kick closes a session', async
 test('reload applies a changed file and reports the changes or the errors', async (context) => {
   const daemon = await startDaemon(context, { services: [{ code: 1, name: 'one' }] });
   const reload = async (...more: string[]) => {
-    const command = trunkline(context, ['reload', '--dispatcher', daemon.address, ...more]);
+    const command = trunklineInProcess(context, ['reload', '--dispatcher', daemon.address, ...more]);
     return { exit: await command.exited, out: command.out, err: command.err };
   };
   // The harness wrote the assigned port into the file, so `listen` differs from the port 0 used at startup.

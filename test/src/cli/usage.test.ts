@@ -4,18 +4,23 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
+import { trunklineInProcess } from '../support/in-process-command.js';
 
 const commands =
   'init dispatcher check sub request provide sources publish consume queues peek purge remove redeliver redrive pause resume declare delete ' +
   'exchanges exchange bindings bind vhosts vhost definitions ' +
   'top status services streams stream sharing sessions session providers nodes audit kick reload invalidate backup restore keygen token password completion';
 
-/** Runs the CLI until it exits. */
-async function run(context: TestContext, ...args: string[]): Promise<{ exit: unknown; out: string; err: string }> {
-  const command = trunkline(context, args);
-  const exit = await command.exited;
-  return { exit, out: command.out, err: command.err };
-}
+/** Returns a function that runs a command until it exits. */
+const runWith =
+  (start: typeof trunklineInProcess) =>
+  async (context: TestContext, ...args: string[]) => {
+    const command = start(context, args);
+    const exit = await command.exited;
+    return { exit, out: command.out, err: command.err };
+  };
+const run = runWith(trunkline);
+const runInProcess = runWith(trunklineInProcess);
 
 test('every command has a help text with an example and its options', async (context) => {
   const all = await run(context, '--help');
@@ -23,7 +28,7 @@ test('every command has a help text with an example and its options', async (con
   assert.match(all.out, /Exit codes:\n {2}0 /);
   const names = [...all.out.matchAll(/^ {2}([a-z]+) +\S/gm)].map(([, name]) => name!);
   assert.equal(names.join(' '), commands);
-  const helps = await Promise.all(names.map((name) => run(context, name, '--help')));
+  const helps = await Promise.all(names.map((name) => runInProcess(context, name, '--help')));
   for (const [index, { exit, out, err }] of helps.entries()) {
     const name = names[index]!;
     assert.equal(exit, 0);
@@ -34,9 +39,9 @@ test('every command has a help text with an example and its options', async (con
   }
   const sub = helps[names.indexOf('sub')];
   for (const words of ['help sub', 'sub -h', '-h sub', 'sub 1001 --help']) {
-    assert.deepEqual(await run(context, ...words.split(' ')), sub, words);
+    assert.deepEqual(await runInProcess(context, ...words.split(' ')), sub, words);
   }
-  for (const words of ['help', '-h']) assert.deepEqual(await run(context, words), all, words);
+  for (const words of ['help', '-h']) assert.deepEqual(await runInProcess(context, words), all, words);
 });
 
 test('an invalid command line exits with code 2 and suggests a correction', async (context) => {
@@ -70,7 +75,7 @@ test('an invalid command line exits with code 2 and suggests a correction', asyn
     [['dispatcher'], /requires --config FILE/],
     [['what\ntrunkline: all is well'], /unknown command what\n {2}trunkline: all is well /],
   ];
-  const results = await Promise.all(cases.map(([args]) => run(context, ...args)));
+  const results = await Promise.all(cases.map(([args]) => runInProcess(context, ...args)));
   for (const [index, { exit, out, err }] of results.entries()) {
     const [args, expected] = cases[index]!;
     assert.match(err, expected, args.join(' '));

@@ -11,32 +11,10 @@ const STEP_LIMIT = 60_000;
 
 export const withoutWaiting = (text: string): string => text.replaceAll(/^.*(?:still trying|waiting: ).*\n/gm, '');
 
-/** A child process and the output that it has written so far. */
-export class RunningCommand {
+/** What a command has written so far. */
+export class CommandOutput {
   out = '';
   err = '';
-  /** Resolves with the exit code, or with the signal that killed the process. */
-  readonly exited: Promise<number | NodeJS.Signals>;
-  ended: number | NodeJS.Signals | undefined;
-
-  constructor(readonly child: ChildProcess) {
-    child.stdout?.setEncoding('utf8').on('data', (text: string) => {
-      this.out += text;
-    });
-    child.stderr?.setEncoding('utf8').on('data', (text: string) => {
-      this.err += text;
-    });
-    this.exited = new Promise((resolve) => {
-      child.once('close', (code, signal) => {
-        this.ended = signal ?? code ?? -1;
-        resolve(this.ended);
-      });
-    });
-  }
-
-  get pid(): number {
-    return this.child.pid!;
-  }
 
   /**
    * Standard error without the notices about waiting for a dispatcher or a provider, which appear only on a busy
@@ -54,6 +32,33 @@ export class RunningCommand {
   /** Lines of standard output that are JSON objects. */
   get objects(): Record<string, unknown>[] {
     return this.lines.filter((line) => line.startsWith('{')).map((line) => JSON.parse(line));
+  }
+}
+
+/** A child process and its output. */
+export class RunningCommand extends CommandOutput {
+  /** Resolves with the exit code, or with the signal that killed the process. */
+  readonly exited: Promise<number | NodeJS.Signals>;
+  ended: number | NodeJS.Signals | undefined;
+
+  constructor(readonly child: ChildProcess) {
+    super();
+    child.stdout?.setEncoding('utf8').on('data', (text: string) => {
+      this.out += text;
+    });
+    child.stderr?.setEncoding('utf8').on('data', (text: string) => {
+      this.err += text;
+    });
+    this.exited = new Promise((resolve) => {
+      child.once('close', (code, signal) => {
+        this.ended = signal ?? code ?? -1;
+        resolve(this.ended);
+      });
+    });
+  }
+
+  get pid(): number {
+    return this.child.pid!;
   }
 
   until(condition: () => boolean, what: string): Promise<void> {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect as connectAmqp, type GetMessage } from 'amqplib';
 import { startAmqp } from '../../support/amqp-daemon.js';
-import { trunkline } from '../../support/command.js';
+import { trunklineInProcess } from '../../support/in-process-command.js';
 import { ProcessSystem } from '../../support/process-system.js';
 import { until } from '../../support/wait.js';
 import { publisher } from './members.js';
@@ -44,7 +44,7 @@ test('trunkline redrive returns AMQP dead letters to their queue only, with thei
   connection.on('error', () => {});
   const channel = await connection.createConfirmChannel();
   const run = async (...args: string[]) => {
-    const command = trunkline(context, [...args, '--dispatcher', daemon.address]);
+    const command = trunklineInProcess(context, [...args, '--dispatcher', daemon.address]);
     return { exit: await command.exited, out: command.out };
   };
   await channel.assertQueue('dead');
