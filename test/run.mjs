@@ -15,7 +15,7 @@ if (!existsSync(reporter)) {
   console.error('The tests are not built. Run: npm run build');
   process.exit(1);
 }
-const { installCondaPackages, installCurrentNats, installSystemPackages } = await import('./dist/runner/install.js');
+const { installPrograms } = await import('./dist/runner/install.js');
 const { parseOptions, usage } = await import('./dist/runner/options.js');
 const { batchFiles } = await import('./dist/runner/batches.js');
 const { selectFiles } = await import('./dist/runner/selection.js');
@@ -62,7 +62,7 @@ function runInBatches(files, options) {
   }
 }
 
-function main() {
+async function main() {
   const options = parseOptions(process.argv.slice(2));
   if (options.help) {
     console.log(usage);
@@ -74,16 +74,14 @@ function main() {
   const files = selectFiles(testFolder, options);
   if (files.length === 0) throw new Error(`No test file matches: ${options.words.join(' ')}`);
   if (options.install) {
-    installSystemPackages();
-    installCondaPackages(options.suite === 'long');
-    installCurrentNats();
+    await installPrograms(options.suite === 'long');
     for (const folder of ['tools/', '../bench/']) installOnDemand(new URL(folder, import.meta.url));
   }
   return runInBatches(files, options);
 }
 
 try {
-  process.exitCode = main();
+  process.exitCode = await main();
 } catch (error) {
   console.error(error.message);
   process.exitCode = 1;

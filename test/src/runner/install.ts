@@ -1,4 +1,5 @@
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CURRENT_NATS, condaPrefix, findPrograms, type Requirement, requirements } from '../support/requirements.js';
@@ -47,13 +48,13 @@ function run([program = '', ...args]: readonly string[]): boolean {
 }
 
 /** Downloads a current NATS server. Stable Debian releases have only an old one. */
-export function installCurrentNats(): void {
+function installCurrentNats(): void {
   if (!requirements['nats-server-current'].isMet()) unpackFromUnstable('nats-server', CURRENT_NATS);
 }
 
 /** @throws Error if packages are missing and this process cannot install them. */
-export function installSystemPackages(): void {
-  const packages = missingPackages(Object.values(requirements));
+function installSystemPackages(needed: readonly Requirement[]): void {
+  const packages = missingPackages(needed);
   if (packages.length === 0) return;
   if (process.getuid?.() !== 0 || findPrograms('apt-get').length === 0) {
     throw new Error(`--install requires root and apt-get. Missing Debian packages: ${packages.join(' ')}`);
@@ -75,18 +76,36 @@ export function condaCommands(all: readonly Requirement[]): string[][] {
   });
 }
 
+const quoted = (word: string) => `'${word.replaceAll("'", `'\\''`)}'`;
+
 /**
- * Creates the missing conda environments. Without micromamba, their tests are skipped or fail with `--require-all`.
- * @throws Error if micromamba fails.
+ * Creates the missing conda environments in the background, and resolves to false if micromamba fails. Without
+ * micromamba, their tests are skipped or fail with `--require-all`.
  */
-export function installCondaPackages(isLong: boolean): void {
-  const all: Requirement[] = Object.values(requirements);
-  for (const command of condaCommands(all.filter(({ isForLongTests }) => isLong || !isForLongTests))) {
-    if (findPrograms('micromamba').length === 0) {
-      console.log(`micromamba is not on the PATH, so this step is left out: ${command.join(' ')}`);
-      continue;
-    }
-    console.log(`Installing conda-forge packages for the tests: ${command.join(' ')}`);
-    if (!run(command)) throw new Error(`This command failed: ${command.join(' ')}`);
+async function installCondaPackages(needed: readonly Requirement[]): Promise<boolean> {
+  const commands = condaCommands(needed);
+  if (commands.length === 0) return true;
+  const list = commands.map((command) => `\n  ${command.join(' ')}`).join('');
+  if (findPrograms('micromamba').length === 0) {
+    console.log(`micromamba is not on the PATH, so these steps are left out:${list}`);
+    return true;
   }
+  console.log(`Installing conda-forge packages for the tests:${list}`);
+  // A shell runs the commands in turn, because this process blocks while apt runs.
+  const script = commands.map((command) => command.map(quoted).join(' ')).join(' && ');
+  const [code] = await once(spawn('sh', ['-c', script], { stdio: ['ignore', 'inherit', 'inherit'] }), 'exit');
+  return code === 0;
+}
+
+/**
+ * Installs the missing programs of a suite. apt and micromamba run at the same time.
+ * @throws Error if an installation fails.
+ */
+export async function installPrograms(isLong: boolean): Promise<void> {
+  const all: Requirement[] = Object.values(requirements);
+  const needed = all.filter(({ isForLongTests }) => isLong || !isForLongTests);
+  const conda = installCondaPackages(needed);
+  installSystemPackages(needed);
+  installCurrentNats();
+  if (!(await conda)) throw new Error('micromamba could not install the conda-forge packages');
 }

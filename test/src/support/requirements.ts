@@ -16,7 +16,7 @@ export interface Requirement {
   readonly conda?: readonly string[];
   /** Instruction for the user, if installing packages is not enough. */
   readonly remedy?: string;
-  /** Whether only long tests need the conda packages, so that the regular suite does not install them. */
+  /** Whether only long tests need the packages, so that the regular suite does not install them. */
   readonly isForLongTests?: boolean;
 }
 
@@ -116,6 +116,8 @@ export const HTTPX_PYTHON = join(condaPrefix(HTTPX_SSE), 'bin/python');
 const GITEA_PACKAGES = ['gitea=1.25'];
 export const GITEA = join(condaPrefix(GITEA_PACKAGES), 'bin/gitea');
 
+const forLongTests = (requirement: Requirement): Requirement => ({ ...requirement, isForLongTests: true });
+
 const npmPackage = (folder: string, name: string): Requirement => ({
   isMet: () => existsSync(join(repository, folder, 'node_modules', name)),
   remedy: `run: npm ci --prefix ${folder} --ignore-scripts`,
@@ -155,19 +157,19 @@ export const requirements = {
     isMet: () => isExecutable(CURRENT_NATS),
     remedy: 'set NATS_SERVER_CURRENT to the path of nats-server 2.15 or later, or run the tests with --install',
   },
-  'redis-server': programs(['redis-server'], ['redis-server'], SERVER_PATH),
-  'redis-cli': programs(['redis-cli'], ['redis-tools']),
+  'redis-server': forLongTests(programs(['redis-server'], ['redis-server'], SERVER_PATH)),
+  'redis-cli': forLongTests(programs(['redis-cli'], ['redis-tools'])),
   nginx: programs(['nginx'], ['nginx'], SERVER_PATH),
-  nchan: {
+  nchan: forLongTests({
     isMet: () => existsSync('/usr/lib/nginx/modules/ngx_nchan_module.so'),
     packages: ['libnginx-mod-nchan'],
-  },
-  libnats: {
+  }),
+  libnats: forLongTests({
     isMet: () => succeeds('cc', ['-E', '-include', 'nats/nats.h', '-x', 'c', '/dev/null']),
     packages: ['gcc', 'libc6-dev', 'libnats-dev'],
-  },
-  tinyproxy: programs(['tinyproxy'], ['tinyproxy-bin']),
-  gitea: { ...condaPrograms(['gitea'], GITEA_PACKAGES), isForLongTests: true },
+  }),
+  tinyproxy: forLongTests(programs(['tinyproxy'], ['tinyproxy-bin'])),
+  gitea: forLongTests(condaPrograms(['gitea'], GITEA_PACKAGES)),
   haproxy: programs(['haproxy'], ['haproxy'], SERVER_PATH),
   mosquitto: programs(['mosquitto'], ['mosquitto'], SERVER_PATH),
   'mosquitto-clients': programs(['mosquitto_pub', 'mosquitto_sub'], ['mosquitto-clients']),
