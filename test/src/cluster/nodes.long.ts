@@ -9,9 +9,10 @@ import { requires } from '../support/requirements.js';
 import { watch } from '../support/watch.js';
 
 const REQUESTS = 300;
+const EVERY_MS = 20;
 
 test('subscriptions survive three rolling restarts of all nodes', requires('nats-server'), async () => {
-  await using system = await ProcessCluster.start();
+  await using system = await ProcessCluster.start({ every: EVERY_MS });
   const addresses = ['a', 'b', 'c'].map((name) => system.node(name).address);
   const client = await system.node('a').client({}, addresses);
   const seen = Array.from({ length: REQUESTS }, (_, id) => watch(client.subscribe(1, { params: { id } })));
@@ -43,7 +44,7 @@ test('nodes fail over to another NATS server without resubscribing upstream', re
   );
   try {
     const nats = servers.map(({ url }) => url);
-    await using system = await ProcessCluster.start({ cluster: { nats }, nats: servers[2]! });
+    await using system = await ProcessCluster.start({ every: EVERY_MS, cluster: { nats }, nats: servers[2]! });
     const seen = await system.subscribe('a', REQUESTS);
     const before = await system.upstreamCount(REQUESTS);
     for (const index of [0, 1]) {

@@ -98,7 +98,7 @@ test(
     let peak = 0;
     provider.provide(2, (subscription) => {
       peak = Math.max(peak, provider.subscriptions);
-      const timer = setInterval(() => subscription.respond(1), 20);
+      const timer = setInterval(() => subscription.respond(1), 100);
       return () => clearInterval(timer);
     });
     // With an hour per attempt, the test passes only if the client skips a dead address immediately.

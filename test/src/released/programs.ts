@@ -42,11 +42,11 @@ function createProject(t: TestContext, { root }: Version): string {
   const installed = join(project, 'node_modules', 'trunkline');
   mkdirSync(installed, { recursive: true });
   writeFileSync(join(installed, 'package.json'), '{ "type": "module", "exports": { "./*": "./*.js" } }');
-  for (const [name, folder] of Object.entries(ENTRY_POINTS))
-    writeFileSync(
-      join(installed, `${name}.js`),
-      `export * from '${pathToFileURL(join(root, folder, 'dist/index.js'))}';`,
-    );
+  for (const [name, folder] of Object.entries(ENTRY_POINTS)) {
+    // Only the current build has the bundles, which users install and which load faster.
+    const entry = root === repository ? `lib/${name}.js` : `${folder}/dist/index.js`;
+    writeFileSync(join(installed, `${name}.js`), `export * from '${pathToFileURL(join(root, entry))}';`);
+  }
   symlinkSync(join(repository, 'node_modules', 'zeromq'), join(project, 'node_modules', 'zeromq'));
   return project;
 }

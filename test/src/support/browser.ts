@@ -7,6 +7,18 @@ import type { TestContext } from 'node:test';
 import { WebSocket } from 'ws';
 import { until } from './wait.js';
 
+const UNUSED_FEATURES = [
+  'InitialWebUI',
+  'MediaRouter',
+  'OptimizationHints',
+  'PreloadTopChromeWebUI',
+  'SpareRendererForSitePerProcess',
+  'Translate',
+  'WebUIOmniboxAimPopup',
+  'WebUIOmniboxPopup',
+  'WebUIReloadButton',
+];
+
 /**
  * Chromium flags. They disable background connections to Google, and disable the sandbox for root, where Chromium would
  * otherwise not start.
@@ -18,6 +30,10 @@ const FLAGS = [
   '--disable-background-networking',
   '--disable-component-update',
   '--disable-sync',
+  // Extensions and the web pages of the browser's own interface take two thirds of the startup time.
+  '--disable-extensions',
+  '--disable-component-extensions-with-background-pages',
+  `--disable-features=${UNUSED_FEATURES}`,
   '--no-first-run',
   '--remote-debugging-port=0',
   ...(process.getuid?.() === 0 ? ['--no-sandbox'] : []),

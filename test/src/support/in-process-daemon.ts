@@ -5,6 +5,7 @@ import { Daemon } from '@trunkline/dispatcher';
 import { silentLog } from '@trunkline/proto';
 import type { ConnectOptions } from '@trunkline/proto/connect';
 import { pino } from 'pino';
+import './bundled-sources.js';
 import { temporaryFolder } from './cli-daemon.js';
 
 export const quiet: Pick<ConnectOptions, 'log'> = { log: silentLog };

@@ -23,7 +23,7 @@ interface ProcessClusterOptions {
   readonly cluster?: Partial<ClusterInput>;
   /** Additional configuration for every node. Its services are added after the default provider's service. */
   readonly more?: Partial<Omit<ConfigurationInput, 'listen'>>;
-  /** Interval between the provider's responses, in milliseconds. */
+  /** Interval between the provider's responses to each subscription, in milliseconds. Default: 100. */
   readonly every?: number;
   /** Whether nodes connect to each other directly instead of through NATS. */
   readonly direct?: boolean;
@@ -69,7 +69,7 @@ export class ProcessCluster implements AsyncDisposable {
       await Promise.all(names.map((node) => system.add(node)));
       system.provider = await system
         .node(names[0]!)
-        .provider({ 1: { every: options.every ?? 20 } }, { bind: system.bind, limits: {} });
+        .provider({ 1: { every: options.every ?? 100 } }, { bind: system.bind, limits: {} });
       await system.settled();
     } catch (error) {
       await system[Symbol.asyncDispose]();

@@ -1,5 +1,5 @@
-import { HEADER_BYTES, payload, singleMessage, Type } from '@trunkline/proto';
-import type { Subscription as Upstream } from '@trunkline/publisher';
+import { HEADER_BYTES, payload, singleMessage, Type } from 'trunkline/proto';
+import type { Subscription as Upstream } from 'trunkline/publisher';
 import type { Rewrite } from '../proxy.js';
 import { type Scene, type Seen, WINDOW } from '../scene.js';
 

@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline';
-import { type Attributes, decodeParams, type ErrorCode, TrunklineError } from '@trunkline/proto';
-import { connect as connectProvider, type Provider, type Subscription as Stream } from '@trunkline/publisher';
-import { type Client, type ConnectOptions, connect, type Message, type QueueMessage } from '@trunkline/subscriber';
+import { type Attributes, decodeParams, type ErrorCode, TrunklineError } from 'trunkline/proto';
+import { connect as connectProvider, type Provider, type Subscription as Stream } from 'trunkline/publisher';
+import { type Client, type ConnectOptions, connect, type Message, type QueueMessage } from 'trunkline/subscriber';
 
 /** The fields of all commands (docs/internals/writing-an-sdk.md). Each command has only some of them. */
 export interface Command {

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
-import { OFFSET, payload, singleMessage, type Transport, Type } from '@trunkline/proto';
-import { openTransport } from '@trunkline/proto/transport';
-import type { ConnectOptions, QueueMessage } from '@trunkline/subscriber';
+import { OFFSET, payload, singleMessage, type Transport, Type } from 'trunkline/proto';
+import { openTransport } from 'trunkline/proto/transport';
+import type { ConnectOptions, QueueMessage } from 'trunkline/subscriber';
 import { bytesOf, messagesOf, type WireMessage } from '../wire.js';
 import { type Command, Driver } from './driver.js';
 

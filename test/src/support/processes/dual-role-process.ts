@@ -1,6 +1,6 @@
 // A process that subscribes and provides over one connection (rule 13).
-import { connect as connectProvider, type Provider, type Subscription } from '@trunkline/publisher';
-import { type Client, connect } from '@trunkline/subscriber';
+import { connect as connectProvider, type Provider, type Subscription } from 'trunkline/publisher';
+import { type Client, connect } from 'trunkline/subscriber';
 import { type Seen, watch } from '../watch.js';
 import { serve } from './serve.js';
 

@@ -1,6 +1,6 @@
 // A publisher that the test controls. It counts the outcomes of its publishes.
-import { ZmtpTransport } from '@trunkline/proto/zmtp';
-import { connect, type Provider } from '@trunkline/publisher';
+import { ZmtpTransport } from 'trunkline/proto/zmtp';
+import { connect, type Provider } from 'trunkline/publisher';
 import { serve } from './serve.js';
 
 export interface Flood {

@@ -1,7 +1,7 @@
 // A subscriber that the test controls.
-import type { SessionLimits } from '@trunkline/proto';
-import { ZmtpTransport } from '@trunkline/proto/zmtp';
-import { type Client, connect, type SubscribeOptions, type Subscription } from '@trunkline/subscriber';
+import type { SessionLimits } from 'trunkline/proto';
+import { ZmtpTransport } from 'trunkline/proto/zmtp';
+import { type Client, connect, type SubscribeOptions, type Subscription } from 'trunkline/subscriber';
 import { type Seen, watch } from '../watch.js';
 import { serve } from './serve.js';
 
