@@ -1,50 +1,13 @@
 import assert from 'node:assert/strict';
-import { execFileSync, spawn } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { test } from 'node:test';
+import { pathToFileURL } from 'node:url';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { runScript } from '../support/command.js';
 import { registryEnvironment } from '../support/registry.js';
-
-const main = fileURLToPath(new URL('../../../bench/main.mjs', import.meta.url));
-
-interface Result {
-  machine: { node: string; cores: number };
-  versions: Record<string, { server: string }>;
-  failures: string[];
-  rows: {
-    name: string;
-    medians: Record<string, number>;
-    cpuUs: Record<string, number>;
-    results: Record<string, object[]>;
-  }[];
-}
-
-/** Starts the benchmark with its temporary files in a folder that belongs to the test. */
-function start(t: TestContext, args: readonly string[], variables: NodeJS.ProcessEnv = {}) {
-  const folder = mkdtempSync(join(tmpdir(), 'trunkline-test-'));
-  const temporary = join(folder, 'tmp');
-  mkdirSync(temporary);
-  const env = { ...process.env, ...variables, TMPDIR: temporary };
-  const child = spawn(process.execPath, [main, ...args], { env, cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] });
-  let output = '';
-  child.stdout.on('data', (data) => {
-    output += data;
-  });
-  child.stderr.on('data', (data) => {
-    output += data;
-  });
-  const exited = new Promise<number | null>((resolve) => child.once('close', resolve));
-  t.after(async () => {
-    child.kill('SIGINT');
-    await exited;
-    rmSync(folder, { recursive: true, force: true });
-  });
-  return { child, folder, temporary, exited, output: () => output };
-}
+import { compareWithItself, main, type Result, start } from './harness.js';
 
 test('runs a short scenario, writes a complete report and removes its temporary files', async (t) => {
   const args = ['--quick', '--only', 'pair-100', '--peers', 'limit', '--json', 'result.json'];
@@ -66,17 +29,8 @@ test('runs a short scenario, writes a complete report and removes its temporary 
   assert.deepEqual(readdirSync(run.temporary), []);
 });
 
-test('measures calls over the SDK and HTTP, and compares two checkouts in turns', async (t) => {
-  // The same checkout under another path, which is enough to load the SDKs through the module hooks.
-  const other = join(temporaryFolder(t), 'other');
-  symlinkSync(join(main, '../..'), other);
-  const run = start(t, ['--only', 'request,http-jwt', '--against', other, '--rounds', '1', '--json', 'result.json']);
-  assert.equal(await run.exited, 0, run.output());
-  const { rows } = JSON.parse(readFileSync(join(run.folder, 'result.json'), 'utf8')) as Result;
-  const measured = rows.map(
-    ({ name, medians }) => `${name} ${Object.keys(medians).filter((key) => medians[key]! > 0)}`,
-  );
-  assert.deepEqual(measured, ['request-1 trunkline,base', 'request-64 trunkline,base', 'http-jwt trunkline,base']);
+test('measures calls over the SDK, and compares two checkouts in turns', async (t) => {
+  assert.deepEqual(await compareWithItself(t, 'request'), ['request-1 trunkline,base', 'request-64 trunkline,base']);
 });
 
 test('marks the peers that are ahead, and no baseline', async () => {

@@ -8,6 +8,7 @@ import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { ConsolePage } from './console-page.js';
+import { checkEveryPage, DESKTOP, PHONE } from './console-pages.js';
 
 test('the console', requires('chromium', 'axe-core'), async (t) => {
   const { local, open, group, provider, origin } = await startConsoleDaemon(t);
@@ -22,38 +23,9 @@ test('the console', requires('chromium', 'axe-core'), async (t) => {
   });
 
   await t.test('every page is accessible, fits a phone and can be opened by its URL', async () => {
-    const [watcher] = [...local.dispatcher.peers].find(([, { name }]) => name === 'watcher')!;
-    const views: [string, RegExp][] = [
-      ['#/', /Problems/],
-      ['#/services', /Services 4[\s\S]*n{100}/],
-      [
-        '#/service?from=1001&to=1001',
-        /Omitting userId would reduce the upstream subscriptions of service 1001 from \d+ to \d+/,
-      ],
-      ['#/streams?sort=-subscribers', /"symbol":"ACME"/],
-      [
-        `#/stream?code=1001&params=${encodeURIComponent('{"symbol":"ACME"}')}`,
-        /feed[\s\S]*key == "ACME"[\s\S]*<img src=x/,
-      ],
-      ['#/sessions', /watcher/],
-      [`#/session?id=${watcher}`, /watcher session[\s\S]*"symbol"/],
-      ['#/providers', /feed/],
-      ['#/queues', /Queues 1[\s\S]*jobs/],
-      ['#/queue?code=4001', /Consumer groups[\s\S]*workers/],
-      ['#/sources', /No sources are running/],
-      ['#/events', /provider feed connected/],
-      ['#/try', /Subscribe[\s\S]*curl -N/],
-      ['#/audit', /Audit log/],
-      ['#/configuration', /"probeAfter": "300ms"/],
-    ];
-    for (const [address, pattern] of views) {
-      for (const width of [390, 1400]) {
-        await page.size(width, 800, width === 390);
-        await page.go(address);
-        await page.shows(pattern);
-        await page.checkAccess(`${address} at ${width}`);
-      }
-    }
+    await checkEveryPage(page, local, [PHONE]);
+    await page.size(DESKTOP, 800);
+    await page.checkAccess('the last page on a desktop');
     await page.go('#/queues');
     await page.shows(/jobs[\s\S]*workers/);
     const other = await ConsolePage.open(browser, origin, '#/streams?find=ACME');

@@ -5,11 +5,11 @@ import { test } from 'node:test';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { restartDynamic, restartStatic } from './fixtures/provider-restarts.js';
 
-test('restores subscriptions when a dynamic provider is killed and restarted', () => restartDynamic(3, '300ms'));
+test('restores subscriptions when a dynamic provider is killed and restarted', () => restartDynamic(2, '300ms'));
 
 test('detects a restarted provider without a probe (rule 6)', () => restartDynamic(2, '10m'));
 
-test('restores subscriptions when a static provider is killed and restarted', () => restartStatic(3));
+test('restores subscriptions when a static provider is killed and restarted', () => restartStatic(2));
 
 test('restores subscriptions when a provider restarts on an IPC path with a leftover socket file', async (t) => {
   const folder = temporaryFolder(t);

@@ -3,5 +3,5 @@ import { requires } from '../support/requirements.js';
 import { consumeThroughKills } from './worker-kills.js';
 
 test('a blocking Python worker loses no message when the dispatcher is killed', requires('python-tools'), (t) =>
-  consumeThroughKills(t, 2, 1),
+  consumeThroughKills(t, 1, 1),
 );

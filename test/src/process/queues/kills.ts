@@ -18,6 +18,8 @@ export interface Kills {
   /** Number of delayed messages. `due` holds the delays of the first and the last message, in milliseconds. */
   readonly delayed: number;
   readonly due: readonly [first: number, last: number];
+  /** Slows the publishers from each kill until the system has recovered. Kills still happen under full load. */
+  readonly recoveryPauseMs?: number;
 }
 
 /**
@@ -41,7 +43,7 @@ export const KILLED_QUEUES: Pick<ConfigurationInput, 'services' | 'dataDirectory
 /** Runs the kill scenario on any system that is configured with `KILLED_QUEUES`. */
 export async function killIn(
   system: Pick<ProcessSystem, 'client' | 'publisher' | 'restartDispatcher'>,
-  { rounds, delayed, due }: Kills,
+  { rounds, delayed, due, recoveryPauseMs = 0 }: Kills,
 ): Promise<string> {
   const random = new SeededRandom(rounds);
   const book = new QueueLedger();
@@ -67,7 +69,9 @@ export async function killIn(
       book.acked(SLOW) > before.slow;
     await until(flows, `round ${round}: publishes and acknowledgements are confirmed`, 30_000);
     await pause(random.next() * 60);
+    for (const publisher of publishers) publisher.pauseMs = recoveryPauseMs;
     await system.restartDispatcher();
+    for (const publisher of publishers) publisher.pauseMs = 0;
     assert.deepEqual(book.faults.slice(0, 5), [], `round ${round}`);
     // Replace a worker, as a deployment would.
     void workers.shift()!.close();

@@ -21,6 +21,8 @@ interface Load {
 
 /** Publishes continuously, with a fixed number of messages in flight, until it is stopped. */
 export class Publisher {
+  /** Minimum pause after each message, in milliseconds. */
+  pauseMs = 0;
   private running = true;
   private next = 1;
   private inFlight = 0;
@@ -46,7 +48,7 @@ export class Publisher {
       this.inFlight--;
       if (!this.running) return;
       const next = () => this.running && this.one();
-      const wait = book.backlog < MAX_BACKLOG ? every : Math.max(every, 200);
+      const wait = Math.max(every, this.pauseMs, book.backlog < MAX_BACKLOG ? 0 : 200);
       // Yield to the event loop between publishes, so that other clients can run.
       if (wait === 0) setImmediate(next);
       else setTimeout(next, wait);

@@ -1,0 +1,8 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { compareWithItself } from './harness.js';
+
+test('measures calls over the SDK and HTTP, and compares two checkouts in turns', async (t) => {
+  const measured = await compareWithItself(t, 'request,http-jwt');
+  assert.deepEqual(measured, ['request-1 trunkline,base', 'request-64 trunkline,base', 'http-jwt trunkline,base']);
+});
