@@ -32,6 +32,24 @@ export class SeededRandom implements Random {
 }
 
 /**
+ * Runs a generator, and lets the event loop turn at each `yield`. An async function would cost several times as much,
+ * because node:test tracks every promise.
+ */
+export function runInTurns(steps: Generator<void>): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const turn = () => {
+      try {
+        if (steps.next().done) resolve();
+        else setImmediate(turn);
+      } catch (error) {
+        reject(error);
+      }
+    };
+    turn();
+  });
+}
+
+/**
  * A virtual clock and a task queue for tests without sockets. A batch is never delivered synchronously within the call
  * that sends it.
  */
@@ -75,7 +93,16 @@ export class MemoryRuntime {
   }
 
   /** Runs queued tasks and pending promises until there is no more work. */
-  async settle(): Promise<void> {
+  settle(): Promise<void> {
+    return runInTurns(this.settling());
+  }
+
+  /** Advances the virtual clock by `ms`, and settles after each timer deadline. */
+  advance(ms: number): Promise<void> {
+    return runInTurns(this.advancing(this.time + ms));
+  }
+
+  private *settling(): Generator<void> {
     for (let quiet = 0; quiet < 2; quiet++) {
       while (this.queue.length > 0) {
         const queue = this.queue;
@@ -83,25 +110,23 @@ export class MemoryRuntime {
         for (const run of queue) run();
         quiet = 0;
       }
-      await new Promise((resolve) => setImmediate(resolve));
+      yield;
     }
   }
 
-  /** Advances the virtual clock by `ms`, and settles after each timer deadline. */
-  async advance(ms: number): Promise<void> {
-    const end = this.time + ms;
-    await this.settle();
+  private *advancing(end: number): Generator<void> {
+    yield* this.settling();
     for (;;) {
       const next = this.timers.nextDeadline();
       if (next === undefined || next > end) break;
       this.time = Math.max(this.time, next);
       this.timers.advance();
-      await this.settle();
+      yield* this.settling();
     }
     // A handler may have advanced the clock beyond `end`.
     this.time = Math.max(this.time, end);
     this.timers.advance();
-    await this.settle();
+    yield* this.settling();
   }
 }
 

@@ -80,6 +80,9 @@ const EXPENSIVE_RUN_CHANCE = 1 / 200;
 /** A tick that a microtask has requested runs once the microtask queue is empty. */
 const afterMicrotasks = () => new Promise((resolve) => process.nextTick(resolve));
 
+/** Awaiting a promise creates one more promise, but awaiting any other value creates two. */
+const RESOLVED = Promise.resolve();
+
 /** The simulator's virtual clock and event queue. Events run one at a time in a deterministic order. */
 export class SimulatedRuntime {
   now = 1000;
@@ -160,48 +163,48 @@ export class SimulatedRuntime {
     return false;
   }
 
+  /** node:test tracks every promise, which can cost more than an event, so this loop calls no async function. */
   async run(until: number): Promise<void> {
     while (this.failure === undefined) {
-      const event = this.heap[0];
-      let process: SimProcess | undefined;
-      let due = event?.at ?? Number.POSITIVE_INFINITY;
-      for (const each of this.processes) {
-        if (each.due < due && !each.paused) {
-          due = each.due;
-          process = each;
+      const event = this.next(until);
+      if (event === undefined) break;
+      const { process, run } = event;
+      if (process?.alive && process.paused) process.backlog.push(run);
+      else if (process === undefined || process.alive) {
+        this.stepBegan = this.now;
+        try {
+          run();
+          do {
+            this.flush();
+            if (this.drainsMicrotasks) await afterMicrotasks();
+            else for (let turn = 0; turn < MICROTASK_ROUNDS; turn++) await RESOLVED;
+          } while (this.deferred.length > 0);
+          if (process?.alive) this.afterStep(process);
+        } catch (error) {
+          this.fail(error);
         }
       }
-      if (due > until) break;
-      this.now = Math.max(this.now, due);
-      this.events++;
-      await (process === undefined ? this.dispatch(this.pop()) : this.step(process, () => process.advance()));
+      // The promise chains of AMQP span several events, so the seeds that tests name depend on this round too.
+      await RESOLVED;
     }
     if (this.failure !== undefined) throw this.failure;
     this.now = until;
   }
 
-  private dispatch({ process, run }: Event): Promise<void> | void {
-    if (process !== undefined && !process.alive) return;
-    if (process?.paused) {
-      process.backlog.push(run);
-      return;
+  /** Takes the next event or timer, and advances the clock to it. Returns undefined if none is due by `until`. */
+  private next(until: number): Pick<Event, 'process' | 'run'> | undefined {
+    let process: SimProcess | undefined;
+    let due = this.heap[0]?.at ?? Number.POSITIVE_INFINITY;
+    for (const each of this.processes) {
+      if (each.due < due && !each.paused) {
+        due = each.due;
+        process = each;
+      }
     }
-    return this.step(process, run);
-  }
-
-  private async step(process: SimProcess | undefined, run: () => void): Promise<void> {
-    this.stepBegan = this.now;
-    try {
-      run();
-      do {
-        this.flush();
-        if (this.drainsMicrotasks) await afterMicrotasks();
-        else for (let turn = 0; turn < MICROTASK_ROUNDS; turn++) await undefined;
-      } while (this.deferred.length > 0);
-      if (process?.alive) this.afterStep(process);
-    } catch (error) {
-      this.fail(error);
-    }
+    if (due > until) return undefined;
+    this.now = Math.max(this.now, due);
+    this.events++;
+    return process === undefined ? this.pop() : { process, run: () => process.advance() };
   }
 
   private flush(): void {

@@ -1,4 +1,4 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { runInTurns } from '../../support/memory-link.js';
 
 interface Task {
   readonly time: number;
@@ -19,9 +19,12 @@ export class Scheduler {
   }
 
   /** Runs tasks for a time, or until `isDone` returns true. */
-  async run(ms: number, isDone = () => false): Promise<void> {
-    const until = this.time + ms;
-    for (await nextTurn(); !isDone() && (this.tasks.at(-1)?.time ?? until) < until; await nextTurn()) {
+  run(ms: number, isDone = () => false): Promise<void> {
+    return runInTurns(this.running(this.time + ms, isDone));
+  }
+
+  private *running(until: number, isDone: () => boolean): Generator<void> {
+    for (yield; !isDone() && (this.tasks.at(-1)?.time ?? until) < until; yield) {
       const { time, process, run } = this.tasks.pop()!;
       this.time = time;
       if (process?.isKilled) continue;
