@@ -122,6 +122,8 @@ export interface ClusterTerms {
   readonly slow?: boolean;
   /** Whether the faults include the loss of all leases. */
   readonly wipes?: boolean;
+  /** Number of busy streams that each of the simulation's subscribers requests. */
+  readonly requests?: number;
   /** Further services, which the simulation itself does not use. */
   readonly services?: readonly object[];
 }
@@ -261,7 +263,7 @@ export class ClusterSimulation {
     const addresses = NODES.map((_, index) => addressOf(NODES[(first + index) % NODES.length]!));
     const transport = this.network.transport(process);
     const client = new Client(new Connection({ context: process.context, transport, addresses, log: silentLog }));
-    for (let index = 0; index < REQUESTS; index++) {
+    for (let index = 0; index < (this.terms.requests ?? REQUESTS); index++) {
       const subscription = client.subscribe(CODE, { params: { index } });
       const fail = (checker: string, what: string) => {
         // With alone "keep", partitions run independently and subscribers move between them, so only some checks apply.

@@ -1,5 +1,6 @@
 // Runs the behaviour tests of a single dispatcher again, with the clients at a node that owns no stream and stores no
 // queue. `MemoryCluster` replaces `MemoryDispatcher`, and the test files are imported unchanged.
+// Needs its own process, because it replaces `test` and the harness.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -9,6 +10,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { selectFiles } from '../runner/selection.js';
 import { MemoryCluster } from '../support/memory-cluster.js';
 import { MemoryDispatcher } from '../support/memory-dispatcher.js';
+import { topologies } from '../support/topologies.js';
 import { exclusions } from './non-owner-exclusions.js';
 
 const FOLDERS = ['dispatcher/', 'publisher/', 'queues/', 'subscriber/'];
@@ -26,8 +28,9 @@ const counts = { forwarded: 0, local: 0, excluded: 0 };
 
 function register(name: string, options: NodeTest.TestOptions, body: Body): void {
   const exclusion = exclusions.flatMap(({ tests }) => tests).find((start) => name.startsWith(start));
-  if (exclusion !== undefined) {
-    unused.delete(exclusion);
+  if (exclusion !== undefined) unused.delete(exclusion);
+  // A test of `topologies` starts its own dispatchers, so it would only repeat its first run.
+  if (exclusion !== undefined || topologies.some(([where]) => name.endsWith(` ${where}`))) {
     counts.excluded++;
     return;
   }

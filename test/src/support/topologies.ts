@@ -59,7 +59,7 @@ async function relayed(options: object): Promise<Topology> {
 
 /** The provider connects only to node "a", which therefore owns every stream. */
 async function clustered(options: object): Promise<Topology> {
-  const cluster = new ClusterSimulation(1, { services: [{ code: CODE, ...options }] });
+  const cluster = new ClusterSimulation(1, { requests: 1, services: [{ code: CODE, ...options }] });
   await cluster.converge();
   const advance = async (ms: number) => void (await cluster.world.until(ms, 10, () => false));
   return topologyOf(
