@@ -29,3 +29,15 @@ export async function searchSeeds(
   }
   return undefined;
 }
+
+/** Runs up to `count` seeds, and rejects with the error of the first one that fails. */
+export async function runSeeds(name: string, count: number, run: (seed: number) => Promise<unknown>): Promise<void> {
+  let failure: unknown;
+  const seed = await searchSeeds(name, count, async (seed) => {
+    await run(seed).catch((error) => {
+      failure = error;
+    });
+    return failure !== undefined;
+  });
+  if (seed !== undefined) throw failure;
+}

@@ -9,6 +9,7 @@ import type { ReplicationLog } from '../../../../dispatcher/dist/replication/log
 import { LogStore } from '../../../../dispatcher/dist/replication/log-store.js';
 import { LogWriter } from '../../../../dispatcher/dist/replication/log-writer.js';
 import { patch } from '../patch.js';
+import { runSeeds } from '../seed-search.js';
 import { simulate } from './simulation.js';
 
 const logOf = (owner: object) => Reflect.get(owner, 'log') as ReplicationLog;
@@ -57,7 +58,8 @@ const canaries: Readonly<Record<string, () => () => void>> = {
 for (const [name, install] of Object.entries(canaries)) {
   test(`the replication simulator detects that ${name}`, async (t) => {
     t.after(install());
-    await assert.rejects(simulate(1, 40), ({ message, cause }: Error) => {
+    const run = runSeeds(name, 40, (seed) => simulate(seed, seed));
+    await assert.rejects(run, ({ message, cause }: Error) => {
       t.diagnostic(message);
       return cause instanceof assert.AssertionError;
     });

@@ -16,6 +16,7 @@ import { LogWriter } from '../../../../dispatcher/dist/replication/log-writer.js
 import { Replica } from '../../../../dispatcher/dist/replication/replica.js';
 import { Violation } from '../../support/simulated-runtime.js';
 import { patch } from '../patch.js';
+import { runSeeds } from '../seed-search.js';
 import { type Action, operate } from './operators.js';
 
 /** Number of seeds within which a canary must be detected. */
@@ -150,10 +151,8 @@ const canaries: readonly Canary[] = [
 for (const [bug, action, check, install] of canaries) {
   test(`the operator simulator detects that ${bug}`, async (t) => {
     for (const restore of install()) t.after(restore);
-    const run = async () => {
-      for (let seed = 1; seed <= SEEDS; seed++) await operate(seed, [action]);
-    };
-    await assert.rejects(run(), ({ message, cause }: Error) => {
+    const run = runSeeds(bug, SEEDS, (seed) => operate(seed, [action]));
+    await assert.rejects(run, ({ message, cause }: Error) => {
       t.diagnostic(message);
       return cause instanceof Violation && check.split('|').includes(cause.checker);
     });
