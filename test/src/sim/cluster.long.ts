@@ -10,7 +10,10 @@ for (const terms of kinds) {
   test(`a cluster with ${JSON.stringify(terms)} passes ${SEEDS} seeds`, async () => {
     const failures: string[] = [];
     for (let seed = 1; seed <= SEEDS; seed++) {
-      await new ClusterSimulation(seed, terms).run().catch(({ message }) => failures.push(`seed ${seed}: ${message}`));
+      await new ClusterSimulation(seed, terms)
+        .run()
+        .then((messages) => assert.ok(messages > 100, `delivered ${messages} messages`))
+        .catch(({ message }) => failures.push(`seed ${seed}: ${message}`));
     }
     assert.deepEqual(failures, []);
   });

@@ -12,7 +12,8 @@ import { ProviderSession } from '../../../publisher-sdk/dist/provider-session.js
 import { ClusterSimulation, type ClusterTerms } from './cluster.js';
 import { patch } from './patch.js';
 
-const SEEDS = 10;
+/** `cluster.long.ts` runs more seeds. */
+const SEEDS = 3;
 
 /** Runs seeds until one fails. Returns the failure, or undefined if all seeds pass. */
 async function firstFailure(seeds = SEEDS, terms: ClusterTerms = {}): Promise<unknown> {
@@ -32,7 +33,7 @@ test('each stream has one upstream subscription while nodes stop, pause or lose 
 });
 
 test('each stream has one upstream subscription while the lease store loses all leases', async () => {
-  assert.equal(await firstFailure(4, { wipes: true }), undefined);
+  assert.equal(await firstFailure(2, { wipes: true }), undefined);
 });
 
 test('canary: detects a node that does not wait for vanished leases to expire', async (t) => {

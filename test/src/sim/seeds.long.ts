@@ -2,9 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { simulate } from './simulation.js';
 
-test('the protocol rules hold for 2,000 more seeds', async () => {
-  for (let seed = 1001; seed <= 3000; seed++) {
-    const { failure } = await simulate(seed);
-    assert.equal(failure, undefined, `seed ${seed}: ${failure instanceof Error ? failure.stack : failure}`);
-  }
-});
+for (const [first, last] of [
+  [7, 16],
+  [1001, 3000],
+] as const) {
+  test(`the protocol rules hold for the seeds ${first} to ${last}`, async () => {
+    for (let seed = first; seed <= last; seed++) {
+      const { failure } = await simulate(seed);
+      assert.equal(failure, undefined, `seed ${seed}: ${failure instanceof Error ? failure.stack : failure}`);
+    }
+  });
+}

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { simulate } from './simulation.js';
 
-/** Number of seeds in the regular test run. `npm run sim -- --seeds N` runs more. */
-const SEEDS = 16;
+/** Two seeds for each additional simulation. `seeds.long.ts` and `npm run sim -- --seeds N` run more. */
+const SEEDS = 6;
 
 test(`the protocol rules hold under faults and the system converges for ${SEEDS} seeds`, async () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
@@ -14,6 +14,7 @@ test(`the protocol rules hold under faults and the system converges for ${SEEDS}
 });
 
 test('a seed replays identically and a different seed gives a different trace', async () => {
+  const fingerprints = new Set<string>();
   for (const seed of [3, 17]) {
     const lines: string[] = [];
     const first = await simulate(seed, (line) => lines.push(line));
@@ -21,9 +22,9 @@ test('a seed replays identically and a different seed gives a different trace', 
     const second = await simulate(seed, (line) => again.push(line));
     assert.deepEqual(again, lines);
     assert.deepEqual(second, first);
-    const other = await simulate(seed + 1);
-    assert.notEqual(other.fingerprint, first.fingerprint);
+    fingerprints.add(first.fingerprint);
   }
+  assert.equal(fingerprints.size, 2);
 });
 
 test('a subscriber that is being disconnected gets no position beyond its dropped responses (seed 331)', async () => {

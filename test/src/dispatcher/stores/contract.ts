@@ -38,7 +38,7 @@ async function open(context: TestContext, place: Place): Promise<Opened> {
 }
 
 /** Registers the contract tests that every `Store` implementation must pass. */
-export function contract(implementation: Implementation): void {
+export function contract(implementation: Implementation, modelRuns = 25): void {
   const { name, survives } = implementation;
   const check = (what: string, run: (opened: Opened, context: TestContext) => Promise<void>) =>
     test(`${name}: ${what}`, async (context) => run(await open(context, implementation.place(context)), context));
@@ -48,7 +48,7 @@ export function contract(implementation: Implementation): void {
   records(check);
   lifetime(check, implementation);
   if (survives) reopening(check);
-  agreesWithModel(implementation, 25);
+  agreesWithModel(implementation, modelRuns);
 }
 
 type Check = (what: string, run: (opened: Opened, context: TestContext) => Promise<void>) => void;
