@@ -13,6 +13,15 @@ const releases = readdirSync(join(root, 'api')).flatMap((name) => /^([0-9a-f.]+)
 const exceptions = reportLines('exceptions.txt');
 const mentions = (text: string, name: string) => new RegExp(`\`[^\`\n]*\\b${name}\\b[^\`\n]*\``).test(text);
 
+let compiled: Promise<Map<string, string>> | undefined;
+
+/** Returns the incompatible lines of a report. The reports have most lines in common, so they share one compilation. */
+async function incompatibleIn(report: string): Promise<[line: string, error: string][]> {
+  compiled ??= incompatible([...new Set([...releases, 'current'].flatMap((name) => reportLines(`${name}.txt`)))]);
+  const lines = new Set(reportLines(`${report}.txt`));
+  return [...(await compiled)].filter(([line]) => lines.has(line));
+}
+
 test('there is an API report for every release', () => {
   for (const release of ['2d09149', '974b0e0', '310997f1', 'c347545b', '1.1.0'])
     assert.ok(releases.includes(release), release);
@@ -21,7 +30,7 @@ test('there is an API report for every release', () => {
 for (const release of releases) {
   test(`every declaration of release ${release} still exists and type-checks`, async () => {
     const allowed = exceptions.filter((line) => line.startsWith(release)).map((line) => line.slice(release.length + 1));
-    const found = [...(await incompatible(reportLines(`${release}.txt`)))];
+    const found = await incompatibleIn(release);
     assert.deepEqual(
       found.filter(([line]) => !allowed.includes(subjectOf(line))).map(([line, error]) => `${line}\n${error}`),
       [],
@@ -78,7 +87,7 @@ test('api/current.txt matches the built declarations', requires('typescript-5'),
 
 test('api/current.txt can be recorded as a release, and promises no new internal name', async () => {
   const lines = reportLines('current.txt');
-  assert.deepEqual([...(await incompatible(lines)).keys()], []);
+  assert.deepEqual(await incompatibleIn('current'), []);
   const nameOf = (line: string) => subjectOf(line).split(' ')[1]!;
   const released = new Set(releases.flatMap((release) => reportLines(`${release}.txt`).map(nameOf)));
   const internal = new Set([...read('api/current.txt').matchAll(/^# @internal (\S+)/gm)].map(([, name]) => name));

@@ -1,22 +1,8 @@
 // `npm run fuzz -- [--seconds N] [--seed S]` runs all fuzzers in rotation. A failure prints the seed that reproduces
 // it.
 import { parseArgs } from 'node:util';
-import { fuzzAmqp } from './amqp.js';
-import { fuzzBatch } from './batch.js';
-import { fuzzConfiguration } from './configuration.js';
-import { fuzzHeader } from './header.js';
-import { fuzzPayload } from './payload.js';
 import { seededRandom } from './random.js';
-import { fuzzToken } from './token.js';
 
-const fuzzers: Record<string, (random: () => number, rounds: number) => Promise<void> | void> = {
-  header: fuzzHeader,
-  batch: fuzzBatch,
-  payload: fuzzPayload,
-  configuration: fuzzConfiguration,
-  token: fuzzToken,
-  amqp: fuzzAmqp,
-};
 /** Number of rounds that one fuzzer runs per seed. */
 const ROUNDS = 200;
 
@@ -37,6 +23,8 @@ if (given === undefined) {
   process.exit(2);
 }
 
+// The fuzzers load the whole dispatcher, which a usage error need not wait for.
+const { fuzzers } = await import('./fuzzers.js');
 const { seconds, seed: firstSeed } = given;
 const until = performance.now() + seconds * 1000;
 let rounds = 0;

@@ -58,11 +58,19 @@ function randomPayload(random: () => number): Uint8Array {
 }
 
 function onlyCode(code: string, run: () => unknown): unknown {
+  // Most inputs are invalid, and their stack traces would take most of the time.
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 0;
   try {
     return run();
   } catch (error) {
-    assert.ok(error instanceof TrunklineError && error.code === code, `threw ${String(error)}, not ${code}`);
-    return undefined;
+    if (error instanceof TrunklineError && error.code === code) return undefined;
+    Error.stackTraceLimit = stackTraceLimit;
+    // Repeat the call, so that the failure shows where the error is thrown.
+    run();
+    throw error;
+  } finally {
+    Error.stackTraceLimit = stackTraceLimit;
   }
 }
 

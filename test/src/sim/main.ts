@@ -1,11 +1,7 @@
 import { parseArgs } from 'node:util';
-import { sourceCanaries } from '../sources/contract/canaries.js';
 import { kinds } from '../sources/contract/scenario.js';
-import { simulateSource } from '../sources/contract/simulation.js';
-import { type Canary, runCanaries } from './canaries.js';
-import { type Outcome, simulate as simulateRules } from './simulation.js';
-import { streamCanaries } from './streams/canaries.js';
-import { simulateStreams } from './streams/simulation.js';
+import type { Canary } from './canaries.js';
+import type { Outcome } from './simulation.js';
 
 const USAGE = `usage: npm run sim -- --seeds N [--from S]   run N seeds, starting at S (default: 1)
        npm run sim -- --seed S [--trace]    replay one seed
@@ -40,13 +36,25 @@ function readOptions() {
 }
 
 const values = readOptions();
-const { simulate, command, selected } = chooseSimulation();
 
-function chooseSimulation(): { simulate: typeof simulateStreams; command: string; selected?: readonly Canary[] } {
+interface Simulator {
+  readonly command: string;
+  simulate(seed: number, print?: (line: string) => void): Promise<Outcome>;
+  readonly selected?: readonly Canary[];
+}
+
+/** Loads only the chosen simulation, because loading takes longer than a seed. */
+async function chooseSimulation(): Promise<Simulator> {
   const command = 'npm run sim --';
-  if (values.streams) return { simulate: simulateStreams, command: `${command} --streams`, selected: streamCanaries };
-  if (values.source === undefined) return { simulate: simulateRules, command };
+  if (values.streams) {
+    const { simulateStreams } = await import('./streams/simulation.js');
+    const { streamCanaries } = await import('./streams/canaries.js');
+    return { simulate: simulateStreams, command: `${command} --streams`, selected: streamCanaries };
+  }
+  if (values.source === undefined) return { simulate: (await import('./simulation.js')).simulate, command };
   const kind = kinds.find((each) => each === values.source) ?? refuse(`${values.source} is not a kind of source`);
+  const { simulateSource } = await import('../sources/contract/simulation.js');
+  const { sourceCanaries } = await import('../sources/contract/canaries.js');
   return {
     simulate: (seed, print) => simulateSource(kind, seed, { print }),
     command: `${command} --source ${kind}`,
@@ -60,20 +68,22 @@ function number(text: string): number {
   return value;
 }
 
-function describe({ seed, time, failure }: Outcome): string {
+function describe({ seed, time, failure }: Outcome, command: string): string {
   const error = failure instanceof Error ? (failure.stack ?? failure.message) : String(failure);
   return `seed ${seed} failed at ${time} ms: ${error}\n  to replay: ${command} --seed ${seed} --trace`;
 }
 
 async function one(seed: number): Promise<number> {
+  const { simulate, command } = await chooseSimulation();
   const outcome = await simulate(seed, values.trace ? console.log : undefined);
   const { events, time, messages, fingerprint } = outcome;
-  if (outcome.failure !== undefined) console.log(describe(outcome));
+  if (outcome.failure !== undefined) console.log(describe(outcome, command));
   console.log(`seed ${seed}: ${events} events, ${messages} messages, ${time} ms of virtual time, trace ${fingerprint}`);
   return outcome.failure === undefined ? 0 : 1;
 }
 
 async function many(count: number, from: number): Promise<number> {
+  const { simulate, command } = await chooseSimulation();
   const began = performance.now();
   let failed = 0;
   let events = 0;
@@ -84,7 +94,7 @@ async function many(count: number, from: number): Promise<number> {
     for (const [rule, times] of outcome.coverage ?? []) coverage.set(rule, (coverage.get(rule) ?? 0) + times);
     if (outcome.failure !== undefined) {
       failed++;
-      console.log(describe(outcome));
+      console.log(describe(outcome, command));
     }
     const done = seed - from + 1;
     if (done % 200 === 0 && done < count) console.log(`${done} of ${count} seeds, ${failed} failed`);
@@ -97,6 +107,8 @@ async function many(count: number, from: number): Promise<number> {
 }
 
 async function canaries(): Promise<number> {
+  const { selected } = await chooseSimulation();
+  const { runCanaries } = await import('./canaries.js');
   let missed = 0;
   for await (const { name, caught, seed, failure } of runCanaries(selected)) {
     if (caught === undefined) missed++;

@@ -11,6 +11,8 @@ import { openLogins } from './amqp-logins.js';
 
 /** An AMQP listener on a free port, backed by a fake in-memory broker. Password logins succeed only for `guest`. */
 export class AmqpTestServer {
+  private readonly clients: RawClient[] = [];
+
   private constructor(
     readonly broker: MemoryBroker,
     readonly listener: AmqpListener,
@@ -37,8 +39,13 @@ export class AmqpTestServer {
         ...settings,
       },
     );
-    context.after(() => listener.close());
-    return new AmqpTestServer(broker, listener);
+    const server = new AmqpTestServer(broker, listener);
+    context.after(() => {
+      // A raw client does not answer `connection.close`, so the listener would wait for its timeout.
+      for (const { socket } of server.clients) socket.destroy();
+      return listener.close();
+    });
+    return server;
   }
 
   get port(): number {
@@ -51,6 +58,7 @@ export class AmqpTestServer {
 
   async client(context: TestContext, capabilities: readonly string[] = []): Promise<RawClient> {
     const client = await RawClient.open(this.port, capabilities);
+    this.clients.push(client);
     context.after(() => client.socket.destroy());
     return client;
   }

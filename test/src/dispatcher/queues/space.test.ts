@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Confirms, MemoryQueueEngine, type TestConsumer } from '../../support/memory-queue-engine.js';
 import { Dice } from '../../support/simulated-runtime.js';
 
-const DAY = 86_400_000;
+const HOUR = 3_600_000;
 let publishers = 0;
 
 async function publish(world: MemoryQueueEngine, bodies: string[], meta = {}): Promise<Confirms> {
@@ -72,11 +72,11 @@ test('exactly the messages that some group still needs remain, in any order of w
   }
 });
 
-for (const options of [{}, { retain: DAY }, { full: 'dropOldest' }] as const) {
+for (const options of [{}, { retain: HOUR }, { full: 'dropOldest' }] as const) {
   test(`one delayed job neither fills a queue nor makes its store grow: ${JSON.stringify(options)}`, async () => {
     const world = await MemoryQueueEngine.start({ maxMessages: 5000, ...options });
     let worker = world.consume('g', 5000);
-    await publish(world, ['later'], { delayMs: DAY });
+    await publish(world, ['later'], { delayMs: HOUR });
     const records: number[] = [];
     for (let round = 0; round < 12; round++) {
       assert.equal((await publish(world, jobs(4000))).refusals.size, 0);
@@ -89,7 +89,7 @@ for (const options of [{}, { retain: DAY }, { full: 'dropOldest' }] as const) {
       assert.ok(world.disk.usage().bytes < 400_000, `${world.disk.usage().bytes} bytes`);
     }
     assert.ok(Math.max(...records) <= 6, `${records} records`);
-    await world.advance(DAY);
+    await world.advance(HOUR);
     assert.deepEqual(
       worker.got.map(({ body }) => body),
       ['later'],
@@ -113,7 +113,7 @@ test('a group that is deleted releases the messages that only it needed', async 
 test('small messages that remain do not count with the size of the large ones around them', async () => {
   const world = await MemoryQueueEngine.start();
   for (let round = 0; round < 20; round++) {
-    await publish(world, jobs(5), { delayMs: DAY });
+    await publish(world, jobs(5), { delayMs: HOUR });
     await publish(world, jobs(5, 50_000));
   }
   await world.crash();
@@ -181,7 +181,7 @@ for (const every of [2, 21, 100]) {
     await world.advance(100);
     // Each acknowledgement has its own commit.
     for (const { sequence } of worker.take()) {
-      void (isLeft(sequence) ? worker.nack(sequence, sequence, DAY) : worker.ack(sequence));
+      void (isLeft(sequence) ? worker.nack(sequence, sequence, HOUR) : worker.ack(sequence));
       await world.advance(60);
     }
     await world.advance(2000);
@@ -189,7 +189,7 @@ for (const every of [2, 21, 100]) {
     assert.ok(world.disk.usage().bytes < 15_000 + 100 * left.length, `${world.disk.usage().bytes} bytes`);
     await world.crash();
     const next = world.consume('g', 1000);
-    await world.advance(DAY);
+    await world.advance(HOUR);
     assert.deepEqual([next.got.map(({ body }) => body), next.lost], [left.map(bodyOf), []]);
   });
 }
