@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
@@ -9,11 +9,28 @@ import { publint } from 'publint';
 import { RunningCommand } from '../support/command.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
+import { assertContents } from './contents.js';
 import { assertWorks, exported, Installation, packBuilt, run } from './installation.js';
 import { assertCompiles } from './types.js';
 
 test('the tarball installs into an empty folder without running scripts', requires('npm-registry'), async (t) => {
-  const installation = await Installation.of(t, '--ignore-scripts', await packBuilt(t));
+  const tarball = await packBuilt(t);
+  const installation = await Installation.of(t, '--ignore-scripts', tarball);
+
+  await t.test('it contains the required and linked files, and no tests, sources or build artifacts', async () => {
+    const listed = await run(t, installation.folder, 'tar', '-tzf', tarball);
+    const paths = listed
+      .trim()
+      .replaceAll(/^package\//gm, '')
+      .split('\n');
+    assertContents({ name: 'trunkline', folder: '.', size: statSync(tarball).size, paths });
+    for (const path of ['proto/PROTOCOL.md', 'proto/schemas/trunkline.proto', 'config/schema/trunkline.schema.json']) {
+      assert.ok(paths.includes(path), path);
+    }
+    assert.ok(paths.includes('deploy/trunkline.service'));
+    const needSources = paths.filter((path) => /Dockerfile|compose\.yaml/.test(path));
+    assert.deepEqual(needSources, []);
+  });
 
   await t.test('the command line works with providers and subscribers written as ES modules and as CommonJS', () =>
     assertWorks(installation),

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { posix } from 'node:path';
 import { test } from 'node:test';
 import { filesUnder, read, root } from '../docs/repository.js';
 import { requires } from '../support/requirements.js';
+import { assertContents } from './contents.js';
 import { NO_SCRIPTS, run } from './installation.js';
 
 interface Manifest {
@@ -67,53 +67,18 @@ test('all packages have the same version and license', () => {
   }
 });
 
-/** Returns the relative links in a package's pages that lead to no packed file or folder. */
-function deadLinks(name: string, paths: readonly string[]): string[] {
-  const folder = parts.find((part) => part.name === name)?.folder ?? '.';
-  const isPacked = (target: string) => paths.some((path) => `${path}/`.startsWith(posix.join(target, '/')));
-  return paths
-    .filter((path) => path.endsWith('.md'))
-    .flatMap((page) =>
-      [...read(`${folder}/${page}`).matchAll(/\]\((?!\w+:)([^)#\s]+)/g)]
-        .filter(([, link]) => !isPacked(posix.join(posix.dirname(page), link!)))
-        .map(([, link]) => `${page}: ${link}`),
-    );
-}
-
+// install.test.ts checks the tarball of the combined package, which takes long to pack.
 test(
-  'the tarballs contain the required and linked files, and no tests, sources or build artifacts',
+  'the workspace tarballs contain the required and linked files, and no tests, sources or build artifacts',
   requires('npm'),
   async (t) => {
-    const output = await run(
-      t,
-      root,
-      'npm',
-      'pack',
-      '--dry-run',
-      '--json',
-      ...NO_SCRIPTS,
-      '--workspaces',
-      '--include-workspace-root',
-    );
+    const output = await run(t, root, 'npm', 'pack', '--dry-run', '--json', ...NO_SCRIPTS, '--workspaces');
     const packed = JSON.parse(output) as { name: string; size: number; files: { path: string }[] }[];
-    assert.equal(packed.length, parts.length + 1);
+    assert.equal(packed.length, parts.length);
     for (const { name, size, files } of packed) {
-      const paths = new Set(files.map(({ path }) => path));
-      for (const path of ['LICENSE', 'README.md', 'package.json']) assert.ok(paths.has(path), `${name}: ${path}`);
-      const odd = [...paths].filter((path) =>
-        /(^|\/)(src|test|node_modules)\/|^(?!lib\/).*\.map$|\.tsbuildinfo$/.test(path),
-      );
-      assert.deepEqual(odd, [], name);
-      assert.deepEqual(deadLinks(name, [...paths]), [], name);
-      assert.ok(size < 3_200_000, `${name} has ${size} bytes`);
+      const { folder } = parts.find((part) => part.name === name)!;
+      assertContents({ name, folder, size, paths: files.map(({ path }) => path) });
     }
-    const all = new Set(packed.find(({ name }) => name === 'trunkline')!.files.map(({ path }) => path));
-    for (const path of ['proto/PROTOCOL.md', 'proto/schemas/trunkline.proto', 'config/schema/trunkline.schema.json']) {
-      assert.ok(all.has(path), path);
-    }
-    assert.ok(all.has('deploy/trunkline.service'));
-    const needSources = [...all].filter((path) => /Dockerfile|compose\.yaml/.test(path));
-    assert.deepEqual(needSources, []);
   },
 );
 
