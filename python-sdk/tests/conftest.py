@@ -12,12 +12,6 @@ collect_ignore = [] if importlib.util.find_spec("fastapi") else ["test_pydantic.
 _offsets = itertools.count()
 
 
-def pytest_collection_modifyitems(items):
-    for item in items:
-        if "start_dispatcher" in item.fixturenames:
-            item.add_marker("own_dispatcher")
-
-
 @pytest.fixture(scope="session")
 def address(tmp_path_factory):
     """The address of a dispatcher that all tests share."""

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { type DaemonProcess, startDaemon } from '../support/cli-daemon.js';
-import { isAlive, type RunningCommand, trunkline } from '../support/command.js';
+import { type CommandOutput, isAlive, type RunningCommand, trunkline } from '../support/command.js';
 import { trunklineInProcess } from '../support/in-process-command.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
@@ -31,7 +31,11 @@ async function provide(
 const subscribe = (context: TestContext, { address }: DaemonProcess, code: number, ...more: string[]): RunningCommand =>
   trunkline(context, ['sub', String(code), '--json', '--dispatcher', address, ...more]);
 
-const bodies = ({ objects }: RunningCommand): unknown[] =>
+/** Subscribes to a stream that ends by itself. */
+const readAll = (context: TestContext, { address }: DaemonProcess, code: number, ...more: string[]) =>
+  trunklineInProcess(context, ['sub', String(code), '--json', '--dispatcher', address, ...more]);
+
+const bodies = ({ objects }: CommandOutput): unknown[] =>
   objects.filter((each) => each.event === undefined).map(({ body }) => body);
 
 /** Returns a script that prints its process ID and then counts forever. Each start is recorded in a file. */
@@ -111,7 +115,7 @@ test('provide reports a missing param, a missing command and an oversized line',
     '-e',
     'console.log("x"); console.log("y".repeat(100000))',
   ]);
-  const [missing, absent, tooLong] = [3001, 3002, 3003].map((code) => subscribe(context, daemon, code));
+  const [missing, absent, tooLong] = [3001, 3002, 3003].map((code) => readAll(context, daemon, code));
   assert.equal(await missing!.exited, 3);
   assert.match(missing!.err, /REFUSED: the command requires the param "name"/);
   assert.equal(await absent!.exited, 3);
@@ -120,8 +124,8 @@ test('provide reports a missing param, a missing command and an oversized line',
   assert.match(tooLong!.err, /MESSAGE_TOO_LARGE/);
   assert.deepEqual(bodies(tooLong!), ['x']);
   assert.equal(long.ended, undefined, 'the provider keeps running');
-  const right = subscribe(context, daemon, 3001, '--params', '{"name":-1.5}');
-  const option = subscribe(context, daemon, 3001, '--params', '{"name":"--help"}');
+  const right = readAll(context, daemon, 3001, '--params', '{"name":-1.5}');
+  const option = readAll(context, daemon, 3001, '--params', '{"name":"--help"}');
   assert.equal(await right.exited, 0);
   assert.deepEqual(bodies(right), ['-1.5']);
   assert.equal(await option.exited, 3);
@@ -197,13 +201,13 @@ test(
         { code: 3002, sendHandler: 'roundRobin' },
       ],
     });
-    const request = subscribe(context, daemon, 3001);
+    const request = readAll(context, daemon, 3001);
     assert.equal(await request.exited, 0, request.err);
     assert.deepEqual(bodies(request), ['bound']);
 
     await provide(context, daemon, '3002', ['echo', 'left']);
     await provide(context, daemon, '3002', ['echo', 'right']);
-    const subs = [subscribe(context, daemon, 3002, '--params', '1'), subscribe(context, daemon, 3002, '--params', '2')];
+    const subs = [readAll(context, daemon, 3002, '--params', '1'), readAll(context, daemon, 3002, '--params', '2')];
     for (const sub of subs) assert.equal(await sub.exited, 0, sub.err);
     assert.deepEqual(subs.flatMap(bodies).sort(), ['left', 'right']);
   },

@@ -16,6 +16,11 @@ test('the Python SDK passes mypy --strict', tools, async (t) => {
 
 test('the Python SDK passes its pytest suite', tools, (t) => pytest(t, pythonTool('pytest')));
 
-test('the Python SDK passes its quick tests on the newest Python, with Pydantic', requires('newest-python'), (t) =>
-  pytest(t, newestPythonTool('pytest'), '-m', 'not own_dispatcher'),
+// newest-python.long.ts runs the whole suite.
+const VERSION_DEPENDENT = ['pydantic', 'models', 'cleanup_code', 'lifetimes'].map((name) => `tests/test_${name}.py`);
+
+test(
+  'the Python SDK passes its tests of models and cleanup on the newest Python, with Pydantic',
+  requires('newest-python'),
+  (t) => pytest(t, newestPythonTool('pytest'), ...VERSION_DEPENDENT),
 );

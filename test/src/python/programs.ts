@@ -40,6 +40,6 @@ export async function succeed(t: TestContext, command: readonly string[], option
 export async function pytest(t: TestContext, program: string, ...selection: string[]): Promise<void> {
   const options = ['-q', '-p', 'no:cacheprovider', '--basetemp', temporaryFolder(t), ...selection];
   const output = await succeed(t, [program, ...options], { env: { ...CLEAN, NODE: process.execPath } });
-  assert.match(output, /^\d+ passed(, \d+ deselected)? in /m);
+  assert.match(output, /^\d+ passed in /m);
   t.diagnostic(`pytest: ${output.trim().split('\n').at(-1)}`);
 }
