@@ -8,8 +8,12 @@ import { folderOf } from './report.js';
 /** Small enough that the processes of a run finish at about the same time. */
 const FILES_PER_BATCH = 10;
 
-/** The files of these folders take long, or depend on the resident memory of their process. */
-const SEPARATE_FOLDERS = ['sim', 'dispatcher/memory'];
+/** The files of these folders are quick, and gain most from code that an earlier file has loaded and optimised. */
+const QUICK_FOLDERS = /^(dispatcher(?!\/stores)|proto|publisher|queues|subscriber)(\/|$)/;
+const QUICK_FILES_PER_BATCH = 30;
+
+/** The files of these folders depend on the resident memory of their process. */
+const SEPARATE_FOLDERS = ['dispatcher/memory'];
 
 /** Matches a file that measures its process, has a hook that would apply to other files' tests, or says so itself. */
 const NEEDS_OWN_PROCESS = /memoryUsage|node:v8|^(before|after)(Each)?\(|^\/\/ Needs its own process/m;
@@ -51,8 +55,13 @@ export function batchFiles(
     if (SEPARATE_FOLDERS.includes(folder) || NEEDS_OWN_PROCESS.test(sourceOf(file))) separate.push(file);
     else shared.set(folder, [...(shared.get(folder) ?? []), file]);
   }
-  const batches = [...shared].flatMap(([folder, members]) =>
-    deal(members, Math.max(concurrency, Math.ceil(members.length / FILES_PER_BATCH)), join(scratch, 'dist', folder)),
-  );
+  // A run of few files still uses every process.
+  const quickSize = Math.min(QUICK_FILES_PER_BATCH, Math.ceil((files.length - separate.length) / concurrency));
+  const batches = [...shared].flatMap(([folder, members]) => {
+    const count = QUICK_FOLDERS.test(folder)
+      ? Math.ceil(members.length / quickSize)
+      : Math.max(concurrency, Math.ceil(members.length / FILES_PER_BATCH));
+    return deal(members, count, join(scratch, 'dist', folder));
+  });
   return [...separate, ...batches];
 }
