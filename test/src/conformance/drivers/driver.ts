@@ -137,7 +137,12 @@ export class Driver {
     subscription.on('status', ({ state }) => this.write('status', id, { state }));
     subscription.on('gap', ({ count, reason }) => this.write('gap', id, { count, reason }));
     const messages = subscription[Symbol.asyncIterator]();
-    if (paused) await new Promise<void>((resolve) => this.resumes.set(id, resolve));
+    if (paused) {
+      const resumed = new Promise<void>((resolve) => this.resumes.set(id, resolve));
+      // Events overtake the messages of an idle loop after 2 seconds, but wait for a listener for any time.
+      subscription.once('message', () => resumed);
+      await resumed;
+    }
     for await (const message of messages) {
       this.write('message', id, { ...fieldsOf(message), snapshot: message.snapshot, removed: message.removed });
     }
