@@ -38,7 +38,7 @@ export {
   type SessionState,
   type WaitingEvent,
 } from './sessions/session-types.js';
-export { BEHIND, BehindFlag, CAUGHT_UP } from './sessions/transit.js';
+export { BEHIND, BEHIND_LATE, BEHIND_ROUND, CAUGHT_UP } from './sessions/transit.js';
 export { LONGEST_TURN, type Resumable, Turns } from './sessions/turns.js';
 export { type Alarm, MAX_DELAY, Timer, type TimerOwner, Timers } from './timers.js';
 export { type Address, formatAddress, parseAddress } from './transports/address.js';

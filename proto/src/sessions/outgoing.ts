@@ -22,10 +22,10 @@ const zeroed = (bytes: number): Uint8Array => new Uint8Array(bytes);
  * @internal
  */
 export class Outgoing {
-  /** The lists keep room for one range, so that sending one update to each of many sessions does not reallocate them. */
-  private buffers: Uint8Array[] = [NOTHING];
-  private starts: number[] = [0];
-  private ends: number[] = [0];
+  /** The lists keep their size until `rest`, because growing them for every flush of many sessions is expensive. */
+  private readonly buffers: Uint8Array[] = [NOTHING];
+  private readonly starts: number[] = [0];
+  private readonly ends: number[] = [0];
   private count = 0;
   private slab = NOTHING;
   private slabView: DataView | undefined = undefined;
@@ -125,15 +125,11 @@ export class Outgoing {
     this.slabView = undefined;
     this.slabUsed = 0;
     this.nextSlab = MIN_SLAB;
+    for (const list of [this.buffers, this.starts, this.ends]) list.length = this.count || 1;
   }
 
   clear(): void {
-    if (this.count > 1) {
-      this.buffers = [NOTHING];
-      this.starts = [0];
-      this.ends = [0];
-    } else this.buffers[0] = NOTHING;
-    this.count = 0;
+    while (this.count > 0) this.buffers[--this.count] = NOTHING;
     this.bytes = 0;
     this.fresh = false;
   }

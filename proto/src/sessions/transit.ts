@@ -9,7 +9,9 @@ export const CAUGHT_UP = 2000;
  * The bits in the `sequence` of a BEHIND message (PROTOCOL.md M-203).
  * @internal
  */
-export const BehindFlag = { LATE: 1, ROUND: 2 } as const;
+export const BEHIND_LATE = 1;
+/** @internal */
+export const BEHIND_ROUND = 2;
 
 /** The fraction by which the dispatcher's clock may run slower than the client's. */
 const DRIFT = 0.01;

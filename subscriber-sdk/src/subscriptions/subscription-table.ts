@@ -1,5 +1,6 @@
 import {
-  BehindFlag,
+  BEHIND_LATE,
+  BEHIND_ROUND,
   Flag,
   HEADER_BYTES,
   IdMap,
@@ -269,11 +270,11 @@ export class SubscriptionTable implements EntryOwner {
       }
       case Type.BEHIND: {
         const flags = readU53(batch, at + OFFSET.sequence);
-        const isBehind = (flags & BehindFlag.LATE) !== 0;
+        const isBehind = (flags & BEHIND_LATE) !== 0;
         const line = this.lines.get(readU32(batch, at + OFFSET.line));
         if (line !== undefined) line.isBehind = isBehind;
         this.each(batch, at, ({ input }) => {
-          input.round?.((flags & BehindFlag.ROUND) !== 0);
+          input.round?.((flags & BEHIND_ROUND) !== 0);
           input.behind?.(isBehind || this.delay !== undefined);
         });
         return true;

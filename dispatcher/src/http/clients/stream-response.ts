@@ -1,6 +1,7 @@
 import type { ServerResponse } from 'node:http';
 import {
-  BehindFlag,
+  BEHIND_LATE,
+  BEHIND_ROUND,
   Flag,
   incompleteAnswer,
   LoadPhase,
@@ -204,8 +205,8 @@ export class StreamResponse implements SessionListener {
   }
 
   private fallBehind(flags: number): void {
-    const lacksRows = this.isTable && (flags & BehindFlag.ROUND) !== 0;
-    const behind = (flags & BehindFlag.LATE) !== 0 ? BEHIND : lacksRows ? MID_ROUND : undefined;
+    const lacksRows = this.isTable && (flags & BEHIND_ROUND) !== 0;
+    const behind = (flags & BEHIND_LATE) !== 0 ? BEHIND : lacksRows ? MID_ROUND : undefined;
     if (behind === this.behind) return;
     this.behind = behind;
     if (this.status.state === 'live') this.reportStatus({ state: 'live', reason: '' });

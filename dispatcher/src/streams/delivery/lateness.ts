@@ -1,4 +1,4 @@
-import { BEHIND, BehindFlag, CAUGHT_UP, Type } from '@trunkline/proto';
+import { BEHIND, BEHIND_LATE, BEHIND_ROUND, CAUGHT_UP, Type } from '@trunkline/proto';
 import type { StreamMember } from './member.js';
 
 /** The flags of the last BEHIND that each subscriber has been sent. */
@@ -21,11 +21,11 @@ function report(member: StreamMember, flag: number, isSet: boolean): void {
 export function reportLateness(member: StreamMember, since: number | undefined): void {
   const hasBacklog = member.newestEntry !== undefined;
   if (hasBacklog && since === undefined) return;
-  const limit = has(member, BehindFlag.LATE) ? CAUGHT_UP : BEHIND;
-  report(member, BehindFlag.LATE, hasBacklog && member.peer.core.roughNow() - since! > limit);
+  const limit = has(member, BEHIND_LATE) ? CAUGHT_UP : BEHIND;
+  report(member, BEHIND_LATE, hasBacklog && member.peer.core.roughNow() - since! > limit);
 }
 
 /** Notifies a subscriber that tombstones precede the rows that replace theirs, or that those rows have been sent. */
 export function reportRound(member: StreamMember, isOpen: boolean): void {
-  report(member, BehindFlag.ROUND, isOpen);
+  report(member, BEHIND_ROUND, isOpen);
 }
