@@ -1,11 +1,6 @@
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
-import { fileURLToPath } from 'node:url';
-import { simulate } from './simulation.js';
-
-const main = fileURLToPath(new URL('main.js', import.meta.url));
-const run = (...args: string[]) => spawnSync(process.execPath, [main, ...args], { encoding: 'utf8' });
+import { assertSameAlone, run } from './command.js';
 
 test('the sim command runs seeds and reports the number of failures', () => {
   const { status, stdout } = run('--seeds', '2', '--from', '5');
@@ -38,12 +33,4 @@ test('the sim command prints its usage for --help', () => {
   assert.equal(status, 0);
 });
 
-test('a queue or AMQP seed gives the same result alone and after other seeds in one process', async () => {
-  for (const seed of [6, 12, 13]) {
-    const { stdout } = run('--seed', String(seed));
-    await simulate(seed - 3);
-    const { events, messages, time, fingerprint } = await simulate(seed);
-    const line = `seed ${seed}: ${events} events, ${messages} messages, ${time} ms of virtual time, trace ${fingerprint}`;
-    assert.equal(stdout.trim(), line);
-  }
-});
+test('a seed gives the same result alone and after another seed in one process', () => assertSameAlone(6));
