@@ -123,11 +123,17 @@ export class ReplicatedCluster implements AsyncDisposable {
     return this.until(isListed, `node ${name} reports ${text}`);
   }
 
+  /** Waits until a node lists a queue, which it does only once it has reached the home, and returns its depth. */
   async depth(name: string, code: number): Promise<number | undefined> {
-    const rows = await this.node(name)
-      .list<{ code: number; messages: number }>('queues')
-      .catch((error) => (error.code === 'DISCONNECTED' ? [] : Promise.reject(error)));
-    return rows.find((row) => row.code === code)?.messages;
+    let depth: number | undefined;
+    await this.until(async () => {
+      const rows = await this.node(name)
+        .list<{ code: number; messages: number }>('queues')
+        .catch((error) => (error.code === 'DISCONNECTED' ? [] : Promise.reject(error)));
+      depth = rows.find((row) => row.code === code)?.messages;
+      return depth !== undefined;
+    }, `${name} lists the queue ${code}`);
+    return depth;
   }
 
   http(name: string): string {
