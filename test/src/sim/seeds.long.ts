@@ -8,8 +8,9 @@ for (const [first, last] of [
 ] as const) {
   test(`the protocol rules hold for the seeds ${first} to ${last}`, async () => {
     for (let seed = first; seed <= last; seed++) {
-      const { failure } = await simulate(seed);
+      const { failure, messages } = await simulate(seed);
       assert.equal(failure, undefined, `seed ${seed}: ${failure instanceof Error ? failure.stack : failure}`);
+      if (seed <= 16) assert.ok(messages > 0, `seed ${seed} delivered nothing`);
     }
   });
 }
