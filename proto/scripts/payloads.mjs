@@ -67,7 +67,7 @@ const asKey = (field) =>
 
 function codecOf(message, fields) {
   const name = message[0].toLowerCase() + message.slice(1);
-  const plain = `/* @__PURE__ */ codec<${message}>(trunkline.${message} as never, ${defaultsOf(fields)})`;
+  const plain = `/* @__PURE__ */ codec<${message}>('${message}', ${defaultsOf(fields)})`;
   const flags = OPTIONAL[message];
   const general = flags ? `/* @__PURE__ */ withOptionalFields(${plain}, ${JSON.stringify(flags)})` : plain;
   if (!FREQUENT.includes(message)) return `export const ${name}: Codec<${message}> = ${general};`;
@@ -97,7 +97,6 @@ export function payloadsOf(tables) {
     return `export type ${message} = ${typeOf(fields)};\n${codecOf(message, fields)}\n`;
   });
   return `import { type Codec, codec, none, withOptionalFields } from '../wire/codec.js';
-import { trunkline } from '../wire/schema.js';
 import { FieldReader, FieldWriter } from '../wire/wire-fields.js';
 
 const reader = /* @__PURE__ */ new FieldReader();

@@ -1,5 +1,6 @@
 import { TrunklineError } from '../errors.js';
 import { bodyStart, readU32 } from './header.js';
+import { trunkline } from './schema.js';
 import { isWellFormed } from './text.js';
 
 /**
@@ -25,8 +26,10 @@ interface Generated {
 /**
  * Wraps a generated protobuf codec. `defaults` lists every field with its default, so that all decoded payloads are
  * plain objects of one shape. 64-bit fields are decoded as numbers up to 2^53-1.
+ * @param name The message's name. Bundlers would keep an unused codec whose argument reads a property.
  */
-export function codec<T extends object>(type: Generated, defaults: T): Codec<T> {
+export function codec<T extends object>(name: string, defaults: T): Codec<T> {
+  const type: Generated = trunkline[name as keyof typeof trunkline];
   const fields = Object.keys(defaults) as (keyof T & string)[];
   return {
     encode: (value) => type.encode(encodable(value, fields) as never).finish(),

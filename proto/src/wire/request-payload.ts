@@ -2,7 +2,7 @@ import * as generated from '../generated/payloads.js';
 import { type Codec, codec, none, plain, type Readable } from './codec.js';
 import { bodyStart, readU32 } from './header.js';
 import { keyBytes, paramsKey } from './params.js';
-import { trunkline } from './schema.js';
+import type { trunkline } from './schema.js';
 import { FieldReader, FieldWriter } from './wire-fields.js';
 
 /*
@@ -47,7 +47,7 @@ interface RequestFields {
   call?: boolean;
   state?: boolean;
 }
-const requestFields = codec<RequestFields>(trunkline.Request as never, {
+const requestFields = codec<RequestFields>('Request', {
   request: 0,
   params: none,
   filter: '',
