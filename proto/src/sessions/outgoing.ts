@@ -23,9 +23,9 @@ const zeroed = (bytes: number): Uint8Array => new Uint8Array(bytes);
  */
 export class Outgoing {
   /** The lists keep their size until `rest`, because growing them for every flush of many sessions is expensive. */
-  private readonly buffers: Uint8Array[] = [NOTHING];
-  private readonly starts: number[] = [0];
-  private readonly ends: number[] = [0];
+  private buffers: Uint8Array[] = [NOTHING];
+  private starts: number[] = [0];
+  private ends: number[] = [0];
   private count = 0;
   private slab = NOTHING;
   private slabView: DataView | undefined = undefined;
@@ -125,7 +125,12 @@ export class Outgoing {
     this.slabView = undefined;
     this.slabUsed = 0;
     this.nextSlab = MIN_SLAB;
-    for (const list of [this.buffers, this.starts, this.ends]) list.length = this.count || 1;
+    const size = Math.max(1, this.count);
+    if (this.buffers.length === size) return;
+    // Setting `length` would keep spare capacity, about 400 bytes per session.
+    this.buffers = this.buffers.slice(0, size);
+    this.starts = this.starts.slice(0, size);
+    this.ends = this.ends.slice(0, size);
   }
 
   clear(): void {
