@@ -127,7 +127,7 @@ export class Outgoing {
     this.nextSlab = MIN_SLAB;
     const size = Math.max(1, this.count);
     if (this.buffers.length === size) return;
-    // Setting `length` would keep spare capacity, about 400 bytes per session.
+    // Setting `length` would keep spare capacity, about 200 bytes per session.
     this.buffers = this.buffers.slice(0, size);
     this.starts = this.starts.slice(0, size);
     this.ends = this.ends.slice(0, size);
