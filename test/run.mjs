@@ -25,6 +25,9 @@ const { REQUIRE_ALL_VARIABLE } = await import('./dist/support/requirements.js');
 /** Time limit for one test file. A file that hangs fails, and the other files still run. */
 const FILE_TIMEOUT_MS = 900_000;
 
+/** The test processes already use every CPU, and fewer collections on one thread take less CPU time in total. */
+const GC_FLAGS = ['--single-threaded-gc', '--min-semi-space-size=32', '--max-semi-space-size=64'];
+
 /** Command prefix that measures coverage. The patterns match the source paths in the source maps. */
 function coverageCommand() {
   installOnDemand(new URL('tools/', import.meta.url));
@@ -38,6 +41,7 @@ function runFiles(files, options) {
     ...(options.coverage ? coverageCommand() : []),
     process.execPath,
     '--enable-source-maps',
+    ...(options.suite === 'long' ? [] : GC_FLAGS),
     '--test',
     `--test-reporter=${reporter.href}`,
     `--test-concurrency=${options.concurrency}`,

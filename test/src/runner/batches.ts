@@ -1,6 +1,6 @@
 // Loading the packages takes longer than most test files do, so several files share one process.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { RunOptions } from './options.js';
 import { folderOf } from './report.js';
@@ -20,25 +20,53 @@ const NEEDS_OWN_PROCESS = /memoryUsage|node:v8|^(before|after)(Each)?\(|^\/\/ Ne
 
 const sourceOf = (file: string) => readFileSync(file.replace(/(.*[/\\])dist([/\\].*)\.js$/, '$1src$2.ts'), 'utf8');
 
-/** Writes a module that imports the files. The report reads the folder from its path. */
-function writeBatch(files: readonly string[], folder: string, index: number): string {
-  const path = join(folder, `batch-${index + 1}.js`);
-  mkdirSync(folder, { recursive: true });
+interface Batch {
+  readonly folder: string;
+  readonly files: readonly string[];
+  /** Batches with a lower rank start first. */
+  readonly rank: number;
+}
+
+/** Writes a module that imports the files. node:test starts modules in the order of their paths. */
+function writeBatch({ folder, files }: Batch, position: number, scratch: string): string {
+  // The report reads the folder from the path.
+  const path = join(scratch, String(position).padStart(3, '0'), 'dist', folder, 'batch.js');
+  mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, files.map((file) => `import ${JSON.stringify(pathToFileURL(file).href)};\n`).join(''));
   return path;
 }
 
-function deal(files: readonly string[], count: number, folder: string): string[] {
-  return Array.from({ length: Math.min(count, files.length) }, (_, index) =>
-    writeBatch(
-      files.filter((_, position) => position % count === index),
-      folder,
-      index,
-    ),
+const deal = (files: readonly string[], count: number): string[][] =>
+  Array.from({ length: Math.min(count, files.length) }, (_, index) =>
+    files.filter((_, position) => position % count === index),
   );
+
+/**
+ * Folders take turns, so that tests that mostly wait run beside tests that mostly compute. The quick folders come last,
+ * so that no process still has much to do when the others finish.
+ */
+function batchesByFolder(files: readonly string[], concurrency: number): Batch[] {
+  const separate: Batch[] = [];
+  const shared = new Map<string, string[]>();
+  for (const file of files) {
+    const folder = folderOf(file) ?? '';
+    const isSeparate = SEPARATE_FOLDERS.includes(folder) || NEEDS_OWN_PROCESS.test(sourceOf(file));
+    if (isSeparate) separate.push({ folder, files: [file], rank: 0 });
+    else shared.set(folder, [...(shared.get(folder) ?? []), file]);
+  }
+  // A run of few files still uses every process.
+  const quickSize = Math.min(QUICK_FILES_PER_BATCH, Math.ceil((files.length - separate.length) / concurrency));
+  const batches = [...shared].flatMap(([folder, members]) => {
+    const isQuick = QUICK_FOLDERS.test(folder);
+    const count = isQuick
+      ? Math.ceil(members.length / quickSize)
+      : Math.max(concurrency, Math.ceil(members.length / FILES_PER_BATCH));
+    return deal(members, count).map((files, index) => ({ folder, files, rank: isQuick ? 1 : index / count }));
+  });
+  return [...separate, ...batches].sort((a, b) => a.rank - b.rank);
 }
 
-/** Returns the modules to run, one per process. Those that import several test files are written to `scratch`. */
+/** Returns the modules to run, one per process. For the short tests, they are written to `scratch`. */
 export function batchFiles(
   files: readonly string[],
   { suite, concurrency }: Pick<RunOptions, 'suite' | 'concurrency'>,
@@ -46,22 +74,9 @@ export function batchFiles(
 ): string[] {
   if (suite === 'long') return [...files];
   writeFileSync(join(scratch, 'package.json'), '{"type":"module"}');
-  if (suite === 'unit') return deal(files, concurrency, scratch);
-
-  const separate: string[] = [];
-  const shared = new Map<string, string[]>();
-  for (const file of files) {
-    const folder = folderOf(file) ?? '';
-    if (SEPARATE_FOLDERS.includes(folder) || NEEDS_OWN_PROCESS.test(sourceOf(file))) separate.push(file);
-    else shared.set(folder, [...(shared.get(folder) ?? []), file]);
-  }
-  // A run of few files still uses every process.
-  const quickSize = Math.min(QUICK_FILES_PER_BATCH, Math.ceil((files.length - separate.length) / concurrency));
-  const batches = [...shared].flatMap(([folder, members]) => {
-    const count = QUICK_FOLDERS.test(folder)
-      ? Math.ceil(members.length / quickSize)
-      : Math.max(concurrency, Math.ceil(members.length / FILES_PER_BATCH));
-    return deal(members, count, join(scratch, 'dist', folder));
-  });
-  return [...separate, ...batches];
+  const batches =
+    suite === 'unit'
+      ? deal(files, concurrency).map((files) => ({ folder: '', files, rank: 0 }))
+      : batchesByFolder(files, concurrency);
+  return batches.map((batch, position) => writeBatch(batch, position, scratch));
 }
