@@ -203,9 +203,9 @@ export class Subscriptions {
   }
 
   private stream(peer: Peer, service: Service, code: number, params: string): Stream {
-    // If streams are still being reassigned between nodes, move this stream to its new owner node before adding the
-    // subscriber. Otherwise the subscriber could receive duplicate responses.
-    if (service.placement !== undefined && this.core.bulkTasks.behind) {
+    // A stream may still be at its previous owner node, because streams move in time slices and only after their first
+    // response. Move it before adding the subscriber, which could otherwise receive duplicate responses.
+    if (service.placement !== undefined && (this.core.bulkTasks.behind || peer.isDownstream)) {
       const late = this.registry.find(code, params);
       if (late !== undefined) service.placement.follow(late);
     }

@@ -103,10 +103,10 @@ test('canary: detects a node without a lease that releases its streams in time s
 });
 
 /**
- * Moves a stream to a node that lags behind the previous owner and is too busy to move its streams. Returns the number
- * of responses that a subscriber at the third node receives twice.
+ * Moves a stream to a node that lags behind the previous owner, and does not move the stream at once: it is too busy, or
+ * still waits for its first response. Returns the number of responses that a subscriber at the third node receives twice.
  */
-async function moveToBusyNode(): Promise<number> {
+async function moveToLaggingNode(cause: 'busy' | 'waiting'): Promise<number> {
   const system = new ScriptedCluster([{ code: 1 }]);
   const { world, network, nodes } = system;
   for (const node of ['a', 'b', 'c']) await system.start(node);
@@ -123,17 +123,27 @@ async function moveToBusyNode(): Promise<number> {
   let params = 0;
   while (dispatcher.cluster!.ownerOf(1, `${params}`) !== 'a') params++;
   const received: unknown[] = [];
-  system.client('b').client.subscribe(1, { params }, () => {});
+  const subscribeAtB = () => system.client('b').client.subscribe(1, { params }, () => {});
+  if (cause === 'busy') subscribeAtB();
   system.client('c').client.subscribe(1, { params }, (message) => void received.push(message.json()));
   await system.wait(1000);
   for (const wire of network.wires) {
     if (wire.dialler === process && wire.acceptor.name === 'a') wire.toDialler.spike = 1500;
   }
-  await system.wait(300);
-  const { bulkTasks } = dispatcher.core;
-  const until = world.now + 2000;
-  const resume = bulkTasks.resume.bind(bulkTasks);
-  bulkTasks.resume = (...args) => world.now >= until && resume(...args);
+  if (cause === 'busy') {
+    await system.wait(300);
+    const { bulkTasks } = dispatcher.core;
+    const until = world.now + 2000;
+    const resume = bulkTasks.resume.bind(bulkTasks);
+    bulkTasks.resume = (...args) => world.now >= until && resume(...args);
+  } else {
+    subscribeAtB();
+    // The request of c arrives just after the first response.
+    for (const wire of network.wires) {
+      if (wire.dialler.name === 'c' && wire.acceptor === process) wire.toAcceptor.spike = 1000;
+    }
+    await system.wait(800);
+  }
   for (const wire of [...network.wires]) if (wire.dialler === first) network.break(wire, 1);
   first.kill();
   await system.wait(1900);
@@ -142,7 +152,11 @@ async function moveToBusyNode(): Promise<number> {
 }
 
 test('a new owner that receives a request before the stream has moved sends no response twice', async () => {
-  assert.equal(await moveToBusyNode(), 0);
+  assert.equal(await moveToLaggingNode('busy'), 0);
+});
+
+test('a new owner that has had its first response from the previous owner sends no response twice', async () => {
+  assert.equal(await moveToLaggingNode('waiting'), 0);
 });
 
 test('canary: detects a new owner that serves a request before the stream has moved', async (t) => {
@@ -156,7 +170,7 @@ test('canary: detects a new owner that serves a request before the stream has mo
       }
     }),
   );
-  assert.ok((await moveToBusyNode()) > 0);
+  assert.ok((await moveToLaggingNode('busy')) > 0);
 });
 
 /**
