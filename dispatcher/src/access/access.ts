@@ -125,8 +125,9 @@ const LOOPBACK = /^((::ffff:)?127\.[\d.]+|::1)$/;
 const JWT_PATTERN = /^eyJ[\w-]*\.[\w-]+\.[\w-]+$/;
 
 export const ANYBODY: Principal = { name: '', role: FULL_ROLE, by: 'nothing', proof: '', expires: undefined };
-/** A client whose credentials an open dispatcher has ignored. They may give it more than the anonymous role later. */
-const UNCHECKED: Principal = { ...ANYBODY };
+/** Clients whose credentials an open dispatcher has ignored. They may give more than the anonymous role later. */
+const UNCHECKED_TOKEN: Principal = { ...ANYBODY };
+const UNCHECKED_KEY: Principal = { ...ANYBODY };
 const PLAIN_TOKEN_HOLDER: Principal = { name: '', role: FULL_ROLE, by: 'text', proof: '', expires: undefined };
 
 /** The identity given to other cluster nodes. It has full access, because each node authorizes its own subscribers. */
@@ -169,7 +170,7 @@ export class Access {
    * @param shown The client's public key, used only if there is no token.
    */
   identify(token: string, shown?: PresentedKey): Principal | TrunklineError | Promise<Principal | TrunklineError> {
-    if (this.open) return token === '' && shown === undefined ? ANYBODY : UNCHECKED;
+    if (this.open) return token !== '' ? UNCHECKED_TOKEN : shown !== undefined ? UNCHECKED_KEY : ANYBODY;
     if (token === '')
       return (
         (shown && this.findKey(shown)) ??
@@ -293,7 +294,10 @@ export class Access {
     const { by, proof, name, claimedRoles = [], readClaims } = principal;
     if (principal === NODE) return principal;
     if (by === 'text') return this.open || this.isShared(proof) ? principal : undefined;
-    if (principal === UNCHECKED) return this.open ? principal : undefined;
+    if (principal === UNCHECKED_TOKEN || principal === UNCHECKED_KEY) {
+      if (this.open) return principal;
+      return principal === UNCHECKED_KEY && this.keys.size === 0 ? this.anonymous : undefined;
+    }
     if (by === 'nothing') return this.open ? ANYBODY : this.anonymous;
     if (by === 'certificate') return accepted(this.identifyCertificate(name));
     if (by === 'signature') {

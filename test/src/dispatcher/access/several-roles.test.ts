@@ -1,6 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Access, type CredentialTools, type Principal } from '../../../../dispatcher/dist/access/access.js';
+import {
+  Access,
+  type CredentialTools,
+  type KeyDefinition,
+  type Principal,
+} from '../../../../dispatcher/dist/access/access.js';
 import type { RoleDefinition } from '../../../../dispatcher/dist/access/role.js';
 import { RoleTable } from '../../../../dispatcher/dist/access/role-table.js';
 import { FilterCompiler } from '../../../../dispatcher/dist/filters/index.js';
@@ -62,4 +67,14 @@ test('a client whose token an open dispatcher has ignored logs in again, instead
   const [bare, withToken] = ['', 'a-token'].map((token) => open.identify(token) as Principal);
   assert.equal(closed.recheck(bare!)?.role.name, 'open');
   assert.equal(closed.recheck(open.recheck(withToken!)!), undefined);
+});
+
+test('a client whose key an open dispatcher has ignored logs in again only if keys have roles', () => {
+  const shown = { key: new Uint8Array(32), proof: new Uint8Array(), nonce: new Uint8Array() };
+  const open = new Access(undefined, [], simCredentials);
+  const client = open.recheck(open.identify('', shown) as Principal)!;
+  const after = (keys: KeyDefinition[]) =>
+    new Access({ roles, tokens: [], keys, jwt: undefined, anonymous: 'open' }, [], simCredentials).recheck(client);
+  assert.equal(after([])?.role.name, 'open');
+  assert.equal(after([{ name: 'feed', role: 'eu', key: 'a-key' }]), undefined);
 });
