@@ -64,15 +64,22 @@ export async function follow(context: TestContext, markdown: string, realInstall
       folder = temporaryFolder(context);
       writeFileSync(join(folder, 'package.json'), '{}');
     }
-    const last = start(context, adapted(moved(command), clone, realInstall), folder);
-    const shows = longRunning[command.replace(/^npm ci && |(?<=^curl) .*/, '')];
-    if (shows === undefined) assert.equal(await last.exited, 0, `${command}\n${last.out}\n${last.err}`);
+    // The installation can take minutes, so it runs outside the time limit for the next command's output.
+    const rest = command.replace(/^npm ci && /, '');
+    if (realInstall && rest !== command) await assertSucceeds(start(context, 'npm ci', folder), command);
+    const last = start(context, adapted(moved(rest), clone, realInstall), folder);
+    const shows = longRunning[rest.replace(/(?<=^curl) .*/, '')];
+    if (shows === undefined) await assertSucceeds(last, command);
     else {
       await last.until(() => shows.test(last.out + last.err), `${command} shows ${shows}`);
       running.push(last);
     }
   }
   return done;
+}
+
+async function assertSucceeds(running: RunningCommand, command: string): Promise<void> {
+  assert.equal(await running.exited, 0, `${command}\n${running.out}\n${running.err}`);
 }
 
 /**
@@ -85,5 +92,5 @@ function adapted(command: string, clone: string, realInstall: boolean): string {
     return linkPackage(clone);
   }
   if (realInstall) return command.replace(/npm test$/, 'npm test -- proto/id-map');
-  return command.replace('npm ci && ', '').replace(/npm test$/, 'npm pkg get scripts.test | grep test/run.mjs');
+  return command.replace(/npm test$/, 'npm pkg get scripts.test | grep test/run.mjs');
 }
