@@ -14,6 +14,8 @@ export class DeliveryCounter {
   rowsSince = Number.POSITIVE_INFINITY;
   /** Whether the counter was taken over from the client's previous session. */
   isCarried = false;
+  /** The count after the latest conflation. A client with a lower count may have missed conflated responses. */
+  conflatedAt = 0;
   private base = 0;
 
   /**

@@ -303,7 +303,7 @@ export class StreamMember implements LaneMember, Subscriber {
    * delivery count is decremented.
    */
   conflate(): void {
-    if (this.counter !== undefined) this.counter.count--;
+    if (this.counter !== undefined) this.counter.conflatedAt = --this.counter.count;
     const { service, answerLog } = this.lane.stream;
     service.totals.conflated++;
     // Conflation is not reported, except once for an answer, which must not look whole. A relay may cache or filter the

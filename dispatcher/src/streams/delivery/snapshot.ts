@@ -239,10 +239,15 @@ function countLost(
   if (missed > 0 && after < lane.stream.continuity.lostUpTo) return UNKNOWN;
   if (source === undefined || missed === 0) return missed;
   if (replaces || lane.delaysResponses) return UNKNOWN;
+  const keys = counter.conflatedAt > count ? new Set<string>() : undefined;
   let kept = 0;
   source.visit(after, (message) => {
-    if (passes(lane.options.filter, message)) kept++;
+    if (!passes(lane.options.filter, message)) return;
+    kept++;
+    keys?.add(messageKey(message, 0));
   });
+  // Conflated responses are retained but not counted. Only the newest one of each key is certain to be counted.
+  if (keys !== undefined && keys.size < kept) return missed > keys.size ? UNKNOWN : 0;
   return Math.max(0, missed - kept);
 }
 

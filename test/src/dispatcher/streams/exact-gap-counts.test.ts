@@ -82,6 +82,33 @@ test('responses conflated in the outbox do not count as lost', async () => {
   }
 });
 
+test('retained responses that conflation had replaced do not hide the loss of another key', async () => {
+  const cases = [
+    [{ ring: 3 }, 'b', [0]],
+    [{ ring: 3 }, 'a', []],
+    ['last', 'a', []],
+  ] as const;
+  for (const [keep, firstKey, gaps] of cases) {
+    const { system, source } = await serve({ keep });
+    const client = system.client({ receiveWindow: 4096 });
+    const counts: number[] = [];
+    client
+      .subscribe(CODE, { filter: 'true', overflow: 'latest' }, () => {})
+      .on('gap', ({ count }) => counts.push(count));
+    await system.settle();
+    // The client receives this response, but its credit does not return.
+    const { session } = client.connection;
+    session!.consume = () => {};
+    source.respond('x'.repeat(5000), { key: 'a' });
+    await system.settle();
+    for (const key of [firstKey, ...'aaaaaaaa']) source.respond('1', { key });
+    await system.settle();
+    assert.ok(system.server.dispatcher.core.counters.conflated >= 7);
+    await whileDisconnected(system, client, () => {});
+    assert.deepEqual(counts, gaps, JSON.stringify([keep, firstKey]));
+  }
+});
+
 test('an ACCEPTED queued among responses carries the delivery count of the preceding response (M-112)', async () => {
   const made = await MemoryDispatcher.start([{ code: CODE }]);
   const provider = await made.provider(CODE);
