@@ -7,10 +7,12 @@ for (const [first, last] of [
   [1001, 3000],
 ] as const) {
   test(`the protocol rules hold for the seeds ${first} to ${last}`, async () => {
+    const failures: string[] = [];
     for (let seed = first; seed <= last; seed++) {
       const { failure, messages } = await simulate(seed);
-      assert.equal(failure, undefined, `seed ${seed}: ${failure instanceof Error ? failure.stack : failure}`);
-      if (seed <= 16) assert.ok(messages > 0, `seed ${seed} delivered nothing`);
+      if (failure !== undefined) failures.push(`seed ${seed}: ${failure}`);
+      else if (seed <= 16 && messages === 0) failures.push(`seed ${seed} delivered nothing`);
     }
+    assert.deepEqual(failures, []);
   });
 }

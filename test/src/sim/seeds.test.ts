@@ -34,6 +34,7 @@ test('a subscriber that is being disconnected gets no position beyond its droppe
 for (const [seed, what] of [
   [245, 'a group whose members have the same filter from different origins'],
   [1108, 'two quick requeues of an AMQP message'],
+  [1472, 'a resume without responses that the overflow policy has replaced'],
   [1835, 'a slow subscriber that is disconnected during a shutdown'],
   [1932, 'an answer that exceeds the outbox'],
 ] as const) {

@@ -206,7 +206,8 @@ export class Sequences extends Checker {
     if (kept === undefined || keep !== 'ring' || !segment.event.snapshot || divided) return;
     // Responses from before the previous join are not part of this resume.
     const since = Math.max(segment.before, before?.joined ?? 0);
-    const conflates = handle.options.mode === 'latest';
+    // M-113: a response that a newer one for its key has replaced is not lost.
+    const conflates = handle.options.mode === 'latest' || handle.options.overflow === 'latest';
     for (const entry of ledger.entries.slice(since, joined)) {
       const newer = () => ledger.entries.slice(entry.sequence, joined).some(({ key }) => key === entry.key);
       const reported = handle.segments.some((each) => each.wasReportedLost(entry.sequence));
