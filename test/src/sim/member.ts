@@ -75,7 +75,7 @@ export class SimMember {
     const { process, subscriber, provider, sim, name } = this;
     if (process === undefined || !this.up) return;
     sim.world.trace(`leave ${name}`);
-    const closed = Promise.all([subscriber?.client.close(), provider?.provider.close()]);
+    const closed = Promise.all([subscriber?.client.close(), provider?.close()]);
     for (const handle of subscriber?.handles ?? []) handle.left = true;
     closed
       .then(() => this.listener?.close())

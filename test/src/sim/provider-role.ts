@@ -68,6 +68,7 @@ export class ProviderRole {
   readonly runs = new Set<Run>();
   readonly provided = new Map<number, Provided>();
   private readonly dice: Dice;
+  private isLeaving = false;
 
   constructor(
     readonly name: string,
@@ -81,8 +82,13 @@ export class ProviderRole {
   }
 
   provide(code: number): void {
-    if (this.provided.has(code)) return;
+    if (this.isLeaving || this.provided.has(code)) return;
     this.provided.set(code, this.provider.provide(code, this.handler));
+  }
+
+  close(): Promise<void> {
+    this.isLeaving = true;
+    return this.provider.close();
   }
 
   withdraw(code: number): void {
