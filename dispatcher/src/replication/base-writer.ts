@@ -45,12 +45,13 @@ export async function writeBase(host: BaseHost): Promise<void> {
     return { pinning: copy.store.snapshot() };
   });
   const snapshot = await pinning;
-  const { log, unsealed: begin } = host.position();
+  const { log, claim, unsealed: begin } = host.position();
   space.baseStarted(snapshot.bytes);
   const sum = await writePieces(host, snapshot).finally(() => snapshot.release());
   await verify(host);
+  const seal: SealPayload = { log, begin, claim: claim?.sequence, bytes: snapshot.bytes, sum };
   const { saving } = await turns.run(async () => {
-    await host.append(Kind.SEAL, encodeJson({ log, begin, bytes: snapshot.bytes, sum } satisfies SealPayload));
+    await host.append(Kind.SEAL, encodeJson(seal));
     return { saving: host.savePosition() };
   });
   await saving;

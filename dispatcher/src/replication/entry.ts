@@ -34,6 +34,8 @@ export interface SealPayload {
   readonly log: string;
   /** Sequence of the base's BEGIN entry. */
   readonly begin: number;
+  /** Sequence of the claim of the home that wrote the base. Missing in a seal of 1.0.0. */
+  readonly claim?: number | undefined;
   /** Size and CRC-32 of the database file. */
   readonly bytes: number;
   readonly sum: number;

@@ -176,6 +176,10 @@ export class Follower {
       const lack = `it has no complete base after entry ${this.position.sequence}, as after a purge or while a store is moved in`;
       throw new LogUnavailable(`${lack}. The home writes one; if there is no home, ${RECOVERY}`);
     }
+    // The copy's last entry is gone, but a claim that it has passed without seeing shows that the log was rolled back.
+    const { sequence, claim } = this.position;
+    if (base.claim !== undefined && base.claim <= sequence && base.claim !== claim?.sequence)
+      throw new Diverged(base.claim, this.position);
     await this.replace(location, base);
   }
 
