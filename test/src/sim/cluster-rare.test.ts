@@ -58,6 +58,8 @@ for (const { what, terms = { slow: true }, break: breakIt, finds } of cases) {
 for (const [seed, terms, what] of [
   [189, { slow: true }, "a node reports a loss inside the ring that it fetches from a stream's new owner"],
   [226, {}, 'a node that is stopped while cut off from NATS releases its streams before they are taken over'],
+  [106, {}, 'a node that loses NATS again before it has renewed its lease releases its streams in time'],
+  [268, { wipes: true }, 'a node that finds the leases deleted for a second time waits for the nodes that it knew'],
   [131, {}, 'a node that is cut off from NATS as it starts joins later'],
 ] as const) {
   test(`${what} (seed ${seed})`, async () => {

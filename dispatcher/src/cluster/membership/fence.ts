@@ -14,6 +14,8 @@ export class Fence {
   /** Send time of the last confirmed lease renewal, in ms. */
   private renewedAt = Number.NEGATIVE_INFINITY;
   private disconnectedAt: number | undefined = undefined;
+  /** Time of the first disconnect since the last renewal. Without a renewal, other nodes may not notice a reconnect. */
+  private absentSince: number | undefined = undefined;
   /**
    * Time at which this node reconnected to the lease store after a long outage. The node may have been evicted, so it
    * waits for a lease renewal sent after this time.
@@ -47,7 +49,8 @@ export class Fence {
   }
 
   disconnected(now: number): void {
-    this.disconnectedAt ??= now;
+    this.absentSince ??= now;
+    this.disconnectedAt ??= this.absentSince;
   }
 
   connected(now: number): void {
@@ -62,6 +65,7 @@ export class Fence {
   /** Records a confirmed lease renewal, which proves that this node had not been evicted at `sentAt`. */
   renewed(sentAt: number): void {
     this.renewedAt = Math.max(this.renewedAt, sentAt);
+    if (this.absentSince !== undefined && sentAt >= this.absentSince) this.absentSince = undefined;
     if (this.reconnectedAt !== undefined && sentAt >= this.reconnectedAt) this.reconnectedAt = undefined;
   }
 

@@ -77,7 +77,7 @@ export class Membership implements LeaseEvents, TimerOwner {
   /** Whether another process holds a lease under this node's name. */
   displaced = false;
   private hasJoined = false;
-  /** The leases of the other nodes before the lease store was reloaded. */
+  /** The leases of the other nodes before the lease store was reloaded, kept until this node has joined again. */
   private beforeReset: readonly Lease[] = [];
   /** Time before which this node must not join, because nodes without a lease may still serve streams. */
   private joinsAfter = Number.NEGATIVE_INFINITY;
@@ -242,6 +242,7 @@ export class Membership implements LeaseEvents, TimerOwner {
       if (this.state !== 'joining') return;
       this.move('member');
       this.hasJoined = true;
+      this.beforeReset = [];
       this.history.commit();
       this.own.joined();
       return;
@@ -317,8 +318,7 @@ export class Membership implements LeaseEvents, TimerOwner {
    */
   private outwaitLostLeases(hasLostLeases: boolean): void {
     const { cluster, log } = this.options;
-    const lost = this.beforeReset.filter(({ node }) => this.nodes.get(node) === undefined);
-    this.beforeReset = [];
+    const lost = this.lostLeases();
     if (cluster.alone !== 'stop' || (lost.length === 0 && !hasLostLeases)) return;
     const ms = Math.max(cluster.lease, ...lost.map(({ duration }) => duration));
     this.joinsAfter = Math.max(this.joinsAfter, this.now() + ms);
@@ -328,8 +328,12 @@ export class Membership implements LeaseEvents, TimerOwner {
     );
   }
 
+  private lostLeases(): Lease[] {
+    return this.beforeReset.filter(({ node }) => this.nodes.get(node) === undefined);
+  }
+
   onReset(): void {
-    if (this.complete) this.beforeReset = [...this.nodes.others()];
+    if (this.complete) this.beforeReset = [...this.lostLeases(), ...this.nodes.others()];
     this.complete = false;
     this.nodes.clear();
     this.own.reset();
@@ -355,6 +359,7 @@ export class Membership implements LeaseEvents, TimerOwner {
   onDisconnected(): void {
     this.connected = false;
     this.fence.disconnected(this.now());
+    if (this.state !== 'left') this.checkFence(this.now());
   }
 
   onAbsent(node: string): void {
@@ -363,27 +368,30 @@ export class Membership implements LeaseEvents, TimerOwner {
 
   onTimer(): void {
     if (this.state === 'left') return;
-    const { cluster, context, log } = this.options;
+    const { cluster, context } = this.options;
     const now = this.now();
     // After a process pause, the lease renewals of other nodes are still unread. Do not evict those nodes.
     if (this.fence.tick(now)) this.nodes.restartTimeouts();
-    const isFenced = this.state !== 'joining' && this.fence.isFenced(now);
-    if (isFenced !== this.wasFenced) {
-      this.wasFenced = isFenced;
-      if (isFenced)
-        log.warn(
-          { failure: 'cluster', node: cluster.node },
-          'cannot renew the lease: this node is fenced and owns no streams',
-        );
-      else if (this.state === 'member')
-        log.info({ node: cluster.node }, 'lease renewed: this node is no longer fenced');
-      this.ownersChanged();
-    }
+    this.checkFence(now);
     this.join();
     this.own.tick(!this.past.waiting);
     if (now >= this.leavesUntil) this.finishLeaving();
     if (this.connected && this.complete) this.nodes.tick(this.own.incarnation);
     context.timers.start(this.timer, Math.max(1, cluster.grace / TICKS_PER_GRACE));
+  }
+
+  private checkFence(now: number): void {
+    const { cluster, log } = this.options;
+    const isFenced = this.state !== 'joining' && this.fence.isFenced(now);
+    if (isFenced === this.wasFenced) return;
+    this.wasFenced = isFenced;
+    if (isFenced)
+      log.warn(
+        { failure: 'cluster', node: cluster.node },
+        'cannot renew the lease: this node is fenced and owns no streams',
+      );
+    else if (this.state === 'member') log.info({ node: cluster.node }, 'lease renewed: this node is no longer fenced');
+    this.ownersChanged();
   }
 
   // ---- Leaving ----
