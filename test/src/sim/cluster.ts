@@ -84,6 +84,8 @@ class Watcher {
       this.reported = true;
       this.gaps++;
       if (reason === 'history lost') this.restarts++;
+      // An isolated node can have older responses of another history, which it must mark as stale.
+      if (reason === 'history lost' && subscription.state === 'stale') this.last = { run: 0, n: 0 };
       this.gapEnd = last || this.joined;
       // A gap without a position means that all nodes were down and a new history has begun.
       if (last === 0) this.sequence = 0;
