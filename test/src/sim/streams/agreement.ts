@@ -14,6 +14,9 @@ export async function assertAgreement(
     assert.equal(failure, undefined, `npm run sim -- --streams --seed ${seed} --trace\n${reason}`);
     for (const [rule, times] of coverage) totals.set(rule, (totals.get(rule) ?? 0) + times);
   }
-  for (const [rule, minimum] of Object.entries(minimums))
-    assert.ok((totals.get(rule) ?? 0) >= minimum, `"${rule}" was reached ${totals.get(rule) ?? 0} times`);
+  const rare = Object.keys(minimums).filter((rule) => (totals.get(rule) ?? 0) < minimums[rule]!);
+  assert.deepEqual(
+    rare.map((rule) => `"${rule}" was reached ${totals.get(rule) ?? 0} times`),
+    [],
+  );
 }
