@@ -1,11 +1,11 @@
 // Sends what a handler returns or yields. Unlike `respond`, this code waits for credit, so it needs no buffer.
 
+import { EMPTY_META } from '@trunkline/proto';
 import type { ProviderSubscription } from './provider-subscription.js';
 import { isResponse } from './response.js';
 import type { Values } from './returned-values.js';
 import type { RespondOptions } from './subscription.js';
 
-export const NO_OPTIONS: RespondOptions = Object.freeze({});
 const FINAL: RespondOptions = Object.freeze({ final: true });
 
 /** @internal Sends each value of a generator, and asks for the next one only after that. */
@@ -34,7 +34,7 @@ export async function sendValues(subscription: ProviderSubscription, values: Val
 function sendValue(subscription: ProviderSubscription, value: unknown): boolean {
   return isResponse(value)
     ? subscription.send(value.body, value.options, false)
-    : subscription.send(value, NO_OPTIONS, false);
+    : subscription.send(value, EMPTY_META, false);
 }
 
 /** @internal Sends the handler's return value as the final response, waiting for credit if necessary. */

@@ -144,12 +144,7 @@ export class ProviderSession {
   encode(body: unknown, meta: Partial<Meta>): number {
     const length = HEADER_BYTES + encoder.encode(body, meta, this.side.log);
     const max = this.session.peerMaxMessage;
-    if (length > max) {
-      throw new TrunklineError(
-        'MESSAGE_TOO_LARGE',
-        `the message is ${length} bytes, but the peer accepts at most ${max}`,
-      );
-    }
+    if (length > max) throw tooLarge(length, max);
     return length;
   }
 
@@ -459,4 +454,9 @@ export class ProviderSession {
   report(error: TrunklineError): void {
     this.side.report(error);
   }
+}
+
+/** A separate function, which keeps `encode` small enough for V8 to inline. */
+function tooLarge(length: number, max: number): TrunklineError {
+  return new TrunklineError('MESSAGE_TOO_LARGE', `the message is ${length} bytes, but the peer accepts at most ${max}`);
 }

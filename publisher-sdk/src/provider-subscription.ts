@@ -1,5 +1,6 @@
 import {
   decodeParams,
+  EMPTY_META,
   type ErrorCode,
   Flag,
   type Header,
@@ -19,7 +20,7 @@ import type { Remainder } from './cleanups.js';
 import { type Deferred, deferred } from './deferred.js';
 import { codeOf } from './handler-code.js';
 import { handlerFailure, isReason } from './handler-failure.js';
-import { NO_OPTIONS, sendResult, sendValues } from './handler-results.js';
+import { sendResult, sendValues } from './handler-results.js';
 import type { ProviderSession } from './provider-session.js';
 import type { Registration } from './registrations.js';
 import { type Values, valuesOf } from './returned-values.js';
@@ -363,7 +364,7 @@ export class ProviderSubscription implements Subscription {
     this.boundRespond = replacement;
   }
 
-  private sendResponse(body?: unknown, options: RespondOptions = NO_OPTIONS): boolean {
+  private sendResponse(body?: unknown, options: RespondOptions = EMPTY_META): boolean {
     if (this.running > 0) this.called();
     return this.send(body, options, !this.has(Fact.MANAGED));
   }

@@ -54,8 +54,10 @@ export class MessageEncoder {
   encode(body: unknown, meta: Partial<Meta> = EMPTY_META, log?: Log): number {
     // Serialize before changing any state, because application code (`toJSON`, getters) may re-enter this encoder.
     const content = typeof body === 'string' || body === undefined ? body : (asBytes(body) ?? toJson(body, log));
-    this.encodeMeta(meta);
-    this.flags = (typeof content === 'string' && content !== body ? Flag.JSON : 0) | (isTimed(meta) ? Flag.TIMED : 0);
+    let flags = typeof content === 'string' && content !== body ? Flag.JSON : 0;
+    if (meta === EMPTY_META) this.metaLength = 0;
+    else flags |= this.encodeMeta(meta);
+    this.flags = flags;
     if (typeof content === 'string') this.takeText(content);
     else this.take(content ?? NOTHING);
     return this.metaLength + this.bodyLength;
@@ -90,11 +92,13 @@ export class MessageEncoder {
     }
   }
 
-  private encodeMeta(meta: Partial<Meta>): void {
+  /** Returns the header flags that the metadata needs. */
+  private encodeMeta(meta: Partial<Meta>): number {
     const length = this.metas.write(meta);
     const bytes = length < 0 ? encodeMeta(meta) : this.metas.bytes;
     this.meta = bytes;
     this.metaLength = length < 0 ? bytes.length : length;
+    return isTimed(meta) ? Flag.TIMED : 0;
   }
 }
 
