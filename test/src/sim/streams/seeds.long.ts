@@ -2,8 +2,8 @@ import { test } from 'node:test';
 import { assertAgreement } from './agreement.js';
 import { FIRST_PAGE_SEED, STYLES, TOPOLOGIES, TROUBLES } from './scenario.js';
 
-test('2,000 seeds agree with the model of streams', () =>
-  assertAgreement(2000, {
+test('2,200 seeds agree with the model of streams', () =>
+  assertAgreement(2200, {
     ...Object.fromEntries(Object.keys(TOPOLOGIES).map((name) => [`topology: ${name}`, 200])),
     ...Object.fromEntries(STYLES.map((style) => [`providers: ${style}`, 400])),
     ...Object.fromEntries(TROUBLES.map((trouble) => [trouble, 100])),
