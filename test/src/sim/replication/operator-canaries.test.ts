@@ -57,6 +57,11 @@ const canaries: readonly Canary[] = [
         'rebuild',
         (self, original, args) => Reflect.set(self, 'divergence', undefined) && original(...args),
       ),
+      // The claim in a seal is a second safeguard, which the seals of 1.0.0 lack.
+      patch(Follower, 'newestBase', async (_, original) => {
+        const seal = (await original()) as object | undefined;
+        return seal && { ...seal, claim: undefined };
+      }),
     ],
   ],
   [
