@@ -6,7 +6,7 @@ import type { ClusterDefinition } from '../table/configuration.js';
 import { advance, continues, decodeJson, Kind, type Position } from './entry.js';
 import { JetStreamLog } from './jetstream-log.js';
 import { LogUnavailable, type ReplicationLog } from './log.js';
-import { readEntries } from './log-reader.js';
+import { readChain } from './log-reader.js';
 import { retryWhileUnavailable } from './retry.js';
 
 const PROCEDURE =
@@ -69,7 +69,7 @@ async function hasAllCommits(log: ReplicationLog, position: Position): Promise<b
   if (last <= position.sequence) return true;
   if (first > position.sequence + 1) return false;
   let at = position;
-  for await (const entry of readEntries(log, position.sequence + 1, 'chain')) {
+  for await (const entry of readChain(log, position.sequence + 1)) {
     if (entry.kind === Kind.COMMIT || !continues(at, entry)) return false;
     at = advance(at, entry);
   }

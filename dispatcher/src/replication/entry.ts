@@ -113,7 +113,7 @@ export function decodeEntry({ sequence, bytes }: StoredEntry): Entry {
 }
 
 /** Whether an entry is intact and directly follows a position. */
-export function continues(at: Position, { previous, sum, bytes }: Entry): boolean {
+export function continues(at: Pick<Position, 'sequence' | 'sum'>, { previous, sum, bytes }: Entry): boolean {
   return previous === at.sequence && sum === checksum(bytes, at.sum);
 }
 

@@ -16,7 +16,7 @@ import {
 } from './entry.js';
 import { checkLogId, Diverged, hasDeletionsFrom, proves, RECOVERY } from './lineage.js';
 import { LogUnavailable, type ReplicationLog } from './log.js';
-import { readBase, readEntries } from './log-reader.js';
+import { readBase, readChain } from './log-reader.js';
 
 /** Size of the commits that are merged into one transaction, in bytes. Each entry counts as `ENTRY_COST` more. */
 const BATCH_BYTES = 4 * 1024 * 1024;
@@ -74,7 +74,7 @@ export class Follower {
       [batch, reached, bytes] = [new CommitBatch(), undefined, 0];
     };
     try {
-      for await (const entry of readEntries(this.log, this.position.sequence + 1, 'chain')) {
+      for await (const entry of readChain(this.log, this.position.sequence + 1)) {
         if (!this.isNext(entry)) return 'trimmed';
         const commit = this.commitOf(entry);
         if (commit !== undefined && !batch.accepts(commit)) await flush();

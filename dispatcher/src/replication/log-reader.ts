@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { decodeEntry, type Entry, type SealPayload } from './entry.js';
+import { continues, damaged, decodeEntry, type Entry, type SealPayload } from './entry.js';
 import { LogUnavailable, type ReplicationLog, type TopicFilter } from './log.js';
 
 /** Maximum number of concurrent reads, and the bytes that they should return together. */
@@ -9,7 +9,7 @@ const READ_BYTES = 4 * 1024 * 1024;
 const MIN_READS = 4;
 
 /** Yields the matching entries from `sequence` on, in order, until a read finds none. */
-export async function* readEntries(log: ReplicationLog, sequence: number, filter: TopicFilter): AsyncGenerator<Entry> {
+async function* readEntries(log: ReplicationLog, sequence: number, filter: TopicFilter): AsyncGenerator<Entry> {
   let next = sequence;
   for (let reads = 1; ; ) {
     const start = next;
@@ -27,6 +27,26 @@ export async function* readEntries(log: ReplicationLog, sequence: number, filter
     const fitting = Math.max(MIN_READS, Math.floor((READ_BYTES * count) / bytes));
     reads = count < reads ? count : Math.min(MAX_READS, 2 * reads, fitting);
   }
+}
+
+/**
+ * Yields the entries of the chain from `sequence` on. Each waits until the next has been read, because a NATS server
+ * can have an entry that was never confirmed, and a copy cannot take an entry back.
+ * @throws TrunklineError STORE_DAMAGED if an entry contradicts the one before it. Another server may have the right one.
+ */
+export async function* readChain(log: ReplicationLog, sequence: number): AsyncGenerator<Entry> {
+  let held: Entry | undefined;
+  for await (const entry of readEntries(log, sequence, 'chain')) {
+    if (held !== undefined) {
+      if (entry.previous <= held.sequence && !continues(held, entry))
+        throw damaged(
+          `entries ${held.sequence} and ${entry.sequence} of the log contradict each other: a NATS server has a damaged replica of the stream`,
+        );
+      yield held;
+    }
+    held = entry;
+  }
+  if (held !== undefined) yield held;
 }
 
 /**

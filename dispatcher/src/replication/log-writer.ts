@@ -1,7 +1,7 @@
 import { TrunklineError } from '@trunkline/proto/errors';
-import { advance, decodeEntry, encodeEntry, Kind, type Position } from './entry.js';
+import { advance, continues, decodeEntry, encodeEntry, Kind, type Position } from './entry.js';
 import { hasDeletionsFrom, proves } from './lineage.js';
-import { LogRejection, LogUnavailable, type Pause, type ReplicationLog, type Topic } from './log.js';
+import { LogRejection, LogUnavailable, type Pause, type ReplicationLog, type StoredEntry, type Topic } from './log.js';
 
 /** Delay before an operation on the log is repeated, in ms. */
 export const RETRY_MS = 100;
@@ -83,7 +83,7 @@ export class LogWriter {
       if (await log.append(end, topic, bytes)) return true;
       // The entry in the way may be this one, stored by an earlier attempt whose reply was lost.
       const found = await log.from(end + 1, 'all');
-      if (found !== undefined) return found.sequence === end + 1 && Buffer.compare(found.bytes, bytes) === 0;
+      if (found !== undefined) return await this.isOwn(found, bytes);
       const state = await log.state();
       return state !== undefined && state.first > end + 1 ? false : undefined;
     } catch (error) {
@@ -91,6 +91,14 @@ export class LogWriter {
       this.delay = error;
       return undefined;
     }
+  }
+
+  /** Whether an entry is the one being appended. One server may have it although the log has continued without it. */
+  private async isOwn(found: StoredEntry, bytes: Uint8Array): Promise<boolean> {
+    const { sequence } = found;
+    if (sequence !== this.end + 1 || Buffer.compare(found.bytes, bytes) !== 0) return false;
+    const next = await this.log.from(sequence + 1, 'all');
+    return next?.sequence !== sequence + 1 || continues(advance(this.position, decodeEntry(found)), decodeEntry(next));
   }
 
   /**

@@ -63,7 +63,7 @@ test('a cut is stored as a free with a negated queue ID', () => {
 const changes: readonly (readonly [what: string, offset: number, value: number, error: RegExp])[] = [
   ['a newer format', 0, 2, /has format 2, but this version supports formats up to 1/],
   ['an unknown kind', 1, 7, /is malformed/],
-  ['a changed byte', 20, 0xff, /does not continue this node's copy/],
+  ['a changed byte', 20, 0xff, /entries \d+ and \d+ of the log contradict each other/],
 ];
 for (const [what, offset, value, error] of changes) {
   test(`a node stops following at an entry with ${what}, and does not take over`, async (t) => {
