@@ -21,8 +21,9 @@ export function tlsOf({ caFile, certificateFile, keyFile }: NatsTls = {}): TlsOp
 }
 
 /**
- * For a server that is given as an IP address, the NATS client passes no name, and Node.js checks for `localhost`. This
- * function also accepts a certificate for the address. Node.js calls it on the options of the connection.
+ * For a server that is given as an IP address, the NATS client passes no name, and Node.js 20 and 22 check for
+ * `localhost`. This function also accepts a certificate for the address. Node.js calls it on the options of the
+ * connection.
  */
 function checkNameOrAddress(
   this: { readonly servername?: string; readonly socket?: Socket },
