@@ -15,7 +15,7 @@ export function streamWarnings({ config, cluster }: StreamInfo, version: string 
   if (version !== undefined && (major - SAFE_VERSION.major || minor - SAFE_VERSION.minor) < 0) {
     const safe = `${SAFE_VERSION.major}.${SAFE_VERSION.minor}`;
     warnings.push(
-      `NATS ${version} can lose confirmed messages when a server loses its disk: upgrade to ${safe} or later`,
+      `NATS ${version} can lose confirmed messages after a server or network failure: upgrade to ${safe} or later`,
     );
   }
   // `current` is not a criterion, because a replica is briefly behind after every append.

@@ -1,5 +1,5 @@
 // Three nodes, three NATS servers and the clients, each in a network namespace of its own, under random faults and
-// operator actions.
+// operator actions. The servers are a current release, because NATS 2.9 itself loses confirmed entries under partitions.
 
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, fork } from 'node:child_process';
@@ -14,7 +14,7 @@ import { binary, repository } from '../support/command.js';
 import { SeededRandom } from '../support/memory-link.js';
 import { NatsServer } from '../support/nats-server.js';
 import { ProcessSystem } from '../support/process-system.js';
-import { requires } from '../support/requirements.js';
+import { CURRENT_NATS, requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import type { LoadReport } from './load-process.js';
 import { type CopyRow, FAULTY_DISK, queue } from './replicated-cluster.js';
@@ -61,7 +61,7 @@ class FaultyCluster implements AsyncDisposable {
     for (const name of SERVERS) {
       const ip = hosts.ip(name);
       const more = `server_name: ${name}\nhttp: "${ip}:8222"\ncluster { name: test, listen: "${ip}:6222", routes: [${routes}] }`;
-      const program = hosts.program(name, process.env.NATS_SERVER ?? 'nats-server');
+      const program = hosts.program(name, process.env.NATS_SERVER ?? CURRENT_NATS);
       this.servers.set(name, await NatsServer.start(more, 4222, { ip, program }));
     }
     const nats = [...this.servers.values()].map(({ url }) => url);
@@ -349,7 +349,7 @@ class FaultyCluster implements AsyncDisposable {
 
 test(
   `no confirmed message is lost, stored twice or redelivered after its acknowledgement in ${FAULTS} faults`,
-  requires('network-namespaces', 'nats-server'),
+  requires('network-namespaces', 'nats-server-current'),
   async (t) => {
     await using cluster = new FaultyCluster();
     await cluster.start();
