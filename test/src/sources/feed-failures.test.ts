@@ -44,6 +44,33 @@ test('a topic that is subscribed later gets the values that the feed has sent un
   assert.deepEqual([api.requests.length, feed.dials], [1, 1]);
 });
 
+test('data that a feed sends unasked before its topic is taken up has a gap only after a takeover', async (t) => {
+  const feed = await MockFeed.start(t, dialects.kraken);
+  feed.intercept = (value, socket) => {
+    for (const id of ['a', 'b']) socket.send(JSON.stringify({ id, value }));
+    return true;
+  };
+  const source = { name: 'feed', topic: '{id}', messages: { topic: '/id', body: '/value' } };
+  const params = stringParams('id');
+  const { client, local } = await startSources(t, { feed: { websocket: feed.url, open: ['login'] } }, [
+    { code: 1, params, source },
+    { code: 2, params, source: { ...source, subscribe: { add: '{$topics}' }, unsubscribe: { drop: '{$topics}' } } },
+  ]);
+  const streams: Observed[] = [];
+  // The topic a arrives right after the login, and b before it is requested.
+  for (const id of ['a', 'b']) {
+    const stream = observe(client, 1, { id });
+    streams.push(stream);
+    await until(() => stream.texts.length > 0, `${id} has its value`);
+    // Topics are taken up in order, so any gap comes before the answer to a later subscribe message.
+    observe(client, 2, { id: `after-${id}` });
+    await until(() => stream.texts.some((text) => text.includes(`after-${id}`)), 'the later topic is subscribed');
+    assert.equal(stream.gaps, 0, id);
+  }
+  process.kill(local.logged.find(({ msg }) => msg === 'sources process started')!.pid as number, 'SIGKILL');
+  await until(() => feed.dials === 2 && streams.every(({ gaps }) => gaps > 0), 'the takeover is reported as a gap');
+});
+
 test('an event for which a hook keeps failing is a gap, and the later events arrive', async (t) => {
   const history = [{ user: { name: 'a' } }, { user: null }, { user: { name: 'b' } }];
   const replay = (after: number) => history.map((each, at) => (at < after ? '' : event(each, at + 1))).join('');

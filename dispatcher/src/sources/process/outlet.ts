@@ -55,6 +55,8 @@ export class Outlet {
   onDemand = () => {};
   /** The subscribers, as pairs of a user and one of its sessions. A dispatcher of an older release names none. */
   waiters: readonly number[] = NOBODY;
+  /** Whether the stream has had data from an earlier request, as after a takeover. */
+  isInherited = false;
   /** Whether the stream has had data from any runner. */
   private hasBegun = false;
 
@@ -95,6 +97,7 @@ export class Outlet {
     }
     this.waiters = users.length > 0 && users.length % 2 === 0 ? users : NOBODY;
     this.hasBegun ||= begun;
+    this.isInherited ||= begun && (repeated || !this.hasDelivered);
     this.onDemand();
   }
 

@@ -69,6 +69,10 @@ export class Topic {
     return [...this.routes].some(({ state }) => state.hasWorked);
   }
 
+  get isInherited(): boolean {
+    return [...this.routes].some(({ state }) => [...state.outlets].some(({ isInherited }) => isInherited));
+  }
+
   /** Prepares for the snapshot with which the feed begins a subscription. */
   restart(): void {
     this.isOutdated = false;
@@ -212,19 +216,21 @@ export class TopicGroup {
     for (const topic of verb === 'subscribe' ? topics : []) {
       topic.batchSize = topics.length;
       // A feed that sends its topics unasked has one snapshot per connection, which may have arrived already.
-      if (this.isAskedFor(topic) || topic.isOutdated) topic.restart();
-      this.subscribed(topic, now);
+      const hasArrived = !this.isAskedFor(topic) && !topic.isOutdated;
+      if (!hasArrived) topic.restart();
+      this.subscribed(topic, now, hasArrived && topic.problem === undefined);
     }
     return { verb, topics };
   }
 
-  private subscribed(topic: Topic, now: number): void {
+  /** @param isFlowing Whether the current connection has been delivering the topic unasked. */
+  private subscribed(topic: Topic, now: number, isFlowing: boolean): void {
     topic.isSubscribed = true;
-    topic.isConfirmed = false;
+    topic.isConfirmed &&= isFlowing;
     topic.heardAt = now;
     topic.subscribedAt = now;
     // A topic with earlier data has missed messages since it was rejected, or since another runner had it.
-    topic.owesGap ||= topic.hasWorked;
+    topic.owesGap ||= isFlowing ? topic.isInherited : topic.hasWorked;
     // A topic that has been silent stays stale until data arrives.
     if (topic.isSilent) return;
     topic.setProblem(undefined);
