@@ -11,7 +11,6 @@ import { until } from '../support/wait.js';
 
 const configuration = {
   services: [{ code: '3000-3099', name: 'commands', probeAfter: '200ms', resendAfter: '200ms' }],
-  session: { heartbeat: '200ms' },
 };
 
 const node = process.execPath;
@@ -104,7 +103,7 @@ test('provide reports a missing param, a missing command and an oversized line',
   const daemon = await startDaemon(context, {
     ...configuration,
     defaults: { limits: { maxParams: '1KiB' } },
-    session: { heartbeat: '200ms', maxMessage: '64KiB' },
+    session: { maxMessage: '64KiB' },
   });
   const echo = join(daemon.folder, 'echo.mjs');
   writeFileSync(echo, 'console.log(process.argv[2]);');
