@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, renameSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { freePort } from '../support/process-system.js';
@@ -26,6 +26,9 @@ async function prepareNginx(t: TestContext, perSecond: number, burst: string) {
   mkdirSync(join(folder, 'html'));
   const write = (id: number, text: string) => {
     writeFileSync(join(folder, 'next'), text);
+    // The source does not trust the ETag of a file that has changed within the current second.
+    const earlier = new Date(Date.now() - 60_000);
+    utimesSync(join(folder, 'next'), earlier, earlier);
     renameSync(join(folder, 'next'), join(folder, 'html', `${id}.json`));
   };
   for (const id of range(URLS)) write(id, `{"id":${id}}`);
