@@ -1,6 +1,6 @@
-import { Agent as HttpAgent } from 'node:http';
+import { type ClientRequest, Agent as HttpAgent } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
-import { BlockList, isIP } from 'node:net';
+import { BlockList, isIP, type Socket } from 'node:net';
 import { HttpProxyAgent } from 'http-proxy-agent';
 import { HttpsProxyAgent } from 'https-proxy-agent';
 import type { EndpointDefinition } from '../../kinds/endpoint.js';
@@ -87,8 +87,22 @@ class TunnelAgent extends HttpsProxyAgent<string> {
       status = statusCode;
     });
     const socket = await super.connect(request, options);
-    if (status === 200) return socket;
+    if (status === 200) return markConnecting(socket, request);
     socket.destroy();
     throw new SourceError(`the proxy answered ${status} instead of connecting`, true);
   }
+}
+
+/**
+ * Marks a tunnel as connecting until the request has it. Node.js 22 and 24 reset any other socket with unread data, and
+ * the server's part of the TLS handshake may have arrived already.
+ */
+function markConnecting(socket: Socket, request: ClientRequest): Socket {
+  const unmark = () => {
+    request.off('socket', unmark).off('close', unmark);
+    Reflect.set(socket, 'connecting', false);
+  };
+  request.prependListener('socket', unmark).on('close', unmark);
+  Reflect.set(socket, 'connecting', true);
+  return socket;
 }
