@@ -14,6 +14,11 @@ export const services = [
 
 /** Starts a dispatcher with data for every console page, and keeps changing that data until the test ends. */
 export async function startConsoleDaemon(t: TestContext) {
+  // Hooks run in the order of their registration, and the timers must stop before their clients close.
+  const timers = new Set<NodeJS.Timeout>();
+  t.after(() => {
+    for (const timer of timers) clearInterval(timer);
+  });
   const local = await InProcessDaemon.start(t, services, { http: '127.0.0.1:0' });
   const open = async (name: string) => {
     const client = await connect(local.address, { ...quiet, name });
@@ -25,10 +30,6 @@ export async function startConsoleDaemon(t: TestContext) {
   const provider = await connectProvider(local.address, { ...quiet, name: 'feed' });
   t.after(() => provider.close());
   let price = 0;
-  const timers = new Set<NodeJS.Timeout>();
-  t.after(() => {
-    for (const timer of timers) clearInterval(timer);
-  });
   provider.provide(1001, (subscription) => {
     const respond = () =>
       subscription.respond({ price: ++price, text: hostile, deep: { list: [1, 2] } }, { key: 'ACME' });
@@ -48,16 +49,15 @@ export async function startConsoleDaemon(t: TestContext) {
   const group = named.consume(4001, { group: 'workers' }, () => {});
   await group.accepted();
   await open('s'.repeat(300));
-  await storm(t, await open('storm'));
+  timers.add(storm(await open('storm')));
   return { local, provider, open, group, origin: local.dispatcher.httpAddress! };
 }
 
 /** Continuously opens and closes subscriptions. */
-async function storm(t: TestContext, client: Client): Promise<void> {
+function storm(client: Client): NodeJS.Timeout {
   let round = 0;
-  const timer = setInterval(() => {
+  return setInterval(() => {
     const subscription = client.subscribe(1001, { params: { storm: ++round } }, () => {});
     setTimeout(() => void subscription.unsubscribe(), 200);
   }, 20);
-  t.after(() => clearInterval(timer));
 }
