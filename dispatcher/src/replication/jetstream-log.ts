@@ -52,8 +52,8 @@ export class JetStreamLog implements ReplicationLog {
   private maxPayload = MIB;
   /** The stream's `max_msg_size`, in bytes. */
   private maxMessage = MIB;
-  /** The highest sequence that the stream is known to have reached. */
-  private knownLast = 0;
+  /** The highest sequence for which the leader is asked if a replica does not have the entry. */
+  private expectedLast = 0;
   private leaderOnlyUntil = 0;
   private timeout = FIRST_TIMEOUT;
   /** Time since which the stream's leader has not answered through the current server, in ms. */
@@ -171,7 +171,7 @@ export class JetStreamLog implements ReplicationLog {
     const info = await this.call<StreamInfo>('INFO', undefined, [NO_STREAM]);
     if (info.error !== undefined) return undefined;
     const { config, state } = info;
-    this.knownLast = Math.max(this.knownLast, state.last_seq);
+    this.expectedLast = Math.max(this.expectedLast, state.last_seq);
     this.maxMessage = config.max_msg_size > 0 ? config.max_msg_size : MIB;
     void this.update(config);
     const warnings = streamWarnings(info, this.connection.client?.info?.version);
@@ -231,13 +231,14 @@ export class JetStreamLog implements ReplicationLog {
     condition.set('Nats-Expected-Last-Sequence', String(after));
     const subject = this.subjectOf(topic);
     const { error, seq } = await this.askLeader<{ seq: number }>(subject, bytes, WRONG_LAST_SEQUENCE, condition);
-    // After a conflict, make the next read ask the leader if a replica does not have the entry in the way.
-    this.knownLast = Math.max(this.knownLast, after + 1);
-    return error === undefined && seq === after + 1;
+    const isStored = error === undefined && seq === after + 1;
+    // After a conflict, the writer reads the entry in the way and the next one. A replica may lack either.
+    this.expectedLast = Math.max(this.expectedLast, after + (isStored ? 1 : 2));
+    return isStored;
   }
 
   from(sequence: number, filter: TopicFilter): Promise<StoredEntry | undefined> {
-    return this.get({ seq: sequence, next_by_subj: this.subjectOf(filter) }, sequence <= this.knownLast);
+    return this.get({ seq: sequence, next_by_subj: this.subjectOf(filter) }, sequence <= this.expectedLast);
   }
 
   newestSeal(): Promise<StoredEntry | undefined> {

@@ -3,9 +3,13 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { ClusterDefinition } from '@trunkline/dispatcher';
+import { silentLog } from '@trunkline/proto';
+import type { NatsConnection } from '../../../dispatcher/dist/cluster/nats/connection.js';
 import { EMPTY_COMMIT, encodeCommit } from '../../../dispatcher/dist/replication/commit-codec.js';
 import { CopyDirectory } from '../../../dispatcher/dist/replication/copy-directory.js';
 import { type ClaimPayload, encodeEntry, encodeJson, Kind, START } from '../../../dispatcher/dist/replication/entry.js';
+import { JetStreamLog } from '../../../dispatcher/dist/replication/jetstream-log.js';
 import type { ReplicationLog, StoredEntry } from '../../../dispatcher/dist/replication/log.js';
 import { LogWriter } from '../../../dispatcher/dist/replication/log-writer.js';
 import { assertChunks, chunk, commit, readAll } from '../dispatcher/stores/helpers.js';
@@ -74,6 +78,28 @@ test('a replaced home does not confirm a commit that only one server has', async
   await successor.append(Kind.COMMIT, commitOf(40));
   const replaced = writerOn(disagreeing(log, { sequence: 2, bytes: encodeEntry(position, Kind.COMMIT, commitOf(50)) }));
   assert.equal(await replaced.append(Kind.COMMIT, commitOf(50)), false);
+});
+
+test('a replaced home asks the leader if a server ends with the unconfirmed commit', async () => {
+  const { log, position, writerOn } = await claimedLog();
+  const successor = writerOn(log.client());
+  await successor.append(Kind.CLAIM, claimOf('b'));
+  await successor.append(Kind.COMMIT, commitOf(40));
+  const leader = log.client();
+  const replica = [(await leader.from(1, 'all'))!.bytes, encodeEntry(position, Kind.COMMIT, commitOf(50))];
+  const request = async (subject: string, body: string) => {
+    if (!subject.startsWith('$JS.API')) return { json: () => ({ error: { err_code: 10071 } }) };
+    const { seq } = JSON.parse(body);
+    if (subject.includes('.DIRECT.GET.'))
+      return seq > replica.length
+        ? { headers: { code: 404, get: () => '' } }
+        : { headers: { get: () => String(seq) }, data: replica[seq - 1] };
+    const data = Buffer.from((await leader.from(seq, 'all'))!.bytes).toString('base64');
+    return { json: () => ({ message: { seq, data } }) };
+  };
+  const connection = { client: { request } } as unknown as NatsConnection;
+  const nats = new JetStreamLog(connection, { name: 'test', lease: 100_000 } as ClusterDefinition, silentLog);
+  assert.equal(await writerOn(nats).append(Kind.COMMIT, commitOf(50)), false);
 });
 
 test('a replaced home confirms a commit whose reply was lost, if the next claim continues it', async () => {
