@@ -257,3 +257,54 @@ async def test_a_start_is_written_before_the_application_gets_the_message(addres
         await client.publish(QUEUE + n, "blocks")
         message = await anext(consumer)
         assert message._source._settlements._reported == 1
+
+
+@in_loop
+async def test_awaiting_stop_waits_for_the_running_handler(address, n):
+    started, release = asyncio.Event(), asyncio.Event()
+
+    async def handle(_):
+        started.set()
+        await release.wait()
+
+    async with trunkline.connect(address) as client:
+        await client.publish_many(QUEUE + n, range(2))
+        consumer = client.consumer(QUEUE + n, group="g")
+        running = asyncio.create_task(consumer.run(handle))
+        await started.wait()
+        stopped = asyncio.ensure_future(consumer.stop())
+        await client.publish(QUEUE + n, 2)
+        assert not stopped.done()
+        release.set()
+        await stopped
+        await running
+        async with client.consumer(QUEUE + n, group="g") as other:
+            assert (await other.receive()).json() == 1
+
+
+@in_loop
+async def test_awaiting_stop_waits_for_an_unsettled_message(address, n):
+    async with trunkline.connect(address) as client, client.consumer(QUEUE + n, group="g") as consumer:
+        await client.publish(QUEUE + n, 0)
+        message = await consumer.receive()
+        stopped = asyncio.ensure_future(consumer.stop())
+        await message.extend()
+        assert not stopped.done()
+        await message.ack()
+        await stopped
+
+
+@pytest.mark.filterwarnings("error")
+@in_loop
+async def test_a_handler_may_return_the_result_of_stop(address, n):
+    async def handle(_):
+        return consumer.stop()
+
+    def handle_in_thread(_):
+        return consumer.stop()
+
+    async with trunkline.connect(address) as client:
+        for handler in (handle, handle_in_thread):
+            await client.publish(QUEUE + n, 0)
+            consumer = client.consumer(QUEUE + n, group="g")
+            await consumer.run(handler)

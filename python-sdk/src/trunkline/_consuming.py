@@ -5,7 +5,7 @@ import contextlib
 import functools
 import inspect
 import weakref
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from datetime import UTC, datetime
 from typing import Self
 
@@ -18,7 +18,7 @@ from ._owner import running_loop
 from ._requests import Loop
 from ._settlements import ACK
 from ._subscribing import deadline_of
-from ._threads import Worker, call_anywhere, post
+from ._threads import OptionalWait, Worker, call_anywhere, post
 
 
 class DeliveredMessage(Message):
@@ -112,6 +112,7 @@ async def run_handlers(source: Deliveries, handle: Callable[[Delivery], object],
     source.table.owner.check()
     source.is_scoped = True
     workers = [asyncio.create_task(work(), name=f"trunkline-queue-{source.code}") for _ in range(source.concurrency)]
+    source.workers = workers
     try:
         await asyncio.wait(workers)
     finally:
@@ -158,16 +159,18 @@ class Consumer:
         source = self._reading()
         await run_handlers(source, lambda delivery: handler(QueueMessage(source, delivery)), in_loop=is_async(handler))
 
-    def stop(self) -> None:
+    def stop(self) -> Awaitable[None]:
         """Starts a graceful shutdown: prefetched messages return to the group, and those in progress can be settled.
 
-        Any thread may call this method.
+        Any thread may call this method. Awaiting the result is optional: it waits for the running handlers and the
+        unsettled messages, and closes the consumer. Do not await it in the consumer's own handler or loop.
         """
         owner = self._source.table.owner
         if running_loop() is owner.loop:
             self._source.stop()
         elif not owner.is_gone:
             post(owner.loop, self._source.stop)
+        return OptionalWait(self._source.close_when_finished)
 
     async def receive(self, timeout: float | None = None) -> QueueMessage:
         """Returns the next message. Raises TIMEOUT, or NOT_SUBSCRIBED if the consumer has been stopped or closed."""

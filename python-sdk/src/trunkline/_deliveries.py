@@ -116,6 +116,8 @@ class Deliveries(Reader):
         self._burst_ends_at = 0.0
         self._extension = extend_settlement("ack_timeout", options["ack_timeout"]) if "ack_timeout" in options else None
         self.is_stopping = False
+        # The tasks that call the handler of `run`.
+        self.workers: list[asyncio.Task[None]] = []
         # Whether the consumer ends as soon as the application has settled its messages.
         self._is_leaving = False
         self._waiting: deque[Delivery] = deque()
@@ -210,6 +212,15 @@ class Deliveries(Reader):
             self._hand_back()
         self.changed.set()
 
+    async def close_when_finished(self) -> None:
+        """Closes a stopping consumer once its handlers have returned and its messages are settled."""
+        self.table.owner.check()
+        if self.workers:
+            await asyncio.wait(self.workers)
+        while self._held or self._unconfirmed:
+            await self.wait_for_change()
+        self.close()
+
     def leave(self) -> None:
         """Stops the consumer, and closes it once the application has settled the messages that it has taken."""
         self._is_leaving = True
@@ -217,6 +228,8 @@ class Deliveries(Reader):
         self._close_if_left()
 
     def _close_if_left(self) -> None:
+        if self.is_stopping:
+            self.changed.set()
         if self._is_leaving and not self._held and not self._unconfirmed:
             self.finish(None, cancel=True)
 
@@ -285,6 +298,7 @@ class Deliveries(Reader):
         if self._settlements is not None:
             self._settlements.close()
         self._settlements = None
+        self.changed.set()
 
     # ---- Messages from the dispatcher ----
 

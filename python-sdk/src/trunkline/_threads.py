@@ -11,7 +11,7 @@ import inspect
 import queue
 import threading
 from collections import deque
-from collections.abc import AsyncGenerator, Callable, Generator, Iterator
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterator
 from typing import Any, TypeVar
 
 from ._errors import log, warn_once
@@ -151,7 +151,20 @@ def _as_exception(error: BaseException) -> Exception:
     return wrapped
 
 
+class OptionalWait:
+    """A result that the caller may await. Unlike a coroutine, it causes no warning if it is ignored."""
+
+    def __init__(self, wait: Callable[[], Awaitable[None]]) -> None:
+        self._wait = wait
+
+    def __await__(self) -> Generator[object, None, None]:
+        return self._wait().__await__()
+
+
 async def call_anywhere(function: Callable[[], object], worker: Worker | None) -> object:
     """Calls a function in the worker, or without one in the event loop, and awaits its result if that is awaitable."""
     result = function() if worker is None else await worker.call(function)
+    if isinstance(result, OptionalWait):
+        # A handler such as `lambda _: consumer.stop()` would wait for itself.
+        return None
     return await result if inspect.isawaitable(result) else result
