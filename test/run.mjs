@@ -18,12 +18,16 @@ if (!existsSync(reporter)) {
 const { installPrograms } = await import('./dist/runner/install.js');
 const { parseOptions, usage } = await import('./dist/runner/options.js');
 const { batchFiles } = await import('./dist/runner/batches.js');
+const { runLastRelease } = await import('./dist/runner/last-release/index.js');
 const { selectFiles } = await import('./dist/runner/selection.js');
 const { hideExtraCertificates } = await import('./dist/support/registry.js');
 const { REQUIRE_ALL_VARIABLE } = await import('./dist/support/requirements.js');
 
 /** Time limit for one test file. A file that hangs fails, and the other files still run. */
 const FILE_TIMEOUT_MS = 900_000;
+
+/** Exit code after a signal has ended the run. It differs from that of a complete run with failures. */
+const KILLED = 128;
 
 /** The test processes already use every CPU, and fewer collections on one thread take less CPU time in total. */
 const GC_FLAGS = ['--single-threaded-gc', '--min-semi-space-size=32', '--max-semi-space-size=64'];
@@ -36,7 +40,7 @@ function coverageCommand() {
   return [process.execPath, c8, '--reporter=text', ...patterns];
 }
 
-function runFiles(files, options) {
+function runFiles(files, options, { cwd = root, flags = [] } = {}) {
   const [program, ...args] = [
     ...(options.coverage ? coverageCommand() : []),
     process.execPath,
@@ -44,23 +48,25 @@ function runFiles(files, options) {
     ...(options.suite === 'long' ? [] : GC_FLAGS),
     '--test',
     `--test-reporter=${reporter.href}`,
+    '--test-reporter-destination=stdout',
+    ...flags,
     `--test-concurrency=${options.concurrency}`,
     ...(options.suite === 'long' ? [] : [`--test-timeout=${FILE_TIMEOUT_MS}`]),
     ...(options.title === undefined ? [] : [`--test-name-pattern=${options.title}`]),
     ...files,
   ];
-  const env = { ...hideExtraCertificates(process.env), [REQUIRE_ALL_VARIABLE]: options.requireAll ? '1' : '' };
+  const env = { ...hideExtraCertificates(process.env) };
   if (options.suite === 'long') {
     env.PROPERTY_SEED ||= String(randomInt(2 ** 31));
     console.log(`Property tests use PROPERTY_SEED=${env.PROPERTY_SEED}`);
   }
-  return spawnSync(program, args, { cwd: root, env, stdio: 'inherit' }).status ?? 1;
+  return spawnSync(program, args, { cwd, env, stdio: 'inherit' }).status ?? KILLED;
 }
 
-function runInBatches(files, options) {
+function runInBatches(files, options, place) {
   const folder = mkdtempSync(join(tmpdir(), 'trunkline-tests-'));
   try {
-    return runFiles(batchFiles(files, options, folder), options);
+    return runFiles(batchFiles(files, options, folder), options, place);
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
@@ -76,11 +82,13 @@ async function main() {
   if (existsSync(join(root, 'lib')) && isOutdated('bundle'))
     throw new Error('The bundles in lib are older than the compiled code. Run: npm run build');
   const files = selectFiles(testFolder, options);
-  if (files.length === 0) throw new Error(`No test file matches: ${options.words.join(' ')}`);
+  if (files.length === 0 && !options.released) throw new Error(`No test file matches: ${options.words.join(' ')}`);
   if (options.install) {
     await installPrograms(options.suite === 'long');
     for (const folder of ['tools/', '../bench/']) installOnDemand(new URL(folder, import.meta.url));
   }
+  process.env[REQUIRE_ALL_VARIABLE] = options.requireAll ? '1' : '';
+  if (options.released) return runLastRelease(options, (released, place) => runInBatches(released, options, place));
   return runInBatches(files, options);
 }
 

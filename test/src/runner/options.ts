@@ -7,6 +7,7 @@ Runs the test files whose path contains one of the words, or all test files.
 
   --unit           Run only the in-memory tests
   --long           Run the long tests (*.long.ts) instead of the regular ones
+  --released       Run the tests of the last release against the current build
   --title PATTERN  Run only the tests whose title matches a regular expression
   --install        Install the missing Debian, conda-forge and npm packages first (requires root)
   --require-all    Fail instead of skipping a test whose requirements are missing
@@ -15,6 +16,7 @@ Runs the test files whose path contains one of the words, or all test files.
 
 export interface RunOptions {
   readonly suite: 'regular' | 'unit' | 'long';
+  readonly released: boolean;
   readonly words: readonly string[];
   readonly title: string | undefined;
   readonly concurrency: number;
@@ -33,6 +35,7 @@ export function parseOptions(args: string[]): RunOptions {
     options: {
       unit: flag,
       long: flag,
+      released: flag,
       install: flag,
       'require-all': flag,
       coverage: flag,
@@ -49,6 +52,7 @@ export function parseOptions(args: string[]): RunOptions {
   }
   return {
     suite: values.unit ? 'unit' : values.long ? 'long' : 'regular',
+    released: values.released === true,
     words: positionals,
     title: values.title,
     concurrency,

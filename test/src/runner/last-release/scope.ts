@@ -1,0 +1,36 @@
+// Decides which test files of the last release check promised interfaces.
+
+/** These check the repository, its tools or private modules, or inject bugs into the product. */
+const NOT_PROMISED = [
+  /^(bench|fuzz|released|runner|sim|sources\/contract)\//,
+  /^api\/reports\./,
+  /^conformance\/(broken-drivers|runner)\./,
+  /^docs\/(architecture|core-imports|fields|module-graph|protocol)\./,
+  // The pytest suite runs directly, so that each of its tests has a result.
+  /^python\/(checks|newest-python|released-guide)\./,
+  /^python-sdk\/tests\/test_(cleanup_code|session|wire)\./,
+];
+
+/** These import an internal constant or helper, but most of their tests check promised behavior. */
+const MOSTLY_PROMISED = [
+  /^(amqp-clients|monitoring|queues)\//,
+  /^cluster\/admin\./,
+  /^dispatcher\/access\/(groups|limits|passwords|per-user|permissions|several-roles|user-limits)\./,
+  /^dispatcher\/admin\/(failures|lists|views)\./,
+  /^dispatcher\/amqp\/(channel|connection|broker\/(definitions|expiry-and-dead-letters|policies|quorum))\./,
+  /^dispatcher\/(config\/(placeholders|queues)|http\/api|memory\/alarm|queues\/delays|streams\/params-schema)\./,
+  /^dispatcher\/(params|reload)\//,
+  /^sources\/(feed-failures|polling|request-costs|requests|templates|time-templates|websocket)\./,
+];
+
+const INTERNAL_IMPORT = /^import [^;]*'[^']*\/(dist|internal)[/']/m;
+
+/**
+ * The imports of shared harnesses do not count, because they only assemble the product that the tests then use.
+ * @param name The path below `test/src`, or that of a Python test in the repository.
+ * @param code The compiled file, which has no imports of types.
+ */
+export function isPromised(name: string, code: string): boolean {
+  if (NOT_PROMISED.some((pattern) => pattern.test(name))) return false;
+  return !INTERNAL_IMPORT.test(code) || MOSTLY_PROMISED.some((pattern) => pattern.test(name));
+}
