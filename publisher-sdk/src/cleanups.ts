@@ -1,22 +1,12 @@
-import { type Log, Timer, type Timers, warnOnce } from '@trunkline/proto';
+import { type Log, Timer, type Timers } from '@trunkline/proto';
 import type { ProviderSubscription } from './provider-subscription.js';
 
-/** Time for which a new handler or `close` waits for a cleanup that may never finish, in milliseconds. */
-const CLEANUP_TIMEOUT = 5000;
-const OVERDUE = 'the previous handler of the request has not stopped yet';
-
-/**
- * What still runs of a handler whose subscription has ended:
- * - `generator`: a generator that cleans up when it is closed.
- * - `cleanup`: a cleanup function, a stream that is closing, or a function that cleans up before it returns.
- * - `setup`: a function that has not responded yet, and may still return a cleanup function.
- * - `answered`: a function that has ended its subscription itself.
- * - `work`: anything else, such as a polling loop that sleeps.
- */
-export type Remainder = 'generator' | 'cleanup' | 'setup' | 'answered' | 'work';
-
-const cleansUp = ({ remainder }: ProviderSubscription): boolean => remainder === 'generator' || remainder === 'cleanup';
-const isAwaited = (old: ProviderSubscription): boolean => cleansUp(old) || old.remainder === 'setup';
+/** Time after the end of a subscription for which the request's next handler waits for its handler, in milliseconds. */
+const RESTART_TIMEOUT = 4000;
+const CLOSE_TIMEOUT = 5000;
+const OVERDUE =
+  'the previous handler of the request has not stopped yet; starting the new one anyway, although a late cleanup ' +
+  'can undo its setup: pass subscription.signal to everything that the handler awaits';
 
 /** The handlers of one request. */
 interface Handover {
@@ -24,13 +14,11 @@ interface Handover {
   readonly stopping: Set<ProviderSubscription>;
   /** Subscriptions whose handler has not been called yet. */
   readonly waiting: Set<ProviderSubscription>;
-  /** Whether a caller has given up on a waiting subscription, so that no generator is waited for beyond the timeout. */
-  hasOutlasted: boolean;
   readonly timer: Timer;
   readonly timers: Timers;
 }
 
-/** Delays a request's new handler while the old one has a cleanup pending, which could undo the new setup. */
+/** Delays a request's new handler until the old one has finished, so that its cleanup cannot undo the new setup. */
 export class Cleanups {
   private readonly handovers = new Map<string, Handover>();
   private isClosed = false;
@@ -43,31 +31,26 @@ export class Cleanups {
     return this.handovers.size === 0 ? undefined : this.handovers.get(subscription.identity);
   }
 
-  /** Calls a subscription's handler now, or when the earlier handlers of its request have cleaned up. */
+  /** Calls a subscription's handler now, or when the earlier handlers of its request have finished. */
   start(subscription: ProviderSubscription): void {
     const handover = this.of(subscription);
     if (handover === undefined) subscription.start();
-    else {
-      handover.waiting.add(subscription);
-      if (!handover.timer.active) this.reportOverdue(subscription);
-      else if (![...handover.stopping].some(isAwaited)) this.release(subscription.identity, handover);
-    }
+    else handover.waiting.add(subscription);
   }
 
   /** Records that a subscription has ended while its handler or cleanup still runs. */
   stopping(subscription: ProviderSubscription, timers: Timers): void {
-    if (this.isClosed || subscription.remainder === 'answered') return;
+    if (this.isClosed || this.of(subscription)?.stopping.has(subscription)) return;
     const { identity } = subscription;
     const handover = this.handovers.get(identity) ?? {
       stopping: new Set(),
       waiting: new Set(),
-      hasOutlasted: false,
       timer: new Timer({ onTimer: () => this.timedOut(identity) }),
       timers,
     };
     this.handovers.set(identity, handover);
     handover.stopping.add(subscription);
-    handover.timers.start(handover.timer, CLEANUP_TIMEOUT);
+    handover.timers.start(handover.timer, RESTART_TIMEOUT);
   }
 
   /** Records that a subscription has ended, and that nothing of its handler runs. */
@@ -75,47 +58,27 @@ export class Cleanups {
     if (this.draining?.pending.delete(subscription) && this.draining.pending.size === 0) this.draining.done();
     const handover = this.of(subscription);
     if (handover === undefined) return;
-    if (handover.waiting.delete(subscription) && subscription.isDetached) handover.hasOutlasted = true;
+    handover.waiting.delete(subscription);
     handover.stopping.delete(subscription);
-    if (handover.hasOutlasted && !handover.timer.active) handover.stopping.clear();
-    if (![...handover.stopping].some(isAwaited)) this.release(subscription.identity, handover);
+    if (handover.stopping.size === 0) this.release(subscription.identity, handover);
   }
 
-  /** A generator is waited for without a limit, because its `finally` block is still to run, unless it blocks calls. */
   private timedOut(identity: string): void {
     const handover = this.handovers.get(identity)!;
-    const { stopping, waiting, hasOutlasted } = handover;
-    for (const old of stopping) if (hasOutlasted || old.remainder !== 'generator') stopping.delete(old);
-    for (const subscription of waiting) {
-      if (stopping.size > 0) this.reportOverdue(subscription);
-      else this.log.warn({ service: subscription.code }, `${OVERDUE}; starting the new one anyway`);
-    }
-    if (stopping.size === 0) this.release(identity, handover);
+    for (const { code } of handover.waiting) this.log.warn({ service: code }, OVERDUE);
+    this.release(identity, handover);
   }
 
-  private reportOverdue(subscription: ProviderSubscription): void {
-    this.log.warn({ service: subscription.code }, `${OVERDUE}: pass subscription.signal to what the generator awaits`);
-    subscription.stale(OVERDUE);
-  }
-
-  private release(identity: string, { stopping, waiting, timer, timers }: Handover): void {
+  private release(identity: string, { waiting, timer, timers }: Handover): void {
     this.handovers.delete(identity);
-    const wasOverdue = !timer.active;
     timers.stop(timer);
-    for (const subscription of waiting) {
-      if (stopping.size > 0) {
-        const text = `${OVERDUE}, and seems to have no cleanup; starting the new one: put any cleanup in a finally block`;
-        warnOnce(this.log, 'overlap', { service: subscription.code }, text);
-      }
-      if (wasOverdue && subscription.accepted) subscription.live();
-      if (!subscription.over) subscription.start();
-    }
+    for (const subscription of waiting) if (!subscription.over) subscription.start();
   }
 
-  /** Resolves when the cleanups that are pending now have finished, or after the timeout. */
+  /** Resolves when the handlers that are stopping now have finished, or after the timeout. */
   drained(): Promise<void> | undefined {
     const handovers = [...this.handovers.values()];
-    const pending = new Set(handovers.flatMap(({ stopping }) => [...stopping].filter(cleansUp)));
+    const pending = new Set(handovers.flatMap(({ stopping }) => [...stopping]));
     if (pending.size === 0) return undefined;
     const { timers } = handovers[0]!;
     return new Promise((resolve) => {
@@ -124,7 +87,7 @@ export class Cleanups {
         resolve();
       };
       const timer = new Timer({ onTimer: done });
-      timers.start(timer, CLEANUP_TIMEOUT);
+      timers.start(timer, CLOSE_TIMEOUT);
       this.draining = { pending, done };
     });
   }

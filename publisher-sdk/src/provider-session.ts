@@ -404,8 +404,8 @@ export class ProviderSession {
   }
 
   stopping(subscription: ProviderSubscription): void {
-    if (subscription.isDetached) this.stopped(subscription);
-    else this.side.cleanups.stopping(subscription, this.timers);
+    if (subscription.isAwaited) this.side.cleanups.stopping(subscription, this.timers);
+    else this.stopped(subscription);
   }
 
   stopped(subscription: ProviderSubscription): void {

@@ -16,9 +16,7 @@ import {
   warnOnce,
 } from '@trunkline/proto';
 import { bindOnUse } from './bound-methods.js';
-import type { Remainder } from './cleanups.js';
 import { type Deferred, deferred } from './deferred.js';
-import { codeOf } from './handler-code.js';
 import { handlerFailure, isReason } from './handler-failure.js';
 import { sendResult, sendValues } from './handler-results.js';
 import type { ProviderSession } from './provider-session.js';
@@ -50,16 +48,10 @@ const Fact = {
   DETACHED: 256,
   /** The handler has reported an outage, and nothing since. */
   STALE: 512,
-  /** The handler has returned a generator, or another async iterable that is not a stream. */
-  GENERATOR: 1024,
   /** The cleanup function has returned a promise, or the handler's values are being closed. */
-  CLEANING: 2048,
-  /** The handler has added a listener to its signal, so the end of the subscription interrupts it. */
-  LISTENS: 4096,
-  /** The subscription ended before it was accepted, so the handler is still in its setup. */
-  UNACCEPTED: 8192,
+  CLEANING: 1024,
   /** The handler has ended the subscription itself. */
-  ANSWERED: 16_384,
+  ANSWERED: 2048,
 } as const;
 
 /** Maximum number of codes of a range for which a handler's marks are remembered. */
@@ -142,28 +134,13 @@ export class ProviderSubscription implements Subscription {
     if (this.controller === undefined) {
       this.controller = new AbortController();
       if (this.state === 'over') this.controller.abort(this.reason);
-      else this.noticeListeners(this.controller.signal);
     }
     return this.controller.signal;
   }
 
-  private noticeListeners(signal: AbortSignal): void {
-    const add = signal.addEventListener;
-    const value = (...args: Parameters<typeof add>) => {
-      this.flags |= Fact.LISTENS;
-      add.apply(signal, args);
-    };
-    Object.defineProperty(signal, 'addEventListener', { value, configurable: true, writable: true });
-  }
-
-  /** What still runs of the handler of a subscription that has ended. */
-  get remainder(): Remainder {
-    const { cleansUp, isPlainGenerator } = codeOf(this.registration.handler);
-    if (this.has(Fact.GENERATOR)) return isPlainGenerator && !this.has(Fact.LISTENS) ? 'work' : 'generator';
-    if (this.has(Fact.CLEANING)) return 'cleanup';
-    if (this.has(Fact.ANSWERED)) return 'answered';
-    if (cleansUp || this.has(Fact.LISTENS)) return 'cleanup';
-    return this.has(Fact.UNACCEPTED) ? 'setup' : 'work';
+  /** Whether the request's next handler waits for what still runs of this one. After an answer, only a cleanup counts. */
+  get isAwaited(): boolean {
+    return !this.has(Fact.DETACHED) && (this.has(Fact.CLEANING) || !this.has(Fact.ANSWERED));
   }
 
   // ---- Lifecycle ----
@@ -219,8 +196,16 @@ export class ProviderSubscription implements Subscription {
       if (typeof value === 'object' && value !== null && Symbol.asyncIterator in value) this.reportPage();
       sendResult(this, value);
       return;
-    }
+    } else if (typeof value === 'boolean') this.reportIgnored(value);
     this.returned();
+  }
+
+  /** `live(); return true` cannot be told from `return live()`, and leaves its callers without an answer. */
+  private reportIgnored(value: boolean): void {
+    if (this.over || this.has(Fact.RESPONDED | Fact.MARKED | Fact.STALE | Fact.GAP)) return;
+    const text = `the handler returned ${value} directly after live(), which is not sent`;
+    const advice = `return response(${value}, {}) to answer, or nothing to keep the stream open`;
+    warnOnce(this.peer.log, 'boolean', { service: this.code }, `${text}: ${advice}`);
   }
 
   private reportPage(): void {
@@ -255,7 +240,6 @@ export class ProviderSubscription implements Subscription {
   }
 
   private runGenerator(values: Values): void {
-    if (!values.isStream) this.flags |= Fact.GENERATOR;
     this.cleanup = values.close;
     if (this.over) this.clean();
     else void sendValues(this, values);
@@ -303,10 +287,6 @@ export class ProviderSubscription implements Subscription {
     this.finish(reason);
   }
 
-  get isDetached(): boolean {
-    return this.has(Fact.DETACHED);
-  }
-
   private conclude(reason: TrunklineError): void {
     this.flags |= Fact.ANSWERED;
     this.finish(reason);
@@ -315,7 +295,6 @@ export class ProviderSubscription implements Subscription {
   /** Ends the subscription locally, without notifying the dispatcher. */
   finish(reason: TrunklineError): void {
     if (this.state === 'over') return;
-    if (this.state === 'starting') this.flags |= Fact.UNACCEPTED;
     this.move('over');
     this.reason = reason;
     this.peer.forget(this);

@@ -133,12 +133,6 @@ async def test_calls_recover_from_a_generator_that_hung_before_any_was_detached(
                 await first.accepted()
                 await until(started.is_set)
             await until(lambda: not upstreams)
-            blocked = asyncio.create_task(client.request(PLAIN + n))
-            await until(lambda: any(each.is_accepted for each in upstreams.values()))
-            with pytest.raises(TimeoutError):
-                await client.request(PLAIN + n, timeout=0)
-            blocked.cancel()
-            await until(lambda: not upstreams)
             assert (await client.request(PLAIN + n)).text() == "retry"
         finally:
             released.set()

@@ -11,7 +11,7 @@ import pytest
 from support import LOSSLESS, PATIENCE, PLAIN, QUEUE, forever, in_loop, leftovers, python, until
 
 import trunkline
-from trunkline import Response, Status, TrunklineError, sync
+from trunkline import Response, TrunklineError, sync
 
 
 class HostileError(BaseException):
@@ -186,7 +186,7 @@ async def test_a_handler_that_is_not_provided_yet_is_requested_again(start_dispa
 @pytest.mark.parametrize("kind", ["blocking", "async"])
 @in_loop
 async def test_a_new_handler_waits_for_the_cleanup_of_the_previous_one(address, n, kind, monkeypatch):
-    monkeypatch.setattr("trunkline._providing.CLEANUP_TIMEOUT", 0.01)
+    monkeypatch.setattr("trunkline._providing.CLEANUP_TIMEOUT", 2 * PATIENCE)
     steps, may_finish = [], threading.Event()
 
     def blocking(symbol):
@@ -215,9 +215,7 @@ async def test_a_new_handler_waits_for_the_cleanup_of_the_previous_one(address, 
         for is_last in (False, True):
             await until(lambda: not client._router.provider._upstreams)
             waiting = await client.subscribe(PLAIN + n, {"symbol": "A"}).__aenter__()
-            async for event in waiting.events():
-                if event == Status("stale", "the previous handler of the request has not stopped yet"):
-                    break
+            await until(lambda: client._router.provider._upstreams)
             if not is_last:
                 await waiting.close()
         await client.subscribe(PLAIN + n, {"symbol": "B"}).receive()
@@ -225,6 +223,34 @@ async def test_a_new_handler_waits_for_the_cleanup_of_the_previous_one(address, 
         await waiting.receive()
         assert waiting.status.state == "live"
         assert [each for each in steps if each.endswith("A")][:3] == ["start A", "stop A", "start A"]
+
+
+@pytest.mark.parametrize("is_overdue", [False, True])
+@in_loop
+async def test_a_handler_is_awaited_up_to_the_limit_whatever_its_code(address, n, is_overdue, monkeypatch, caplog):
+    monkeypatch.setattr("trunkline._providing.CLEANUP_TIMEOUT", 0 if is_overdue else 2 * PATIENCE)
+    steps, released = [], threading.Event()
+
+    def poll():
+        steps.append("start")
+        if len(steps) == 1:
+            released.wait()
+            steps.append("stop")
+        yield 1
+
+    async with trunkline.connect(address) as client:
+        client.provide(PLAIN + n)(lambda other=False: 0 if other else poll())
+        async with client.subscribe(PLAIN + n):
+            await until(lambda: steps)
+        await until(lambda: not client._router.provider._upstreams)
+        async with client.subscribe(PLAIN + n) as second:
+            await client.request(PLAIN + n, {"other": True})
+            if not is_overdue:
+                released.set()
+            await second.receive()
+            assert steps == (["start", "start"] if is_overdue else ["start", "stop", "start"])
+            released.set()
+    assert ("has not stopped yet" in caplog.text) is is_overdue
 
 
 @in_loop

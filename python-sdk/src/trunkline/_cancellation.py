@@ -21,15 +21,12 @@ class Cancellation:
         self._callbacks: list[Callable[[], object]] = []
         # The tasks that read subscriptions for the handler's thread. They may belong to the loops of other clients.
         self._reads: set[asyncio.Task[Any]] = set()
-        # Whether the end of the stream interrupts the handler, so that whatever it does next is its cleanup.
-        self._interrupts = False
 
     def is_set(self) -> bool:
         return self._event.is_set()
 
     def wait(self, timeout: float | None = None) -> bool:
         """Blocks like `time.sleep`, but returns `True` as soon as the stream has ended."""
-        self._interrupts = True
         return self._event.wait(timeout)
 
     def add_callback(self, callback: Callable[[], object]) -> None:
@@ -38,7 +35,6 @@ class Cancellation:
         Use the callback to interrupt a blocking read, for example by closing its source.
         """
         check_callable("the callback", callback, plain=True)
-        self._interrupts = True
         with self._lock:
             if not self.is_set():
                 self._callbacks.append(callback)
@@ -78,7 +74,6 @@ async def unless_cancelled(handler: Cancellation, read: Callable[[], Awaitable[T
     """Awaits a read on behalf of a thread. The read is cancelled together with the handler that runs in the thread."""
     task = asyncio.current_task()
     assert task is not None
-    handler._interrupts = True
     with handler._lock:
         if handler.is_set():
             raise asyncio.CancelledError

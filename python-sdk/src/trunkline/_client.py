@@ -15,7 +15,7 @@ from ._handlers import Handler
 from ._listeners import Listeners
 from ._messages import Message, Publication
 from ._owner import Owner
-from ._providing import CLEANUP_TIMEOUT, Provider, code_range
+from ._providing import Provider, code_range
 from ._publishing import DEFAULT_TIMEOUT, Publisher, PublishOptions, encode_publication
 from ._queues import Queues
 from ._requests import RequestTable
@@ -31,6 +31,8 @@ V = TypeVar("V")
 DEFAULT_REQUEST_TIMEOUT = 30
 # A caller that is cancelled sooner than this, in seconds, has merely lost interest.
 MIN_WAIT = 10
+# Seconds for which `close` waits for handlers and listeners.
+CLEANUP_TIMEOUT = 5
 
 
 class Router:

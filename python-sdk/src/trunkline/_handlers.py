@@ -3,11 +3,10 @@
 import functools
 import inspect
 from collections.abc import Callable
-from types import CodeType
 from typing import Annotated, Any, get_origin
 
 from . import _pydantic
-from ._annotations import bound_keywords, parameter_types, signature_of, underlying
+from ._annotations import bound_keywords, parameter_types, signature_of
 from ._errors import TrunklineError, check_callable, is_async, read_flag, warn_once
 from ._messages import Request
 from ._mismatch import MismatchError
@@ -30,7 +29,6 @@ class Handler:
         self.is_async = is_async(function)
         # The codes for which the handler has yielded `SnapshotEnd()` after its initial keys (M-178).
         self.marked_codes: set[int] = set()
-        self.code: CodeType | None = getattr(underlying(function), "__code__", None)
         self._function = function
         self._raw = read_flag("raw", raw)
         signature = signature_of(function, follow_wrapped=not raw)

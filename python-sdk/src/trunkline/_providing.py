@@ -9,9 +9,8 @@ from typing import Any, TypeAlias
 
 from . import _cancellation
 from . import _payloads as payloads
-from ._cleanup_code import cleans_up, running_generators
 from ._content import FINAL, JSON, REMOVED, SNAPSHOT, SNAPSHOT_END, Content, Meta, encode_body, encode_meta
-from ._errors import MAX_U32, TrunklineError, check_integer, log, shorten, warn_once
+from ._errors import MAX_U32, TrunklineError, check_integer, log, shorten
 from ._failures import describe, is_cancellation, is_interrupt
 from ._handlers import Handler
 from ._messages import Gap, Live, Request, Response, SnapshotEnd, Stale
@@ -29,9 +28,12 @@ MAX_THREADS = 1024
 MAX_MARKED_CODES = 10_000
 MAX_REASON = 256
 MAX_ERROR_MESSAGE = 900
-# Seconds for which a new handler or `close` waits for a cleanup that may never finish.
-CLEANUP_TIMEOUT = 5
-OVERDUE = "the previous handler of the request has not stopped yet"
+# Seconds after the end of a stream for which the request's next handler waits for its handler.
+CLEANUP_TIMEOUT = 4
+OVERDUE = (
+    "the previous handler of the request has not stopped yet; starting the new one anyway, although a late cleanup "
+    "can undo its setup: see trunkline.cancellation()"
+)
 # The `sequence` of a REQUEST or PROBE for a table (PROTOCOL.md §31.2), and of a CANCEL for a detached stream (M-186).
 TABLE = DETACHED = 1
 
@@ -88,8 +90,6 @@ class Upstream:
         self.request = request
         self.is_accepted = False
         self.is_over = False
-        # Whether the request's next handler waits for this one without a limit, as for a generator's `finally` block.
-        self.is_awaited_fully = False
         # Whether the handler may hang, so that the next handler of the request does not wait for it.
         self.is_detached = False
         self.stopped_at = 0.0
@@ -103,8 +103,7 @@ class Upstream:
         self._has_gap = False
         self._turn = Turn()
         self._running = 0
-        self._worker: Worker | None = None
-        self._generator: object = None
+        self._is_blocking_generator = False
 
     def start(self, handler: Handler) -> None:
         self.handler = handler
@@ -141,23 +140,13 @@ class Upstream:
         if is_first and will_mark and not self.is_over and self._session.supports("load"):
             self._session.send(Type.LOAD, None, self.route._replace(sequence=LoadPhase.LOADING))
 
-    def detach(self) -> None:
-        self.is_detached = True
-        # If the handler has not started yet, the one that hangs is an earlier one.
-        for each in self._provider.stopping(self.request):
-            each.is_awaited_fully = False
+    async def wait_until_finished(self) -> None:
+        """Waits for a stopped handler, but not beyond the limit, because it may sleep or hang."""
+        await asyncio.wait([self.finished], timeout=self.stopped_at + CLEANUP_TIMEOUT - monotonic())
 
-    def has_pending_cleanup(self) -> bool:
-        """Whether a stopped handler is known to clean up. Cancellation interrupts a task, but not a thread."""
-        worker = self._worker
-        if worker is None or worker.exited.done() or self.cancellation._interrupts:
-            return True
-        own = [self.handler.code, getattr(self._generator, "gi_code", None)]
-        return any(each is not None and cleans_up(each) for each in (*own, *running_generators(worker.thread_id)))
-
-    def delays_close(self) -> bool:
-        """A function may finish its call, but a generator without cleanup has nothing left to do."""
-        return self._generator is None or self.has_pending_cleanup()
+    def closing(self) -> asyncio.Future[None]:
+        """Returns what `close` waits for. A blocking generator that wakes up would first start its next step."""
+        return asyncio.create_task(self.wait_until_finished()) if self._is_blocking_generator else self.finished
 
     def cancel(self) -> None:
         self._task.cancel()
@@ -186,7 +175,6 @@ class Upstream:
                 await self._run(call, None)
             else:
                 with contextlib.closing(self._provider.new_worker()) as worker:
-                    self._worker = worker
                     self._track(worker.exited)
                     await self._run(call, worker)
             self._end(Type.END, payloads.End("COMPLETED"))
@@ -213,28 +201,11 @@ class Upstream:
 
     async def _wait_for_previous_handlers(self) -> None:
         """Keeps the cleanup of an old handler from undoing what the new one sets up for the same request."""
-        stopping = self._provider.stopping(self.request)
-        previous = [each for each in stopping if each.has_pending_cleanup()]
-        if len(previous) < len(stopping):
-            advice = "starting the new one: put any cleanup in a `finally` block"
-            warn_once(f"service {self.route.code}: {OVERDUE}, and seems to have no cleanup; {advice}")
+        previous = self._provider.stopping(self.request)
         for each in previous:
-            await asyncio.wait([each.finished], timeout=each.stopped_at + CLEANUP_TIMEOUT - monotonic())
-            if each.finished.done():
-                continue
-            if each.is_awaited_fully:
-                self._report_wait()
-                await asyncio.wait([each.finished])
-            else:
-                # A call that hangs must not block every retry of its request.
-                log.warning("service %d: %s; starting the new one anyway", self.route.code, OVERDUE)
-        if self.is_accepted:
-            self._report(Live())
-
-    def _report_wait(self) -> None:
-        log.warning("service %d: %s; see trunkline.cancellation()", self.route.code, OVERDUE)
-        if self._session.supports("source"):
-            self._report(Stale(OVERDUE))
+            await each.wait_until_finished()
+        if not all(each.finished.done() for each in previous):
+            log.warning("service %d: %s", self.route.code, OVERDUE)
 
     async def _run(self, call: Callable[[], object], worker: Worker | None) -> None:
         result = await call_anywhere(call, worker)
@@ -243,7 +214,7 @@ class Upstream:
                 worker.close()
             await self._stream(result, _encode)
         elif isinstance(result, Iterator) and worker is not None:
-            self._generator = result
+            self._is_blocking_generator = True
             await self._stream(worker.iterate(result, _encode), None)
         elif isinstance(answer := _encode(result), Content):
             await self._respond(answer._replace(flags=answer.flags | FINAL))
@@ -251,7 +222,6 @@ class Upstream:
             raise TypeError(f"a handler must yield {type(result).__name__} instead of returning it")
 
     async def _stream(self, values: AsyncIterable[Any], encode: Callable[[object], Output] | None) -> None:
-        self.is_awaited_fully = True
         # The request is accepted when the generator first waits or yields, so an exception before that refuses it.
         asyncio.get_running_loop().call_soon(self._accept)
         iterator = aiter(values)
@@ -426,7 +396,7 @@ class Provider:
         """Returns what `close` waits for. A handler that closes the client cannot wait for itself."""
         caller = _cancellation.current.get()
         stopping = [each for same in self._stopping.values() for each in same]
-        return [each.finished for each in stopping if each.cancellation is not caller and each.delays_close()]
+        return [each.closing() for each in stopping if each.cancellation is not caller]
 
     def on_frame(self, frame: Frame) -> None:
         """Handles REQUEST, PROBE and CANCEL (M-64 and M-67)."""
@@ -436,7 +406,7 @@ class Provider:
             return
         if current is not None and (frame.type == Type.CANCEL or current.route.generation != route.generation):
             if frame.type == Type.CANCEL and frame.route.sequence == DETACHED:
-                current.detach()
+                current.is_detached = True
             self._upstreams.pop(route.line).cancel()
             current = None
         if frame.type == Type.CANCEL:

@@ -37,7 +37,6 @@ class Worker:
         self.exited: asyncio.Future[None] = self._loop.create_future()
         self._jobs: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         self._is_started = False
-        self.thread_id: int | None = None
 
     def close(self) -> None:
         self._jobs.put(None)
@@ -56,7 +55,6 @@ class Worker:
         self._jobs.put(job)
 
     def _run(self) -> None:
-        self.thread_id = threading.get_ident()
         while (job := self._jobs.get()) is not None:
             job()
         post(self._loop, self._on_exit)

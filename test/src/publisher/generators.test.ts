@@ -167,7 +167,7 @@ test("a request's new handler starts after the old one's cleanup", async () => {
   for (const kind of kinds) assert.deepEqual((await comeBack(kind)).steps, ['start', 'cleanup', 'start']);
 });
 
-test('a handler that never returns delays the next one by 5 seconds, and other params not at all', async () => {
+test('a handler that never returns delays the next one by 4 seconds, and other params not at all', async () => {
   const { steps, system, client } = await comeBack((step) => (subscription) => {
     void step(`start ${subscription.params}`);
     return new Promise(() => {});
@@ -175,35 +175,21 @@ test('a handler that never returns delays the next one by 5 seconds, and other p
   client.subscribe(1, { params: 2 });
   await system.settle();
   assert.deepEqual(steps, ['start undefined', 'start 2']);
-  await system.advance(4100);
+  await system.advance(3100);
   assert.equal(steps[2], 'start undefined');
 });
 
-test('a stream is stale while it waits for a generator that ignores its signal', async () => {
-  const { steps, system, second } = await comeBack(
-    (step) =>
-      async function* () {
-        try {
-          await step('start');
-          yield await step('value', 20_000);
-        } finally {
-          await step('cleanup');
-        }
-      },
-    10_000,
-  );
-  assert.deepEqual([steps, second.state], [['start'], 'stale']);
-  await system.advance(11_000);
-  assert.deepEqual([steps, second.state], [['start', 'value', 'cleanup', 'start'], 'live']);
+test('a new handler does not wait for one that has answered', async () => {
+  const { steps } = await comeBack((step) => async (subscription) => {
+    void step('start');
+    subscription.respond(1, { final: true });
+    await step('bookkeeping', 20_000);
+  });
+  assert.deepEqual(steps, ['start', 'start']);
 });
 
-test('a new handler does not wait for one without a cleanup', async () => {
+test('a loop that ignores its signal delays the next handler by 4 seconds', async () => {
   const kinds: Parameters<typeof comeBack>[0][] = [
-    (step) => async (subscription) => {
-      void step('start');
-      subscription.respond(1, { final: true });
-      await step('bookkeeping', 20_000);
-    },
     (step) => async (subscription) => {
       void step('start');
       while (!subscription.signal.aborted) {
@@ -217,10 +203,15 @@ test('a new handler does not wait for one without a cleanup', async () => {
         await step('poll', 20_000);
       },
   ];
-  for (const kind of kinds) assert.deepEqual((await comeBack(kind)).steps, ['start', 'start']);
+  for (const kind of kinds) {
+    const { steps, system } = await comeBack(kind, 3900);
+    assert.deepEqual(steps, ['start']);
+    await system.advance(200);
+    assert.deepEqual(steps, ['start', 'start']);
+  }
 });
 
-test('a new handler waits for a function that sleeps before its cleanup', async () => {
+test('a new handler waits for a function that sleeps before its cleanup, however it is registered', async () => {
   const kinds: Parameters<typeof comeBack>[0][] = [
     (step) => async (subscription) => {
       void step('start');
@@ -242,8 +233,17 @@ test('a new handler waits for a function that sleeps before its cleanup', async 
       await step('cleanup', 100);
     },
   ];
-  for (const kind of kinds)
-    assert.deepEqual((await comeBack(kind)).steps.filter(Boolean), ['start', 'cleanup', 'start']);
+  const wrappers: ((handler: Handler) => Handler)[] = [
+    (handler) => handler,
+    (handler) => (subscription) => handler(subscription),
+    (handler) => handler.bind(undefined),
+  ];
+  for (const kind of kinds) {
+    for (const wrap of wrappers) {
+      const { steps } = await comeBack((step) => wrap(kind(step)));
+      assert.deepEqual(steps.filter(Boolean), ['start', 'cleanup', 'start']);
+    }
+  }
 });
 
 test('a quiet stream is closed when its subscription ends', async () => {

@@ -151,7 +151,7 @@ test('a generator that hangs after its caller has left does not block later call
     await advance(7000);
   }
   await aborted;
-  assert.deepEqual(await Promise.all(results), ['TIMEOUT', 'new']);
+  assert.deepEqual(await Promise.all(results), ['new', 'new']);
 });
 
 test('the answer of a detached call does not replace the newer one in the cache', async () => {
