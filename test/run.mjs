@@ -18,7 +18,6 @@ if (!existsSync(reporter)) {
 const { installPrograms } = await import('./dist/runner/install.js');
 const { parseOptions, usage } = await import('./dist/runner/options.js');
 const { batchFiles } = await import('./dist/runner/batches.js');
-const { runLastRelease } = await import('./dist/runner/last-release/index.js');
 const { selectFiles } = await import('./dist/runner/selection.js');
 const { hideExtraCertificates } = await import('./dist/support/registry.js');
 const { REQUIRE_ALL_VARIABLE } = await import('./dist/support/requirements.js');
@@ -88,8 +87,9 @@ async function main() {
     for (const folder of ['tools/', '../bench/']) installOnDemand(new URL(folder, import.meta.url));
   }
   process.env[REQUIRE_ALL_VARIABLE] = options.requireAll ? '1' : '';
-  if (options.released) return runLastRelease(options, (released, place) => runInBatches(released, options, place));
-  return runInBatches(files, options);
+  if (!options.released) return runInBatches(files, options);
+  const { runLastRelease } = await import('./dist/runner/last-release/index.js');
+  return runLastRelease(options, (released, place) => runInBatches(released, options, place));
 }
 
 try {
