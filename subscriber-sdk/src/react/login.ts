@@ -75,6 +75,7 @@ export class Login {
   /** Starts watching, and returns the function that stops it. */
   mount(): () => void {
     this.isMounted = true;
+    if (this.hasLostToken) this.wait(FIRST_PAUSE);
     return () => {
       this.isMounted = false;
       clearTimeout(this.pause);
@@ -130,7 +131,13 @@ export class Login {
     if (!this.hasConnected) this.userToken = token;
     this.usedToken = token;
     this.hasRenderedSinceUse = false;
+    if (this.hasLostToken && this.pause === undefined) this.wait(FIRST_PAUSE);
     return token;
+  }
+
+  /** An outage of the token endpoint looks like a logout, and no render marks its end, so the checks continue. */
+  private get hasLostToken(): boolean {
+    return this.followsUser && this.userToken === '';
   }
 
   /** Records that the dispatcher has accepted a token. Until then, a rejected token may be followed by any other. */
@@ -194,7 +201,7 @@ export class Login {
     this.wait(pauseMs);
     void this.nextToken()
       .then(
-        (token) => this.follow(token, this.rejection === 'final'),
+        (token) => this.follow(token, this.rejection === 'final' && !this.hasLostToken),
         () => {},
       )
       .then(() => this.wait(pauseMs));
@@ -214,7 +221,7 @@ export class Login {
     clearTimeout(this.pause);
     this.pause = setTimeout(() => {
       this.pause = undefined;
-      if (this.isCheckDue) this.check(Math.min(LONGEST_PAUSE, 2 * pauseMs));
+      if (this.isCheckDue || this.hasLostToken) this.check(Math.min(LONGEST_PAUSE, 2 * pauseMs));
     }, pauseMs);
   }
 

@@ -1,7 +1,7 @@
 import { Lease } from './lease.js';
 
-/** Starts following a source, and returns the function that stops it. */
-export type Follow<State> = (publish: (state: State) => void) => () => void;
+/** Starts following a source, and returns the function that stops it and gives the state from then on. */
+export type Follow<State> = (publish: (state: State) => void) => () => State;
 
 /** An external store for `useSyncExternalStore`. Creating one has no side effects, so a render may do it. */
 export class Store<State> {
@@ -16,11 +16,8 @@ export class Store<State> {
     this.state = initial;
     this.lease = new Lease(() => {
       const stop = follow((state) => this.publish(state));
-      return () => {
-        stop();
-        // A hidden component keeps its store, and must not come back with an outdated state that says `live`.
-        this.publish(initial);
-      };
+      // A hidden component keeps its store, and must not come back with an outdated state that says `live`.
+      return () => this.publish(stop());
     });
   }
 

@@ -37,12 +37,13 @@ export function tableStore<Value, Data>(
   source: ClientSource,
   open: ((client: Client) => Table<Value>) | undefined,
   shape: Shape<Value, Data>,
-  early: Early<Data> | undefined,
+  given: Early<Data> | undefined,
 ): Store<View<Data>> {
   const empty = shape.read(new Map());
-  const initial = unloaded({ status: 'loading', reason: '', error: undefined }, early, () => empty);
-  return new Store(initial, (publish) => {
-    if (open === undefined) return () => {};
+  let early = given;
+  const waiting = () => unloaded({ status: 'loading', reason: '', error: undefined }, early, () => empty);
+  return new Store(waiting(), (publish) => {
+    if (open === undefined) return waiting;
     const [client, release] = source.take();
     let table: Table<Value>;
     try {
@@ -53,7 +54,10 @@ export function tableStore<Value, Data>(
     } catch (thrown) {
       const error = thrown as TrunklineError;
       publish(unloaded({ status: 'ended', reason: error.message, error }, early, () => empty));
-      return release;
+      return () => {
+        release();
+        return waiting();
+      };
     }
     let data = empty;
     let hasChanged = true;
@@ -86,8 +90,11 @@ export function tableStore<Value, Data>(
       unlistenChange();
       unlistenStatus();
       cancelFrame(show);
+      // A component that is shown again must not return to older data.
+      if (hasLoaded && early !== undefined) early = { data: read(), origin: 'own' };
       void table.close();
       release();
+      return waiting();
     };
   });
 }
@@ -96,6 +103,6 @@ export function clientStore(source: ClientSource): Store<Client | undefined> {
   return new Store<Client | undefined>(undefined, (publish) => {
     const [client, release] = source.take();
     if (!(client instanceof TrunklineError)) publish(client);
-    return release;
+    return () => void release();
   });
 }

@@ -23,3 +23,14 @@ test('a task runs once per frame, and rests after a slow frame for as long as it
   }
   assert.deepEqual(runs, [0, 11, 211, 2711]);
 });
+
+test('without frames, a task runs once per second, and only one frame is requested', (t) => {
+  const [requestAnimationFrame, task] = [t.mock.fn(), t.mock.fn()];
+  Object.assign(globalThis, { requestAnimationFrame });
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  for (let step = 0; step < 30; step++) {
+    inNextFrame(task);
+    t.mock.timers.tick(100);
+  }
+  assert.deepEqual([task.mock.callCount(), requestAnimationFrame.mock.callCount()], [3, 1]);
+});

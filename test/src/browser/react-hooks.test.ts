@@ -13,7 +13,7 @@ import { startSite } from './react-site.js';
  * renders, including those that React discards, and `errors` the codes that `onError` has received.
  */
 const probe = `
-import { StrictMode, useEffect } from 'react';
+import { Activity, StrictMode, useEffect } from 'react';
 import { flushSync } from 'react-dom';
 import { createRoot } from 'react-dom/client';
 import { keepPreviousData, TrunklineProvider, useClient, useTable } from 'trunkline/react';
@@ -32,8 +32,8 @@ console.error = (...args) => logged.push(JSON.stringify(args));
 const onError = ({ code }) => errors.push(code);
 Object.assign(globalThis, {
   keepPreviousData,
-  show: (props, ...args) => flushSync(() => root.render(
-    <StrictMode><TrunklineProvider {...{ onError, ...props }}>{args.length > 0 && <Probe args={args} />}</TrunklineProvider></StrictMode>,
+  show: ({ mode, ...props }, ...args) => flushSync(() => root.render(
+    <StrictMode><TrunklineProvider {...{ onError, ...props }}><Activity mode={mode}>{args.length > 0 && <Probe args={args} />}</Activity></TrunklineProvider></StrictMode>,
   )),
   reset() {
     root.unmount();
@@ -136,6 +136,15 @@ test('React hooks', requires('chromium'), async (t) => {
       await until(() => provider.subscriptions === 0, 'the subscription has ended');
       await until(async () => (await page.run('errors.join()')) === 'UNAUTHENTICATED', 'onError is called');
       await rendersOf(`current = bob; ${show}`, 'live bob');
+    });
+
+    await t.test(`hooks recover without a render after \`${prefix}() => ''\``, async () => {
+      const show = `show({ token: ${prefix}() => (calls++, current) }, 1)`;
+      await rendersOf(`globalThis.current = ada; ${show}`, 'live ada');
+      await rendersOf(`current = ''; ${show}`, 'ended UNAUTHENTICATED');
+      await page.run(`current = '<h1>Bad Gateway</h1>'; calls = 0`);
+      await until(async () => (await page.run('calls')) !== 0, 'the function is called again');
+      await rendersOf('current = ada', 'live ada');
     });
 
     await t.test(`a failing \`${prefix}() => token\` is reported once, and keeps the session`, async () => {
@@ -287,16 +296,25 @@ test('React hooks', requires('chromium'), async (t) => {
     });
   }
 
-  await t.test('a hidden page does not render, and is current when it is shown', async () => {
+  await t.test('a revealed Activity shows its last rows instead of its initial data', async () => {
+    const show = (mode: string) => `show({ token: ada, mode: '${mode}' }, 2, undefined, { initialData: [['a', 0]] })`;
+    await page.run(show('visible'));
+    await load(1);
+    await page.run(show('hidden'));
+    await until(() => provider.subscriptions === 0, 'the hidden hook has left');
+    assert.deepEqual(await rendersOf(show('visible'), 'stale 1'), ['stale 1']);
+    await load(2);
+  });
+
+  await t.test('a hidden page renders, and is current when it is shown', async () => {
     await page.run('show({ token: ada }, 2)');
     const request = await load(1);
     await browser.open(`${origin}/0`);
     await until(async () => (await page.run('document.hidden')) === true, 'the page is hidden');
-    await page.run('renders = []');
-    await sendSingly(request, [2, 3, 4]);
-    assert.deepEqual(await page.run('renders'), []);
+    await sendSingly(request, [2, 3]);
+    await shows('live 3');
+    await sendSingly(request, [4]);
     await page.call('Page.bringToFront');
     await shows('live 4');
-    assert.deepEqual(await page.run('renders'), ['live 4']);
   });
 });

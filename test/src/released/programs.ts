@@ -16,7 +16,12 @@ import type { Version } from './versions.js';
 const FOLDER = join(repository, 'test/src/released/programs');
 /** Ends a program that hangs. */
 const TIMEOUT_MS = 30_000;
-const ENTRY_POINTS = { dispatcher: 'dispatcher', publisher: 'publisher-sdk', subscriber: 'subscriber-sdk' };
+const ENTRY_POINTS = {
+  dispatcher: 'dispatcher/dist',
+  publisher: 'publisher-sdk/dist',
+  subscriber: 'subscriber-sdk/dist',
+  react: 'subscriber-sdk/dist/react',
+};
 
 interface Program {
   readonly file: string;
@@ -44,10 +49,11 @@ function createProject(t: TestContext, { root }: Version): string {
   writeFileSync(join(installed, 'package.json'), '{ "type": "module", "exports": { "./*": "./*.js" } }');
   for (const [name, folder] of Object.entries(ENTRY_POINTS)) {
     // Only the current build has the bundles, which users install and which load faster.
-    const entry = root === repository ? `lib/${name}.js` : `${folder}/dist/index.js`;
+    const entry = root === repository ? `lib/${name}.js` : `${folder}/index.js`;
     writeFileSync(join(installed, `${name}.js`), `export * from '${pathToFileURL(join(root, entry))}';`);
   }
-  symlinkSync(join(repository, 'node_modules', 'zeromq'), join(project, 'node_modules', 'zeromq'));
+  for (const name of ['zeromq', 'react', 'react-dom'])
+    symlinkSync(join(repository, 'node_modules', name), join(project, 'node_modules', name));
   return project;
 }
 
