@@ -311,7 +311,11 @@ export class HttpClients implements StreamServices {
     }
     const request = { code, message, timeoutMs: single.timeout, member: () => memberOf(peer) };
     const { result } = isValue
-      ? new ValueAnswer(session, { ...request, hasOwnFilter: filter !== '' })
+      ? new ValueAnswer(session, {
+          ...request,
+          hasOwnFilter: filter !== '',
+          waitsForMatch: options.text('timeout') !== '',
+        })
       : new RequestAnswer(session, request);
     this.answers.send(single, await result.finally(() => session.close(CALL_OVER)));
   }

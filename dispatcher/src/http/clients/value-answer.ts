@@ -8,6 +8,8 @@ import { SingleAnswer, type SingleRequest } from './single-answer.js';
 
 export interface ValueRequest extends SingleRequest {
   readonly hasOwnFilter: boolean;
+  /** Whether the caller has named a `timeout`, for which it waits even if a complete table has no match. */
+  readonly waitsForMatch: boolean;
 }
 
 /** Number of the newest values that are remembered. */
@@ -118,9 +120,13 @@ export class ValueAnswer extends SingleAnswer {
       if (isReady) this.answer();
       return;
     }
-    // A key may still come if the state is merely assumed to be complete.
-    const isMissing = this.isTable && phase === LoadPhase.COMPLETE && !this.mayLackValue && !this.hasGap;
-    if (isMissing && status === 'live') this.answer();
+    if (this.isMissing && !this.request.waitsForMatch) this.answer();
+  }
+
+  /** Whether a complete table has no matching value. A key may still come if it is merely assumed to be complete. */
+  private get isMissing(): boolean {
+    if (this.isInSnapshot || this.awaitsEnd || this.mayLackValue || this.hasGap) return false;
+    return this.isTable && this.phase === LoadPhase.COMPLETE && this.status === 'live';
   }
 
   protected override completed(isHidden: boolean): void {
@@ -131,6 +137,7 @@ export class ValueAnswer extends SingleAnswer {
 
   protected override timedOut(): void {
     if (this.last !== undefined && !this.isInSnapshot) this.answer('stale');
+    else if (this.isMissing) this.answer();
     else {
       // A stream that has been accepted may only be quiet, and lingers for the next caller.
       if (this.status === 'pending') this.detach();

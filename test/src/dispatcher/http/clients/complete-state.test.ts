@@ -5,7 +5,7 @@ import { namedToken } from '../../access/secured-daemon.js';
 import { failure, Site } from './site.js';
 
 const TABLE = { code: 1, keep: 'lastPerKey', loadWait: '10m' };
-const valueOfKey = (key: string) => `/services/1/value?timeout=20s&filter=key==%22${key}%22`;
+const valueOfKey = (key: string) => `/services/1/value?filter=key==%22${key}%22`;
 
 test('the stream of a table is live only while its keys are complete', async (t) => {
   const site = await Site.start(t, [TABLE]);
@@ -60,9 +60,20 @@ test('value waits for the complete table, and then answers a missing key at once
 
 test('value of a complete table without keys is answered at once', async (t) => {
   const site = await Site.start(t, [TABLE]);
-  const value = site.get('/services/1/value?timeout=20s');
+  const value = site.get('/services/1/value');
   (await site.source()).loaded();
   assert.equal((await value).status, 204);
+});
+
+test('value with a timeout waits for a match in a complete table, and gives 204 if none comes', async (t) => {
+  const site = await Site.start(t, [TABLE]);
+  const later = site.get(`${valueOfKey('a')}&timeout=1m`);
+  const source = await site.source();
+  source.loaded();
+  assert.equal((await site.get(valueOfKey('a'))).status, 204);
+  assert.equal((await site.get(`${valueOfKey('a')}&timeout=300ms`)).status, 204);
+  source.respond('a1', { key: 'a' });
+  assert.equal((await later).text, 'a1');
 });
 
 test('value is stale while the provider sends its state again', async (t) => {
