@@ -38,8 +38,9 @@ async function checkFile(file: string, withoutSecrets: boolean): Promise<Checked
       dataDirectory === undefined
         ? undefined
         : await (await import('./check-store.js')).checkStore(loaded.configuration, dataDirectory);
-    const warnings = [...loaded.warnings, ...(stored?.warnings ?? [])];
-    const problems = [...(await checkModules(bytes, loaded.configuration.sources)), ...(stored?.problems ?? [])];
+    const modules = await checkModules(bytes, loaded.configuration.sources);
+    const warnings = [...loaded.warnings, ...modules.warnings, ...(stored?.warnings ?? [])];
+    const problems = [...modules.problems, ...(stored?.problems ?? [])];
     return { file, problems, ...(warnings.length === 0 ? {} : { warnings }) };
   } catch (error) {
     if (!(error instanceof ConfigurationError)) throw error;
@@ -53,13 +54,17 @@ async function checkFile(file: string, withoutSecrets: boolean): Promise<Checked
   }
 }
 
-/** Loads the modules of the sources that the dispatcher runs. Other machines have their own packages. */
-async function checkModules(bytes: Uint8Array, sources?: SourcesDefinition): Promise<readonly ConfigurationProblem[]> {
-  const problems = sources === undefined ? [] : await SourceModules.check(sources);
-  if (problems.length === 0) return [];
-  const document = new JsonDocument(bytes);
-  for (const { source, message } of problems) document.report(['sources', source, 'module'], message);
-  return document.problems;
+/**
+ * Loads the modules of the sources that the dispatcher runs. The check may run without the packages and secrets of
+ * production, so a failure that can depend on them is a warning.
+ */
+async function checkModules(bytes: Uint8Array, sources?: SourcesDefinition) {
+  const failures = sources === undefined ? [] : await SourceModules.check(sources);
+  if (failures.length === 0) return { problems: [], warnings: [] };
+  const [errors, warnings] = [new JsonDocument(bytes), new JsonDocument(bytes)];
+  for (const { source, message, isInvalid } of failures)
+    (isInvalid ? errors : warnings).report(['sources', source, 'module'], message);
+  return { problems: errors.problems, warnings: warnings.problems };
 }
 
 /**

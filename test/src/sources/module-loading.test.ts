@@ -12,6 +12,7 @@ test('check reports modules that cannot be loaded, and runs none in its own proc
     syntax: BROKEN,
     missing: answering('1', "import 'no-such-package';"),
     named: 'export const message = () => {};',
+    secret: answering('1', 'JSON.parse(process.env.NO_SUCH_KEY);'),
     unsettled: 'await new Promise(() => {});',
   };
   for (const [name, text] of Object.entries(modules)) write(`${name}.mjs`, text);
@@ -21,9 +22,10 @@ test('check reports modules that cannot be loaded, and runs none in its own proc
   const lines = formatChecks(await checkFiles([write('trunkline.json', JSON.stringify(input))]));
   const expected = [
     /:1:\d+: \$\.sources\.syntax\.module: .* cannot be loaded: Unexpected token .*\(syntax\.mjs:2\)$/,
-    /missing\.module: .*no-such-package/,
-    /named\.module: .*default export must be a function/,
-    /unsettled\.module: .*did not finish loading/,
+    /named\.module: \/.*default export must be a function/,
+    /missing\.module: warning: .*no-such-package/,
+    /secret\.module: warning: .*JSON/,
+    /unsettled\.module: warning: .*did not finish loading/,
   ];
   assert.equal(lines.length, expected.length, lines.join('\n'));
   for (const [at, pattern] of expected.entries()) assert.match(lines[at]!, pattern);

@@ -1,6 +1,6 @@
 import { fork } from 'node:child_process';
 import { basename } from 'node:path';
-import type { ModuleCode } from '../module-code.js';
+import { type ModuleCode, WRONG_EXPORT } from '../module-code.js';
 
 /** Time that a module has to load, in ms. */
 const LOAD_LIMIT = 30_000;
@@ -9,7 +9,13 @@ const MAX_PROCESSES = 8;
 /** Maximum length of the error output that is searched for a position, in characters. */
 const MAX_OUTPUT = 64 * 1024;
 
-export type ProbeResult = { readonly code: ModuleCode } | { readonly problem: string };
+interface Failure {
+  readonly problem: string;
+  /** Whether the module fails on every machine, whatever its packages and variables. */
+  readonly isInvalid?: boolean;
+}
+
+export type ProbeResult = { readonly code: ModuleCode } | Failure;
 
 let running = 0;
 const waiting: (() => void)[] = [];
@@ -45,7 +51,10 @@ async function runProbe(path: string, signal: AbortSignal | undefined): Promise<
   let output = '';
   try {
     return await new Promise((resolve, reject) => {
-      const fail = (otherwise: string) => resolve({ problem: (problem ?? otherwise) + positionIn(output) });
+      const fail = (otherwise: string) => {
+        const position = positionIn(output);
+        resolve({ problem: (problem ?? otherwise) + position, isInvalid: position !== '' || problem === WRONG_EXPORT });
+      };
       timer = setTimeout(() => fail(`it did not load within ${LOAD_LIMIT / 1000} s`), LOAD_LIMIT);
       child.on('error', reject);
       child.on('close', (code, killed) => fail(`it did not finish loading (${killed ?? `exit code ${code}`})`));

@@ -11,6 +11,8 @@ const RETRY_AFTER = 60_000;
 export interface ModuleProblem {
   readonly source: string;
   readonly message: string;
+  /** Whether the module has a syntax error or a wrong export. */
+  readonly isInvalid: boolean;
 }
 
 export interface ModuleEvents {
@@ -148,7 +150,7 @@ export class SourceModules {
   private choose(source: string, module: ModuleDefinition): ModuleDefinition {
     const { result = { problem: 'it is still loading' } } = this.probes.get(module.path)!;
     const working = this.working.get(source);
-    if ('problem' in result) return working ?? { ...module, ...result };
+    if ('problem' in result) return working ?? { ...module, problem: result.problem };
     const isSame = working?.path === module.path && versionOf(working.code!) === versionOf(result.code);
     return isSame ? working : { ...module, ...result };
   }
@@ -171,8 +173,9 @@ export class SourceModules {
 
 function problemsOf(definition: SourcesDefinition, probes: ReadonlyMap<string, Probe>): ModuleProblem[] {
   return modulesOf(definition).flatMap(([source, { path }]) => {
-    const { problem } = probes.get(path)!;
-    if (problem === undefined) return [];
-    return { source, message: `${path} cannot be loaded: ${withoutSecrets(problem, definition.secrets)}` };
+    const { result } = probes.get(path)!;
+    if (result === undefined || 'code' in result) return [];
+    const message = `${path} cannot be loaded: ${withoutSecrets(result.problem, definition.secrets)}`;
+    return { source, message, isInvalid: result.isInvalid === true };
   });
 }
