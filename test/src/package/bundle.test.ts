@@ -11,7 +11,7 @@ import { repository, runScript } from '../support/command.js';
 const REQUIRE = `const require = process.getBuiltinModule('module').createRequire(import.meta.url);`;
 
 /** Bundles a program that uses both SDKs into an empty folder. */
-async function bundle(context: TestContext, format: 'cjs' | 'esm', main: string) {
+async function bundle(context: TestContext, format: 'cjs' | 'esm', main: string, banner = REQUIRE) {
   const folder = temporaryFolder(context);
   const outfile = join(folder, format === 'cjs' ? 'server.cjs' : 'server.mjs');
   const contents = `import { connect as subscriber } from '@trunkline/subscriber';
@@ -24,7 +24,7 @@ async function bundle(context: TestContext, format: 'cjs' | 'esm', main: string)
     platform: 'node',
     format,
     outfile,
-    banner: format === 'esm' ? { js: REQUIRE } : {},
+    banner: format === 'esm' ? { js: banner } : {},
     logLevel: 'silent',
   });
   const run = async (...args: string[]) => {
@@ -48,6 +48,13 @@ for (const format of ['cjs', 'esm'] as const) {
     assert.equal(await run(daemon.address, http.replace('http', 'ws')), 'answer\n');
   });
 }
+
+test('an ES module bundle without the banner names it in its error', async (context) => {
+  const main = `process.on('unhandledRejection', (error) => { console.log(error.message); process.exit(); });
+    await subscriber('ws://127.0.0.1:1');`;
+  const { run } = await bundle(context, 'esm', main, '');
+  assert.ok((await run()).includes(`--banner:js="${REQUIRE}"`));
+});
 
 test('a bundle that uses CURVE loads the addon from beside the bundle, or says what is missing', async (context) => {
   const curve = JSON.stringify({ serverKey: curveKeyPair().publicKey });

@@ -1,3 +1,4 @@
+import { TrunklineError } from '../../errors.js';
 import { HANDSHAKE_REFUSED } from '../../ports.js';
 import { NO_CONNECTION, reconnectPause, spread } from '../reconnect.js';
 import { SocketLink } from '../socket-link.js';
@@ -43,7 +44,7 @@ export class WsOutgoingLink extends SocketLink implements WsPeerOwner {
   }
 
   protected async dial(): Promise<void> {
-    const { WebSocket } = await import('ws');
+    const { WebSocket } = await import('ws').catch(explainLoadFailure);
     if (this.closed) return;
     const { connectTimeoutMs, handshakeTimeoutMs, maxBatchBytes } = this.settings;
     const socket = new WebSocket(this.label, SUBPROTOCOL, {
@@ -102,6 +103,12 @@ export class WsOutgoingLink extends SocketLink implements WsPeerOwner {
   private scheduleReconnect(pauseMs: number): void {
     if (!this.closed) this.timer = setTimeout(() => void this.dial(), pauseMs);
   }
+}
+
+function explainLoadFailure(cause: Error): never {
+  const banner = `--banner:js="const require = process.getBuiltinModule('module').createRequire(import.meta.url);"`;
+  const advice = `An esbuild bundle in ES module format needs the option ${banner}`;
+  throw new TrunklineError('OPTION_INVALID', `the package ws cannot be loaded: ${cause.message}. ${advice}`, { cause });
 }
 
 /** Returns true if the peer's TLS certificate is not trusted, which a quick retry cannot fix. */
