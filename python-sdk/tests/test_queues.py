@@ -224,6 +224,17 @@ async def test_receive_and_fetch_have_a_timeout(address, n):
 
 
 @in_loop
+async def test_a_declaration_deletes_old_messages_only_with_discard(address):
+    async with trunkline.connect(address) as client:
+        await client.queues.declare(7050)
+        await client.publish_many(7050, range(5))
+        await asyncio.sleep(0.01)  # The messages must be older than the limit.
+        with pytest.raises(trunkline.TrunklineError, match="would delete"):
+            await client.queues.declare(7050, {"maxAge": "1ms"})
+        await client.queues.declare(7050, {"maxAge": "1ms"}, discard=True)
+
+
+@in_loop
 async def test_a_consumer_reports_dropped_messages(address):
     gaps = []
     async with trunkline.connect(address) as client:

@@ -146,9 +146,15 @@ class Queues:
             after = page.get("next")
         return queues
 
-    async def declare(self, code: int, options: Mapping[str, object] | None = None, name: str | None = None) -> None:
-        """Creates a queue that survives restarts, or changes it. `options` are as in the configuration file."""
-        await self._call(do="declareQueue", code=code, options={} if options is None else options, name=name)
+    async def declare(
+        self, code: int, options: Mapping[str, object] | None = None, name: str | None = None, *, discard: bool = False
+    ) -> None:
+        """Creates a queue that survives restarts, or changes it. `options` are as in the configuration file.
+
+        With `discard`, they apply even if they delete stored messages.
+        """
+        options = {} if options is None else options
+        await self._call(do="declareQueue", code=code, options=options, name=name, discard=discard or None)
 
     async def delete(self, code: int) -> bool:
         """Deletes a queue with its messages and groups. Returns whether it existed."""
@@ -248,9 +254,14 @@ class BlockingQueues:
         """Returns all queues with their consumer groups."""
         return self._wait(self._queues.list)
 
-    def declare(self, code: int, options: Mapping[str, object] | None = None, name: str | None = None) -> None:
-        """Creates a queue that survives restarts, or changes it. `options` are as in the configuration file."""
-        self._wait(lambda: self._queues.declare(code, options, name))
+    def declare(
+        self, code: int, options: Mapping[str, object] | None = None, name: str | None = None, *, discard: bool = False
+    ) -> None:
+        """Creates a queue that survives restarts, or changes it. `options` are as in the configuration file.
+
+        With `discard`, they apply even if they delete stored messages.
+        """
+        self._wait(lambda: self._queues.declare(code, options, name, discard=discard))
 
     def delete(self, code: int) -> bool:
         """Deletes a queue with its messages and groups. Returns whether it existed."""

@@ -179,11 +179,18 @@ export class QueueAdmin {
 
   /**
    * Declares a queue, or replaces all of its options if it already exists. The declaration survives dispatcher restarts.
-   * Rejects with OPTION_INVALID if the new options would delete stored messages.
+   * Rejects with OPTION_INVALID if the new options would delete stored messages, other than by a size limit in `options`.
    * @param name Display name of the queue.
+   * @param terms With `discard`, the options apply even if they delete stored messages.
    */
-  async declare(code: number, options: QueueOptions = {}, name?: string): Promise<void> {
-    await this.call({ do: 'declareQueue', code, options, ...(name === undefined ? {} : { name }) });
+  async declare(
+    code: number,
+    options: QueueOptions = {},
+    name?: string,
+    terms?: { readonly discard?: boolean },
+  ): Promise<void> {
+    const optional = { ...(name !== undefined && { name }), ...(terms?.discard === true && { discard: true }) };
+    await this.call({ do: 'declareQueue', code, options, ...optional });
   }
 
   /** Deletes a queue with its messages and consumer groups. Resolves with false if the queue does not exist. */

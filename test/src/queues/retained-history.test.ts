@@ -53,3 +53,21 @@ test('a lower size limit deletes retained messages only with discard, and no unf
   assert.deepEqual([reload(5, true).effects![0]!.count, queue().depth], [7, 8]);
   assert.deepEqual(reload(2, false).effects, []);
 });
+
+for (const limit of [{ maxMessages: 10 }, { maxBytes: 11_000 }]) {
+  test(`a declaration applies ${JSON.stringify(limit)}, but needs discard for any other deletion`, async () => {
+    const { system } = await processed({});
+    const [{ queues }, publisher] = [system.client(), system.provider()];
+    await settled(system, queues.declare(2, { full: 'dropOldest' }));
+    for (let count = 0; count < 20; count++) await settled(system, publisher.publish(2, 'x'.repeat(1000)));
+    await system.advance(5000);
+    const queue = system.server.owner.queues.find(2)!;
+    const options = { ...limit, full: 'dropOldest' } as const;
+    await assert.rejects(settled(system, queues.declare(2, { ...options, maxAge: '1s' })), { code: 'OPTION_INVALID' });
+    await settled(system, queues.declare(2, options));
+    assert.equal(queue.depth, 10);
+    await settled(system, queues.declare(2, { maxAge: '1s' }, undefined, { discard: true }));
+    await system.advance(5000);
+    assert.equal(queue.depth, 0);
+  });
+}

@@ -2,7 +2,7 @@ import { isWellFormed, TrunklineError } from '@trunkline/proto';
 import type { Actor } from '../../access/role.js';
 import { displacedStreams } from '../../streams/reload-effects.js';
 import { accessEffects } from '../../table/plan/access-effects.js';
-import { mayDelete, measureDeletion } from '../../table/plan/deleted-messages.js';
+import { deletionOf, isSizeLimit, mayDelete, measureDeletion } from '../../table/plan/deleted-messages.js';
 import { Refusal } from '../../table/plan/effect.js';
 import { planDeclaration } from '../../table/plan/queue-effects.js';
 import { missingDeadLetterQueue, sharedName } from '../../table/plan/reference-effects.js';
@@ -32,7 +32,11 @@ export async function declareQueue(dispatcher: AdminContext, fields: Fields, act
     throw new TrunklineError('OPTION_INVALID', `queue ${code} is declared in the configuration`);
   queues.checkDeclaration(next);
   const known = queues.stored(code);
-  const { conflicts, effects, replaced } = planDeclaration(queues, next, fields.discard === true);
+  // A size limit only displaces what the options give up for new messages, so naming the limit is consent enough.
+  const exceeded = (known && deletionOf(known.queue, next.options))?.limits ?? [];
+  const isNamedSize = (limit: string) => isSizeLimit(limit) && Object.hasOwn(fields.options ?? {}, limit);
+  const discard = fields.discard === true || exceeded.every(isNamedSize);
+  const { conflicts, effects, replaced } = planDeclaration(queues, next, discard);
   if (conflicts.length > 0)
     throw new Refusal(
       'OPTION_INVALID',

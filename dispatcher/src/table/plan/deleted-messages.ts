@@ -17,6 +17,8 @@ type AgeLimit = 'maxAge' | 'messageTtl' | 'retain';
 const NO_LIMIT = Number.POSITIVE_INFINITY;
 const orUnlimited = (limit = 0) => limit || NO_LIMIT;
 
+export const isSizeLimit = (name: string): boolean => name === 'maxMessages' || name === 'maxBytes';
+
 /** The latest measurement of each queue, with the options that it applies to. */
 const measured = new WeakMap<Queue, { readonly options: QueueOptions; readonly deletion: Deletion | undefined }>();
 

@@ -4,7 +4,7 @@ import { Declaration, type QueueDeclaration } from '../../queues/declaration.js'
 import type { QueueEntry, QueueName, Queues } from '../../queues/index.js';
 import type { ConfiguredQueue } from '../configuration.js';
 import type { ServiceDefinition } from '../service.js';
-import { deletionOf, measureDeletion } from './deleted-messages.js';
+import { deletionOf, isSizeLimit, measureDeletion } from './deleted-messages.js';
 import { type Effect, labelOf, quoted, Refusal } from './effect.js';
 
 // Compares a configuration or a declaration with the stored queues. Startup, reload, a standby's reload, a takeover,
@@ -28,6 +28,8 @@ export interface Conflict {
   readonly code: number;
   /** Describes the conflict and names the command that resolves it. */
   readonly message: string;
+  /** Whether only size limits are in conflict, and they would delete only processed messages. */
+  readonly trimsHistory?: boolean;
 }
 
 export interface QueuePlan {
@@ -329,13 +331,14 @@ function addDeletion(plan: QueuePlan, { queue }: QueueEntry, next: QueueDeclarat
           ? 'keep the previous limit'
           : `consume them, run "trunkline purge ${code}"`;
   const message = `${subject} would delete ${rest}: ${avoid}, or apply the limit with "trunkline ${terms.command} --discard"`;
-  plan.conflicts.push({ kind: 'limit', code, message });
+  const trimsHistory = options.full !== 'dropOldest' && limits.every(isSizeLimit);
+  plan.conflicts.push({ kind: 'limit', code, message, trimsHistory });
 }
 
 /** Returns the configured queues without the settings that are in conflict, so that the stored queues stay as they are. */
 export function withoutConflicts(wanted: Wanted, queues: Queues, conflicts: readonly Conflict[]): ConfiguredQueue[] {
   const resolved = new Map(wanted.queues.map((queue) => [queue.code, queue]));
-  for (const { kind, code } of conflicts) {
+  for (const { kind, code, trimsHistory } of conflicts) {
     if (kind === 'stored') {
       resolved.set(code, queues.stored(code)!.declaration);
       continue;
@@ -344,13 +347,17 @@ export function withoutConflicts(wanted: Wanted, queues: Queues, conflicts: read
     if (queue === undefined) continue;
     if (kind === 'code' || kind === 'backlog') resolved.delete(code);
     else if (kind === 'name') resolved.set(code, { ...queue, amqp: undefined });
-    else resolved.set(code, { ...queue, options: queues.stored(code)!.declaration.options });
+    else {
+      const stored = queues.stored(code)!.declaration.options;
+      const { maxMessages, maxBytes } = stored;
+      resolved.set(code, { ...queue, options: trimsHistory ? { ...queue.options, maxMessages, maxBytes } : stored });
+    }
   }
   return [...resolved.values()];
 }
 
-/** Whether a conflict prevents startup. A queue that was declared at run time keeps its code, so nothing is lost. */
-export const preventsStartup = ({ kind }: Conflict): boolean => kind !== 'code';
+/** Whether a conflict prevents startup. Otherwise the stored queue keeps its code or size limits, so nothing is lost. */
+export const preventsStartup = ({ kind, trimsHistory }: Conflict): boolean => kind !== 'code' && !trimsHistory;
 
 /** @throws TrunklineError CONFIG_INVALID or OPTION_INVALID, which names every conflict. */
 export function refuse(conflicts: readonly Conflict[], advice = ''): void {

@@ -83,6 +83,20 @@ test('a stricter limit that the stored messages meet is applied', async () => {
   assert.deepEqual(await filled.listed(), [[CODE, 5, false]]);
 });
 
+for (const limit of [{ maxMessages: 2 }, { maxBytes: 40 }]) {
+  test(`startup applies all options but ${JSON.stringify(limit)} if that would delete processed messages`, async () => {
+    const filled = await Filled.start({ retain: '1h' });
+    filled.system.client().consume(CODE, { group: 'done' }, () => {});
+    await filled.system.advance(2000);
+    await filled.restart([queue({ retain: '2h', ...limit })]);
+    assert.deepEqual(await filled.listed(), [[CODE, 5, false]]);
+    assert.equal(filled.dispatcher.queues.find(CODE)!.options.retain, 2 * HOUR);
+    assert.match((await filled.problems()).join(), /not fully applied/);
+    await filled.reload([queue({ retain: '2h', ...limit })], true);
+    assert.ok(filled.dispatcher.queues.find(CODE)!.depth <= 2);
+  });
+}
+
 test('a shorter "retain" is refused while it would delete consumed messages', async () => {
   const filled = await Filled.start({ retain: '1h' });
   filled.dispatcher.queues.find(CODE)!.groupSet.open('done', undefined, 5);
