@@ -1,8 +1,9 @@
 // Provides this host's system metrics as services 2001 to 2005. main.mjs starts this provider. To run it manually:
 //   node examples/demo/metrics-provider.mjs tcp://127.0.0.1:7400
 
-import { connect, TrunklineError } from '@trunkline/publisher';
-import { samplers } from './metrics.mjs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { connect, response, TrunklineError } from '@trunkline/publisher';
+import { tableSamplers, valueSamplers } from './metrics.mjs';
 
 const MIN_INTERVAL_MS = 100;
 const MAX_INTERVAL_MS = 60_000;
@@ -19,24 +20,28 @@ function intervalOf(params) {
 
 const provider = await connect(process.argv[2] ?? 'tcp://127.0.0.1:7400', { name: 'demo metrics' });
 
-for (const [code, createSampler] of samplers) {
-  // The handler is called once per distinct interval, regardless of the number of subscribers.
-  provider.provide(code, (subscription) => {
-    const interval = intervalOf(subscription.params);
+// A handler is called once per distinct interval, and its signal aborts when the last subscriber leaves.
+for (const [code, createSampler] of tableSamplers) {
+  provider.provideTable(code, async ({ params, signal, replace }) => {
+    const interval = intervalOf(params);
     const sample = createSampler();
-    const send = () => {
-      try {
-        for (const { key, ...values } of sample()) subscription.respond(values, { key, attrs: values });
-      } catch (error) {
-        subscription.end({ code: 'HANDLER_FAILED', message: error.message });
-      }
-    };
-    send();
-    // The first sample has every key. Without this call, a table of a host without disks would wait for `loadWait`.
-    subscription.loaded();
-    const timer = setInterval(send, interval);
-    // The returned function runs when the last subscriber leaves.
-    return () => clearInterval(timer);
+    while (!signal.aborted) {
+      const keys = new Map(sample().map(({ key, ...values }) => [values, key]));
+      // Only rows that differ are sent. The time makes each sample differ, so that charts keep moving on an idle host.
+      await replace(keys.keys(), (values) => ({ key: keys.get(values), attrs: { ...values, time: Date.now() } }));
+      await sleep(interval, undefined, { signal });
+    }
+  });
+}
+
+for (const [code, createSampler] of valueSamplers) {
+  provider.provide(code, async function* ({ params, signal }) {
+    const interval = intervalOf(params);
+    const sample = createSampler();
+    while (!signal.aborted) {
+      for (const values of sample()) yield response(values, { attrs: values });
+      await sleep(interval, undefined, { signal });
+    }
   });
 }
 

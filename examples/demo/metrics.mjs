@@ -114,11 +114,15 @@ function network() {
   );
 }
 
-/** Pairs of service code and sampler factory. */
-export const samplers = [
+/** Pairs of service code and sampler factory, for the services with one entry per key. */
+export const tableSamplers = [
   [2001, cpu],
-  [2002, memory],
-  [2003, load],
   [2004, disks],
   [2005, network],
+];
+
+/** The same for the services with a single entry. */
+export const valueSamplers = [
+  [2002, memory],
+  [2003, load],
 ];

@@ -36,7 +36,7 @@ function cellOf(name) {
 
 for (const { code, name, intervalMs } of services) {
   const subscription = client.subscribe(code, { params: { intervalMs } }, (message) => {
-    const values = Object.entries(message.json()).map(([what, value]) => `${what} ${value}`);
+    const values = Object.entries(message.removed ? {} : message.json()).map(([what, value]) => `${what} ${value}`);
     cellOf(`${name} ${message.key}`).textContent = values.join(', ');
   });
   subscription.on('error', (error) => {

@@ -52,6 +52,12 @@ const Fact = {
   CLEANING: 1024,
   /** The handler has ended the subscription itself. */
   ANSWERED: 2048,
+  /** The keys have been marked, and no gap has followed, so another marker deletes nothing. */
+  COMPLETE: 1 << 15,
+  /** The handler has reported an outage since the last marker. */
+  HAD_OUTAGE: 1 << 16,
+  /** A table has lost responses without its handler's knowledge, so only a new call sends all keys. */
+  TORN: 1 << 17,
 } as const;
 
 /** Maximum number of codes of a range for which a handler's marks are remembered. */
@@ -81,7 +87,7 @@ export class ProviderSubscription implements Subscription {
   }
 
   constructor(
-    private readonly peer: ProviderSession,
+    readonly peer: ProviderSession,
     readonly registration: Registration,
     readonly code: number,
     readonly line: number,
@@ -229,9 +235,10 @@ export class ProviderSubscription implements Subscription {
    * source has failed.
    */
   private returned(): void {
+    if (this.registration.declaresTable) return;
     this.accept();
     if (this.over || this.has(Fact.MARKED | Fact.MANAGED)) return;
-    if (this.has(Fact.KEYED) && !this.has(Fact.STALE)) this.markLoaded();
+    if (this.has(Fact.KEYED) && !this.has(Fact.STALE)) this.markLoaded(false);
     else if (this.has(Fact.TABLE)) {
       this.sendLoad(LoadPhase.RETURNED);
       if (this.registration.marks.get(this.code) === true) this.sendLoad(LoadPhase.LOADING);
@@ -256,7 +263,9 @@ export class ProviderSubscription implements Subscription {
   accept(status?: Uint8Array): void {
     if (this.state !== 'starting') return;
     this.move('accepted');
-    this.peer.send(status === undefined ? Type.ACCEPTED : Type.STATUS, this, status);
+    if (status !== undefined) this.peer.send(Type.STATUS, this, status);
+    // The declaration of a table is its acceptance, so that the dispatcher never starts to infer its load.
+    else if (!this.registration.declaresTable) this.peer.send(Type.ACCEPTED, this);
     this.announceLoad();
   }
 
@@ -266,9 +275,11 @@ export class ProviderSubscription implements Subscription {
     if (this.state === 'starting') this.announceLoad();
   }
 
-  private announceLoad(): void {
+  announceLoad(): void {
+    const { declaresTable } = this.registration;
+    if (declaresTable) this.sendLoad(LoadPhase.DECLARED);
     const isKnownToMark = this.has(Fact.TABLE) && !this.has(Fact.MANAGED) && this.registration.marks.has(this.code);
-    if (isKnownToMark || this.has(Fact.ANNOUNCED)) this.sendLoad(LoadPhase.LOADING);
+    if (declaresTable || isKnownToMark || this.has(Fact.ANNOUNCED)) this.sendLoad(LoadPhase.LOADING);
   }
 
   failed(error: unknown): void {
@@ -288,7 +299,8 @@ export class ProviderSubscription implements Subscription {
   }
 
   private conclude(reason: TrunklineError): void {
-    this.flags |= Fact.ANSWERED;
+    // A table can fail in a callback while its handler still runs.
+    if (!this.registration.declaresTable) this.flags |= Fact.ANSWERED;
     this.finish(reason);
   }
 
@@ -398,7 +410,7 @@ export class ProviderSubscription implements Subscription {
   }
 
   sendGap(): void {
-    this.flags |= Fact.GAP;
+    this.flags = (this.flags & ~Fact.COMPLETE) | Fact.GAP;
     if (this.peer.takes('source')) this.sendControl({ type: Type.GAP });
   }
 
@@ -443,7 +455,7 @@ export class ProviderSubscription implements Subscription {
   }
 
   stale(reason: string): boolean {
-    return this.sendStatus({ state: 'stale', reason: text('reason', reason).slice(0, MAX_REASON) });
+    return this.sendStatus({ state: 'stale', reason: text('reason', reason).slice(0, MAX_REASON).toWellFormed() });
   }
 
   live(): boolean {
@@ -453,7 +465,7 @@ export class ProviderSubscription implements Subscription {
   private sendStatus(status: { state: string; reason?: string }): boolean {
     if (this.state === 'over') return false;
     this.called();
-    this.flags = (this.flags & ~Fact.STALE) | (status.state === 'stale' ? Fact.STALE : 0);
+    this.flags = (this.flags & ~Fact.STALE) | (status.state === 'stale' ? Fact.STALE | Fact.HAD_OUTAGE : 0);
     const bytes = this.peer.takes('source') ? payload.status.encode(status) : undefined;
     if (this.state === 'starting') this.accept(bytes);
     else if (bytes !== undefined) this.sendControl({ type: Type.STATUS }, bytes);
@@ -464,20 +476,23 @@ export class ProviderSubscription implements Subscription {
     if (this.state === 'over') return false;
     this.called();
     this.accept();
+    this.flags &= ~Fact.TORN;
     this.ensureSender().gapReported();
     this.sendGap();
     return true;
   }
 
   loaded(): boolean {
-    return this.markLoaded();
+    return this.markLoaded(true);
   }
 
-  private markLoaded(): boolean {
+  /** @param isCalled Whether the handler has called `loaded`, as opposed to returning after a key. */
+  private markLoaded(isCalled: boolean): boolean {
     if (this.state === 'over') return false;
     this.called();
     this.accept();
     const { sender, peer, code, line, generation } = this;
+    const isInferred = this.has(Fact.TABLE) && !this.has(Fact.MANAGED);
     const isFirst = !this.has(Fact.MARKED | Fact.GAP);
     this.flags |= Fact.MARKED;
     sender?.reportLoss(true);
@@ -485,18 +500,32 @@ export class ProviderSubscription implements Subscription {
     if (sender?.hasDropped) {
       // The keys are not complete. Another gap keeps the dispatcher from taking the later ones for the whole state.
       sender.hasDropped = false;
+      if (isInferred) this.flags |= Fact.TORN;
       this.sendGap();
       return true;
     }
-    if (isFirst && this.has(Fact.TABLE) && !this.has(Fact.MANAGED)) {
+    if (this.has(Fact.TORN)) return true;
+    if (isInferred && this.has(Fact.COMPLETE) && this.has(Fact.HAD_OUTAGE)) {
+      const text =
+        'loaded() after stale() deletes no keys: use provideTable, or call gap() before sending all keys again';
+      warnOnce(peer.log, `outage ${code}`, { service: code }, text);
+    }
+    if (isFirst && isInferred) {
       const { marks } = this.registration;
-      if (marks.size < MAX_MARKED_CODES || marks.has(code)) marks.set(code, this.has(Fact.RETURNED));
+      if (marks.size < MAX_MARKED_CODES || marks.has(code)) marks.set(code, isCalled || marks.get(code) === true);
       // The buffered keys may take longer than the dispatcher would wait for a provider that it does not know.
       if (sender?.backlog !== undefined)
         peer.session.send({ type: Type.LOAD, code, line, generation, sequence: LoadPhase.LOADING });
     }
-    if (peer.takes('keys')) this.sendControl({ type: Type.RESPONSE, flags: Flag.SNAPSHOT | Flag.SNAPSHOT_END });
+    // Tells the dispatcher that this handler's return does not complete its keys.
+    if (isInferred && isCalled && !this.has(Fact.RETURNED | Fact.COMPLETE)) this.sendLoad(LoadPhase.RETURNED);
+    this.flags = (this.flags & ~Fact.HAD_OUTAGE) | Fact.COMPLETE;
+    this.sendMarker();
     return true;
+  }
+
+  sendMarker(): void {
+    if (this.peer.takes('keys')) this.sendControl({ type: Type.RESPONSE, flags: Flag.SNAPSHOT | Flag.SNAPSHOT_END });
   }
 
   reportLoading(isLoading: boolean, isAssumed = false): void {

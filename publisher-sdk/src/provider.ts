@@ -18,12 +18,14 @@ import {
 } from '@trunkline/proto';
 import { guardedLog } from '@trunkline/proto/internal/thrown';
 import { Cleanups } from './cleanups.js';
+import type { TableHandler } from './provided-table.js';
 import { ProviderSession, type ProviderSide, type Reply } from './provider-session.js';
 import type { PublishMessage } from './publish-many.js';
 import { knownToPublish, type PublishOptions } from './publish-options.js';
 import { Publishing } from './publishing.js';
 import { type Codes, type Registration, Registrations } from './registrations.js';
 import type { Handler, Subscription } from './subscription.js';
+import { tableHandler } from './table-call.js';
 
 /** Connection state of a provider. It is `connected` while it has at least one session, and `closed` is final. */
 export type ProviderState = 'disconnected' | 'connected' | 'closed';
@@ -169,8 +171,21 @@ export class Provider implements AsyncDisposable {
    * or CLOSED.
    */
   provide(codes: Codes, handler: Handler): Provided {
+    return this.addRegistration(codes, handler, false);
+  }
+
+  /**
+   * Like `provide`, for a service with `"keep": "lastPerKey"`. The handler states all rows with `replace`, and changes
+   * with `set` and `delete`.
+   * @throws TrunklineError HANDLER_EXISTS, OPTION_INVALID or CLOSED.
+   */
+  provideTable(codes: Codes, handler: TableHandler): Provided {
+    return this.addRegistration(codes, tableHandler(handler), true);
+  }
+
+  private addRegistration(codes: Codes, handler: Handler, declaresTable: boolean): Provided {
     if (this.state === 'closed') throw new TrunklineError('CLOSED', 'the provider is closed');
-    const registration = this.registrations.add(codes, handler);
+    const registration = this.registrations.add(codes, handler, declaresTable);
     for (const session of this.sessions.values()) session.offer([registration]);
     const { from, to } = registration;
     const withdraw = async () => this.withdraw(registration);

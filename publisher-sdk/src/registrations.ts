@@ -8,7 +8,9 @@ export interface Registration {
   readonly from: number;
   readonly to: number;
   readonly handler: Handler;
-  /** The codes for which the handler has marked the end of its keys, and whether it did so after it had returned. */
+  /** Whether `provideTable` has registered the handler. */
+  readonly declaresTable: boolean;
+  /** The codes for which the handler has marked the end of its keys, and whether it has ever called `loaded` for that. */
   readonly marks: Map<number, boolean>;
   /** Whether the handler has waited for `drained` during its initial responses, so that they need no large buffer. */
   waitsForCredit: boolean;
@@ -27,7 +29,7 @@ export class Registrations {
    * @throws TrunklineError HANDLER_EXISTS if the codes duplicate or partly overlap another registration, or
    * OPTION_INVALID.
    */
-  add(codes: Codes, handler: Handler): Registration {
+  add(codes: Codes, handler: Handler, declaresTable = false): Registration {
     if (typeof handler !== 'function') throw new TrunklineError('OPTION_INVALID', 'a handler must be a function');
     const { from, to } = typeof codes === 'number' ? { from: codes, to: codes } : codes;
     if (!isCode(from) || !isCode(to) || from > to)
@@ -35,7 +37,15 @@ export class Registrations {
         'OPTION_INVALID',
         `a service code must be an integer 1..${LAST_CODE}, not ${from === to ? shown(from) : `${shown(from)} to ${shown(to)}`}`,
       );
-    const registration = { from, to, handler, marks: new Map(), waitsForCredit: false, hasWarned: false };
+    const registration = {
+      from,
+      to,
+      handler,
+      declaresTable,
+      marks: new Map(),
+      waitsForCredit: false,
+      hasWarned: false,
+    };
     if (from === to) {
       if (this.single.has(from)) throw new TrunklineError('HANDLER_EXISTS', `service ${from} already has a handler`);
       this.single.set(from, registration);

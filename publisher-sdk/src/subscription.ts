@@ -10,7 +10,8 @@ import type { ErrorCode, Meta } from '@trunkline/proto';
  * - Any other value is sent as the final response. A boolean is ignored after a response with a key, and directly after
  * a call such as `respond`, so `(subscription) => subscription.respond(…)` works as expected.
  *
- * The handler's keys are complete when it calls `loaded`, or when it returns or resolves after sending a key. Tables
+ * For a table, prefer `provideTable`.
+ * With `provide`, the keys are complete when the handler calls `loaded`, or returns or resolves after sending a key. Tables
  * then become live, and the dispatcher deletes the retained keys that were not sent again.
  *
  * If the handler throws or rejects, the request is refused, or the stream ends if the request was already accepted.

@@ -1,4 +1,5 @@
 import type { BodyOf, CodeOf, ParamsOf, ServiceTypes } from '@trunkline/proto';
+import type { TableHandler } from './provided-table.js';
 import type { Provided, Provider } from './provider.js';
 import type { PublishMessage } from './publish-many.js';
 import type { PublishOptions } from './publish-options.js';
@@ -47,6 +48,11 @@ export interface TypedProvider<Services extends ServiceTypes<Services>> extends 
   provide<Code extends CodeOf<Services>>(
     code: Code,
     handler: TypedHandler<ParamsOf<Services[Code]>, BodyOf<Services[Code]>>,
+  ): Provided;
+  provideTable(codes: Exclude<Codes, number>, handler: TableHandler): Provided;
+  provideTable<Code extends CodeOf<Services>>(
+    code: Code,
+    handler: TableHandler<ParamsOf<Services[Code]>, BodyOf<Services[Code]>>,
   ): Provided;
   publish(code: CodeOf<Services>, body: Encoded, options: PublishOptions & { readonly json: true }): Promise<number>;
   publish<Code extends CodeOf<Services>>(

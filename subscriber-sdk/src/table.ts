@@ -58,6 +58,7 @@ const LONGEST_DELAY = 30_000;
 const STABLE_AFTER = 10_000;
 /** Time for which a table waits for a mark that the dispatcher does not know to wait for, in milliseconds. */
 const MARK_WAIT = 60_000;
+const LOADING = 'waiting for the provider to send the current state';
 const LOST = 'responses were lost, or the dispatcher does not retain all keys';
 const UNDECODED = 'some values cannot be decoded';
 
@@ -102,7 +103,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
 
   #changed = new Set<string>();
   #isNotifying = false;
-  #notified = 'loading:';
+  #notified = `loading:${LOADING}`;
   readonly #ready = new Waiters();
   readonly #owner: TableOwner;
   readonly #settings: TableSettings<Value>;
@@ -136,12 +137,12 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     return this.reason === '' ? 'live' : 'stale';
   }
 
-  /** Human-readable reason why the table is not `live`. It is empty while the table is `live`, and may be while it is `loading`. */
+  /** Human-readable reason why the table is not `live`. It is empty while the table is `live`. */
   get reason(): string {
     if (this.#end !== undefined) return this.#end.message;
     if (this.#outage !== '') return this.#outage;
     if (this.#hasGap || this.#hasHadGap) return LOST;
-    if (!this.#hasLoaded) return '';
+    if (!this.#hasLoaded) return LOADING;
     if (this.#target !== this.#rows) return 'waiting for the current state';
     return this.#undecoded.size === 0 ? '' : UNDECODED;
   }

@@ -17,6 +17,9 @@ import type { Provider } from './provider.js';
 
 export type UpstreamState = 'queued' | 'requested' | 'waiting' | 'live' | 'stale' | 'closed';
 
+/** What serves a subscription: a handler of `provide` or `provideTable`, a source runner, or another dispatcher. */
+export type UpstreamKind = 'handler' | 'table' | 'runner' | 'dispatcher';
+
 /** The NOTICE code that explains why a stream's requests are pending. Empty if there is nothing to report. */
 export type Missing = '' | 'NOT_PROVIDED' | 'TIMEOUT';
 
@@ -68,6 +71,8 @@ export interface UpstreamEvents {
   lost(upstream: Upstream, reason: string): void;
   /** The provider has ended the subscription. With `isFinal`, the stream ends even if other providers serve it. */
   ended(upstream: Upstream, ending: Ending, isFinal: boolean): void;
+  /** The service's `deadline` has passed since the request was sent. */
+  overdue(upstream: Upstream): void;
 }
 
 /**
@@ -121,6 +126,8 @@ export class Upstream extends Timer {
    */
   askedAt = NOT_PENDING;
   private sent = false;
+  private isDeclared = false;
+  private deadlineTimer: Timer | undefined = undefined;
   /** Number of REQUEST or PROBE messages sent since the provider last answered. */
   private attempts = 0;
   /** Time of the last REQUEST or reply, in whole ms, because V8 stores small integers without a heap allocation. */
@@ -149,6 +156,29 @@ export class Upstream extends Timer {
 
   get events(): UpstreamEvents {
     return this.stream.service.upstreamEvents;
+  }
+
+  get servedBy(): UpstreamKind {
+    if (this.provider.relay !== undefined) return 'dispatcher';
+    if (this.isDeclared) return 'table';
+    return this.provider.standbyCodes === undefined ? 'handler' : 'runner';
+  }
+
+  /** Records that the provider serves a declared table (PROTOCOL.md §38). */
+  declareTable(): void {
+    this.isDeclared = true;
+  }
+
+  /** Sources and other dispatchers apply their own timeouts. */
+  private startDeadline(): void {
+    const { deadline } = this.stream.service.definition;
+    if (deadline === undefined || this.servedBy === 'dispatcher' || this.servedBy === 'runner') return;
+    this.deadlineTimer ??= new Timer({ onTimer: () => this.events.overdue(this) });
+    this.core.context.timers.start(this.deadlineTimer, deadline);
+  }
+
+  stopDeadline(): void {
+    if (this.deadlineTimer !== undefined) this.core.context.timers.stop(this.deadlineTimer);
   }
 
   /** Handles the end of the subscription at the provider. */
@@ -184,6 +214,7 @@ export class Upstream extends Timer {
       this.leaveWindow();
       return;
     }
+    this.startDeadline();
     this.sendRequest();
   }
 
@@ -391,6 +422,7 @@ export class Upstream extends Timer {
    * Applies changed timing options after a reload. Starts the probe timer if needed, and leaves a running timer alone.
    */
   retime(): void {
+    if (this.sent && this.deadlineTimer === undefined) this.startDeadline();
     const watched = this.state === 'live' || this.state === 'stale';
     const { probeAfter } = this.stream.service.definition;
     if (watched && probeAfter > 0 && !this.active) this.core.context.timers.start(this, probeAfter);
@@ -404,10 +436,14 @@ export class Upstream extends Timer {
     if (this.askedAt !== NOT_PENDING) this.provider.pacer.leave(this);
   }
 
-  /** Closes the subscription. With `cancel`, sends CANCEL if the provider was sent the request (protocol rule 8). */
-  close(cancel: boolean): void {
+  /**
+   * Closes the subscription. With `cancel`, sends CANCEL if the provider was sent the request (protocol rule 8).
+   * @param mayHang Whether the request's next handler should not wait for this one.
+   */
+  close(cancel: boolean, mayHang = this.stream.isDetached): void {
     if (this.closed || !this.move('closed')) return;
     this.core.context.timers.stop(this);
+    this.stopDeadline();
     this.provider.upstreams.remove(this);
     if (this.queued) this.provider.pacer.withdraw();
     const { relay } = this.provider;
@@ -416,7 +452,7 @@ export class Upstream extends Timer {
       const { stream, generation } = this;
       this.provider.cancels++;
       const { session } = this.provider;
-      const sequence = stream.isDetached && session?.peerFeatures.includes('detach') ? 1 : 0;
+      const sequence = mayHang && session?.peerFeatures.includes('detach') ? 1 : 0;
       session?.send({ type: Type.CANCEL, code: stream.code, line: stream.line, generation, sequence });
     }
     this.leaveWindow();

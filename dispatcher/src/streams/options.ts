@@ -181,7 +181,7 @@ export const serviceOptions = {
     .default('0s')
     .convert(unlessZero),
   loadWait: durationOrZero(
-    'How long a table waits for the keys of a provider that is not known to [mark their end](providers.md#complete-state). Use `"0s"` for a provider that sends only changes.',
+    'How long a table waits for the keys of a `provide` handler that is not known to [mark their end](inferred-tables.md#complete-state). Use `"0s"` for a provider that sends only changes.',
   )
     .default('3s')
     .convert((ms) => (ms === LOAD_WAIT ? undefined : ms)),
@@ -190,6 +190,11 @@ export const serviceOptions = {
   )
     .default(false)
     .convert((delta) => delta || undefined),
+  deadline: durationOrZero(
+    'Time in which a provider must [finish a call or load a table](providers.md#deadlines). `"0s"` sets no limit.',
+  )
+    .default('0s')
+    .convert(unlessZero),
 };
 
 /** Options that a live service cannot inherit from `defaults`. */

@@ -18,14 +18,12 @@ import type { ServiceDefinition } from '../table/service.js';
 import { AnswerCache } from './answers/answer-cache.js';
 import { Leftovers } from './linger.js';
 import type { Placement } from './placement.js';
-import type { Marking } from './retained/load.js';
+import { Markings } from './retained/inference.js';
 import { ServiceTotals } from './service-totals.js';
 import type { SourceHealth } from './status/source-health.js';
 import { upstreamEvents } from './status/upstream-events.js';
 import type { Stream } from './stream.js';
 
-/** Maximum number of codes of a range whose markings are remembered. */
-const MAX_MARKINGS = 10_000;
 const NO_PROVIDERS: readonly Provider[] = [];
 
 /** The registry as seen by a service. Receives events about the service's streams. */
@@ -66,9 +64,7 @@ export class Service {
    * The health of each stream's data source. It is stored here so that streams without this state use no memory for it.
    */
   readonly sources = new Map<Stream, SourceHealth>();
-  /** The service codes whose providers are known to mark the end of their keys. */
-  readonly markings = new Map<number, Marking>();
-  private hasWarnedOfUnmarkedGap = false;
+  readonly markings = new Markings();
   readonly totals = new ServiceTotals();
   readonly upstreamEvents = upstreamEvents;
   readonly leftovers = new Leftovers();
@@ -135,32 +131,6 @@ export class Service {
   private findProviders(provider: (address: string) => Provider): void {
     const { providers } = this.definition;
     this.staticProviders = providers === 'dynamic' ? [] : providers.map(provider);
-  }
-
-  noteMarking(code: number, marking: Marking): void {
-    if (this.markings.size < MAX_MARKINGS || this.markings.has(code)) this.markings.set(code, marking);
-  }
-
-  /** Called when a provider that was known to mark the end of its keys has not done so. */
-  forgetMarking(code: number): void {
-    this.markings.delete(code);
-    this.core.log.warn(
-      { service: code },
-      'the provider has not marked the end of its keys: call loaded() in every handler',
-    );
-  }
-
-  /**
-   * Called when a table is fetched again after a gap. Without a mark, a provider that sends only changes looks like one
-   * whose state has shrunk, so only the configuration can keep its keys. Logs a warning only once per service.
-   */
-  noteRefetch(code: number): void {
-    if (this.hasWarnedOfUnmarkedGap || this.markings.has(code)) return;
-    this.hasWarnedOfUnmarkedGap = true;
-    this.core.log.warn(
-      { service: code },
-      'after a gap, the table loses the keys that its provider does not send again: set "loadWait": "0s" if the provider sends only changes, or else call loaded() after its keys',
-    );
   }
 
   /** Counts keys that a stream evicted from its retained responses. Logs a warning only once per service. */

@@ -88,10 +88,12 @@ export const Type = {
 export const LoadPhase = {
   COMPLETE: 0,
   LOADING: 1,
-  /** The provider's handler has returned without sending a key. */
+  /** The handler's return does not complete its keys: it has returned without a key, or calls `loaded` itself. */
   RETURNED: 2,
   /** The state is taken for complete, because a wait has expired. */
   ASSUMED: 3,
+  /** The provider reports the start and end of every load of this subscription, so nothing is inferred. */
+  DECLARED: 4,
 } as const;
 /** @internal */
 export const FIRST_APPLICATION_TYPE = 128;

@@ -11,6 +11,8 @@ import { incompatible, reportLines, subjectOf } from './compatibility.js';
 
 const releases = readdirSync(join(root, 'api')).flatMap((name) => /^([0-9a-f.]+)\.txt$/.exec(name)?.[1] ?? []);
 const exceptions = reportLines('exceptions.txt');
+/** This interface extends a class with private members. Only a subclass can implement it, and inherits new methods. */
+const INHERITED = 'requires publisher.TypedProvider';
 const mentions = (text: string, name: string) => new RegExp(`\`[^\`\n]*\\b${name}\\b[^\`\n]*\``).test(text);
 
 let compiled: Promise<Map<string, string>> | undefined;
@@ -32,7 +34,9 @@ for (const release of releases) {
     const allowed = exceptions.filter((line) => line.startsWith(release)).map((line) => line.slice(release.length + 1));
     const found = await incompatibleIn(release);
     assert.deepEqual(
-      found.filter(([line]) => !allowed.includes(subjectOf(line))).map(([line, error]) => `${line}\n${error}`),
+      found
+        .filter(([line]) => ![INHERITED, ...allowed].includes(subjectOf(line)))
+        .map(([line, error]) => `${line}\n${error}`),
       [],
     );
     assert.deepEqual(

@@ -4,7 +4,8 @@ import { announceLoad, relaysOf } from '../delivery/announcements.js';
 import { outdateKeys } from '../status/continuity.js';
 import { refetch } from '../status/source-health.js';
 import type { Stream } from '../stream.js';
-import { Load, type LoadEvents } from './load.js';
+import { type InferenceEvents, InferredLoad, SETTLED_AFTER, sendsOnlyChanges } from './inference.js';
+import { Load } from './load.js';
 import { initialStateLoaded, lastStateLoaded } from './outdated-keys.js';
 
 /**
@@ -16,11 +17,10 @@ const MAX_REFETCH_AFTER = 30_000;
 const NO_LOADS: readonly Load[] = [];
 
 /**
- * The only place that decides whether a stream's retained state is complete, and notifies subscribers (PROTOCOL.md
- * §31). The state is incomplete from the start of a run and after a loss, until every provider has sent its whole
- * state.
+ * Combines the loads of a stream's providers, and tells subscribers whether its retained state is complete (PROTOCOL.md
+ * §31). The state is incomplete from the start of a run and after a loss, until every provider has sent all of it.
  */
-export class Completeness implements LoadEvents {
+export class Completeness implements InferenceEvents {
   /** The phase that was last reported to subscribers. */
   phase: number = LoadPhase.LOADING;
   /** Whether the state has been complete before, so that the retained responses are an earlier, whole state. */
@@ -28,12 +28,14 @@ export class Completeness implements LoadEvents {
   wasMarked = false;
   /** Whether responses were lost at the provider since the state was last complete. */
   hasLoss = false;
-  /** Whether the state needs a load that has not finished, and may not have begun. */
-  private isOwed = true;
-  /** Whether the last load has ended with a wait instead of a mark. */
-  private isAssumed = false;
+  /**
+   * - `owed`: the state needs a load that has not finished, and may not have begun.
+   * - `refetching`: the same, after this dispatcher has cancelled a working subscription to get that load.
+   * - `assumed`: the last load has ended with a wait.
+   * - `loaded`: every provider has reported the end of its load.
+   */
+  private state: 'owed' | 'refetching' | 'assumed' | 'loaded' = 'owed';
   private loads = NO_LOADS;
-  private isRefetching = false;
   private refetches = 0;
   private refetchedAt = 0;
   private couldRefill = false;
@@ -44,28 +46,45 @@ export class Completeness implements LoadEvents {
     return this.phase === LoadPhase.LOADING;
   }
 
+  private get isOwed(): boolean {
+    return this.state === 'owed' || this.state === 'refetching';
+  }
+
+  /** Whether a state that has been complete is being fetched again on this dispatcher's initiative. */
+  get isRefetching(): boolean {
+    return this.state === 'refetching' && this.wasComplete;
+  }
+
+  /** Whether a provider that has answered has yet to send its whole state. */
+  awaits(upstream: Upstream): boolean {
+    return this.find(upstream)?.phase === 'loading';
+  }
+
   private find(upstream: Upstream): Load | undefined {
     return this.loads.find((load) => load.upstream === upstream);
   }
 
-  private ensure(upstream: Upstream): Load {
-    let load = this.find(upstream);
-    if (load === undefined) {
-      load = new Load(this.stream, upstream, this);
-      this.loads = [...this.loads, load];
+  /** @param isReported Whether the provider is certain to report the end of the load, so that nothing is inferred. */
+  private ensure(upstream: Upstream, isReported = upstream.servedBy === 'table'): Load {
+    if (!this.isOwed) this.state = 'owed';
+    const before = this.find(upstream);
+    if (before !== undefined) {
+      if (!(isReported && before instanceof InferredLoad)) return before;
+      this.remove(before);
     }
-    this.isOwed = true;
+    const load = new (isReported ? Load : InferredLoad)(this.stream, upstream, this);
+    this.loads = [...this.loads, load];
     return load;
   }
 
   private remove(load: Load): void {
-    load.stop();
+    if (load.phase !== 'over') load.close();
     this.loads = this.loads.length === 1 ? NO_LOADS : this.loads.filter((other) => other !== load);
   }
 
   /** Makes the state incomplete until the next upstream subscription has loaded. */
   invalidate(): void {
-    this.isOwed = true;
+    this.state = 'owed';
     this.review();
   }
 
@@ -77,14 +96,10 @@ export class Completeness implements LoadEvents {
 
   /** Handles a LOAD message. */
   report(upstream: Upstream, phase: number): void {
-    if (phase === LoadPhase.LOADING) {
-      const { service, code } = this.stream;
-      const { relay, standbyCodes } = upstream.provider;
-      // A provider announces a load if it has marked one before, possibly for another dispatcher.
-      if (relay === undefined && standbyCodes === undefined && !service.markings.has(code))
-        service.noteMarking(code, 'whileRunning');
-      const load = this.ensure(upstream);
-      load.isAnnounced = true;
+    if (phase === LoadPhase.DECLARED) upstream.declareTable();
+    if (phase === LoadPhase.LOADING || phase === LoadPhase.DECLARED) {
+      const load = this.ensure(upstream, upstream.servedBy !== 'handler');
+      if (load instanceof InferredLoad) load.announced();
       load.start();
       this.review();
       return;
@@ -93,53 +108,24 @@ export class Completeness implements LoadEvents {
     if (load === undefined) return;
     if (phase === LoadPhase.COMPLETE) this.finish(load);
     else if (phase === LoadPhase.ASSUMED) this.assume(load);
-    else if (phase === LoadPhase.RETURNED) {
-      load.hasReturned = true;
-      load.isAnnounced = false;
-      load.retime();
-    }
+    else if (phase === LoadPhase.RETURNED && load instanceof InferredLoad) load.returned();
   }
 
   /** Handles the end-of-keys marker. */
   marked(upstream: Upstream): void {
-    const { stream } = this;
     const load = this.find(upstream);
-    if (load !== undefined && !this.acceptsMark(load)) {
-      load.hasIgnoredMark = true;
-      return;
-    }
+    if (load?.mark(this.hasLoss) === false) return;
     this.wasMarked = true;
-    initialStateLoaded(stream);
-    if (load === undefined) return;
-    const isRelayed = upstream.provider.relay !== undefined;
-    if (!isRelayed && load.phase === 'assumed' && stream.isTable && !stream.service.markings.has(stream.code)) {
-      const message = 'a table was live before its provider had sent all keys: raise the service option "loadWait"';
-      stream.core.log.warn({ code: stream.code }, message);
-    }
-    if (!isRelayed && !load.isBroken)
-      stream.service.noteMarking(stream.code, load.hasReturned ? 'afterReturn' : 'whileRunning');
-    // An upstream dispatcher that has announced the load also reports its end.
-    if (!isRelayed || !load.isAnnounced) this.finish(load);
-  }
-
-  private acceptsMark({ phase, hasResponses, upstream }: Load): boolean {
-    const { isTable, history, source } = this.stream;
-    if (phase === 'torn') return false;
-    if (hasResponses) return true;
-    // A last value cannot be deleted, so only a response repairs it.
-    if (!isTable) return phase !== 'lost' && !this.hasLoss;
-    if (phase !== 'lost') return true;
-    // A mark directly after a gap may refer to the responses before the gap, so it must neither delete a key nor end an
-    // outage. A new request then decides whether the table is empty.
-    return !history!.hasValues && !history!.isIncomplete && source?.isDown(upstream) !== true;
+    const isReported = load !== undefined && !(load instanceof InferredLoad);
+    initialStateLoaded(this.stream, isReported ? 0 : SETTLED_AFTER);
+    if (load?.isRelayed === false) this.finish(load);
   }
 
   /** Called after responses have been retained. Except in a table, they complete the state. */
   received(): void {
     if (this.stream.history?.isIncomplete) this.watchRoom();
     if (this.phase === LoadPhase.COMPLETE || this.stream.isTable || this.stream.status === 'pending') return;
-    for (const load of this.loads)
-      if (load.upstream.provider.relay === undefined || !load.isAnnounced) this.finish(load);
+    for (const load of this.loads) if (!load.isRelayed) this.finish(load);
     this.review();
   }
 
@@ -148,10 +134,7 @@ export class Completeness implements LoadEvents {
     const { stream } = this;
     if (!this.isLoading || !stream.isTable || stream.upstreams.length > 1) return;
     const load = this.find(upstream);
-    // The responses of a handler that has returned may be only changes.
-    const hasSentKeys =
-      load?.phase === 'loading' && (isFinal || load.hasResponses) && (!load.hasReturned || this.hasLoss);
-    if (load === undefined ? !stream.isDeletingKeys : !hasSentKeys || upstream.provider.relay !== undefined) return;
+    if (!(load?.isCompletedByEnd(isFinal) ?? stream.isDeletingKeys)) return;
     lastStateLoaded(stream);
     // The state is not complete before the final response has been delivered.
     if (isFinal) this.hasLoss = false;
@@ -173,7 +156,7 @@ export class Completeness implements LoadEvents {
     this.review();
     report();
     // A built-in source repairs its state as far as its upstream allows. A new request would only repeat the gap.
-    if (upstream.provider.standbyCodes !== undefined) {
+    if (upstream.servedBy === 'runner') {
       load.start();
       return;
     }
@@ -189,36 +172,21 @@ export class Completeness implements LoadEvents {
 
   /** @param isFirst Whether the gap precedes the first response of a load, whose state is then still to come. */
   private isAffectedByLoss(upstream: Upstream, isFirst: boolean): boolean {
-    const { history, service, code, isNumberedElsewhere } = this.stream;
+    const { history, isNumberedElsewhere } = this.stream;
     if (isFirst || history?.isState !== true || isNumberedElsewhere) return false;
-    if (upstream.provider.relay !== undefined && this.find(upstream)?.isAnnounced) return false;
-    // With a wait of 0, a provider that has never marked its keys sends only changes, so there is no state to fetch.
-    return service.definition.loadWait !== 0 || service.markings.has(code);
+    if (this.find(upstream)?.isRelayed) return false;
+    return upstream.servedBy === 'table' || !sendsOnlyChanges(this.stream);
   }
 
   refetch({ upstream }: Load): void {
-    const { isTable, service, code } = this.stream;
-    if (isTable && !this.wasMarked) service.noteRefetch(code);
     this.refetches++;
     this.refetchedAt = this.stream.core.roughNow();
-    this.isRefetching = true;
+    this.state = 'refetching';
     refetch(this.stream, upstream, 'fetching the state again after a loss');
-    this.isRefetching = false;
   }
 
-  expired(load: Load): void {
-    const { stream } = this;
-    const { service, code } = stream;
-    if (load.isAwaited) service.forgetMarking(code);
-    // Unmarked responses may be only changes, so the retained keys stay unless a loss has made them doubtful.
-    if (load.hasResponses ? this.hasLoss : load.isEmpty) initialStateLoaded(stream);
-    if (load.isEmpty) this.finish(load);
-    else this.assume(load);
-  }
-
-  private assume(load: Load): void {
-    load.phase = 'assumed';
-    load.stop();
+  assume(load: Load): void {
+    load.assume();
     this.settle();
   }
 
@@ -239,14 +207,15 @@ export class Completeness implements LoadEvents {
   refill(): void {
     const { upstreams } = this.stream;
     if (!this.canRefill || upstreams.length !== 1) return;
-    const { relay, standbyCodes } = upstreams[0]!.provider;
-    if (relay !== undefined || standbyCodes !== undefined) return;
+    const { servedBy } = upstreams[0]!;
+    if (servedBy === 'dispatcher' || servedBy === 'runner') return;
     this.couldRefill = false;
     this.ensure(upstreams[0]!).break(true, this.refetchDelay());
     this.review();
   }
 
-  private finish(load: Load): void {
+  finish(load: Load): void {
+    if (this.stream.isTable) load.upstream.stopDeadline();
     this.remove(load);
     this.settle();
   }
@@ -256,25 +225,24 @@ export class Completeness implements LoadEvents {
     // With the send handler `all`, a provider that has yet to answer has a part of the state.
     const isAsking = ({ state }: Upstream) => state === 'queued' || state === 'requested';
     const isWaiting = stream.service.sendHandler.joins === true && stream.upstreams.some(isAsking);
-    if (!isWaiting && this.loads.every(({ phase }) => phase === 'assumed')) {
-      this.isOwed = false;
-      this.isAssumed = this.loads.length > 0;
-    }
+    if (!isWaiting && this.loads.every(({ phase }) => phase === 'assumed'))
+      this.state = this.loads.length > 0 ? 'assumed' : 'loaded';
     this.review();
   }
 
   /** Called when an upstream subscription will send nothing more. Other providers may have completed their loads. */
   left(upstream: Upstream): void {
     const load = this.find(upstream);
+    const isReplaced = load?.phase === 'refetching';
     if (load !== undefined) this.remove(load);
-    if (this.isOwed && !this.isRefetching && this.stream.hasLiveUpstream && !this.stream.isClosed) this.settle();
+    if (this.isOwed && !isReplaced && this.stream.hasLiveUpstream && !this.stream.isClosed) this.settle();
   }
 
   /** Notifies subscribers if the state has become complete or incomplete. */
   review(): void {
     const { stream } = this;
     const isLoading = this.isOwed || stream.history?.needsResync === true || stream.isDeletingKeys;
-    const phase = isLoading ? LoadPhase.LOADING : this.isAssumed ? LoadPhase.ASSUMED : LoadPhase.COMPLETE;
+    const phase = isLoading ? LoadPhase.LOADING : this.state === 'assumed' ? LoadPhase.ASSUMED : LoadPhase.COMPLETE;
     if (phase === this.phase) return;
     this.phase = phase;
     if (!isLoading) {
@@ -285,7 +253,7 @@ export class Completeness implements LoadEvents {
   }
 
   close(): void {
-    for (const load of this.loads) load.stop();
+    for (const load of this.loads) load.close();
     this.loads = NO_LOADS;
   }
 }

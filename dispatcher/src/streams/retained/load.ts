@@ -1,188 +1,131 @@
-import { Timer, type TimerOwner } from '@trunkline/proto';
+import { Timer, type TimerOwner, TrunklineError } from '@trunkline/proto';
 import type { Upstream } from '../../providers/upstream.js';
-import { LOAD_WAIT } from '../options.js';
 import type { Stream } from '../stream.js';
 
-/**
- * `loadWait` is counted in this number of steps. Each new key restarts it, up to `MAX_STEPS` in all.
- * A handler that is still running has that many steps for its first key too.
- */
-const STEPS = 6;
-const MAX_STEPS = 3 * STEPS;
-/** Minimum interval for checking whether an unavailable provider is back, in ms. */
-const MIN_POLL = 100;
-/** The same interval while a loss awaits its repair, which a long `loadWait` must not delay. */
+/** Interval for checking whether a provider that has reported a loss is available again, in ms. */
 const REPAIR_POLL = 3000;
-/**
- * A handler may mark the end of its keys for some params only. A stream that has never been marked therefore stops
- * waiting once it has had changes but no new key for this long, in ms.
- */
-const MARK_WAIT = 60_000;
 
-/** When the handlers of a service code have marked the end of their keys. */
-export type Marking = 'whileRunning' | 'afterReturn';
+/**
+ * - `loading`: the provider is sending its state.
+ * - `assumed`: a wait has expired, here or upstream. The end-of-keys marker may still arrive.
+ * - `lost`: the provider has reported a loss, and may send its state again.
+ * - `torn`: it has reported a loss in the middle of its state, so a marker would not be true.
+ * - `refetching`: a new request replaces the upstream subscription.
+ * - `over`: the state is complete, or the upstream subscription has ended.
+ */
+type Phase = 'loading' | 'assumed' | 'lost' | 'torn' | 'refetching' | 'over';
+type Event = 'start' | 'assume' | 'lose' | 'tear' | 'refetch' | 'close';
+
+const transitions: Record<Phase, Partial<Record<Event, Phase>>> = {
+  loading: { start: 'loading', assume: 'assumed', lose: 'lost', tear: 'torn', close: 'over' },
+  assumed: { start: 'loading', assume: 'assumed', lose: 'lost', tear: 'torn', close: 'over' },
+  lost: { start: 'loading', assume: 'assumed', lose: 'lost', tear: 'torn', refetch: 'refetching', close: 'over' },
+  torn: { start: 'loading', assume: 'assumed', lose: 'torn', tear: 'torn', refetch: 'refetching', close: 'over' },
+  refetching: { close: 'over' },
+  over: {},
+};
 
 export interface LoadEvents {
-  /** Whether a provider has ever marked the end of the stream's keys. */
-  readonly wasMarked: boolean;
-  readonly hasLoss: boolean;
-  /** No mark has arrived in time. */
-  expired(load: Load): void;
   /** The provider has reported a loss, and has not sent its state again. */
   refetch(load: Load): void;
 }
 
-/** The wait for the whole state from one upstream subscription (PROTOCOL.md §31). */
+/**
+ * The transfer of the whole state from one upstream subscription (PROTOCOL.md §31). Only the provider's reports end it.
+ * `InferredLoad` extends it for providers that may report nothing.
+ */
 export class Load implements TimerOwner {
-  /**
-   * - `loading`: the provider is sending its state.
-   * - `lost`: it has reported a loss, and may send its state again.
-   * - `torn`: it has reported a loss in the middle of its state, so a mark would not be true.
-   * - `assumed`: the wait has expired. A mark may still arrive.
-   */
-  phase: 'loading' | 'lost' | 'torn' | 'assumed' = 'loading';
-  /** Whether the provider or upstream dispatcher has announced that it will report the end of the load. */
-  isAnnounced = false;
-  /** Whether the provider's handler has returned without sending a key. */
-  hasReturned = false;
-  /**
-   * Whether a mark has followed the last loss without repairing it. The provider's source may then be available again.
-   */
-  hasIgnoredMark = false;
-  /** The stream's sequence number when the phase began. */
-  private after = 0;
-  /** Number of steps of the wait that have passed while the provider was available. */
-  private steps = 0;
-  /** Like `steps`, for the wait for the first key. */
-  private silentSteps = 0;
-  /** Like `steps`, since the last new key. */
-  private quietSteps = 0;
-  /** The stream's sequence number at the last check for a mark. */
-  private checkedAt = 0;
-  /** Number of keys that had arrived at the last check, or -1. */
-  private keys = -1;
+  phase: Phase = 'loading';
+  /** The stream's sequence number when the state began, or was lost. */
+  protected after = 0;
+  /** Whether a marker has followed the last loss without repairing it. The source may then be available again. */
+  private hasIgnoredMark = false;
   private readonly timer = new Timer(this);
 
   constructor(
-    private readonly stream: Stream,
+    protected readonly stream: Stream,
     readonly upstream: Upstream,
     private readonly events: LoadEvents,
   ) {}
 
-  /** Whether a response has arrived in this phase. */
+  /** Whether a response has arrived since the state began, or was lost. */
   get hasResponses(): boolean {
     return this.stream.sequence > this.after;
-  }
-
-  /** Whether a handler that usually sends its keys before it returns has sent none. */
-  get isEmpty(): boolean {
-    return (
-      this.hasReturned &&
-      !this.hasResponses &&
-      this.stream.isTable &&
-      this.stream.service.markings.has(this.stream.code)
-    );
   }
 
   get isBroken(): boolean {
     return this.phase === 'lost' || this.phase === 'torn';
   }
 
-  /** Whether the provider is known to report the end of this load. */
-  get isAwaited(): boolean {
-    if (this.isAnnounced) return true;
-    const { relay, session } = this.upstream.provider;
-    // An older SDK does not report that its handler has returned, so an empty table would be awaited forever.
-    if (!this.stream.isTable || relay !== undefined || session?.peerFeatures.includes('load') !== true) return false;
-    const marking = this.stream.service.markings.get(this.stream.code);
-    return marking === 'afterReturn' || (marking === 'whileRunning' && !this.hasReturned);
+  /** Whether an upstream dispatcher has announced the load. It then repairs losses, and reports the end with LOAD. */
+  get isRelayed(): boolean {
+    return this.upstream.provider.relay !== undefined;
   }
 
-  private get wait(): number {
-    return this.stream.service.definition.loadWait ?? LOAD_WAIT;
+  protected get isSourceDown(): boolean {
+    return this.stream.source?.isDown(this.upstream) === true;
   }
 
-  /** Starts the wait for the state. */
+  private apply(event: Event): void {
+    const next = transitions[this.phase][event];
+    if (next === undefined) throw new TrunklineError('STATE_INVALID', `a load that is ${this.phase} cannot ${event}`);
+    this.phase = next;
+    this.hasIgnoredMark = false;
+    if (next !== 'assumed') this.after = this.stream.sequence;
+    if (!this.isBroken) this.stream.core.context.timers.stop(this.timer);
+  }
+
   start(): void {
-    this.enter('loading');
-    this.retime();
+    this.apply('start');
+  }
+
+  assume(): void {
+    this.apply('assume');
   }
 
   /** Starts the time in which a provider that has reported a loss may send its state again. */
   break(isTorn: boolean, delay: number): void {
-    const wasBroken = this.isBroken;
-    this.isAnnounced = false;
-    this.enter(isTorn || this.phase === 'torn' ? 'torn' : 'lost');
-    if (!wasBroken) this.schedule(delay);
+    if (!this.isBroken) this.schedule(delay);
+    this.apply(isTorn ? 'tear' : 'lose');
   }
 
-  private enter(phase: Load['phase']): void {
-    this.phase = phase;
-    this.hasIgnoredMark = false;
-    this.after = this.stream.sequence;
-    this.steps = 0;
-    this.silentSteps = 0;
-    this.quietSteps = 0;
+  close(): void {
+    this.apply('close');
   }
 
-  /** Restarts the timer, because it has become known whether the provider will report the end of the load. */
-  retime(): void {
-    if (this.phase !== 'loading') return;
-    this.keys = -1;
-    if (!this.isAwaited) this.schedule(this.wait / STEPS);
-    else if (this.upstream.provider.relay === undefined && !this.events.wasMarked) this.schedule(MARK_WAIT);
-    else this.stop();
+  /** Handles the end-of-keys marker, and returns whether the responses before it are the whole state. */
+  mark(hasLoss: boolean): boolean {
+    const isWhole = this.isWhole(hasLoss);
+    this.hasIgnoredMark ||= !isWhole;
+    return isWhole;
   }
 
-  private schedule(ms: number): void {
+  private isWhole(hasLoss: boolean): boolean {
+    const { isTable, history } = this.stream;
+    if (this.phase === 'torn') return false;
+    if (this.hasResponses) return true;
+    // A last value cannot be deleted, so only a response repairs it.
+    if (!isTable) return this.phase !== 'lost' && !hasLoss;
+    if (this.phase !== 'lost') return true;
+    // A marker directly after a gap may refer to the responses before the gap, so it must neither delete a key nor end
+    // an outage. A new request then decides whether the table is empty.
+    return !history!.hasValues && !history!.isIncomplete && !this.isSourceDown;
+  }
+
+  /** Whether a final response or a successful end completes the keys. */
+  isCompletedByEnd(isFinal: boolean): boolean {
+    return this.phase === 'loading' && (isFinal || this.hasResponses) && this.upstream.provider.relay === undefined;
+  }
+
+  protected schedule(ms: number): void {
     this.stream.core.context.timers.start(this.timer, ms);
   }
 
-  stop(): void {
-    this.stream.core.context.timers.stop(this.timer);
-  }
-
   onTimer(): void {
-    const { stream, upstream } = this;
-    const isDown = stream.source?.isDown(upstream) === true && !(this.isBroken && this.hasIgnoredMark);
-    if (upstream.state !== 'live' || isDown) this.schedule(this.isBroken ? REPAIR_POLL : Math.max(this.wait, MIN_POLL));
-    else if (this.isBroken) this.events.refetch(this);
-    else if (this.isAwaited) {
-      if (this.isPastItsKeys()) this.events.expired(this);
-      else this.schedule(MARK_WAIT);
-    } else if (this.needsResponse) this.schedule(Math.max(this.wait / STEPS, MIN_POLL));
-    else if (this.countStep()) this.schedule(this.wait / STEPS);
-    else this.events.expired(this);
-  }
-
-  /** Counts one step of `loadWait`, and returns whether the wait continues. */
-  private countStep(): boolean {
-    if (this.awaitsFirstKey) return ++this.silentSteps < MAX_STEPS;
-    this.quietSteps = this.hasNewKeys() ? 1 : this.quietSteps + 1;
-    return this.quietSteps < STEPS && ++this.steps < MAX_STEPS;
-  }
-
-  /** Whether only changes of known keys have arrived since the last call. A silent handler may be stuck in its load. */
-  private isPastItsKeys(): boolean {
-    const { sequence } = this.stream;
-    const hasChanges = sequence > Math.max(this.after, this.checkedAt);
-    this.checkedAt = sequence;
-    return !this.hasNewKeys() && hasChanges;
-  }
-
-  /** After a loss, silence neither confirms the retained values nor shows that they are gone. */
-  private get needsResponse(): boolean {
-    return this.events.hasLoss && !this.hasResponses && !this.isEmpty && this.stream.history?.hasValues === true;
-  }
-
-  private get awaitsFirstKey(): boolean {
-    return this.stream.isTable && !this.hasResponses && !this.hasReturned && this.wait > 0;
-  }
-
-  /** Whether keys have arrived since the last call, or may be among the messages that have not been processed yet. */
-  private hasNewKeys(): boolean {
-    const { stream, keys } = this;
-    if (stream.isTable) this.keys = stream.history!.countRetained(this.after, stream.sequence);
-    return this.keys !== keys || this.upstream.provider.session?.behind === true;
+    if (this.upstream.state !== 'live' || (this.isSourceDown && !this.hasIgnoredMark)) this.schedule(REPAIR_POLL);
+    else if (!this.stream.core.stopping) {
+      this.apply('refetch');
+      this.events.refetch(this);
+    }
   }
 }

@@ -4,8 +4,6 @@ import { reportUnknownGap } from '../status/continuity.js';
 import type { Stream } from '../stream.js';
 import { tombstone } from './tombstones.js';
 
-/** Time to wait for a restarted provider to resend more keys before the remaining retained keys are deleted, in ms. */
-const SETTLED_AFTER = 200;
 /** Maximum number of responses in a batch that the dispatcher creates. */
 const MAX_BATCH = 1000;
 
@@ -17,14 +15,16 @@ export class OutdatedKeys implements TimerOwner {
   private readonly timer = new Timer(this);
   private restartedAt = 0;
   private left = 0;
+  private delay = 0;
 
   constructor(private readonly stream: Stream) {}
 
   /** Starts the wait. `count` is the number of keys that the provider has not sent again so far. */
-  wait(count: number): void {
+  wait(count: number, delay: number): void {
+    this.delay = delay;
     this.restartedAt = this.stream.history!.restartedAt;
     this.left = count;
-    this.stream.core.context.timers.start(this.timer, SETTLED_AFTER);
+    this.stream.core.context.timers.start(this.timer, delay);
   }
 
   get isWaiting(): boolean {
@@ -41,7 +41,7 @@ export class OutdatedKeys implements TimerOwner {
     if (stream.history?.restartedAt === this.restartedAt) {
       const keys = outdatedKeys(stream);
       if (!stream.served) stream.completeness?.invalidate();
-      else if (keys.length < this.left) this.wait(keys.length);
+      else if (keys.length < this.left) this.wait(keys.length, this.delay);
       else deleteOutdated(stream, keys);
     }
     stream.completeness?.review();
@@ -51,12 +51,13 @@ export class OutdatedKeys implements TimerOwner {
 /**
  * Called when the provider has sent its complete initial state. Retained keys that it did not send again are then
  * deleted, unless several providers serve the stream at once.
+ * @param delay Time to wait for further keys, in ms.
  */
-export function initialStateLoaded(stream: Stream): void {
+export function initialStateLoaded(stream: Stream, delay = 0): void {
   if (stream.service.sendHandler.joins && stream.upstreams.length > 1) return;
   const keys = outdatedKeys(stream);
-  if (keys.length === 0) deleteOutdated(stream, keys);
-  else stream.ensureOutdatedKeys().wait(keys.length);
+  if (keys.length === 0 || delay === 0) deleteOutdated(stream, keys);
+  else stream.ensureOutdatedKeys().wait(keys.length, delay);
 }
 
 /** Like `initialStateLoaded`, but without the wait, because the stream is about to end. */

@@ -2,6 +2,7 @@ import { Timer, type TimerOwner } from '@trunkline/proto';
 import type { Provider } from '../../providers/provider.js';
 import type { Ending, Upstream } from '../../providers/upstream.js';
 import { backoffDelay } from '../../queues/index.js';
+import { retryBackoff } from '../options.js';
 import type { Stream } from '../stream.js';
 import { reportLoss } from './continuity.js';
 import { providerLost, SOURCE_CHANGED, updateStatus } from './stream-status.js';
@@ -10,6 +11,9 @@ import { providerLost, SOURCE_CHANGED, updateStatus } from './stream-status.js';
 const MAX_REASON = 256;
 /** A provider's gaps are merged if they follow each other within this time with no response between them, in ms. */
 const MERGE_GAPS_WITHIN = 1000;
+const DEFAULT_RETRY = retryBackoff.read({});
+/** The codes of exceptions with which a handler has not refused its request. */
+const FAILURES: readonly Ending['code'][] = ['HANDLER_FAILED', 'TIMEOUT', 'DISCONNECTED'];
 
 export const SLOW_LINK = 'the link between two dispatchers is more than 5 seconds behind';
 
@@ -148,7 +152,7 @@ export class SourceHealth implements TimerOwner {
   /** Schedules the next request after a retryable failure. Returns the reason to report to subscribers. */
   scheduleRetry(provider: Provider, { code, message }: Ending): string {
     const { core, service, line, sequence } = this.stream;
-    const policy = service.definition.retry!;
+    const policy = service.definition.retry ?? DEFAULT_RETRY;
     // Reset the backoff only after the subscription has worked for a while. A provider that responds and then fails at
     // once would otherwise be retried in a busy loop.
     if (sequence > this.sequenceAtRetry && core.now() - this.retriedAt >= policy.initialDelay) {
@@ -232,10 +236,17 @@ export function refetch(stream: Stream, upstream: Upstream, reason: string): voi
   stream.assign();
 }
 
-/** Whether the service option `retry` applies after an upstream subscription has ended and has left the stream. */
-export function mayRetry({ service, served }: Stream, { provider }: Upstream, { retryable }: Ending): boolean {
-  const { core, definition, placement, sendHandler } = service;
+/** Whether the end of an upstream subscription calls for a new request. */
+export function isRetried({ service, completeness }: Stream, upstream: Upstream, { code, retryable }: Ending): boolean {
+  if (retryable === true && (service.definition.retry !== undefined || upstream.servedBy === 'table')) return true;
+  // A refetch follows a gap closely, when the source is likely to be still down. It must not end a stream that worked.
+  return completeness?.isRefetching === true && upstream.servedBy === 'handler' && FAILURES.includes(code);
+}
+
+/** Whether this dispatcher can retry after an upstream subscription has ended and has left the stream. */
+export function mayRetry({ service, served }: Stream, { provider }: Upstream): boolean {
+  const { core, placement, sendHandler } = service;
   // In a cluster, only the stream's owner node retries.
-  if (retryable !== true || definition.retry === undefined || placement?.isRemote(provider)) return false;
+  if (placement?.isRemote(provider)) return false;
   return !core.stopping && (!served || sendHandler.joins === true);
 }

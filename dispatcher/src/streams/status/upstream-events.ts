@@ -1,8 +1,9 @@
 // How a stream reacts to the events of its upstream subscriptions: status, failover, retry and completion.
-import { isSuccess, type Upstream, type UpstreamEvents } from '../../providers/upstream.js';
+import { type Ending, isSuccess, type Upstream, type UpstreamEvents } from '../../providers/upstream.js';
 import type { Stream } from '../stream.js';
 import { beginRun, breakAnswer, reportUnknownGap } from './continuity.js';
-import { ensureSource, mayRetry, watchSource } from './source-health.js';
+import { missedDeadline } from './deadline.js';
+import { ensureSource, isRetried, mayRetry, watchSource } from './source-health.js';
 import { ANSWERED, BOUNDARY, providerLost, RESTART, updateStatus } from './stream-status.js';
 
 /** Returns the stream that an upstream subscription serves. */
@@ -53,28 +54,44 @@ export const upstreamEvents: UpstreamEvents = {
     stream.assign([provider]);
   },
 
-  // The stream ends too if no other upstream subscription remains or the provider sent a final response (protocol rule
-  // 10). With the service option `retry`, a retryable failure does not end the stream.
   ended(upstream, ending, isFinal) {
+    end(upstream, ending, isFinal, isRetried(streamOf(upstream), upstream, ending));
+  },
+
+  overdue(upstream) {
     const stream = streamOf(upstream);
-    const { service } = stream;
-    if (!isFinal && isSuccess(ending)) stream.completeness?.ending(upstream, false);
-    const hasMadeRoom = service.leftovers.makeRoomAtProvider(stream, upstream, ending);
-    stream.leaveUpstream(upstream, false);
-    if (hasMadeRoom) {
-      stream.assign();
-      return;
-    }
-    const retries = !isFinal && mayRetry(stream, upstream, ending);
-    if (isFinal || (!stream.served && !retries)) {
-      // A table that has subscribed since the gap must not complete without the lost responses.
-      if (stream.completeness?.hasLoss && stream.isTable && stream.isAskedForRemovals) reportUnknownGap(stream);
-      service.answers?.complete(stream, ending);
-      stream.end(ending);
-      return;
-    }
-    if (joinsProviders(stream) && !isSuccess(ending)) breakAnswer(stream);
-    if (!retries) providerLost(stream, 'provider ended', upstream.provider.label);
-    else updateStatus(stream, { kind: 'retry', reason: ensureSource(stream).scheduleRetry(upstream.provider, ending) });
+    const ending = missedDeadline(stream, upstream);
+    if (ending === undefined) return;
+    stream.core.failures.note('provider', ending.code, stream.code);
+    upstream.close(true, true);
+    // A call may have side effects, so only the option `retry` repeats it.
+    end(upstream, ending, false, stream.isTable || isRetried(stream, upstream, ending));
   },
 };
+
+/**
+ * Ends an upstream subscription. Unless it is retried, the stream ends too if no other one remains or the provider sent
+ * a final response (protocol rule 10).
+ */
+function end(upstream: Upstream, ending: Ending, isFinal: boolean, wantsRetry: boolean): void {
+  const stream = streamOf(upstream);
+  const { service } = stream;
+  if (!isFinal && isSuccess(ending)) stream.completeness?.ending(upstream, false);
+  const hasMadeRoom = service.leftovers.makeRoomAtProvider(stream, upstream, ending);
+  stream.leaveUpstream(upstream, false);
+  if (hasMadeRoom) {
+    stream.assign();
+    return;
+  }
+  const retries = wantsRetry && mayRetry(stream, upstream);
+  if (isFinal || (!stream.served && !retries)) {
+    // A table that has subscribed since the gap must not complete without the lost responses.
+    if (stream.completeness?.hasLoss && stream.isTable && stream.isAskedForRemovals) reportUnknownGap(stream);
+    service.answers?.complete(stream, ending);
+    stream.end(ending);
+    return;
+  }
+  if (joinsProviders(stream) && !isSuccess(ending)) breakAnswer(stream);
+  if (!retries) providerLost(stream, 'provider ended', upstream.provider.label);
+  else updateStatus(stream, { kind: 'retry', reason: ensureSource(stream).scheduleRetry(upstream.provider, ending) });
+}

@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Subscription } from '@trunkline/publisher/core';
-import { Client, type Table } from '@trunkline/subscriber/core';
+import { silentLog } from '@trunkline/proto';
+import { Provider, type Subscription } from '@trunkline/publisher/core';
+import { Client } from '@trunkline/subscriber/core';
 import { relayTo } from '../../support/memory-relays.js';
 import { MemorySystem } from '../../support/memory-system.js';
+import { stateOf, watch } from '../../support/table-states.js';
 import { CENTRE, CODE, dial, EDGE, standalone, type Topology, topologies } from '../../support/topologies.js';
 
 const TABLE = { keep: 'lastPerKey' };
@@ -12,21 +14,6 @@ async function relayed(options: object): Promise<Topology> {
   const { system, ...centre } = await standalone(options);
   await system.start(EDGE, [{ code: CODE, ...TABLE, providers: [relayTo(CENTRE)] }]);
   return { ...centre, client: () => new Client(dial(system, EDGE)) };
-}
-
-const stateOf = (table: Table) => `${table.status} ${[...table].sort().map(([key, value]) => key + value)}`.trim();
-
-/** Records every state in which a table says `live`, and every other status once. */
-function watch(table: Table): string[] {
-  const seen: string[] = [];
-  const note = () => {
-    const line = table.status === 'loading' ? 'loading' : stateOf(table);
-    if (seen.at(-1) !== line) seen.push(line);
-  };
-  table.on('status', note);
-  table.on('change', note);
-  note();
-  return seen;
 }
 
 function send(subscription: Subscription, rows: Record<string, number>): void {
@@ -441,4 +428,79 @@ test('with the send handler all, a table waits for every provider', async () => 
   runs[0]!.loaded();
   await advance(300);
   assert.deepEqual(seen, ['loading', 'live a1,b1']);
+});
+
+test('no wait empties the table of a service whose handler has called loaded()', async () => {
+  const { provide, client, advance } = await standalone({ ...TABLE, retry: true });
+  const warm = await provide((run) => {
+    send(run, { a: 1, b: 1 });
+    if (run.params === undefined) run.loaded();
+  });
+  const seen = watch(client().table(CODE));
+  await advance(300);
+  client().table(CODE, 'completed by returning');
+  const cold = await provide();
+  warm[0]!.end({ code: 'REFUSED', retryable: true });
+  await advance(300_000);
+  send(cold[0]!, { a: 2 });
+  cold[0]!.loaded();
+  await advance(500);
+  assert.deepEqual(seen, ['loading', 'live a1,b1', 'stale a1,b1', 'live a2']);
+});
+
+test('a provider that has stopped marking its keys causes one piece of advice', async () => {
+  const { provide, client, advance, system } = await standalone({ ...TABLE, retry: true });
+  const before = await provide((run) => send(run, { a: 1 }));
+  for (const params of [1, 2]) client().table(CODE, params);
+  await provide(running);
+  for (const run of before) run.end({ code: 'REFUSED', retryable: true });
+  await advance(200_000);
+  assert.equal(system.warnings.filter((text) => text.includes('use provideTable, or call loaded()')).length, 1);
+});
+
+test('exceptions during a refetch do not end a table, but a refusal does', async () => {
+  const { provide, client, advance } = await standalone(TABLE);
+  const runs = await provide((run) => {
+    if (runs.length === 2 || runs.length === 3) throw new Error('fetch failed');
+    if (runs.length === 5) run.refuse();
+    send(run, { a: runs.length });
+  });
+  const seen = watch(client().table(CODE));
+  await advance(300);
+  for (let round = 0; round < 2; round++) {
+    runs.at(-1)!.gap();
+    await advance(10_000);
+  }
+  assert.deepEqual(seen, ['loading', 'live a1', 'stale a1', 'live a4', 'stale a4', 'ended a4']);
+});
+
+test('loaded() does not repair a gap that the handler knows nothing of', async () => {
+  const { advance, runs, table } = await loaded(standalone);
+  const run = runs[0]!;
+  while (run.respond(['x'.repeat(100_000)], { key: 'a' }));
+  run.loaded();
+  await advance(300);
+  send(run, { a: 2 });
+  run.loaded();
+  await advance(5000);
+  assert.deepEqual([table.status, table.has('b'), runs.length], ['stale', true, 2]);
+});
+
+test('loaded() after an outage warns that it deletes no keys, unless a gap precedes it', async () => {
+  const { system, client, advance } = await standalone(TABLE);
+  const warnings: string[] = [];
+  const provider = new Provider({ log: { ...silentLog, warn: (_, text) => void warnings.push(text) } });
+  provider.attach(dial(system, CENTRE));
+  provider.provide(CODE, (run) => {
+    run.loaded();
+    run.stale('the feed is down');
+    if (run.params === true) run.gap();
+    send(run, { a: 1 });
+    run.loaded();
+  });
+  for (const hasGap of [true, false]) {
+    client().table(CODE, hasGap);
+    await advance(300);
+    assert.match(warnings.join(), hasGap ? /^$/ : /deletes no keys/);
+  }
 });

@@ -1,0 +1,21 @@
+// The service option `deadline`, which fails a call or load that hangs.
+import type { Ending, Upstream } from '../../providers/upstream.js';
+import { hasOnlyCalls } from '../answers/calls.js';
+import type { Stream } from '../stream.js';
+
+/** Returns the failure of an upstream subscription whose deadline has passed, unless it has done its work. */
+export function missedDeadline(stream: Stream, upstream: Upstream): Ending | undefined {
+  const { deadline } = stream.service.definition;
+  if (deadline === undefined || stream.core.stopping || !isUnfinished(stream, upstream)) return undefined;
+  const work = stream.isTable ? 'loaded the table' : 'answered';
+  const message = `the provider has not ${work} within the deadline of ${deadline / 1000} s`;
+  return { code: 'TIMEOUT', message, retryable: true };
+}
+
+function isUnfinished(stream: Stream, upstream: Upstream): boolean {
+  if (upstream.state !== 'live' && upstream.state !== 'stale') return upstream.state === 'requested';
+  if (stream.isTable) return stream.completeness!.awaits(upstream);
+  if (stream.answerLog !== undefined) return true;
+  // A read of a retained value counts as a call too, but its stream need not end.
+  return stream.members > 0 && stream.history?.hasValues !== true && hasOnlyCalls(stream);
+}
