@@ -3,6 +3,7 @@ import type { HttpSourceDefinition } from '../kinds/http.js';
 import { MAX_PAUSE } from '../ledger.js';
 import { PERMIT_POLL, type Permit, type Standing, UNLIMITED } from './permit.js';
 import type { Pause } from './rate-limit.js';
+import type { SavedBudget } from './saved-budget.js';
 
 /** Share of the allowed rate that is used. A server counts arrivals, which can be closer together than departures. */
 const MARGIN = 0.95;
@@ -42,7 +43,9 @@ export class Budget {
     private readonly clock: Clock,
     public limit: Limit,
     private readonly permit: Permit = UNLIMITED,
+    private readonly saved?: SavedBudget,
   ) {
+    if (saved !== undefined) saved.bucket = this;
     this.tokens = limit.burst;
     this.filledAt = clock.now();
   }
@@ -67,6 +70,16 @@ export class Budget {
     return Math.max(0, this.pausedUntil - this.clock.now());
   }
 
+  /** The tokens in the bucket, including a fraction. */
+  get level(): number {
+    return this.refill();
+  }
+
+  /** Returns the time until a number of requests may be sent at once, or the burst if that is smaller, in ms. */
+  timeToSave(requests: number): number {
+    return (Math.max(0, Math.min(requests, this.limit.burst) - this.refill()) * this.pace) / this.rate;
+  }
+
   /** Number of requests that may be sent at once. */
   get left(): number {
     return this.pause > 0 || !this.permit.isValid ? 0 : Math.floor(this.refill());
@@ -88,6 +101,7 @@ export class Budget {
   take(): number {
     const wait = Math.max(this.pause, this.refillTime, this.permit.isValid ? 0 : PERMIT_POLL);
     if (wait > 0) return wait;
+    if (this.saved?.reserve(this.tokens - 1, this.limit.burst) === false) return PERMIT_POLL;
     this.tokens--;
     this.recentRate += 1 / AVERAGED;
     return 0;
@@ -114,8 +128,13 @@ export class Budget {
   /** Continues the bucket of another runner, so that the two together stay within the budget. */
   inherit({ left, idleMs, pauseMs, pace }: payload.SourceLegacy): void {
     if (pace > 0) this.pace = Math.min(1, Math.max(MIN_PACE, pace / 1000));
-    this.tokens = Math.min(this.refill(), left + idleMs * this.rate);
+    this.lowerTo(left, idleMs);
     this.pausedUntil = Math.max(this.pausedUntil, this.clock.now() + Math.min(MAX_PAUSE, pauseMs));
+  }
+
+  /** Continues a bucket that had `left` tokens some time ago. */
+  lowerTo(left: number, idleMs: number): void {
+    this.tokens = Math.min(this.refill(), left + idleMs * this.rate);
   }
 
   /** Lowers the pace after the server has rejected a request for its rate. */

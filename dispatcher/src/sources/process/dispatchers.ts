@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { OFFSET, payload, readU32, type Session, Type } from '@trunkline/proto';
 import type { Subscription } from '@trunkline/publisher';
 import type { Grants } from './permit.js';
+import type { SavedBudget } from './saved-budget.js';
 import type { SealedRecord } from './sealed-record.js';
 import { type SourceContext, Timeout } from './source.js';
 import type { StoredState } from './stored-state.js';
@@ -19,6 +20,7 @@ const STORE_WITHIN = 3000;
 export interface Stake {
   readonly grants: Grants;
   readonly saved: StoredState;
+  readonly savedBudget: SavedBudget;
 }
 
 /** The runner as its sessions see it. */
@@ -119,10 +121,19 @@ export class Dispatchers {
   async close(): Promise<void> {
     const stakes = [...this.reporter.stakes.values()];
     this.state = 'saving';
-    for (const { grants } of stakes) grants.suspend();
+    for (const { grants, savedBudget } of stakes) {
+      if (grants.isValid) savedBudget.release();
+      grants.suspend();
+    }
     await this.settle(stakes);
     this.state = 'closed';
     this.report();
+  }
+
+  /** Whether a dispatcher has stored the sealed version of a record, or none keeps that record. */
+  hasStored({ current: { id, version } }: SealedRecord): boolean {
+    const copies = [...this.links.values()].flatMap(({ records }) => records.get(id) ?? []);
+    return copies.length === 0 || copies.some(({ stored }) => stored >= version);
   }
 
   /** Resolves when a dispatcher has stored the current values of the records, or when none does. */
@@ -200,13 +211,16 @@ export class Dispatchers {
       const stake = this.reporter.stakes.get(id);
       if (stake === undefined) continue;
       const isCurrent = !savesState(session) || this.adopt(id, stake, saved);
-      const { grants } = stake;
+      const { grants, savedBudget } = stake;
+      const wasActive = grants.isValid;
       const isValid = granted && isCurrent;
       const hasEnded = !isValid && grants.set(session, undefined);
+      if (!granted && wasActive && !grants.isValid) savedBudget.release();
       // A grant may have lapsed just before, with a token request still in progress.
       if (!granted && (hasEnded || stake.saved.isBusy)) revoked.push(stake);
       this.reporter.resume(id, resumed);
       if (legacy !== undefined) grants.learn(legacy, validMs);
+      if (isValid && !wasActive) savedBudget.restore();
       if (isValid) isNews = grants.set(session, time + validMs) || isNews;
     }
     if (isNews) this.reportSoon();

@@ -12,6 +12,7 @@ import { RefreshTokens } from './network/refresh-token.js';
 import { Outlet } from './outlet.js';
 import { Grants, type Standing } from './permit.js';
 import { canMove, rejoin } from './reload.js';
+import { SavedBudget } from './saved-budget.js';
 import { type Leave, type SourceContext, SourceStatistics } from './source.js';
 import { StoredState } from './stored-state.js';
 
@@ -131,7 +132,7 @@ export class SourceRunner implements Reporter {
     afresh: false | { standing: payload.SourceLegacy | undefined },
   ): Shared {
     const tenure = this.tenureOf(name, name);
-    const { grants: permit, saved } = tenure;
+    const { grants: permit, saved, savedBudget } = tenure;
     if (!isDeepStrictEqual(old?.definition, definition)) {
       const known = [...this.stakes.values()].flatMap((each) => each.saved.records);
       if (saved.bind(name, definition, known)) permit.suspend();
@@ -144,7 +145,7 @@ export class SourceRunner implements Reporter {
     const statistics = old?.statistics ?? new SourceStatistics(name, context);
     const standing = afresh ? afresh.standing : undefined;
     const previous = standing === undefined ? old?.source : undefined;
-    const source = openSource(definition, { context, statistics, permit, saved, previous });
+    const source = openSource(definition, { context, statistics, permit, saved, savedBudget, previous });
     if (standing !== undefined) source.inherit?.(standing);
     return { id: name, definition, statistics, source };
   }
@@ -179,7 +180,8 @@ export class SourceRunner implements Reporter {
       },
     });
     const saved = new StoredState((record) => this.dispatchers.store([record]));
-    const tenure = { grants, saved, health: new Health(), resumed: 0, credentials: 0 };
+    const savedBudget = new SavedBudget(saved, this.dispatchers);
+    const tenure = { grants, saved, savedBudget, health: new Health(), resumed: 0, credentials: 0 };
     this.stakes.set(id, tenure);
     return tenure;
   }

@@ -3,6 +3,7 @@ import { Throttle } from '../../access/throttle.js';
 import type { SourceIo } from './io.js';
 import type { Outlet } from './outlet.js';
 import type { Permit, Standing } from './permit.js';
+import type { SavedBudget } from './saved-budget.js';
 import type { SavedState } from './saved-state.js';
 
 /** The environment of a source. Tests substitute a simulated clock. */
@@ -55,6 +56,7 @@ export interface SourceSetting {
   readonly previous: unknown;
   readonly permit: Permit;
   readonly saved: SavedState;
+  readonly savedBudget?: SavedBudget;
 }
 
 /** Maximum size of the values that one source retains, in bytes. */

@@ -11,6 +11,8 @@ export class StoredState implements SavedState {
   tokens: SealedRecord | undefined = undefined;
   /** The values from `set`. Two sources with one URL may be different accounts, so the name counts too. */
   private positions: SealedRecord | undefined = undefined;
+  /** The record of `SavedBudget`, for an HTTP source. It is small, because requests wait for it. */
+  budget: SealedRecord | undefined = undefined;
   /** The values that have no record. A token is never stored under a key that could be guessed. */
   private readonly unstored = new MemoryState();
   private readonly tasks = new Set<Promise<unknown>>();
@@ -19,14 +21,14 @@ export class StoredState implements SavedState {
   constructor(private readonly store: (record: SealedRecord) => Promise<void>) {}
 
   get records(): SealedRecord[] {
-    return [this.tokens, this.positions].filter((record) => record !== undefined);
+    return [this.tokens, this.positions, this.budget].filter((record) => record !== undefined);
   }
 
   /**
    * Selects the records of a definition. Returns true if they are others than before.
    * @param known The records of all sources, which share those with the same ID.
    */
-  bind(name: string, { url, oauth }: SourceDefinition, known: readonly SealedRecord[] = []): boolean {
+  bind(name: string, { kind, url, oauth }: SourceDefinition, known: readonly SealedRecord[] = []): boolean {
     const { tokens, positions } = this;
     const recordOf = (purpose: string, secret: string) => {
       const record = new SealedRecord(purpose, secret);
@@ -35,6 +37,7 @@ export class StoredState implements SavedState {
     const token = oauth?.form.refresh_token;
     this.tokens = token ? recordOf('tokens', token) : undefined;
     this.positions = recordOf('positions', JSON.stringify([name, url.split('?')[0]]));
+    this.budget = kind === 'http' ? recordOf('budget', JSON.stringify([name, new URL(url).origin])) : undefined;
     return this.tokens !== tokens || this.positions !== positions;
   }
 

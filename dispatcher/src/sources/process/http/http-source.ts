@@ -33,10 +33,10 @@ export class HttpSource implements Source<HttpServiceDefinition> {
 
   static open(
     definition: HttpSourceDefinition,
-    { context, statistics, previous, permit, saved }: SourceSetting,
+    { context, statistics, previous, permit, saved, savedBudget }: SourceSetting,
   ): HttpSource {
     const old = previous instanceof HttpSource ? previous.client : undefined;
-    const budget = old?.budget ?? new Budget(context.clock, definition.budget, permit);
+    const budget = old?.budget ?? new Budget(context.clock, definition.budget, permit, savedBudget);
     budget.limit = definition.budget;
     return new HttpSource(new Client(definition, { context, statistics, budget, saved, previous: old }));
   }
