@@ -55,7 +55,7 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
   }));
   checkRefreshTokens(document);
   const sourceServices = configuredSources(input.services);
-  const sources = buildSources(input.sources ?? {}, served, files, hidden.keys());
+  const sources = buildSources(input.sources ?? {}, served, files, placeholders);
   const configuration = {
     ...buildConfiguration(input, files),
     ...(sources && { sources }),

@@ -26,6 +26,8 @@ class Expansion {
   omitted: string | undefined = undefined;
   /** A file of one line that starts or ends with white space. */
   paddedFile: string | undefined = undefined;
+  /** The part of the result that is written in the configuration, which includes a default that is used. */
+  literal = '';
   private at = 0;
 
   constructor(
@@ -44,9 +46,12 @@ class Expansion {
     const { text } = this;
     let result = '';
     while (this.at < text.length && (depth === 0 || text[this.at] !== '}')) {
-      if (this.skip('$${')) result += '${';
-      else if (text.startsWith('${', this.at)) result += this.placeholder(depth + 1, isUsed);
-      else result += text[this.at++];
+      if (text.startsWith('${', this.at)) result += this.placeholder(depth + 1, isUsed);
+      else {
+        const part = this.skip('$${') ? '${' : text[this.at++];
+        result += part;
+        if (isUsed) this.literal += part;
+      }
     }
     return result;
   }
@@ -88,7 +93,9 @@ class Expansion {
 
   private file(depth: number, isUsed: boolean): string {
     const { baseDirectory, readKeyFile } = this.options;
+    const { literal } = this;
     const path = resolve(baseDirectory, this.read(depth, isUsed));
+    this.literal = literal;
     this.close();
     if (!isUsed) return '';
     try {
@@ -125,6 +132,8 @@ export class Placeholders {
   private readonly quoted = new Map<string, string>();
   /** The original text of each value that has expanded to an empty string, by formatted path. */
   private readonly empty = new Map<string, string>();
+  /** The literal part of each expanded string, by formatted path. */
+  private readonly literals = new Map<string, string>();
   private readonly omitted: { readonly path: Path; readonly name: string }[] = [];
 
   constructor(
@@ -152,6 +161,7 @@ export class Placeholders {
     const expansion = new Expansion(text, this.options, isTemplate);
     try {
       const result = expansion.read();
+      this.literals.set(formatPath(path), expansion.literal);
       if (expansion.omitted !== undefined) this.omitted.push({ path: [...path], name: expansion.omitted });
       if (result === '') this.empty.set(formatPath(path), text);
       if (expansion.paddedFile !== undefined) {
@@ -169,6 +179,14 @@ export class Placeholders {
       this.document.reportUnusable(path, error.message);
       return text;
     }
+  }
+
+  /** Returns a copy of the value at a path without the text that has come from variables and files. */
+  literalOf<T>(value: T, path: Path): T {
+    if (typeof value !== 'object' || value === null) return (this.literals.get(formatPath(path)) ?? value) as T;
+    if (Array.isArray(value)) return value.map((each, index) => this.literalOf(each, [...path, index])) as T;
+    const members = Object.entries(value).map(([key, each]) => [key, this.literalOf(each, [...path, key])]);
+    return Object.fromEntries(members);
   }
 
   /** Returns a variable below the path that is not set and whose default is empty, as in `${TOKEN:-}`. */

@@ -131,7 +131,7 @@ export class SourcesFile {
     const { problems } = document;
     if (problems.length > 0) throw new ConfigurationError(placeholders.redact(problems).sort(byPlace), this.file);
     const { sources = {}, services, log } = value as ConfigurationInput;
-    const definition = buildSources(sources, services, files, placeholders.hidden.keys());
+    const definition = buildSources(sources, services, files, placeholders);
     if (definition === undefined) {
       throw new ConfigurationError([{ path: '$.services', message: 'no service has a "source"' }], this.file);
     }

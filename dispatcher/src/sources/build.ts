@@ -1,5 +1,5 @@
 import { section } from '../options/containers.js';
-import type { Dictionary } from '../options/json.js';
+import type { Dictionary, Path } from '../options/json.js';
 import type { Files, Table } from '../options/option.js';
 import { serviceOptions } from '../streams/options.js';
 import {
@@ -9,7 +9,7 @@ import {
   type SourceServiceDefinition,
   type SourcesDefinition,
 } from './definitions.js';
-import { withSecretOptions, withSettings } from './kinds/endpoint.js';
+import { settingsOf } from './kinds/endpoint.js';
 import { kinds } from './kinds/index.js';
 import type { ServiceSourceInput, SourceInput } from './schema.js';
 import { escapeFields } from './template-fields.js';
@@ -23,6 +23,12 @@ interface ServiceWithSource {
   readonly providers?: unknown;
   readonly limits?: { readonly maxKept?: unknown };
   readonly source?: ServiceSourceInput;
+}
+
+/** What has come from the environment or from files. */
+interface Substitutions {
+  readonly hidden: ReadonlyMap<string, string>;
+  literalOf<T>(value: T, path: Path): T;
 }
 
 const kindOf = (given: Dictionary) => kinds.find(({ name }) => given[name] !== undefined)!;
@@ -47,20 +53,18 @@ export function configuredSources(services: readonly ServiceWithSource[]): Confi
 /**
  * Builds the definition of the given services and their sources from validated input. Returns undefined if none of the
  * services has a source.
- * @param substituted The values that came from the environment or from files.
  */
 export function buildSources(
   inputs: Readonly<Record<string, SourceInput>>,
   services: readonly ServiceWithSource[],
   files: Files,
-  substituted: Iterable<string>,
+  placeholders: Substitutions,
 ): SourcesDefinition | undefined {
   const served = services.filter(({ source }) => source !== undefined);
   if (served.length === 0) return undefined;
   const names = new Set(served.flatMap(({ source }) => source?.name ?? []));
   const built = [...names].map((name) => ({ name, ...buildSource(inputs[name]!, files) }));
-  const hidden = [...substituted];
-  const secrets = [...hidden, ...built.flatMap(({ credentials }) => credentials)]
+  const secrets = [...placeholders.hidden.keys(), ...built.flatMap(({ credentials }) => credentials)]
     .filter((secret) => secret.length >= MIN_SECRET)
     .flatMap((secret) => [
       secret,
@@ -70,7 +74,10 @@ export function buildSources(
     ]);
   return {
     sources: Object.fromEntries(
-      built.map(({ name, definition }) => [name, withSettings(withSecretOptions(definition, hidden), hidden)]),
+      built.map(({ name, definition }) => {
+        const settings = settingsOf(placeholders.literalOf(inputs[name]!, ['sources', name]), definition.kind);
+        return [name, { ...definition, ...(settings.length > 0 && { settings }) }];
+      }),
     ),
     services: served.map((service) => buildService(service, inputs, files.resolve('.'))),
     secrets: [...new Set(secrets)].sort((a, b) => b.length - a.length),

@@ -18,10 +18,26 @@ const TIMING = {
   timeout: 0,
   silence: 0,
   retry: 0,
+  resumes: 0,
   name: 0,
   source: 0,
   env: 0,
 };
+/** The options of an HTTP source that change neither its requests nor the selection. */
+const HTTP_LIMITS = {
+  budget: 0,
+  concurrency: 0,
+  maxUrls: 0,
+  maxStreams: 0,
+  timeout: 0,
+  maxBody: 0,
+  grace: 0,
+  silence: 0,
+  errors: 0,
+  proxy: 0,
+};
+/** The same for a polled service. */
+export const POLL_LIMITS = { every: 0, maxPages: 0, maxProcesses: 0, timeout: 0, retry: 0 };
 
 /** Whether the values that streams have may differ from those that the new definitions would select. */
 export function changesValues(previous: Setup, next: Setup): boolean {
@@ -33,41 +49,55 @@ export function changesValues(previous: Setup, next: Setup): boolean {
   return shapeOf(previous) !== shapeOf(next);
 }
 
-/** Leaves out the credentials, which a running source takes over without repeating its requests. */
-export const withoutCredentials = ({
+/** A WebSocket applies its limits when it connects, so they stay. So does a client certificate, which names an account. */
+const withoutLimits = (source: EndpointDefinition): object =>
+  'budget' in source ? { ...source, ...HTTP_LIMITS, tls: source.tls?.cert } : source;
+
+/** What is not a credential in `headers`, `query`, `options` and `open` remains in `settings`. */
+const withoutCredentials = ({
   url,
   headers,
   query = [],
   oauth,
   open,
-  options = {},
-  secretOptions = [],
+  options,
   ...rest
 }: EndpointDefinition & { open?: unknown }) => ({
-  ...rest,
+  ...withoutLimits(rest as EndpointDefinition),
   // The URL of a feed includes its query.
   url: url.replaceAll(/=[^&]*/g, ''),
-  headers: Object.entries(headers).map(([name, value]) => (name.startsWith('accept') ? [name, value] : name)),
-  query: query.map((pair) => pair.split('=')[0]),
+  headers: Object.keys(headers).sort(),
+  query: query.map((pair) => pair.split('=')[0]).sort(),
   oauth: oauth?.url,
-  options: Object.entries(options).map(([name, value]) => (secretOptions.includes(name) ? name : [name, value])),
 });
 
-function changesOnlyCredentials(previous: Setup, next: Setup): boolean {
-  const [before, after] = [previous, next].map(({ service, source }) => ({
-    service,
-    source: 'source' in service && 'url' in source ? withoutCredentials(source as EndpointDefinition) : source,
-  }));
-  return sameValue(before, after);
+/** Whether a running source can take a definition over without repeating its requests. */
+export const canRenew = (previous: EndpointDefinition, next: EndpointDefinition): boolean =>
+  sameValue(withoutCredentials(previous), withoutCredentials(next));
+
+/** Whether two definitions of a service are equal, or poll the same values. */
+export function keepsResults(previous: SourceServiceDefinition, next: SourceServiceDefinition): boolean {
+  const shapeOf = (service: SourceServiceDefinition) => ('every' in service ? { ...service, ...POLL_LIMITS } : service);
+  return sameValue(shapeOf(previous), shapeOf(next));
+}
+
+function changeOf(previous: Setup, next: Setup | undefined): 'limits' | 'credentials' | 'other' {
+  if (next === undefined || !keepsResults(previous.service, next.service)) return 'other';
+  if (!('source' in next.service)) return 'limits';
+  const [before, after] = [previous.source as EndpointDefinition, next.source as EndpointDefinition];
+  if (!canRenew(before, after)) return 'other';
+  return sameValue(withoutLimits(before), withoutLimits(after)) ? 'limits' : 'credentials';
 }
 
 /** The codes of the services whose sources a reload changes. */
 export interface ChangedSources {
-  /** Their running streams start again, unless they are also `renewed`. */
+  /** Their definitions differ in any way. */
+  readonly edited: ReadonlySet<number>;
+  /** Their running streams start again. */
   readonly restarted: ReadonlySet<number>;
   /** Their values may differ. */
   readonly outdated: ReadonlySet<number>;
-  /** Only their credentials differ, so their streams and cached answers keep their values. */
+  /** Their credentials differ, but their streams and cached answers keep their values. */
   readonly renewed: ReadonlySet<number>;
 }
 
@@ -80,14 +110,21 @@ export function changedSources(before?: SourcesDefinition, after?: SourcesDefini
       ]),
     );
   const next = setupsOf(after);
-  const changed = { restarted: new Set<number>(), outdated: new Set<number>(), renewed: new Set<number>() };
+  const changed = {
+    edited: new Set<number>(),
+    restarted: new Set<number>(),
+    outdated: new Set<number>(),
+    renewed: new Set<number>(),
+  };
   const previous = setupsOf(before);
   for (const code of next.keys()) if (!previous.has(code)) changed.outdated.add(code);
   for (const [code, setup] of previous) {
     const fresh = next.get(code);
-    if (!sameValue(setup, fresh)) changed.restarted.add(code);
+    if (sameValue(setup, fresh)) continue;
+    changed.edited.add(code);
     if (fresh === undefined || changesValues(setup, fresh)) changed.outdated.add(code);
-    else if (changed.restarted.has(code) && changesOnlyCredentials(setup, fresh)) changed.renewed.add(code);
+    const change = changeOf(setup, fresh);
+    if (change !== 'limits') changed[change === 'credentials' ? 'renewed' : 'restarted'].add(code);
   }
   return changed;
 }

@@ -1,4 +1,4 @@
-// The interface of the module that the `module` option of a source names. docs/sources.md describes it.
+// The interface of the module that the `module` option of a source names. docs/source-modules.md describes it.
 
 /** A request or WebSocket handshake. */
 export interface SourceRequest {

@@ -11,7 +11,7 @@ type Intersection<Union> = (Union extends unknown ? (each: Union) => void : neve
 
 export const serviceName = { name: nonEmpty('a name from "sources"', 'The HTTP or WebSocket source to use.') };
 
-/** An entry of `sources`: an HTTP API or a WebSocket feed that services share. docs/sources.md describes every key. */
+/** An entry of `sources`: an HTTP API or a WebSocket feed that services share. docs/source-reference.md describes every key. */
 export type SourceInput = Partial<InputOf<Intersection<SharedKind['source']['options']>>>;
 /** The `source` of a service: what to request from an entry of `sources`, or a command to run. */
 export type ServiceSourceInput = Partial<InputOf<typeof serviceName & Intersection<Kind['service']['options']>>>;

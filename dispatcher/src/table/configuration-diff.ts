@@ -77,11 +77,11 @@ export interface ConfigurationDiff {
 
 /** Adds the services whose source has changed, because the forwarding table does not contain sources. */
 function withChangedSources(diff: TableDiff, before: Configuration, after: Configuration): TableDiff {
-  const { restarted } = changedSources(before.sources, after.sources);
+  const { edited } = changedSources(before.sources, after.sources);
   const [had, has] = [before, after].map(
     ({ sourceServices = [] }) => new Set(sourceServices.flatMap(({ codes }) => codes)),
   );
-  const isChanged = (code: number) => restarted.has(code) || had!.has(code) !== has!.has(code);
+  const isChanged = (code: number) => edited.has(code) || had!.has(code) !== has!.has(code);
   const old = new Map(before.services.map((service) => [rangeOf(service), service]));
   const changed = after.services.flatMap((service) => {
     const was = old.get(rangeOf(service));

@@ -109,3 +109,24 @@ test('two sources with one refresh token share its successors, also after a rest
   const [outdated] = states.map((saved) => both.open(grant(), saved));
   assert.deepEqual([await both.tokenOf(outdated!), server.reuses], ['access-3', 0]);
 });
+
+test('a refresh token with a known lifetime is renewed without requests, also after a restart', async (t) => {
+  const runner = new SimulatedClients();
+  t.mock.method(Date, 'now', () => runner.now);
+  for (const [stated, configured, renewals] of [
+    [{ refresh_token_expires_in: 200 }, {}, 5],
+    [{}, { refreshTokenLifetime: '200s' }, 5],
+    [{ refresh_expires_in: 0 }, {}, 0],
+  ] as const) {
+    runner.answer = () => ({ access_token: 'access', refresh_token: `refresh-${runner.forms.length}`, ...stated });
+    const [saved, options] = [new MemoryState(), { oauth: { ...grant().oauth, ...configured } }];
+    const first = runner.open(options, saved);
+    await runner.tokenOf(first);
+    first.close();
+    const { length } = runner.forms;
+    const second = runner.open(options, saved);
+    for (let step = 0; step < 50; step++) await runner.pass(10);
+    second.close();
+    assert.equal(runner.forms.length - length, renewals);
+  }
+});

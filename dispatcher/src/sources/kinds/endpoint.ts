@@ -1,5 +1,6 @@
 // What HTTP and WebSocket sources have in common: a URL, headers, a query and limits.
 
+import { writeJson } from '@trunkline/proto';
 import { hashOf } from '../../core/hash.js';
 import { either, section } from '../../options/containers.js';
 import { asDictionary, asList, type Dictionary, type Path } from '../../options/json.js';
@@ -68,31 +69,27 @@ export const FILE_OPTIONS = [['module'], ['tls', 'caFile'], ['tls', 'certificate
 export type EndpointDefinition = Omit<ValueOf<typeof endpointOptions>, 'query' | 'silence'> & {
   readonly url: string;
   readonly query?: readonly string[];
-  /** The names of the `options` whose values come from placeholders. Any other option may change the module's results. */
-  readonly secretOptions?: readonly string[];
-  /** The headers and query parameters that are no credentials, and so may change what the source returns. */
+  /** What the source sends apart from credentials. It may change what the source returns. */
   readonly settings?: readonly string[];
 };
 
-/** Marks the options that contain one of the values from the environment or from files. */
-export function withSecretOptions<T extends Pick<EndpointDefinition, 'options'>>(source: T, secrets: string[]): T {
-  const found = Object.entries(source.options ?? {}).filter(([, value]) => secrets.some((one) => value.includes(one)));
-  return found.length === 0 ? source : { ...source, secretOptions: found.map(([name]) => name) };
-}
-
-/** Matches the names of headers and query parameters whose values do not select data. */
-const NO_SETTING = /auth|key|token|secret|pass|sig|cookie|credential|session|app_?id|^user-agent$/i;
-
-/** Lists the headers and query parameters that neither come from a placeholder nor are named like a credential. */
-export function withSettings<T extends Pick<EndpointDefinition, 'url' | 'headers' | 'query'>>(
-  source: T,
-  secrets: string[],
-): T {
-  const query = new URLSearchParams(source.query?.join('&') ?? source.url.split('?')[1]);
-  const settings = [...Object.entries(source.headers), ...query]
-    .filter(([name, value]) => !NO_SETTING.test(name) && !secrets.some((one) => one !== '' && value.includes(one)))
-    .map((pair) => pair.join('='));
-  return settings.length === 0 ? source : { ...source, settings };
+/**
+ * Lists what a source sends apart from credentials, which are the values of placeholders and the Authorization header
+ * (RFC 9110, section 11.6.2).
+ * @param literal The entry of `sources` without the values of its placeholders.
+ * @param key The option with the URL.
+ */
+export function settingsOf(literal: Dictionary, key: string): string[] {
+  const entriesOf = (option: string) => Object.entries(asDictionary(literal[option]));
+  const headers = entriesOf('headers').map(([name, value]) => [name.toLowerCase(), value] as const);
+  const [, ...inUrl] = String(literal[key]).split(/[?&]/);
+  return [
+    ...headers.filter(([name]) => name !== 'authorization').map(([name, value]) => `${name}: ${value}`),
+    ...inUrl,
+    ...entriesOf('query').map(([name, value]) => `${name}=${value}`),
+    ...entriesOf('options').map(([name, value]) => `option ${name}=${value}`),
+    ...asList(literal.open).map((message, index) => `open ${index} ${writeJson(message)}`),
+  ].sort();
 }
 
 /** Checks the URL at `key`, and the headers. The error messages never quote the URL, because it may contain a key. */

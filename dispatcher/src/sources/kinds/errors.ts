@@ -34,7 +34,7 @@ const rule = section('A kind of response or message, and the reaction to it.', {
 
 export const errors = either(
   'a list of rules',
-  '[Rules](sources.md#error-rules) that recognize errors by status, header or content. The first rule that matches applies.',
+  '[Rules](source-reference.md#error-rules) that recognize errors by status, header or content. The first rule that matches applies.',
   list('a list of rules', '', rule),
   section('One rule that refuses the named topic, for messages that have a value at "message".', {
     when: match('Values that every error message has.'),

@@ -49,14 +49,16 @@ const serviceOptions = {
     .with({ pattern: '^/', writeOnly: true })
     .having({ isTemplate: true })
     .required(),
-  post: plain<unknown>('Template of the [body](sources.md#post-and-oauth), which makes the request a POST.').having({
+  post: plain<unknown>(
+    'Template of the [body](source-reference.md#request-bodies), which makes the request a POST.',
+  ).having({
     isTemplate: true,
     secret: 'value',
   }),
   ...stateOptions,
   next: either(
     '"link", "none", or an object with "url", "cursor", "offset" or "page"',
-    'How to find the [next page](sources.md#pagination): `"link"`, `"none"`, or an object with `url`, `cursor`, `offset` or `page`.',
+    'How to find the [next page](source-reference.md#pagination): `"link"`, `"none"`, or an object with `url`, `cursor`, `offset` or `page`.',
     choice(['link', 'none']),
     section('', {
       url: pointer('Location of the URL of the next page.'),
@@ -83,6 +85,9 @@ const serviceOptions = {
     ['sse', 'lines'],
     'Reads the response as server-sent events (`"sse"`) or JSON lines (`"lines"`) instead of polling.',
   ),
+  resumes: flag(
+    'Whether the server [continues after `Last-Event-ID`](sources.md#recipe-server-sent-events). With `false`, every reconnection is a gap, and replaces the rows of a table.',
+  ).having({ defaultText: 'assumed until an ID repeats' }),
   until: nonEmpty('a string', 'The text of the message that completes an event stream, such as `"[DONE]"`.'),
   ...feedOptions,
 };
@@ -101,6 +106,7 @@ function checkMode(problems: Problems, at: Path, given: Dictionary, source: Dict
       'key',
     );
   }
+  if ('resumes' in given && stream !== 'sse') problems.report([...at, 'resumes'], 'requires "stream": "sse"', 'key');
   if (stream !== undefined) {
     if (source.module === undefined && (topic === undefined) !== (asDictionary(messages).topic === undefined)) {
       report('set "topic" and "messages.topic" together');

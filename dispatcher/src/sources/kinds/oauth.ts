@@ -1,14 +1,14 @@
 import { dictionary, section } from '../../options/containers.js';
 import { asDictionary } from '../../options/json.js';
 import type { Out } from '../../options/option.js';
-import { choice, nonEmpty, plain, string } from '../../options/values.js';
+import { choice, duration, nonEmpty, plain, string } from '../../options/values.js';
 import { address, secretStrings } from './values.js';
 
 export const JWT_GRANT = 'urn:ietf:params:oauth:grant-type:jwt-bearer';
 
 const PRIVATE_KEY = /-----BEGIN (RSA |EC )?PRIVATE KEY-----/;
 
-const jwt = section('Sends a signed [JWT assertion](sources.md#post-and-oauth) with each token request.', {
+const jwt = section('Sends a signed [JWT assertion](source-reference.md#signed-assertions) with each token request.', {
   key: string('a string', 'The private key in PEM format, or the JSON key file of a Google service account.')
     .with({ writeOnly: true })
     .required(),
@@ -29,11 +29,16 @@ export const oauth = section('Obtains and renews an OAuth 2.0 access token.', {
   url: address('URL of the token endpoint.'),
   form: secretStrings('The fields of the token request, such as `grant_type` and `client_secret`.', 'The value.'),
   headers: secretStrings('Headers of the token request.', 'The value of the header.'),
+  refreshTokenLifetime: duration(
+    'Time after which an unused refresh token lapses. It is renewed after half of this time, also without subscribers.',
+  ).having({ defaultText: 'as the server states' }),
   jwt,
 })
   .having({ secret: 'value' })
   .checking((given, at, report) => {
-    const { form, jwt } = asDictionary(given);
+    const { form, jwt, refreshTokenLifetime } = asDictionary(given);
+    if (refreshTokenLifetime !== undefined && asDictionary(form).refresh_token === undefined)
+      report([...at, 'refreshTokenLifetime'], 'requires a "refresh_token" in "form"');
     const { key, claims } = asDictionary(jwt);
     // An empty default keeps the key off a machine that does not run the source.
     if (typeof key !== 'string' || key === '' || key.startsWith('${')) return;

@@ -20,6 +20,8 @@ const RECOVERY = 0.001;
 const RECOVERS_WITHIN = 600_000;
 /** Time constant of the moving average of the request rate, in ms. */
 const AVERAGED = 30_000;
+/** A bucket that fills within this time is full after any restart, so its requests need not wait for storage, in ms. */
+const SHORTEST_RESTART = 200;
 
 type Limit = HttpSourceDefinition['budget'];
 
@@ -101,7 +103,9 @@ export class Budget {
   take(): number {
     const wait = Math.max(this.pause, this.refillTime, this.permit.isValid ? 0 : PERMIT_POLL);
     if (wait > 0) return wait;
-    if (this.saved?.reserve(this.tokens - 1, this.limit.burst) === false) return PERMIT_POLL;
+    const { burst } = this.limit;
+    const outlastsRestart = burst / this.rate > SHORTEST_RESTART;
+    if (outlastsRestart && this.saved?.reserve(this.tokens - 1, burst) === false) return PERMIT_POLL;
     this.tokens--;
     this.recentRate += 1 / AVERAGED;
     return 0;

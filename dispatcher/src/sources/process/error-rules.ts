@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { isObject } from '../../options/json.js';
 import { type ErrorRule, errorRulesOf } from '../kinds/errors.js';
 import type { MessageMatch } from '../kinds/values.js';
@@ -43,9 +44,8 @@ export class ErrorRules {
   ) {
     this.rules = errorRulesOf(given).map((rule) => ({
       ...rule,
-      matches: compileMatch(rule.when),
+      hasBody: compileBody(rule),
       hasHeaders: rule.headers && compileHeaders(rule.headers),
-      present: rule.has === undefined ? undefined : new Pointer(rule.has),
     }));
   }
 
@@ -65,16 +65,31 @@ export class ErrorRules {
     return { action: REFUSALS.includes(status) ? 'doubt' : 'retry', problem };
   }
 
+  /**
+   * Whether these rules may judge a result differently than the rules that have accepted it. Its headers are not retained.
+   * @param status Undefined if only selected items are retained.
+   */
+  mayOverrule(previous: ErrorRules, status: number | undefined, { value }: Document): boolean {
+    const candidatesOf = ({ rules }: ErrorRules) =>
+      rules
+        .filter((rule) =>
+          status === undefined
+            ? rule.action === 'accept' || (rule.status?.some((each) => each < 300) ?? true)
+            : (rule.status?.includes(status) ?? true) && rule.hasBody(value),
+        )
+        .map(({ hasBody, hasHeaders, ...rule }) => rule);
+    return !isDeepStrictEqual(candidatesOf(previous), candidatesOf(this));
+  }
+
   private match(value: unknown, status: number | undefined, header: Header): Verdict | undefined {
     // A negated condition holds for a missing value, which must not turn a 304 or the start of a stream into an error.
     const hasNoBody = value === undefined && status !== undefined && status < 400;
     const rule = this.rules.find(
-      ({ status: statuses, when, matches, hasHeaders, present }) =>
+      ({ status: statuses, when, hasBody, hasHeaders }) =>
         !(hasNoBody && when !== undefined) &&
         (statuses === undefined || statuses.includes(status!)) &&
         (hasHeaders === undefined || (status !== undefined && hasHeaders(header))) &&
-        (present === undefined || (present.first(value) ?? null) !== null) &&
-        matches(value),
+        hasBody(value),
     );
     if (rule === undefined) return undefined;
     const { action, secondsFrom } = rule;
@@ -91,10 +106,25 @@ export class ErrorRules {
     const seconds = secondsFrom?.startsWith('/')
       ? textAt(secondsFrom)
       : secondsFrom && header(secondsFrom.toLowerCase());
-    const pause = waitOf(seconds, header) ?? requestedPause(action === 'pause' ? 429 : 200, header);
+    const pause = waitOf(seconds, header) ?? requestedPause(pausingStatus(rule, status), header);
     const verdict = { problem, pause, topic: textAt(rule.topic), isByRule: true };
+    if (action === 'retry' && pause !== undefined && (status ?? 0) >= 400) return { ...verdict, action: 'pause' };
     return action === 'renew' ? { ...verdict, action: 'retry', rejectsToken: true } : { ...verdict, action };
   }
+}
+
+/** Returns the status by which the rate limit headers are read. They apply whatever the rule's reaction is. */
+function pausingStatus({ action, status: named }: ErrorRule, status = 200): number {
+  if (action === 'pause') return 429;
+  if (status < 400) return action === 'accept' ? status : 400;
+  // A rule that names a status such as 429 overrules the pause that this status causes without any header.
+  return named === undefined ? status : 400;
+}
+
+function compileBody({ has, when }: ErrorRule): (value: unknown) => boolean {
+  const present = has === undefined ? undefined : new Pointer(has);
+  const matches = compileMatch(when);
+  return (value) => (present === undefined || (present.first(value) ?? null) !== null) && matches(value);
 }
 
 function compileHeaders(wanted: MessageMatch): (header: Header) => boolean {

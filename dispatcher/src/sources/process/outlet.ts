@@ -166,9 +166,13 @@ export class Outlet {
     return new Promise((resolve) => this.onSent.push(resolve));
   }
 
-  /** Ends the stream successfully, after the responses that wait for credit. */
-  async complete(options?: EndOptions): Promise<void> {
+  /**
+   * Ends the stream successfully, after the responses that wait for credit.
+   * @param problem Makes the stream stale before its end.
+   */
+  async complete(options?: EndOptions, problem?: string): Promise<void> {
     await this.sending();
+    if (problem !== undefined) this.setProblem(problem);
     if (this.rejection === undefined) this.subscription.end(options);
     else this.subscription.end({ code: 'MESSAGE_TOO_LARGE', message: this.rejection });
   }

@@ -17,6 +17,8 @@ const QUOTA_HEADERS = [
 ] as const;
 const RETRY_HEADERS = ['retry-after', 'x-retry-after', 'x-ratelimit-retry-after', 'x-rate-limit-retry-after-seconds'];
 
+export const REDIRECTS = [301, 302, 303, 307, 308];
+
 const NUMBER = /^\d+(\.\d+)?$/;
 const UNITS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 const WITH_UNITS = /(\d+(?:\.\d+)?)(ms|s|m|h)/g;
@@ -65,6 +67,8 @@ export function requestedPause(status: number, header: Header): Pause | undefine
   const after = isError ? RETRY_HEADERS.map(header).find((text) => text !== null) : undefined;
   const stated = waitOf(after, header);
   if (stated !== undefined) return stated;
+  const beforeRedirect = REDIRECTS.includes(status) && waitOf(header('retry-after'), header);
+  if (beforeRedirect) return beforeRedirect;
   const quotas = exhaustedQuotas(header);
   const resets = quotas.filter((wait) => wait !== undefined);
   if (resets.length > 0) return Math.max(...resets);

@@ -214,7 +214,8 @@ export class SourceRunner implements Reporter {
     if (isDeepStrictEqual(previous, definition) && (shared ?? running) === running && !isAfresh) return true;
     if (!canMove(previous, definition)) return false;
     served.definition = definition;
-    served.running = shared ?? this.sourceOf(definition);
+    const isRenewed = shared === undefined && !isAfresh && running.source.renew?.(definition as never);
+    served.running = shared ?? (isRenewed ? running : this.sourceOf(definition));
     const isOutdated = changesValues(
       { service: previous, source: running.definition },
       { service: definition, source: served.running.definition },
@@ -228,7 +229,7 @@ export class SourceRunner implements Reporter {
       if (outlet.subscription.over) joined?.();
       else outlets.set(outlet, joined!);
     }
-    if (shared === undefined) this.closeSource(running);
+    if (shared === undefined && !isRenewed) this.closeSource(running);
     return true;
   }
 

@@ -113,6 +113,13 @@ export class Selector {
     return items;
   }
 
+  /** Whether a message has items, all of which `where` excludes. The options then fit the feed. */
+  excludes(document: Document): boolean {
+    if (this.selection.where === undefined || !this.matches(document.value)) return false;
+    const members = this.membersOf(document);
+    return members.length > 0 && !members.some(({ value }) => this.isWanted(value));
+  }
+
   /** Returns the elements or members at `each`, before any condition is applied. */
   membersOf({ value }: Document): Member[] {
     return this.each.all(value) ?? [];

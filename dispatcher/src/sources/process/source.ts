@@ -18,7 +18,7 @@ export interface SourceContext {
   /** Adds a secret that was obtained at run time, such as an access token. */
   hide?(secret: string): void;
   /** Receives each step of the pipeline, for `trunkline sources --try`. */
-  trace?(step: 'request' | 'response' | 'sent' | 'received' | 'selected' | 'stderr', text: string): void;
+  trace?(step: 'request' | 'response' | 'sent' | 'received' | 'selected' | 'stderr' | 'warning', text: string): void;
 }
 
 /** Detaches a stream from its source. */
@@ -32,8 +32,8 @@ export interface Source<Service, Joined extends Leave | Promise<Leave> = Leave> 
   /** @throws TrunklineError if the stream cannot be served. */
   join(service: Service, outlet: Outlet): Joined;
   /**
-   * Takes over a definition that differs only in its credentials, and keeps its connections and schedules. Returns false
-   * for any other change.
+   * Takes over a definition that differs only in credentials or limits, and keeps its connections, results and
+   * schedules. Returns false for any other change.
    */
   renew?(definition: never): boolean;
   /** What is left of the source's limits, for the next runner. */
@@ -116,6 +116,7 @@ export class SourceStatistics {
   private lastError = '';
   private readonly warnings: Throttle;
   private owesRecovery = false;
+  private readonly advised = new Set<string>();
 
   constructor(
     readonly name: string,
@@ -137,6 +138,15 @@ export class SourceStatistics {
       log.warn({ source: this.name, problem, errors: this.errors }, 'source failed');
     }
     return this.reason(problem);
+  }
+
+  /** Logs once which option decides a case that only the user can judge. The text must not vary with the data. */
+  advise(advice: string, code?: number): void {
+    const key = `${code} ${advice}`;
+    if (this.advised.has(key)) return;
+    this.advised.add(key);
+    this.context.log.warn({ source: this.name, code, advice }, 'check the configuration of the source');
+    this.context.trace?.('warning', advice);
   }
 
   succeeded(): void {

@@ -25,9 +25,9 @@ const THEN = 'then';
 export interface Settings {
   /** Whether `body` hides the field `secret`. */
   readonly isNarrow: boolean;
-  /** Changes a credential, which keeps the source open. */
+  /** Changes a key that is written in the file, which replaces the source. */
   readonly hasNewKey: boolean;
-  /** Changes a limit, which replaces the source. */
+  /** Changes a limit, which keeps an HTTP source open. */
   readonly hasNewLimit: boolean;
 }
 

@@ -6,10 +6,12 @@ import type { BudgetQueue } from '../budget-queue.js';
 import { parseDocument, textOf } from '../document.js';
 import type { Verdict } from '../error-rules.js';
 import { Feed, type FeedOutput, type FeedReader } from '../feed/feed.js';
+import { isKeepalive } from '../feed/housekeeping.js';
 import type { FeedParts } from '../feed/topic-state.js';
 import { Topics } from '../feed/topics.js';
 import type { Exited } from '../io.js';
 import { maxKeysOf, type Outlet } from '../outlet.js';
+import { compileMatch } from '../pointer.js';
 import { Selector, traceItems, unreadable } from '../selector.js';
 import { SourceError, Timeout } from '../source.js';
 import { type Commands, describeExit, type Run } from './commands.js';
@@ -31,6 +33,7 @@ export class CommandFeed implements FeedReader {
   readonly feed: Feed;
   /** Undefined if every line is a response as it is. */
   private readonly selection: { readonly selector: Selector; readonly topics: Topics } | undefined = undefined;
+  private readonly startsSnapshot: ((line: unknown) => boolean) | undefined;
   /** The command that has been started before the stream was accepted. */
   private first: Run | undefined = undefined;
   /** Whether the command has printed a line directly after a start, such as a greeting or current values. */
@@ -43,6 +46,7 @@ export class CommandFeed implements FeedReader {
     first?: Run,
   ) {
     this.first = first;
+    this.startsSnapshot = service.snapshotStart && compileMatch(service.snapshotStart);
     if (selectsItems(service)) {
       const topics = new Topics({ messages: service, retention: service.retention! }, parts, '"each" or "where"');
       this.selection = { selector: new Selector(service, maxKeysOf(service) > 0), topics };
@@ -140,10 +144,17 @@ export class CommandFeed implements FeedReader {
     context.trace?.('received', textOf(line) ?? `${line.length} bytes`);
     const { selector, topics } = selection;
     const document = parseDocument(line);
+    if (document === undefined && isKeepalive(textOf(line))) return undefined;
     const items = document ? selector.select(document) : [unreadable('a line is not JSON')];
     traceItems(context, items);
-    if (items?.length === 0 && selector.topicOfEmptyList(document!) === '') topics.receivedEmptyList('');
-    else topics.deliver(items ?? [], document?.text);
+    if (document === undefined) topics.deliver(items!);
+    else {
+      if (this.startsSnapshot?.(document.value)) {
+        feed.startOver();
+        topics.snapshotBegan('');
+      }
+      topics.received(document, items, selector);
+    }
     return feed.handled();
   }
 

@@ -1,5 +1,6 @@
 import { type payload, TrunklineError } from '@trunkline/proto';
 import { parseDuration } from '../../../options/units.js';
+import { keepsResults } from '../../changed-values.js';
 import { COMMAND_TIMEOUT, type CommandServiceDefinition } from '../../kinds/command.js';
 import { Budget } from '../budget.js';
 import { BudgetQueue } from '../budget-queue.js';
@@ -17,19 +18,27 @@ const NO_BUDGET = { requests: 2e9, per: 1000, burst: 1e9 };
 const MAX_POLLS = 100_000;
 const GRACE = 30_000;
 
+const limitsOf = ({ maxProcesses, timeout = parseDuration(COMMAND_TIMEOUT)! }: CommandServiceDefinition) => ({
+  concurrency: maxProcesses,
+  maxUrls: MAX_POLLS,
+  grace: GRACE,
+  timeout,
+});
+
 /** Polls the command of a service, or runs it once per stream. */
 export class CommandSource implements Source<CommandServiceDefinition, Leave | Promise<Leave>> {
   private readonly commands: Commands;
   private readonly queue: BudgetQueue;
   private readonly poller: Poller<CommandServiceDefinition>;
+  private readonly limits: Fetcher['limits'];
   private readonly retained = { bytes: 0 };
 
   private constructor(
-    service: CommandServiceDefinition,
+    private service: CommandServiceDefinition,
     private readonly setting: SourceSetting,
   ) {
     const { context, statistics, permit } = setting;
-    const { maxProcesses, timeout = parseDuration(COMMAND_TIMEOUT)! } = service;
+    this.limits = limitsOf(service);
     const commands = new Commands(service, setting);
     this.commands = commands;
     this.queue = new BudgetQueue(new Budget(context.clock, NO_BUDGET, permit), context);
@@ -37,7 +46,7 @@ export class CommandSource implements Source<CommandServiceDefinition, Leave | P
       context,
       statistics,
       queue: this.queue,
-      limits: { concurrency: maxProcesses, maxUrls: MAX_POLLS, grace: GRACE, timeout },
+      limits: this.limits,
       identify: ({ params }) => {
         this.checkParams(params);
         return paramsText(params) ?? '{}';
@@ -66,6 +75,14 @@ export class CommandSource implements Source<CommandServiceDefinition, Leave | P
       if (outlet.hasWorked) return run();
       throw this.refusalOf(error);
     });
+  }
+
+  renew(service: CommandServiceDefinition): boolean {
+    if (!keepsResults(this.service, service)) return false;
+    this.service = service;
+    Object.assign(this.limits, limitsOf(service));
+    this.poller.reconfigured();
+    return true;
   }
 
   invalidate(service: CommandServiceDefinition, only?: { readonly params: unknown }): void {

@@ -100,6 +100,11 @@ export class Feed {
     if (hasMissed && !isResumed) output.gap();
   }
 
+  /** Notes that the upstream begins anew within the connection, as a command does that reconnects by itself. */
+  startOver(): void {
+    if (this.hasMessages) this.opened(false);
+  }
+
   /** Starts the wait for the next data, which lasts at least `shortest` ms. */
   expectData(shortest = 0): void {
     const { silence } = this.setting;

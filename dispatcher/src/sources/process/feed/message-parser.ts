@@ -18,7 +18,7 @@ export interface MessageParser {
 }
 
 /** Matches a last event that has no data, which the library does not report. */
-const WITHOUT_DATA = /(?:\n\r?\n)((?:(?:id|event|retry)?:.*\r?\n)+)\r?\n$/;
+const WITHOUT_DATA = /\n\n((?:(?:id|event|retry)?:.*\n)+)\n$/;
 /** Number of characters at the end of the input in which such an event is recognized. */
 const TAIL = 512;
 
@@ -28,6 +28,7 @@ export function eventParser(maxBytes: number, onRetry: (ms: number) => void): Me
   const events: StreamMessage[] = [];
   const decoder = new TextDecoder();
   let tail = '\n\n';
+  let endsInCr = false;
   const parser = createParser({
     maxBufferSize: maxBytes,
     onEvent: ({ data, event, id }) => events.push({ data: Buffer.from(data), event, id }),
@@ -38,7 +39,10 @@ export function eventParser(maxBytes: number, onRetry: (ms: number) => void): Me
   });
   return {
     push(chunk) {
-      const text = decoder.decode(chunk, { stream: true });
+      const raw = decoder.decode(chunk, { stream: true });
+      // The library would hold a final CR back until it knows whether LF follows, although CR alone ends a line.
+      const text = (endsInCr && raw[0] === '\n' ? raw.slice(1) : raw).replaceAll(/\r\n?/g, '\n');
+      if (raw !== '') endsInCr = raw.endsWith('\r');
       parser.feed(text);
       tail = (tail + text.slice(-TAIL)).slice(-TAIL);
       const id = [...(WITHOUT_DATA.exec(tail)?.[1] ?? '').matchAll(/^id: ?(.*)/gm)].at(-1)?.[1];

@@ -1,9 +1,10 @@
+import type { Document } from '../document.js';
 import type { Verdict } from '../error-rules.js';
 import { reactionTo } from '../failures.js';
 import type { Outlet } from '../outlet.js';
-import type { Item, Misfit } from '../selector.js';
+import type { Item, Misfit, Selector } from '../selector.js';
 import type { FeedOutput } from './feed.js';
-import { isHousekeeping } from './housekeeping.js';
+import { isHousekeeping, isKeepalive } from './housekeeping.js';
 import { type FeedParts, type FeedService, TopicState } from './topic-state.js';
 import { UnrequestedTopics } from './unrequested-topics.js';
 
@@ -103,6 +104,14 @@ export class Topics implements FeedOutput {
     return true;
   }
 
+  /** Handles a JSON message, given the items that have been selected from it. */
+  received(document: Document, items: readonly (Item | Misfit)[] | undefined, selector: Selector): void {
+    const emptied = items?.length === 0 ? selector.topicOfEmptyList(document) : undefined;
+    if (emptied !== undefined) this.snapshotBegan(emptied);
+    else if (items?.length || (this.unmatched !== undefined && !selector.excludes(document)))
+      this.deliver(items ?? [], document.text);
+  }
+
   /** Delivers the items of one message, which has the given text. */
   deliver(items: readonly (Item | Misfit)[], text = '...'): void {
     const isSuspect = this.unmatched !== undefined && !isHousekeeping(text);
@@ -111,7 +120,7 @@ export class Topics implements FeedOutput {
     for (const item of items) {
       const name = this.service.topic === undefined ? undefined : item.topic;
       if ('problem' in item) {
-        this.lose(item, name, isSuspect && this.unmatched !== undefined);
+        if (!isKeepalive(text)) this.lose(item, name, isSuspect && this.unmatched !== undefined);
         continue;
       }
       if (!this.isOpen) this.setProblem(undefined);
@@ -124,7 +133,7 @@ export class Topics implements FeedOutput {
     }
   }
 
-  receivedEmptyList(name: string): void {
+  snapshotBegan(name: string): void {
     this.requested.get(name)?.snapshotBegan();
   }
 

@@ -6,11 +6,11 @@ import type { Response } from '../network/client.js';
 import type { SourceRequest } from '../network/transport.js';
 import { scalarText } from '../pointer.js';
 import type { Target } from '../poll/poll.js';
+import { REDIRECTS } from '../rate-limit.js';
 import { SourceError } from '../source.js';
 import { type Fields, fillJson, fillPath } from '../templates.js';
 import { firstCursor } from './paging.js';
 
-const REDIRECTS = [301, 302, 303, 307, 308];
 const MAX_REDIRECTS = 3;
 
 /** A URL without the source's own query, and the body of a POST. */

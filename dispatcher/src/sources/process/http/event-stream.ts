@@ -4,6 +4,7 @@ import { type Document, parseDocument, textOf } from '../document.js';
 import type { Verdict } from '../error-rules.js';
 import { Feed, type FeedReader } from '../feed/feed.js';
 import { HookFailures } from '../feed/hook-failures.js';
+import { isKeepalive } from '../feed/housekeeping.js';
 import { eventParser, lineParser, type StreamMessage } from '../feed/message-parser.js';
 import { Topics } from '../feed/topics.js';
 import type { Hooks } from '../hooks.js';
@@ -22,6 +23,11 @@ const RECONNECT_AFTER = 1000;
 const AT_ONCE = 500;
 /** Time that a stream without a value waits for one after its feed was resumed from a saved ID, in ms. */
 const VALUE_WITHIN = 3000;
+
+const NOT_RESUMED =
+  'an event ID has repeated or counted backwards after a reconnection; set "resumes": false if the server ignores Last-Event-ID, and otherwise true';
+/** The standard ends a stream at this status, but servers also send it while they have nothing to say. */
+const NO_CONTENT = 'the source answered 204; to stop reconnecting, add {"status": 204, "then": "refuse"} to "errors"';
 
 /** One response with its request and its instance of the module. */
 interface Connection extends OpenResponse {
@@ -58,9 +64,16 @@ export class EventStream implements FeedReader {
     this.selector = new Selector(service.messages ?? {}, maxKeysOf(service) > 0);
     this.hookFailures = new HookFailures(context);
     this.topics = new Topics(service, { context, statistics, retained });
-    this.feed = new Feed(this, this.topics, { context, statistics, service, silence: definition.silence });
+    this.feed = new Feed(this, this.topics, {
+      context,
+      statistics,
+      service,
+      get silence() {
+        return client.definition.silence;
+      },
+    });
     // An answer and a table are complete only from the start of a response.
-    const isSaved = !service.once && service.messages?.removed === undefined;
+    const isSaved = !service.once && service.resumes !== false && service.messages?.removed === undefined;
     const request = writeJson([service.code, addressOf(definition, target)])!;
     this.position = new EventPosition(isSaved ? client.saved : undefined, request, writeJson(service.messages));
     this.origin = mayRestore ? 'unread' : 'own';
@@ -94,9 +107,7 @@ export class EventStream implements FeedReader {
     const accept = service.stream === 'sse' ? 'text/event-stream' : 'application/x-ndjson, application/json';
     let address = addressOf(client.definition, this.target, { $now: Date.now() });
     for (let count = 0; ; count++) {
-      if (client.budget.pause > 0)
-        this.topics.setProblem(this.topics.problem ?? client.statistics.reason('rate limited'));
-      await client.queue.turn(signal);
+      await this.awaitBudget(signal);
       if (this.origin === 'unread') this.restore();
       // Compression would let the server hold events back.
       const headers = {
@@ -122,8 +133,21 @@ export class EventStream implements FeedReader {
       else if (body !== undefined) return { action: 'retry', problem: `the source answered ${status}` };
       else if (service.stream === 'lines' || /^text\/event-stream/i.test(header('content-type') ?? '')) {
         return { ...response, request, url: address.url, hooks };
-      } else return { action: 'retry', problem: 'the response is not an event stream' };
+      } else return { action: 'retry', problem: status === 204 ? NO_CONTENT : 'the response is not an event stream' };
     }
+  }
+
+  /** A small budget can delay a connection for hours, during which no stream may look healthy. */
+  private async awaitBudget(signal: AbortSignal): Promise<void> {
+    const { topics } = this;
+    const { budget, statistics, definition, queue, context } = this.client;
+    if (budget.pause > 0) topics.setProblem(topics.problem ?? statistics.reason('rate limited'));
+    const late = new Timeout(context.timers, () => {
+      const wait = 'the connection waits for the budget';
+      topics.setProblem(topics.problem === undefined ? statistics.reason(wait) : `${topics.problem}; ${wait}`);
+    });
+    late.start(budget.pause + definition.timeout);
+    await queue.turn(signal).finally(() => late.stop());
   }
 
   private restore(): void {
@@ -153,17 +177,22 @@ export class EventStream implements FeedReader {
     feed.opened(id !== '');
     for await (const message of this.messagesOf(connection.chunks)) {
       const { data } = message;
+      if (service.resumes === undefined && message.id !== undefined && position.startsOver(message.id, !data?.length)) {
+        client.statistics.advise(NOT_RESUMED, service.code);
+        this.topics.gap();
+      }
       if (data !== undefined) {
         const text = service.until === undefined && trace === undefined ? '' : textOf(data);
         trace?.('received', text ?? '');
         if (service.until !== undefined && text === service.until) return undefined;
-        if (id === '' && !this.hasEvents) position.startsWithValues = clock.now() - openedAt < AT_ONCE;
+        if (id === '' && !this.hasEvents && data.length > 0)
+          position.startsWithValues = clock.now() - openedAt < AT_ONCE;
         const verdict = this.handle(data, message, connection);
         // A server resumes after an ID, so the ID counts only once its event has been handled.
         if (verdict !== undefined) return verdict;
-        this.hasEvents = true;
+        this.hasEvents ||= data.length > 0;
       }
-      if (message.id !== undefined) position.advance(message.id);
+      if (message.id !== undefined && service.resumes !== false) position.advance(message.id);
       const sending = feed.handled();
       if (sending !== undefined) await sending;
     }
@@ -207,7 +236,7 @@ export class EventStream implements FeedReader {
         this.topics.deliver([unreadable(error.message)]);
         return undefined;
       }
-      if (id !== undefined && this.position.isFailingAgain(id)) {
+      if (id !== undefined && this.service.resumes !== false && this.position.isFailingAgain(id)) {
         this.position.advance(id);
         this.topics.gap();
       }
@@ -229,18 +258,18 @@ export class EventStream implements FeedReader {
     const { client, service, topics } = this;
     const info = { contentType: header('content-type') ?? '', isBinary: false, url, header };
     const document = hooks.decode(data, service.stream === 'sse' ? { ...info, event } : info);
-    if (document === null) return undefined;
+    if (document === null || (document === undefined && data.length === 0)) return undefined;
     const error = this.judge(document, connection);
     if (error !== undefined) return error.ending;
     let items: (Item | Misfit)[] | undefined;
     if (document !== undefined) items = hooks.has('message') ? hooks.message(document) : this.selector.select(document);
     else if (service.messages === undefined && !hooks.has('message') && textOf(data) !== undefined) {
       items = [{ topic: undefined, key: '', body: TEXT + textOf(data) }];
-    } else items = [unreadable('a message is not JSON')];
+    } else if (isKeepalive(textOf(data))) return undefined;
+    else items = [unreadable('a message is not JSON')];
     traceItems(client.context, items);
-    const emptied = items?.length === 0 ? this.selector.topicOfEmptyList(document!) : undefined;
-    if (emptied !== undefined) topics.receivedEmptyList(emptied);
-    else topics.deliver(items ?? [], document?.text);
+    if (document === undefined) topics.deliver(items!);
+    else topics.received(document, items, this.selector);
     return undefined;
   }
 }

@@ -4,6 +4,7 @@ import { Budget } from '../budget.js';
 import { Client } from '../network/client.js';
 import type { Outlet } from '../outlet.js';
 import type { Standing } from '../permit.js';
+import { documentOf } from '../poll/fetcher.js';
 import { Poller } from '../poll/poller.js';
 import { type Leave, type Source, type SourceSetting, Timeout } from '../source.js';
 import { fillText } from '../templates.js';
@@ -38,7 +39,7 @@ export class HttpSource implements Source<HttpServiceDefinition> {
     const old = previous instanceof HttpSource ? previous.client : undefined;
     const budget = old?.budget ?? new Budget(context.clock, definition.budget, permit, savedBudget);
     budget.limit = definition.budget;
-    return new HttpSource(new Client(definition, { context, statistics, budget, saved, previous: old }));
+    return new HttpSource(new Client(definition, { context, statistics, budget, permit, saved, previous: old }));
   }
 
   /** @throws TrunklineError PARAMS_INVALID, LIMIT_EXCEEDED or REFUSED. */
@@ -51,8 +52,13 @@ export class HttpSource implements Source<HttpServiceDefinition> {
   }
 
   renew(definition: HttpSourceDefinition): boolean {
-    if (!this.client.renew(definition)) return false;
-    this.poller.retryFailed();
+    const { client, poller } = this;
+    const { errors } = client;
+    if (!client.renew(definition)) return false;
+    client.budget.limit = definition.budget;
+    if (client.errors !== errors)
+      poller.refetch((page) => client.errors.mayOverrule(errors, page.status, documentOf(page)));
+    poller.reconfigured();
     return true;
   }
 

@@ -71,10 +71,12 @@ export function unreadPagesOf(next: HttpServiceDefinition['next'], body: unknown
   return sign && `the list seems to continue, because it has "${sign}"; ${advice}`;
 }
 
-/** Returns a warning if a list has ended before its stated total, which some APIs only estimate. */
+/** Returns a warning if a list does not end at its stated total, which some APIs only estimate. */
 export function shortfallOf(next: HttpServiceDefinition['next'], body: unknown, items: number): string | undefined {
   const pointer = typeof next === 'object' ? next.total : undefined;
   const total = pointer === undefined ? 0 : Number(scalarText(new Pointer(pointer).first(body)));
+  if (total > 0 && items > total)
+    return `the list has ${items} items, but ${pointer} is ${total}; "next.total" must count items, not pages`;
   return items < total ? `the list has ended after ${items} of ${total} items` : undefined;
 }
 

@@ -5,7 +5,7 @@ import { verdictOf } from '../failures.js';
 import type { Hooks } from '../hooks.js';
 import type { Response } from '../network/client.js';
 import { Pointer } from '../pointer.js';
-import { documentOf, NO_CONTENT, type Page, type Pass } from '../poll/fetcher.js';
+import { documentOf, isProvisional, NO_CONTENT, type Page, type Pass } from '../poll/fetcher.js';
 import type { Target } from '../poll/poll.js';
 import { SourceError } from '../source.js';
 import type { Fields } from '../templates.js';
@@ -19,6 +19,11 @@ const ENDLESS_TAIL = 20;
 const KNOWN_ENDLESS_TAIL = 3;
 /** Every this many passes, the last page is requested without validators even if it does not look full. */
 const UNCONDITIONAL_EVERY = 10;
+
+const ADVICE_202 =
+  'a response with status 202 is delivered as data; if it means "not ready", add {"status": 202, "then": "retry"} to "errors"';
+const ADVICE_206 =
+  'a response with status 206 has only a part of the data; set "next", or add {"status": 206, "then": "retry"} to "errors"';
 
 export interface HttpPage extends Page {
   /** The request that the validators belong to, after redirects. */
@@ -183,7 +188,18 @@ export class HttpPass implements Pass {
   private repeat(old: HttpPage, address: Address, response: Response, document: Document | undefined | null): void {
     const read = () => document ?? documentOf(old);
     const next = this.nextOf(address, response, old.items, typeof this.paging === 'object' ? read() : undefined);
-    this.add({ ...old, address, next, validators: validatorsOf(response), confirmations: 0 }, response);
+    this.add(
+      {
+        ...old,
+        status: response.status,
+        isAccepted: this.isAccepted,
+        address,
+        next,
+        validators: validatorsOf(response),
+        confirmations: 0,
+      },
+      response,
+    );
   }
 
   private receive(address: Address, response: Response, document: Document | undefined): void {
@@ -196,6 +212,7 @@ export class HttpPass implements Pass {
       next: this.nextOf(address, response, items, document),
       items,
       confirmations: 0,
+      status: response.status,
       isAccepted: this.isAccepted,
     };
     if (page.next === undefined) this.reportUnreadPages(document?.value, items);
@@ -216,7 +233,18 @@ export class HttpPass implements Pass {
     this.client.context.trace?.('selected', problem);
   }
 
+  /** Both statuses can be the wanted answer, as 206 is for a request of the first ten rows. */
+  private adviseOn(page: HttpPage, header: Response['header']): void {
+    const { statistics } = this.client;
+    const { code, next } = this.target.service;
+    if (isProvisional(page)) statistics.advise(ADVICE_202, code);
+    if (page.status !== 206 || page.isAccepted || (next ?? page.next) !== undefined || this.pages.length > 0) return;
+    const [, last, length] = /(?:^|[ =])0-(\d+)\/(\d+)$/.exec(header('content-range') ?? '') ?? [];
+    if (Number(last) + 1 !== Number(length)) statistics.advise(ADVICE_206, code);
+  }
+
   private add(page: HttpPage, { header }: Response): void {
+    this.adviseOn(page, header);
     const interval = header('x-poll-interval') ?? '';
     if (/^\d{1,6}$/.test(interval)) this.minInterval = Number(interval) * 1000;
     this.redirects = 0;
@@ -309,7 +337,8 @@ export class HttpPass implements Pass {
   }
 }
 
-function validatorsOf({ header }: Response): Record<string, string> {
+function validatorsOf({ status, header }: Response): Record<string, string> {
+  if (status === 202) return {};
   const etag = header('etag');
   const modified = header('last-modified');
   // A change within the same second would keep the date, so a date is trusted only once that second has passed.

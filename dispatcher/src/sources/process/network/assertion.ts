@@ -11,6 +11,10 @@ const BY_CURVE: Readonly<Record<string, string>> = { prime256v1: 'ES256', secp38
 const algorithmOf = ({ asymmetricKeyType, asymmetricKeyDetails }: KeyObject): string =>
   asymmetricKeyType === 'ed25519' ? 'EdDSA' : (BY_CURVE[asymmetricKeyDetails?.namedCurve ?? ''] ?? 'RS256');
 
+/** Whether a grant has no `sub`. RFC 7523 requires it, but Google reads it as the user to impersonate, so it has no default. */
+export const lacksSubject = ({ form, jwt }: OAuthDefinition): boolean =>
+  jwt !== undefined && (form.grant_type ?? JWT_GRANT) === JWT_GRANT && jwt.claims?.sub === undefined;
+
 /**
  * Returns the fields that a new assertion adds to a token request. The assertion is the grant, unless the form names
  * another grant, for which it authenticates the client.

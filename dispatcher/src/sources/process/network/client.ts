@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
-import { withoutCredentials } from '../../changed-values.js';
+import { canRenew } from '../../changed-values.js';
 import type { EndpointDefinition } from '../../kinds/endpoint.js';
 import type { OAuthDefinition } from '../../kinds/oauth.js';
 import type { SourceModuleContext } from '../../module.js';
@@ -9,6 +9,7 @@ import { BudgetQueue } from '../budget-queue.js';
 import { type Document, parseDocument, textOf } from '../document.js';
 import { ErrorRules, type Verdict } from '../error-rules.js';
 import { Hooks } from '../hooks.js';
+import { type Permit, UNLIMITED } from '../permit.js';
 import type { Header } from '../rate-limit.js';
 import { MemoryState, type SavedState } from '../saved-state.js';
 import { type SourceContext, SourceError, type SourceStatistics, Timeout } from '../source.js';
@@ -27,6 +28,8 @@ import {
 
 /** Maximum size of an error body that is read, in bytes. */
 const MAX_ERROR_BODY = 64 * 1024;
+/** Interval at which the age of a refresh token is checked, in ms. A takeover can make its renewal due at any time. */
+const CHECK_TOKEN_EVERY = 1000;
 
 export interface Response {
   readonly status: number;
@@ -38,6 +41,7 @@ export interface ClientParts {
   readonly context: SourceContext;
   readonly statistics: SourceStatistics;
   readonly budget: Budget;
+  readonly permit?: Permit;
   readonly saved?: SavedState;
   /** Default: the network. */
   readonly transport?: Transport;
@@ -56,8 +60,8 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   readonly context: SourceContext;
   readonly statistics: SourceStatistics;
   readonly budget: Budget;
-  private readonly errors: ErrorRules;
-  readonly agents: Agents;
+  errors: ErrorRules;
+  agents: Agents;
   readonly queue: BudgetQueue;
   readonly saved: SavedState;
   private readonly transport: Transport;
@@ -69,6 +73,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   private readonly tokens = new WeakMap<object, AccessToken>();
   /** The options of the module. The object is replaced only if a value changes. */
   private options: SourceModuleContext['options'] = {};
+  private readonly tokenCheck: Timeout;
   private readonly state = {};
   private readonly closing = new AbortController();
 
@@ -78,6 +83,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
       context,
       statistics,
       budget,
+      permit = UNLIMITED,
       saved = new MemoryState(),
       transport = context.io?.transport,
       previous,
@@ -94,18 +100,36 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     this.saved = saved;
     setMaxListeners(0, this.closing.signal);
     this.oauth = previous?.oauth;
-    this.renew(definition);
+    this.tokenCheck = new Timeout(context.timers, () => {
+      if (permit.isValid) this.oauth!.keepAlive(this.requester!);
+      this.tokenCheck.start(CHECK_TOKEN_EVERY);
+    });
+    this.applyCredentials();
   }
 
-  /** Takes over new credentials. Returns false if the definition differs in anything else. */
+  /** Takes over new credentials and limits. Returns false if the definition differs in anything else. */
   renew(definition: Definition): boolean {
-    if (!isDeepStrictEqual(withoutCredentials(definition), withoutCredentials(this.definition))) return false;
+    const { definition: old, agents, context } = this;
+    if (!canRenew(old, definition)) return false;
     this.definition = definition;
+    if (!isDeepStrictEqual(old.errors, definition.errors))
+      this.errors = new ErrorRules(definition.errors, context.redact);
+    if (!isDeepStrictEqual([old.tls, old.proxy], [definition.tls, definition.proxy])) {
+      this.agents = new Agents(definition);
+      // The polls in progress can finish, and event streams then reconnect.
+      new Timeout(context.timers, () => agents.close()).start(old.timeout);
+    }
+    this.applyCredentials();
+    return true;
+  }
+
+  private applyCredentials(): void {
+    const { definition } = this;
     if (!isDeepStrictEqual(definition.options ?? {}, this.options)) this.options = definition.options ?? {};
     const { oauth } = definition;
-    if (!isDeepStrictEqual(oauth, this.oauth?.definition)) this.oauth = oauth && new OAuth(oauth, this.context);
+    if (!isDeepStrictEqual(oauth, this.oauth?.definition))
+      this.oauth = oauth && new OAuth(oauth, this.context, this.statistics);
     this.replaceRequester(oauth && this.requesterFor(oauth));
-    return true;
   }
 
   private requesterFor({ url, form }: OAuthDefinition): Requester {
@@ -120,6 +144,8 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   private replaceRequester(next: Requester | undefined): void {
     this.requester?.refreshToken?.release(this.requester.holder);
     this.requester = next;
+    if (next?.refreshToken === undefined) this.tokenCheck.stop();
+    else this.tokenCheck.start(CHECK_TOKEN_EVERY);
   }
 
   /** A token request in progress continues, and saves its refresh token. */

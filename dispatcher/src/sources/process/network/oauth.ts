@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { OAuthDefinition } from '../../kinds/oauth.js';
 import { requestedPause } from '../rate-limit.js';
-import { backoff, type SourceContext, SourceError } from '../source.js';
-import { assertionFields } from './assertion.js';
+import { backoff, type SourceContext, SourceError, type SourceStatistics } from '../source.js';
+import { assertionFields, lacksSubject } from './assertion.js';
 import type { AccessToken, Holder, RefreshToken } from './refresh-token.js';
 import type { TokenAnswer, TokenEndpoint } from './token-endpoint.js';
 
@@ -16,6 +16,8 @@ const MIN_INTERVAL = 1000;
 const MAX_FORBIDDEN = 3;
 /** Time after which a token that a feed has not rejected counts as accepted, in ms. */
 const PROVEN_AFTER = 60_000;
+/** The fields in which servers state the lifetime of a refresh token, in seconds. RFC 6749 defines none. */
+const LIFETIME_FIELDS = ['refresh_token_expires_in', 'refresh_expires_in', 'x_refresh_token_expires_in'];
 
 /** The means by which the current client of a source requests a token. */
 export interface Requester {
@@ -39,18 +41,35 @@ export class OAuth {
   constructor(
     readonly definition: OAuthDefinition,
     private readonly context: SourceContext,
+    private readonly statistics: SourceStatistics,
   ) {}
 
   /** Starts a renewal if one is due. Returns the token if a request need not wait for that. */
   current(requester: Requester): AccessToken | undefined {
     const { token, isRejected } = this;
     const now = this.context.clock.now();
-    if ((token === undefined || isRejected || now >= token.renewAt) && now >= this.notBefore) {
-      this.pending ??= this.renew(requester).finally(() => {
-        this.pending = undefined;
-      });
-    }
+    if ((token === undefined || isRejected || now >= token.renewAt) && now >= this.notBefore)
+      void this.startRenewal(requester);
     return token !== undefined && !isRejected && now < token.expiresAt - MIN_MARGIN / 2 ? token : undefined;
+  }
+
+  /** Uses the refresh token once half of its lifetime has passed, so that it does not lapse while nobody subscribes. */
+  keepAlive(requester: Requester): void {
+    if (this.pending !== undefined || this.context.clock.now() < this.notBefore) return;
+    const term = requester.refreshToken!.termOf(requester.holder);
+    const lifetime = Math.min(term?.stated ?? Infinity, this.definition.refreshTokenLifetime ?? Infinity);
+    // The age of a token that has only been configured is unknown.
+    const age = term === undefined ? lifetime : Date.now() - term.usedAt;
+    const hasLapsed = age > lifetime && this.failure !== undefined;
+    if (lifetime === Infinity || age < lifetime / 2 || hasLapsed) return;
+    void this.startRenewal(requester).then(() => this.failure && this.statistics.failed(this.failure.message));
+  }
+
+  private startRenewal(requester: Requester): Promise<void> {
+    this.pending ??= this.renew(requester).finally(() => {
+      this.pending = undefined;
+    });
+    return this.pending;
   }
 
   /**
@@ -100,6 +119,10 @@ export class OAuth {
       this.notBefore = this.token.issuedAt + MIN_INTERVAL;
     } catch (error) {
       this.failure = new SourceError(`no access token: ${(error as Error).message}`, true);
+      if (error instanceof Refusal && lacksSubject(this.definition))
+        this.statistics.advise(
+          'the assertion has no "sub"; if the token endpoint requires it, set it in "oauth.jwt.claims"',
+        );
       const pause = error instanceof Refusal ? Math.min(error.pause, 3_600_000) : 0;
       this.notBefore = clock.now() + Math.max(pause, backoff(MIN_INTERVAL, ++this.failures));
     }
@@ -115,6 +138,7 @@ export class OAuth {
       const isUsable = other !== undefined && other.token !== this.token && began < other.token.renewAt;
       if (isUsable && isDeepStrictEqual(other.definition, definition)) return other.token;
       context.hide?.(text);
+      const usedAt = Date.now();
       const answer = await endpoint.post({ ...form, refresh_token: text });
       const { refresh_token: next } = answer.fields;
       if (answer.status < 300 && typeof next === 'string' && next !== '') {
@@ -123,15 +147,23 @@ export class OAuth {
       }
       const token = this.tokenOf(began, answer);
       refreshToken.lastIssued = { definition, token };
+      const stated = LIFETIME_FIELDS.map((name) => 1000 * Number(answer.fields[name])).find((ms) => ms > 0);
+      if (stated ?? definition.refreshTokenLifetime ?? refreshToken.termOf(holder))
+        await refreshToken.saveTerm(holder, { usedAt, stated });
       return token;
     });
   }
 
   /** @throws Refusal */
   private tokenOf(issuedAt: number, answer: TokenAnswer): AccessToken {
-    const { access_token: text, expires_in: seconds } = answer.fields;
-    if (answer.status !== 200 || typeof text !== 'string' || !/^[!-~]+$/.test(text)) throw new Refusal(answer);
+    const { access_token: text, expires_in: seconds, token_type: type } = answer.fields;
+    if (answer.status >= 300 || typeof text !== 'string' || !/^[!-~]+$/.test(text)) throw new Refusal(answer);
     this.context.hide?.(text);
+    // RFC 6749 forbids the use of an unknown type, but servers give their bearer tokens all kinds of names.
+    if (typeof type === 'string' && type.toLowerCase() !== 'bearer')
+      this.statistics.advise(
+        'the "token_type" is not "Bearer", but the token is sent as one; the hook "request" of a module can change that',
+      );
     const lifetime = Number(seconds) > 0 ? Number(seconds) * 1000 : Number.POSITIVE_INFINITY;
     const renewAfter = Math.min(lifetime * RENEW_AFTER, Math.max(lifetime / 2, lifetime - MIN_MARGIN));
     return { text, issuedAt, renewAt: issuedAt + renewAfter, expiresAt: issuedAt + lifetime };
@@ -145,7 +177,7 @@ class Refusal extends SourceError {
 
   constructor({ status, header, fields: { error } }: TokenAnswer) {
     const code = typeof error === 'string' && /^[a-z_]{1,40}$/.test(error) ? ` (${error})` : '';
-    super(`the token endpoint answered ${status}${code}${status === 200 ? ' without "access_token"' : ''}`);
+    super(`the token endpoint answered ${status}${code}${status < 300 ? ' without "access_token"' : ''}`);
     this.pause = Number(requestedPause(status, header)) || 0;
   }
 }

@@ -9,6 +9,14 @@ interface Version {
   readonly text: string;
 }
 
+/** The last use of a refresh token. */
+export interface Term {
+  /** Unix time in ms. */
+  readonly usedAt: number;
+  /** The lifetime from then on that the server has stated, in ms. */
+  readonly stated?: number | undefined;
+}
+
 export interface AccessToken {
   readonly text: string;
   readonly issuedAt: number;
@@ -103,6 +111,16 @@ export class RefreshToken {
       this.pending--;
       this.forgetIfUnused();
     }
+  }
+
+  /** Undefined until the token is used with a known lifetime. */
+  termOf({ saved }: Holder): Term | undefined {
+    const text = saved.get(`${this.name} term`);
+    return text === undefined ? undefined : JSON.parse(text);
+  }
+
+  saveTerm({ saved }: Holder, term: Term): Promise<void> {
+    return saved.save(`${this.name} term`, JSON.stringify(term), term.usedAt);
   }
 
   settled(): Promise<void> {

@@ -29,11 +29,12 @@ export class TokenEndpoint {
   /** @throws SourceError */
   async post(form: Readonly<Record<string, string>>): Promise<TokenAnswer> {
     const { url, headers } = this.source.oauth!;
+    const isJson = Object.entries(headers).some(([name, value]) => /^content-type$/i.test(name) && /json/i.test(value));
     const request = {
       method: 'POST',
       url,
       headers: { accept: 'application/json', 'content-type': 'application/x-www-form-urlencoded', ...headers },
-      body: new URLSearchParams(form).toString(),
+      body: isJson ? JSON.stringify(form) : new URLSearchParams(form).toString(),
     };
     const limit = Math.max(this.source.timeout, 'refresh_token' in form ? ROTATION_TIMEOUT : 0);
     const controller = new AbortController();

@@ -37,16 +37,24 @@ export function nodeTransport(optionsFor: (url: URL) => RequestOptions): Transpo
     new Promise((resolve, reject) => {
       const url = new URL(address);
       const send = url.protocol === 'https:' ? secureRequest : plainRequest;
+      const encoded = withUtf8Id(headers);
       // A proxy agent does not notice an abort until it has connected.
       const abort = () => reject(signal.reason);
       signal.addEventListener('abort', abort);
-      const request = send(url, { ...optionsFor(url), method, headers, signal }, (response) => {
+      const request = send(url, { ...optionsFor(url), method, headers: encoded ?? headers, signal }, (response) => {
         signal.removeEventListener('abort', abort);
         const header: Header = (name) => response.headers[name]?.toString() ?? null;
         resolve({ status: response.statusCode!, header, chunks: decompressed(response, header('content-encoding')) });
       });
-      request.on('error', reject).end(body);
+      // Node.js writes the headers in the encoding of a string body.
+      request.on('error', reject).end(encoded && typeof body === 'string' ? Buffer.from(body) : body);
     });
+}
+
+/** Encodes an event ID outside Latin-1 as UTF-8. Others stay, because many servers read their headers as Latin-1. */
+function withUtf8Id(headers: SourceRequest['headers']): SourceRequest['headers'] | undefined {
+  const id = headers['last-event-id'] ?? '';
+  return /[\u0100-\uffff]/.test(id) ? { ...headers, 'last-event-id': Buffer.from(id).toString('latin1') } : undefined;
 }
 
 function decompressed(body: Readable, encoding: string | null): Readable {

@@ -19,6 +19,8 @@ export type PolledService = Omit<Selection, 'topic'> &
 export interface Page {
   /** JSON text, or plain text after `TEXT`. Empty if the response had no content. */
   readonly text: string;
+  /** The status of the HTTP response. The items of a batch have none. */
+  readonly status?: number;
   /** Whether an error rule has declared the response to be data. */
   isAccepted?: boolean;
   /** The headers that make a request for the same page conditional. */
@@ -62,6 +64,9 @@ export interface Fetcher<Service extends PolledService = PolledService> {
   /** @param previous The pages of the last pass for the same request. */
   begin(target: Target<Service>, previous: readonly Page[], keys: readonly string[] | undefined): Pass;
 }
+
+/** Whether a result may only say that it is not ready. Its streams receive it, but later ones must not. */
+export const isProvisional = ({ status, isAccepted }: Page): boolean => status === 202 && !isAccepted;
 
 /** Stands for a response without content, such as a 204. */
 export const NO_CONTENT = new Document('null', null);

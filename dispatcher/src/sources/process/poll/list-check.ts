@@ -5,6 +5,8 @@ import { isErrorObject, reportsError } from '../error-objects.js';
 import { childrenOf, type Member, Pointer } from '../pointer.js';
 import type { Selector } from '../selector.js';
 
+const ADVICE = 'accept it with "missing": "empty" or an error rule with "then": "accept"';
+
 /** Checks the responses of one request or batch. */
 export class ListCheck {
   private hasHadArray = false;
@@ -20,12 +22,13 @@ export class ListCheck {
     if (!each?.includes('*')) {
       const isNull = each === undefined && body !== undefined && new Pointer(body).first(value) === null;
       const isError = looksForErrors && isNull && reportsError(value);
-      return isError ? `the response reports an error instead of a value at ${body}` : undefined;
+      return isError ? `the response reports an error instead of a value at ${body}; ${ADVICE}` : undefined;
     }
     const members = selector.membersOf(document);
     const isItem = (member: Member) => selector.isItem(member, document);
-    if (looksForErrors && reportsFailure(document, each, members, isItem))
-      return `the response reports an error instead of a list at ${each}`;
+    const failure = `the response reports an error instead of a list at ${each}`;
+    if (looksForErrors && each.startsWith('/*') && isErrorObject(value)) return failure;
+    if (looksForErrors && reportsFailure(document, each, members, isItem)) return `${failure}; ${ADVICE}`;
     const list = each.endsWith('/*') ? new Pointer(each.slice(0, -2)).first(value) : undefined;
     // `*` takes the members of any object for items, and an array can mix items with elements that `where` excludes.
     const hasLostArray = this.hasHadArray && isObject(list);
@@ -41,20 +44,23 @@ export class ListCheck {
   }
 }
 
-/** Whether an error stands in place of the list, of a part of it, or of an item. */
+/** Whether an error stands beside an empty list, or in place of a part of the list or of an item. */
 function reportsFailure(
   { value }: Document,
   each: string,
   members: readonly Member[],
   isItem: (member: Member) => boolean,
 ): boolean {
-  if (each.startsWith('/*') && isErrorObject(value)) return true;
   if (lacksPart(value, new Pointer(each).steps, false)) return true;
   // GraphQL replaces the items and fields that it fails to resolve with null.
   if (reportsError(value) && !members.every((member) => member.value !== null && isItem(member))) return true;
-  const isError = (member: Member) => reportsError(member.value) && (!isItem(member) || isErrorObject(member.value));
+  const isError = (member: Member) => reportsError(member.value) && (!isItem(member) || isBareError(member));
   return members.some(isError) && members.every((member) => isError(member) || !isItem(member));
 }
+
+/** Whether an element of an array has nothing but an error, and so no key other than its position. */
+const isBareError = ({ name, value }: Member): boolean =>
+  typeof name === 'number' && Object.keys(value as object).join() === 'error';
 
 /** Whether a branch on the way to the items ends without any, below an object that reports an error. */
 function lacksPart(node: unknown, [step, ...rest]: readonly string[], isReported: boolean): boolean {

@@ -1,4 +1,5 @@
 import { TrunklineError, writeJson } from '@trunkline/proto';
+import { POLL_LIMITS } from '../../changed-values.js';
 import { MAX_RETAINED_BYTES, Timeout } from '../source.js';
 import { fillText } from '../templates.js';
 import { Batch } from './batch.js';
@@ -132,7 +133,7 @@ export class PollTable<Service extends PolledService> {
     const { batch, once } = service;
     const key = batch && keyOf(batch, params);
     // A batch remembers items as they were selected, so they belong to one definition of the service.
-    const owner = batch ? writeJson({ ...service, every: 0 }) : once ? this.onceCount++ : '';
+    const owner = batch ? writeJson({ ...service, ...POLL_LIMITS }) : once ? this.onceCount++ : '';
     const first = `${this.fetcher.identify(target, key)} ${owner}`;
     const request = `${first}${this.fetcher.pagingOf?.(service) ?? ''}`;
     const id = `${request}${key ?? ''}`;

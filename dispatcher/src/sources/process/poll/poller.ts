@@ -5,7 +5,7 @@ import { reactionTo } from '../failures.js';
 import type { Outlet } from '../outlet.js';
 import { backoff, type Leave, MAX_RETAINED_BYTES, Timeout } from '../source.js';
 import { FairQueue } from './fair-queue.js';
-import type { Fetcher, Pass, PolledService } from './fetcher.js';
+import { type Fetcher, isProvisional, type Page, type Pass, type PolledService } from './fetcher.js';
 import { ListCheck } from './list-check.js';
 import type { Poll, Reader, Target } from './poll.js';
 import { PollTable } from './poll-table.js';
@@ -23,6 +23,8 @@ const BATCH_DELAY = 50;
 /** Number of times that a failed page is requested again before its list starts over, and the delay of each, in ms. */
 const PAGE_REPEATS = 3;
 const PAGE_REPEAT_DELAY = 1000;
+/** Wait of a page for the budget from which its stream's reason names `burst`, in ms. */
+const PAGE_WAIT = 100;
 /** A lasting failure causes at most this many requests per interval. */
 const RETRIES_PER_INTERVAL = 10;
 
@@ -46,6 +48,8 @@ export class Poller<Service extends PolledService> implements Spender {
   private isTurnOfQueues = true;
   /** The polls that are backing off because the host could not be reached. */
   private readonly unreachable = new Set<Poll>();
+  /** The passes in which a further page has had to wait for the budget. */
+  private readonly starved = new WeakSet<Pass>();
   private readonly lastPolls = new WeakMap<Outlet, Poll>();
   private readonly nextRequest: Timeout;
   private readonly pauseEnd: Timeout;
@@ -114,9 +118,22 @@ export class Poller<Service extends PolledService> implements Spender {
     }
   }
 
-  /** Ends the backoff of the requests that have failed, because they may work with new credentials. */
-  retryFailed(): void {
-    for (const poll of this.table.all()) if (poll.failures > 0) this.retryNow(poll);
+  /** Polls the requests again that have an outdated page. */
+  refetch(isOutdated: (page: Page) => boolean): void {
+    for (const poll of this.table.all()) {
+      if (!poll.pages?.some(isOutdated)) continue;
+      poll.isInvalidated = true;
+      this.schedule(poll);
+    }
+  }
+
+  /** Applies new limits, and ends backoffs and refusals, because the requests may work with the new options. */
+  reconfigured(): void {
+    for (const poll of this.table.all()) {
+      if (poll.refusal !== undefined && poll.readers.size === 0) this.table.forget(poll);
+      else if (poll.failures > 0) this.retryNow(poll);
+    }
+    this.nextRequest.start(0);
   }
 
   close(): void {
@@ -141,7 +158,7 @@ export class Poller<Service extends PolledService> implements Spender {
     if (poll.readers.size > 0) {
       poll.readersChanged();
       this.regroup(poll);
-    } else if (reader.service.once) this.table.forget(poll);
+    } else if (reader.service.once || poll.pages?.some(isProvisional)) this.table.forget(poll);
     else {
       this.dequeue(poll);
       poll.delay = undefined;
@@ -218,6 +235,8 @@ export class Poller<Service extends PolledService> implements Spender {
     const { statistics } = this.fetcher;
     if (poll.problem !== undefined) return;
     if (this.pause > 0) poll.delay = this.pauseReason;
+    else if (poll.pages === undefined && poll.pass && this.starved.has(poll.pass))
+      poll.delay = statistics.reason(`polling is late: ${this.burstAdvice}`);
     else if (poll.hasOutdatedReader) poll.delay = statistics.reason('waiting for the first response since the reload');
     else poll.delay = statistics.reason('polling is late: demand exceeds the budget or the concurrency');
     this.results.deliver(poll);
@@ -271,6 +290,7 @@ export class Poller<Service extends PolledService> implements Spender {
   }
 
   private continueLater(job: Job): void {
+    if (job.pass.pages.length > 0 && this.fetcher.queue.budget.timeToSave(1) > PAGE_WAIT) this.starved.add(job.pass);
     this.continuing.add(job);
     this.watch(job);
   }
@@ -291,6 +311,10 @@ export class Poller<Service extends PolledService> implements Spender {
   private abandon(job: Job): void {
     this.continuing.delete(job);
     for (const poll of job.polls) poll.pass = undefined;
+  }
+
+  private get burstAdvice(): string {
+    return `the pages of the list wait for the budget, so "burst" (${this.fetcher.queue.budget.limit.burst}) may be too small`;
   }
 
   private get pauseReason(): string {
@@ -341,6 +365,8 @@ export class Poller<Service extends PolledService> implements Spender {
         poll.due.stop();
       }
       if (verdict === undefined) this.succeeded(polls, job);
+      else if (this.starved.has(pass) && pass.canRepeat && verdict.action === 'retry')
+        this.saveUp(polls, pass, verdict);
       else this.rejected(polls, verdict);
       for (const poll of polls) if (this.table.has(poll)) this.schedule(poll);
     }
@@ -410,6 +436,15 @@ export class Poller<Service extends PolledService> implements Spender {
       poll.isInvalidated ||= isInvalidated && [...poll.readers].some(({ state }) => state.hasDoubts);
     }
     for (const poll of polls[0]!.batched?.batch.succeeded(polls) ?? []) this.sendAtOnce(poll);
+  }
+
+  /** Lets the bucket fill before a list starts over, because its cursor may have expired while a page was waiting. */
+  private saveUp(polls: readonly Poll[], { pages }: Pass, verdict: Verdict): void {
+    this.rejected(polls, { ...verdict, problem: `${verdict.problem}; ${this.burstAdvice}` });
+    for (const poll of polls) {
+      const needed = Math.max(poll.pages?.length ?? 0, 2 * (pages.length + 1));
+      poll.backoff &&= Math.max(poll.backoff, this.fetcher.queue.budget.timeToSave(needed));
+    }
   }
 
   private rejected(polls: readonly Poll[], verdict: Verdict): void {

@@ -2,7 +2,15 @@ import type { Document } from '../document.js';
 import { maxKeysOf, TEXT } from '../outlet.js';
 import { type Item, type Misfit, Selector, traceItems } from '../selector.js';
 import { SourceError } from '../source.js';
-import { documentOf, type Fetcher, NO_CONTENT, type Page, type Pass, type PolledService } from './fetcher.js';
+import {
+  documentOf,
+  type Fetcher,
+  isProvisional,
+  NO_CONTENT,
+  type Page,
+  type Pass,
+  type PolledService,
+} from './fetcher.js';
 import type { ListCheck } from './list-check.js';
 import type { Poll, Reader } from './poll.js';
 
@@ -10,7 +18,7 @@ import type { Poll, Reader } from './poll.js';
 export class Results {
   private readonly selectors = new WeakMap<PolledService, Selector>();
 
-  constructor(private readonly fetcher: Pick<Fetcher, 'context' | 'hooks'>) {}
+  constructor(private readonly fetcher: Pick<Fetcher, 'context' | 'statistics' | 'hooks'>) {}
 
   /**
    * Returns the pages of each poll, or the reason why the response does not fit. A key of a batch gets one page, which
@@ -52,8 +60,13 @@ export class Results {
         this.read(reader, pages, documents, problem);
       }
       if (service.once && pages !== undefined) {
-        if (state.mismatch === undefined) void state.outlet.complete();
-        else state.outlet.refuse(state.mismatch);
+        if (state.mismatch !== undefined) state.outlet.refuse(state.mismatch);
+        // The dispatcher delivers an answer that ends as stale, but does not cache it.
+        else
+          void state.outlet.complete(
+            undefined,
+            pages.some(isProvisional) ? this.fetcher.statistics.reason('the source answered 202') : undefined,
+          );
       } else state.outlet.setProblem(problem ?? state.mismatch);
     }
   }

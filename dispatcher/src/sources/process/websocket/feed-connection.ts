@@ -5,6 +5,7 @@ import type { WebSocketSourceDefinition } from '../../kinds/websocket.js';
 import { MAX_PAUSE } from '../../ledger.js';
 import { BAN_PAUSE } from '../budget.js';
 import { type Document, encodePart, parseDocument, textOf } from '../document.js';
+import { isKeepalive } from '../feed/housekeeping.js';
 import type { Hooks } from '../hooks.js';
 import type { Client, ConnectionContext } from '../network/client.js';
 import { networkError, type SourceRequest } from '../network/transport.js';
@@ -16,8 +17,6 @@ import { type SourceContext, SourceError, Timeout } from '../source.js';
 const CLOSE_WITHIN = 1000;
 /** Maximum number of messages from a module that wait to be sent. */
 const MAX_OUTGOING = 10_000;
-/** A text such as "pong", which cannot be lost data. */
-const KEEPALIVE = /^[a-z _-]{0,16}\s*$/i;
 
 const TEXT = { contentType: '', isBinary: false };
 const BINARY = { contentType: '', isBinary: true };
@@ -206,7 +205,7 @@ export class FeedConnection {
 
   /** Handles a message that is not one JSON value. Some feeds send several, one per line. */
   private receivedOther(text: string | undefined): void {
-    if (text !== undefined && (KEEPALIVE.test(text) || text === this.definition.ping)) return;
+    if (text !== undefined && (isKeepalive(text) || text === this.definition.ping)) return;
     const lines = text?.split('\n').filter((line) => line.trim() !== '') ?? [];
     const documents = lines.map((line) => parseDocument(Buffer.from(line)));
     if (lines.length < 2 || documents.includes(undefined)) this.listener.onUnreadable();

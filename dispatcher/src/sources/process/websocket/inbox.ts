@@ -2,6 +2,7 @@ import type { WebSocketServiceDefinition, WebSocketSourceDefinition } from '../.
 import type { Document } from '../document.js';
 import type { Verdict } from '../error-rules.js';
 import { reactionTo } from '../failures.js';
+import { isKeepalive } from '../feed/housekeeping.js';
 import type { Hooks } from '../hooks.js';
 import type { Client } from '../network/client.js';
 import { type Item, type Misfit, traceItems } from '../selector.js';
@@ -45,6 +46,7 @@ export class Inbox {
       }
       hasTopic ||= router.sawTopic || (fromModule?.length ?? 0) > 0;
       for (const item of items ?? []) {
+        if ('problem' in item && isKeepalive(document.text)) continue;
         const route = router.routes.get(topic === undefined ? '' : item.topic!);
         if (route === undefined && router.remembersTopics) this.remember(router, item);
         if (route?.topic.group !== group) continue;

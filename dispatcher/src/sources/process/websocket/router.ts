@@ -66,9 +66,10 @@ export class Router {
   }
 
   /** Counts a message that no service has delivered. Returns a problem once it is likely that the options are wrong. */
-  missed({ text }: Document, group: TopicGroup): string | undefined {
+  missed(document: Document, group: TopicGroup): string | undefined {
+    const { text } = document;
     if (this.isProven || this.mentions >= MAX_MENTIONS || this.misses >= MAX_MISSES) return undefined;
-    if (isHousekeeping(text)) return undefined;
+    if (isHousekeeping(text) || this.selector?.excludes(document)) return undefined;
     const lower = text.toLowerCase();
     const stems = this.topicsOf(group)
       .slice(0, SEARCHED_TOPICS)

@@ -86,7 +86,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     const old = previous instanceof WebSocketSource ? previous : undefined;
     const dialing = old?.parts.dialing ?? { notBefore: context.clock.now(), failures: 0, outage: undefined };
     const budget = old?.client.budget ?? new Budget(context.clock, FETCH_BUDGET, permit);
-    const client = new Client(definition, { context, statistics, budget, saved, previous: old?.client });
+    const client = new Client(definition, { context, statistics, budget, permit, saved, previous: old?.client });
     return new WebSocketSource(client, { context, statistics, dialing, permit });
   }
 
@@ -96,9 +96,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
 
   /** New credentials apply to the next connection. */
   renew(definition: WebSocketSourceDefinition): boolean {
-    // A login message can also subscribe, so only its long strings count as credentials.
-    const shape = ({ open }: WebSocketSourceDefinition) => writeJson(open)!.replaceAll(/[^"\s]{16,}(?=")/g, '');
-    return shape(definition) === shape(this.definition) && this.client.renew(definition);
+    return this.client.renew(definition);
   }
 
   /**
