@@ -31,7 +31,10 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
   modules.queues.recallPrefetched();
   const inFlight = () => queueMessages.inFlightCount > 0 || amqpEndpoint?.isForwarding === true;
   // The handover in a cluster has already used part of the time for calls.
-  const working = () => providersOfCalls(core.now() < callsUntil ? peers.values() : []);
+  const working = () => {
+    const providers = providersOfCalls(core.now() < callsUntil ? peers.values() : []);
+    return new Set([...providers, ...sourceRunners.unsaved(providers)]);
+  };
   const drain = new Drain(core, peers, modules.configuration.drain, inFlight, working);
   modules.drain = drain;
   await drain.done();

@@ -3,8 +3,12 @@ import { type TestContext, test } from 'node:test';
 import { Budget } from '../../../dispatcher/dist/sources/process/budget.js';
 import { SavedBudget } from '../../../dispatcher/dist/sources/process/saved-budget.js';
 import { SealedRecord } from '../../../dispatcher/dist/sources/process/sealed-record.js';
+import { quiet } from '../support/in-process-daemon.js';
 import { Dice } from '../support/simulated-runtime.js';
+import { until } from '../support/wait.js';
+import { observe } from './harness.js';
 import { DailyQuota } from './quota-scenario.js';
+import { PATIENCE } from './servers.js';
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
@@ -32,7 +36,13 @@ function machineOf(t: TestContext, limit: Budget['limit']) {
 test('a daily quota holds through a restart, a reload and kill -9', async (t) => {
   const quota = await DailyQuota.start(t);
   const system = await quota.add('a');
-  for (const how of ['restart', 'reload', 'kill'] as const) {
+  const client = await system.client({ ...quiet, limits: {} });
+  observe(client, 20, { id: 'first' });
+  await until(() => quota.counts[2] === 1, 'one request is spent', PATIENCE);
+  await client.close();
+  await quota.disrupt(system, 'restart');
+  await quota.hasLeft(system, [2, 10, 19]);
+  for (const how of ['reload', 'kill'] as const) {
     await quota.demand(system, 2);
     await quota.disrupt(system, how);
   }

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { temporaryFolder } from '../support/cli-daemon.js';
+import { quiet } from '../support/in-process-daemon.js';
 import type { NatsServer } from '../support/nats-server.js';
 import { ProcessSystem } from '../support/process-system.js';
 import { until } from '../support/wait.js';
-import { observe, startApi, stringParams } from './harness.js';
+import { figuresOf, observe, startApi, stringParams } from './harness.js';
 import { stop } from './rotation-scenario.js';
 import { PATIENCE } from './servers.js';
 
@@ -32,6 +33,14 @@ export class DailyQuota {
     return BURSTS.map((burst) => this.api.requests.filter(({ url }) => url!.startsWith(`/${burst}/`)).length);
   }
 
+  /** Waits until the sources have these numbers of requests left. */
+  async hasLeft(system: ProcessSystem, expected: number[]): Promise<void> {
+    const client = await system.client({ ...quiet, limits: {} });
+    const left = async () => (await figuresOf(client)).map(({ budgetLeft }) => budgetLeft);
+    await until(async () => `${await left()}` === `${expected}`, `${expected} requests are left`, PATIENCE);
+    await client.close();
+  }
+
   /** Starts a dispatcher with a data directory, or a cluster node without one. */
   async add(node: string, nats?: NatsServer): Promise<ProcessSystem> {
     const storage = nats
@@ -42,14 +51,20 @@ export class DailyQuota {
       params: stringParams('id'),
       source: { name: `api${burst}`, path: `/${burst}/{id}`, every: '1h' },
     }));
-    const system = await ProcessSystem.start({ ...storage, session: {}, sources: this.sources(), services } as never);
+    const system = await ProcessSystem.start({
+      ...storage,
+      session: {},
+      drain: '10s',
+      sources: this.sources(),
+      services,
+    } as never);
     this.t.after(() => system[Symbol.asyncDispose]());
     return system;
   }
 
   /** Requests new values from each source, while `meanwhile` runs or else until all are answered or delayed. */
   async demand(system: ProcessSystem, count: number, meanwhile?: () => Promise<void>): Promise<void> {
-    const client = await system.client({ limits: {} });
+    const client = await system.client({ ...quiet, limits: {} });
     client.on('error', () => {});
     const streams = BURSTS.flatMap((code) =>
       Array.from({ length: count }, () => observe(client, code, { id: `${this.streams++}` })),

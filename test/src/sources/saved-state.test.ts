@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { silentLog } from '@trunkline/proto';
 import { SourceStateFile } from '../../../dispatcher/dist/daemon/source-state-file.js';
+import { SavedBudget } from '../../../dispatcher/dist/sources/process/saved-budget.js';
 import { StoredState } from '../../../dispatcher/dist/sources/process/stored-state.js';
 import { isRecord, type SavedRecord } from '../../../dispatcher/dist/sources/records.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
@@ -56,6 +57,15 @@ test('the state file of format 1 can be read', () => {
     records.slice(2).map(({ id }) => id),
     ['resumed-1', 'credentials-1'],
   );
+});
+
+test('a budget that was saved in format 1 can be read', () => {
+  const file = new SourceStateFile(join(repository, 'test/fixtures/source-state-1-budget'), false, silentLog);
+  const saved = new SavedBudget(stateOf(file.read()), { reportSoon() {}, hasStored: () => true });
+  const levels: number[] = [];
+  saved.bucket = { level: 10, lowerTo: (left) => levels.push(left) };
+  saved.restore();
+  assert.deepEqual(levels, [7]);
 });
 
 test('an unreadable state file is kept under another name', async (t) => {

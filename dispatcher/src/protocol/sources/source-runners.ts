@@ -57,6 +57,8 @@ export class SourceRunners implements TimerOwner {
   private claims = new ClaimIndex();
   /** Set once the dispatcher is stopping. Called when no runner holds a source any more. */
   private onRecalled: (() => void) | undefined = undefined;
+  /** Set while a recall waits for the runners. */
+  private recalling: Promise<void> | undefined = undefined;
   private isClosed = false;
 
   constructor(
@@ -157,14 +159,27 @@ export class SourceRunners implements TimerOwner {
    * if there is nothing to wait for.
    */
   recall(): Promise<void> | undefined {
-    if (this.onRecalled !== undefined || !this.awaitsRunner()) return undefined;
+    if (this.onRecalled !== undefined || !this.awaitsRunner()) return this.recalling;
     const { timers } = this.core.context;
-    return new Promise((resolve) => {
+    this.recalling = new Promise<void>((resolve) => {
       const timer = new Timer({ onTimer: () => resolve() });
       timers.start(timer, RECALL_WITHIN);
       this.onRecalled = () => resolve(timers.stop(timer));
       this.changed();
+    }).then(() => {
+      this.recalling = undefined;
     });
+    return this.recalling;
+  }
+
+  /**
+   * Returns the runners that a stopping dispatcher must not disconnect yet, because their state is not stored. They are
+   * recalled once none of them is working on a call.
+   */
+  unsaved(working: ReadonlySet<Provider>): Provider[] {
+    const providers = [...this.runners.keys()].flatMap(({ provider }) => provider ?? []);
+    const hasCalls = providers.some((provider) => working.has(provider) || provider.pacer.unanswered > 0);
+    return (hasCalls ? this.awaitsRunner() : this.recall() !== undefined) ? providers : [];
   }
 
   private awaitsRunner(): boolean {
