@@ -122,6 +122,10 @@ export class MessageRouter {
       case Type.DETACH:
         subscriptions.detach(peer, batch, at);
         return;
+      case Type.SYNC:
+        if (readU32(batch, at + OFFSET.line) === 0) providers.control(peer, type, batch, at);
+        else subscriptions.sync(peer, batch, at);
+        return;
       case Type.STATUS:
         if (readU32(batch, at + OFFSET.code) === 0) sourceRunners.report(peer, batch, at);
         else if (!sourceRunners.demand.receive(peer, batch, at)) providers.control(peer, type, batch, at);

@@ -279,6 +279,8 @@ export class ProviderSession {
         this.receiveCancel(batch, at);
         return true;
       case Type.SYNC:
+        // With a request ID, it is meant for a client that shares the connection.
+        if (readU32(batch, at + OFFSET.line) !== 0) return false;
         this.session.send({ type, sequence: readU53(batch, at + OFFSET.sequence) });
         return true;
       case Type.PROBE_REPLY:

@@ -3,7 +3,7 @@ import type { Core } from '../core/core.js';
 import type { FormerPeers } from '../peers/former-peers.js';
 import type { Peer } from '../peers/peer.js';
 import { noteCall } from '../streams/answers/calls.js';
-import { callerLeaves, callOutlasted } from '../streams/answers/detaching.js';
+import { callerLeaves, callOutlasted, confirmCallers } from '../streams/answers/detaching.js';
 import { groupOf, type Lane, type LaneOptions } from '../streams/delivery/lane.js';
 import { StreamMember } from '../streams/delivery/member.js';
 import { noteMirror } from '../streams/delivery/new-keys.js';
@@ -69,6 +69,11 @@ export class Subscriptions {
   /** Handles DETACH, with which a client reports that a call has outlasted a caller. */
   detach(peer: Peer, batch: Uint8Array, at: number): void {
     callOutlasted(peer, readU32(batch, at + OFFSET.line));
+  }
+
+  /** Handles SYNC from a client that has added callers to a request. */
+  sync(peer: Peer, batch: Uint8Array, at: number): void {
+    confirmCallers(peer, readU32(batch, at + OFFSET.line), readU53(batch, at + OFFSET.sequence));
   }
 
   /** Called when a client has ended its session for good. */

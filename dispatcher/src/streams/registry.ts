@@ -9,6 +9,7 @@ import type { Provider } from '../providers/provider.js';
 import { ForwardingTable } from '../table/forwarding-table.js';
 import type { ServiceDefinition } from '../table/service.js';
 import { adoptService, dropRetained } from './adopt-service.js';
+import { ParallelCalls } from './answers/parallel-calls.js';
 import type { Placement } from './placement.js';
 import { Service, type ServiceOwner } from './services.js';
 import { Notices } from './status/notices.js';
@@ -34,6 +35,7 @@ export class Registry implements ServiceOwner {
   private byDefinition = new Map<ServiceDefinition, Service>();
   private readonly streams = new Map<number, TextMap<Stream>>();
   private readonly detached = new Set<Stream>();
+  private readonly parallel = new TextMap<ParallelCalls>();
 
   constructor(
     private readonly core: Core,
@@ -98,7 +100,17 @@ export class Registry implements ServiceOwner {
     byParams.set(params, stream);
     service.streams++;
     service.totals.enter(stream);
+    if (this.parallel.size > 0) this.parallel.get(requestOf(stream))?.add(stream);
     return stream;
+  }
+
+  parallelCallsOf(stream: Stream): ParallelCalls {
+    if (stream.parallel !== undefined) return stream.parallel;
+    const key = requestOf(stream);
+    const calls = this.parallel.get(key) ?? new ParallelCalls(this.core, () => this.parallel.delete(key));
+    this.parallel.set(key, calls);
+    calls.add(stream);
+    return calls;
   }
 
   /** Lets a stream continue for its current subscribers, while `find` no longer returns it. */
@@ -248,6 +260,7 @@ export class Registry implements ServiceOwner {
 
 /** Params have one character per byte, so no params equal the key of a detached stream. */
 const keyOf = ({ isDetached, line, params }: Stream): string => (isDetached ? `\u0100${line}` : params);
+const requestOf = ({ code, params }: Stream): string => `${code} ${params}`;
 
 function nameOf(definition: ServiceDefinition): string {
   return definition.from === definition.to ? `${definition.from}` : `${definition.from}-${definition.to}`;

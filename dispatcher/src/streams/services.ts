@@ -16,6 +16,7 @@ import type { Upstream } from '../providers/upstream.js';
 import { changedFields } from '../table/configuration-diff.js';
 import type { ServiceDefinition } from '../table/service.js';
 import { AnswerCache } from './answers/answer-cache.js';
+import type { ParallelCalls } from './answers/parallel-calls.js';
 import { Leftovers } from './linger.js';
 import type { Placement } from './placement.js';
 import { Markings } from './retained/inference.js';
@@ -34,6 +35,8 @@ export interface ServiceOwner {
   find(code: number, params: string): Stream | undefined;
   /** Makes equal requests open another stream. */
   detach(stream: Stream): void;
+  /** Returns the calls of a stream's request, which begin with this stream if there are none. */
+  parallelCallsOf(stream: Stream): ParallelCalls;
   /** Called after a stream has closed. */
   streamClosed(stream: Stream): void;
   /**

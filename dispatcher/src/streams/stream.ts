@@ -3,6 +3,7 @@ import type { Core } from '../core/core.js';
 import type { Provider } from '../providers/provider.js';
 import { type Ending, type Missing, Upstream, type UpstreamOwner } from '../providers/upstream.js';
 import { AnswerLog } from './answers/answer-log.js';
+import type { ParallelCalls } from './answers/parallel-calls.js';
 import { endAll, loadMessage } from './delivery/announcements.js';
 import { BROADCAST, Lane, type LaneOptions, laneKey, type SpecialLane } from './delivery/lane.js';
 import type { StreamMember } from './delivery/member.js';
@@ -30,6 +31,7 @@ class StreamExtras {
   pinned = false;
   isAskedForRemovals = false;
   isDetached = false;
+  parallel: ParallelCalls | undefined = undefined;
   /** Whether the service's params schema has changed since the stream's params were completed. */
   hasOlderParams = false;
   special: SpecialLanes | undefined = undefined;
@@ -148,7 +150,6 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.linger?.stop();
   }
 
-  /** Whether the stream serves only the subscribers that it has. Equal requests then open another stream. */
   /** @internal */
   get hasOlderParams(): boolean {
     return this.extras?.hasOlderParams === true;
@@ -158,12 +159,22 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.ensureExtras().hasOlderParams = hasOlderParams;
   }
 
+  /** Whether the stream serves only the subscribers that it has. Equal requests then open another stream. */
   get isDetached(): boolean {
     return this.extras?.isDetached === true;
   }
 
   set isDetached(isDetached: boolean) {
     this.ensureExtras().isDetached = isDetached;
+  }
+
+  /** @internal The calls of the stream's request, once one of them has outlasted a caller. */
+  get parallel(): ParallelCalls | undefined {
+    return this.extras?.parallel;
+  }
+
+  set parallel(parallel: ParallelCalls | undefined) {
+    this.ensureExtras().parallel = parallel;
   }
 
   private ensureExtras(): StreamExtras {
@@ -262,10 +273,17 @@ export class Stream implements TimerOwner, UpstreamOwner {
     const hold = holdTime(this, member, isNode);
     if (hold > 0) this.ensureLinger().hold(hold);
     this.linger?.left(member);
-    if (this.members > 0 || this.pinned) return;
-    const linger = Math.max(lingerTime(this, member, isNode), this.extras?.linger?.heldFor ?? 0);
-    if (linger === 0 || this.status === 'pending') this.close();
-    else this.ensureLinger().start(linger, member);
+    if (this.members === 0 && !this.pinned) {
+      const linger = Math.max(lingerTime(this, member, isNode), this.extras?.linger?.heldFor ?? 0);
+      if (linger === 0 || this.status === 'pending') this.closeIfUnused();
+      else this.ensureLinger().start(linger, member);
+    }
+    this.parallel?.review();
+  }
+
+  /** @internal */
+  closeIfUnused(): void {
+    if (this.members === 0 && !this.pinned && !this.linger?.active && !this.parallel?.keeps(this)) this.close();
   }
 
   get linger(): Linger | undefined {
@@ -291,7 +309,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
   onTimer(): void {
     this.core.bulkTasks.after(() => {
       const linger = this.linger!;
-      if (this.members === 0 && !this.pinned && !linger.active && !this.isClosed && !linger.extend()) this.close();
+      if (this.members === 0 && !this.pinned && !linger.active && !this.isClosed && !linger.extend())
+        this.closeIfUnused();
     });
   }
 
@@ -426,6 +445,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
   deliver(buffer: Uint8Array, start: number, end: number, count: number): void {
     const { history, extras, service } = this;
     extras?.answerLog?.add(buffer, start, end, count, service.definition.limits.maxKept);
+    extras?.parallel?.received(this, buffer, start, end);
     const tracksKeys = extras !== undefined && (extras.isAskedForRemovals || extras.special?.tracksKeys === true);
     const replaced: Replaced | undefined = tracksKeys && this.isTable ? [] : undefined;
     const forgotten = history?.add(buffer, start, end, this.core.memory.retained, replaced) ?? 0;
@@ -537,6 +557,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.service.sources.delete(this);
     this.service.unserved.delete(this);
     this.service.owner.streamClosed(this);
+    this.parallel?.remove(this);
   }
 }
 

@@ -33,6 +33,7 @@ export const FEATURES = [
   'calls',
   'load',
   'detach',
+  'callers',
   'saved',
   'delta',
   'marks',

@@ -25,9 +25,11 @@ const MIN_AGE = 10_000;
 class Waiter implements TimerOwner {
   readonly timer = new Timer(this);
   unlisten: (() => void) | undefined = undefined;
+  /** The outgoing batch whose REQUEST or SYNC stands for this caller. */
+  batch = 0;
 
   constructor(
-    private readonly call: Call,
+    public call: Call,
     private readonly timeout: number,
     readonly resolve: (message: Message) => void,
     readonly reject: (error: TrunklineError) => void,
@@ -52,6 +54,9 @@ class Call implements SubscriptionInput {
   /** Replaced if the request is sent again. */
   private entry!: SubscriptionEntry;
   private sentAt = 0;
+  /** The outgoing batch with the last REQUEST or SYNC, and the last one that is known to have reached this stream. */
+  private askedIn = 0;
+  private confirmedIn = 0;
   private state = 'pending';
   private staleReason = '';
   private last: Message | undefined = undefined;
@@ -73,13 +78,29 @@ class Call implements SubscriptionInput {
     this.entry = table.add(this.fields);
     this.entry.makeCall();
     this.entry.attach(this, undefined);
+    this.askedIn = table.batch;
+    this.confirmedIn = this.askedIn;
     table.send(this.entry);
+  }
+
+  /** The answer may have been invalidated since the REQUEST left, so a later caller needs a confirmation (M-215). */
+  private add(waiter: Waiter): void {
+    const { table } = this.calls;
+    const { batch } = table;
+    if (batch > this.askedIn && table.sync(this.entry, batch)) this.askedIn = batch;
+    waiter.call = this;
+    waiter.batch = this.askedIn;
+    this.waiters.add(waiter);
+  }
+
+  confirmed(batch: number): void {
+    this.confirmedIn = batch;
   }
 
   wait(timeout: number, signal: AbortSignal | undefined): Promise<Message> {
     return new Promise((resolve, reject) => {
       const waiter = new Waiter(this, timeout, resolve, reject);
-      this.waiters.add(waiter);
+      this.add(waiter);
       this.calls.table.timers.start(waiter.timer, timeout);
       if (signal !== undefined) waiter.unlisten = onAbort(signal, () => waiter.abort(aborted(signal)));
     });
@@ -92,11 +113,22 @@ class Call implements SubscriptionInput {
   /** The call may hang, so later callers get a new one, here and at the dispatcher. */
   outlasted(): void {
     this.calls.table.detach(this.entry);
-    this.detached();
+    this.calls.stopSharing(this);
   }
 
+  /** Moves the unconfirmed callers to a new call. */
   detached(): void {
-    this.calls.stopSharing(this);
+    const { calls, waiters } = this;
+    calls.stopSharing(this);
+    for (const waiter of waiters) {
+      if (waiter.batch <= this.confirmedIn) continue;
+      waiters.delete(waiter);
+      if (waiters.size === 0) {
+        calls.size--;
+        this.entry.leave();
+      }
+      calls.shared(this.key, this.fields).add(waiter);
+    }
   }
 
   /** Rejects one caller, and cancels the request if it was the last. */
@@ -117,6 +149,7 @@ class Call implements SubscriptionInput {
 
   /** All callers except the last get a copy of the response, so that none can modify another's body. */
   private answer(message: Message): void {
+    if (this.entry.isAnswer) this.detached();
     for (const waiter of this.waiters) this.remove(waiter).resolve(this.waiters.size > 0 ? separate(message) : message);
   }
 
@@ -147,6 +180,10 @@ class Call implements SubscriptionInput {
 
   disconnected(reason: string): void {
     this.status('disconnected', reason);
+    // The next session's REQUEST stands for all callers.
+    this.askedIn = 0;
+    this.confirmedIn = 0;
+    for (const waiter of this.waiters) waiter.batch = 0;
   }
 
   message(message: Message, sequence: number): void {
@@ -221,6 +258,11 @@ export class Calls {
     checkSignal(signal);
     const { params } = fields;
     const key = `${code}:${typeof params === 'string' ? params : paramsKey(params)}`;
+    return this.shared(key, fields).wait(timeout, signal);
+  }
+
+  /** Returns the call that a new caller joins, and starts one if necessary. */
+  shared(key: string, fields: RequestFields): Call {
     let call = this.calls.get(key);
     if (call === undefined) {
       call = new Call(this, key, fields);
@@ -228,7 +270,7 @@ export class Calls {
       this.size++;
       call.send();
     }
-    return call.wait(timeout, signal);
+    return call;
   }
 
   /** Lets no further caller join a call. */

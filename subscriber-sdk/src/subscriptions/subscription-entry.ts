@@ -238,6 +238,11 @@ export class SubscriptionEntry implements SubscriptionOwner {
     this.rows = { copy: '', base: 0 };
   }
 
+  /** Whether the stream's responses form an answer, which an operator can invalidate. */
+  get isAnswer(): boolean {
+    return (this.flags & EntryFlag.ANSWER) !== 0;
+  }
+
   get isTable(): boolean {
     return this.rows !== undefined;
   }

@@ -127,6 +127,18 @@ export class SubscriptionTable implements EntryOwner {
     if (this.session?.peerFeatures.includes('detach')) this.session.send({ type: Type.DETACH, code, line: request });
   }
 
+  /** A number that is the same for all messages that leave together, or 0 without a session. */
+  get batch(): number {
+    return this.session === undefined ? 0 : this.session.batchesOut + 1;
+  }
+
+  /** Asks the dispatcher to confirm that a request's stream is still shared. Returns false if it cannot. */
+  sync({ code, request }: SubscriptionEntry, sequence: number): boolean {
+    if (!this.session?.peerFeatures.includes('callers')) return false;
+    this.session.send({ type: Type.SYNC, code, line: request, sequence });
+    return true;
+  }
+
   private refuseLocally(entry: SubscriptionEntry, error: TrunklineError): void {
     this.remove(entry, false);
     // Refuse in a microtask, so that the caller of `subscribe` can add listeners first.
@@ -282,6 +294,11 @@ export class SubscriptionTable implements EntryOwner {
       case Type.DETACH:
         this.entries.get(readU32(batch, at + OFFSET.line))?.input.detached?.();
         return true;
+      case Type.SYNC: {
+        const request = readU32(batch, at + OFFSET.line);
+        this.entries.get(request)?.input.confirmed?.(readU53(batch, at + OFFSET.sequence));
+        return request !== 0;
+      }
       case Type.NOTICE:
         return this.notice(session, batch, at);
       case Type.END: {

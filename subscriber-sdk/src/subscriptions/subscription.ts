@@ -135,6 +135,8 @@ export interface SubscriptionInput {
   round?(isOpen: boolean): void;
   /** Called when later callers must not join the request (PROTOCOL.md §32). */
   detached?(): void;
+  /** Called when the dispatcher has confirmed the callers that joined up to an outgoing batch. */
+  confirmed?(batch: number): void;
   /** Emits the `waiting` event. Returns false if the event has no listener. */
   waiting(waiting: WaitingEvent): boolean;
   disconnected(reason: string): void;

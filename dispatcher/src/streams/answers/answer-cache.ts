@@ -2,6 +2,7 @@ import { Timer, type TimerOwner } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 import { TextMap } from '../../core/text-map.js';
 import { type Ending, isSuccess } from '../../providers/upstream.js';
+import { announceGap, NOWHERE } from '../delivery/announcements.js';
 import { AnswerReplay } from '../delivery/stream-snapshot.js';
 import { CACHED, updateStatus } from '../status/stream-status.js';
 import type { Stream } from '../stream.js';
@@ -53,17 +54,6 @@ export class AnswerCache implements TimerOwner {
     this.byKey.set(keyOf(answer), answer);
     this.byAge.add(answer);
     if (!this.timer.active) this.core.context.timers.start(this.timer, this.lifetime);
-    if (stream.isDetached) this.serveSuccessor(stream);
-  }
-
-  /**
-   * Answers the callers that have started a new call, if the detached one was merely slow and theirs has sent nothing.
-   */
-  private serveSuccessor({ service, code, params }: Stream): void {
-    const next = service.owner.find(code, params);
-    if (next?.status !== 'pending' || next.service !== service || next.pinned || next.hasBegun) return;
-    for (const upstream of next.upstreams) next.leaveUpstream(upstream, true);
-    next.assign();
   }
 
   get size(): number {
@@ -98,18 +88,7 @@ export class AnswerCache implements TimerOwner {
   serve(stream: Stream): boolean {
     const answer = this.find(stream);
     if (answer === undefined) return false;
-    const { log, ending } = answer;
-    stream.generation = this.core.nextGeneration();
-    // The responses look live, but make up a state only once all of them have arrived.
-    stream.ensureCompleteness();
-    if (stream.specialLanes !== undefined) stream.specialLanes.result = log.lastResponse();
-    updateStatus(stream, CACHED);
-    for (const lane of stream.allLanes()) {
-      if (lane.delaysResponses) new AnswerReplay(lane.members[0]!, log).passTo(lane);
-      else for (const member of lane.members) member.sendSnapshot(new AnswerReplay(member, log));
-    }
-    stream.sequence += log.count;
-    stream.end(ending);
+    replayAnswer(stream, answer.log, answer.ending);
     return true;
   }
 
@@ -159,4 +138,23 @@ export class AnswerCache implements TimerOwner {
     this.core.context.timers.stop(this.timer);
     for (const answer of this.byAge) this.remove(answer);
   }
+}
+
+/**
+ * Sends the answer of another stream to a stream that has no provider, and ends it.
+ * @param hasGap Whether the stream's responses will not add up to one whole answer.
+ */
+export function replayAnswer(stream: Stream, log: AnswerLog, ending: Ending, hasGap = false): void {
+  if (stream.status === 'pending') stream.generation = stream.core.nextGeneration();
+  // The responses look live, but make up a state only once all of them have arrived.
+  stream.ensureCompleteness();
+  if (stream.specialLanes !== undefined) stream.specialLanes.result = log.lastResponse();
+  updateStatus(stream, CACHED);
+  if (hasGap) announceGap(stream, { ...NOWHERE, reason: 'history' });
+  for (const lane of stream.allLanes()) {
+    if (lane.delaysResponses) new AnswerReplay(lane.members[0]!, log).passTo(lane);
+    else for (const member of lane.members) member.sendSnapshot(new AnswerReplay(member, log));
+  }
+  stream.sequence += log.count;
+  stream.end(ending);
 }

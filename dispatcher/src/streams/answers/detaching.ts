@@ -7,6 +7,7 @@ import { StreamMember } from '../delivery/member.js';
 import { refetch } from '../status/source-health.js';
 import type { Stream } from '../stream.js';
 import { hasOnlyCalls } from './calls.js';
+import { isRelayed } from './parallel-calls.js';
 
 /** A caller that leaves sooner than this, in ms, and reports no timeout, has merely lost interest. */
 const MIN_WAIT = 1000;
@@ -24,8 +25,7 @@ export function callerLeaves(peer: Peer, request: number): void {
   const member = peer.requests.get(request);
   if (!(member instanceof StreamMember)) return;
   const { stream } = member.lane;
-  const isRelayed = stream.upstreams.some(({ provider }) => provider.relay !== undefined);
-  const isOnlyCaller = stream.members === 1 && member.requestCount === 1 && !isRelayed;
+  const isOnlyCaller = stream.members === 1 && member.requestCount === 1 && !isRelayed(stream);
   if (isOnlyCaller || peer.core.roughNow() - stream.since >= MIN_AGE) callOutlasted(peer, request);
 }
 
@@ -34,7 +34,9 @@ export function callOutlasted(peer: Peer, request: number): void {
   const member = peer.requests.get(request);
   if (!(member instanceof StreamMember)) return;
   const { stream } = member.lane;
-  if (!isCall(stream, member) || !detach(stream)) return;
+  if (!mayDetach(stream) || !isCall(stream, member)) return;
+  if (!isRelayed(stream) && !stream.service.owner.parallelCallsOf(stream).outlasted()) return;
+  detach(stream);
   for (const upstream of stream.upstreams) upstream.provider.relay?.sendDetach(upstream);
 }
 
@@ -50,12 +52,23 @@ function isCall(stream: Stream, reporter: StreamMember | undefined): boolean {
   return stream.answerLog !== undefined || hasOnlyCalls(stream, reporter?.peer.isDownstream ? reporter : undefined);
 }
 
-/** Detaches a stream that a provider is working on, and notifies the clients that share calls themselves. */
-export function detach(stream: Stream): boolean {
+/** Confirms to a client that the callers it has added to a request so far would have joined the same stream here. */
+export function confirmCallers(peer: Peer, request: number, sequence: number): void {
+  const member = peer.requests.get(request);
+  if (member instanceof StreamMember && !member.lane.stream.isDetached)
+    peer.session.send({ type: Type.SYNC, code: member.code, line: request, sequence });
+}
+
+function mayDetach(stream: Stream): boolean {
   if (stream.isDetached || stream.pinned || !stream.served) return false;
   // An older owner node cannot serve two streams of one request to the same node.
   const [upstream] = stream.upstreams;
-  if (stream.isNumberedElsewhere && upstream!.provider.session?.peerFeatures.includes('detach') !== true) return false;
+  return !stream.isNumberedElsewhere || upstream!.provider.session?.peerFeatures.includes('detach') === true;
+}
+
+/** Detaches a stream that a provider is working on, and notifies the clients that share calls themselves. */
+export function detach(stream: Stream): void {
+  if (!mayDetach(stream)) return;
   stream.service.owner.detach(stream);
   for (const { members } of stream.allLanes()) {
     for (const member of members) {
@@ -65,5 +78,4 @@ export function detach(stream: Stream): boolean {
         if (peer.isDownstream || peer.calls?.has(line)) peer.session.send({ type: Type.DETACH, code, line });
     }
   }
-  return true;
 }

@@ -77,6 +77,7 @@ export class StreamMember implements LaneMember, Subscriber {
       this.first = 0;
       this.start = undefined;
     } else if (this.others?.delete(request) && this.others.size === 0) this.others = undefined;
+    this.lane.stream.parallel?.review();
     return this.first !== 0 || this.others !== undefined;
   }
 

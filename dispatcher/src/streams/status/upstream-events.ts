@@ -88,6 +88,7 @@ function end(upstream: Upstream, ending: Ending, isFinal: boolean, wantsRetry: b
     // A table that has subscribed since the gap must not complete without the lost responses.
     if (stream.completeness?.hasLoss && stream.isTable && stream.isAskedForRemovals) reportUnknownGap(stream);
     service.answers?.complete(stream, ending);
+    stream.parallel?.complete(stream, ending);
     stream.end(ending);
     return;
   }

@@ -4,11 +4,12 @@ import { CENTRE, CODE, observe, standalone } from '../../support/topologies.js';
 
 type Topology = Awaited<ReturnType<typeof standalone>>;
 
+const OPERATOR = { via: 'session', name: 'operator', authenticated: true, local: true } as const;
+
 const centreOf = ({ system }: Topology) => system.dispatchers.get(CENTRE)!;
 
 async function admin(topology: Topology, params: object) {
-  const caller = { via: 'session', name: 'operator', authenticated: true, local: true } as const;
-  const answer = centreOf(topology).admin.ask(caller, params);
+  const answer = centreOf(topology).admin.ask(OPERATOR, params);
   const [text] = await Promise.all([answer, topology.advance(10)]);
   return JSON.parse(text);
 }
@@ -109,4 +110,44 @@ test('invalidate refuses an unknown service and one without a cache, and is audi
   await assert.rejects(invalidate(topology, { params: { id: 7 } }), /does not have the option "cache"/);
   const [{ action, target, result }] = (await admin(topology, { show: 'audit' })).items;
   assert.deepEqual([action, target, result], ['invalidate', `${CODE} params {"id":7}`, 'PARAMS_INVALID']);
+});
+
+test('a call that is kept for later callers ends with an invalidation', async () => {
+  const topology = await standalone({ cache: '1m' });
+  const requests = await topology.provide(() => new Promise(() => {}));
+  for (const timeoutMs of [1000, 1000, 5000]) {
+    topology
+      .client()
+      .request(CODE, { timeoutMs })
+      .catch(() => {});
+    await topology.advance(600);
+  }
+  assert.deepEqual(
+    requests.map(({ over }) => over),
+    [false, false],
+  );
+  await invalidate(topology);
+  assert.deepEqual(
+    requests.map(({ over }) => over),
+    [true, false],
+  );
+});
+
+test('a request gets a new call even if its client has not heard of the invalidation yet', async () => {
+  const topology = await standalone({ cache: '1m' });
+  const requests = await topology.provide();
+  const client = topology.client();
+  const reads: Promise<string>[] = [];
+  const read = () => reads.push(client.request(CODE, { params: 1 }).then((message) => message.text()));
+  for (const _ of [1, 2]) {
+    read();
+    await topology.advance(300);
+  }
+  await centreOf(topology).admin.ask(OPERATOR, { do: 'invalidate', code: CODE, params: 1 });
+  read();
+  await topology.advance(300);
+  requests[0]!.respond('old', { final: true });
+  requests[1]?.respond('new', { final: true });
+  await topology.advance(300);
+  assert.deepEqual(await Promise.all(reads), ['old', 'old', 'new']);
 });

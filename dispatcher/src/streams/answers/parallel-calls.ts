@@ -1,0 +1,137 @@
+// A call that has outlasted a caller may hang or merely be slow, and nothing tells the two apart. So the request gets a
+// new call while the old one continues, and a call that succeeds also answers the later ones (PROTOCOL.md §32).
+import { OFFSET, readU32, readU53, Timer, type TimerOwner } from '@trunkline/proto';
+import type { Core } from '../../core/core.js';
+import { type Ending, isSuccess } from '../../providers/upstream.js';
+import type { Stream } from '../stream.js';
+import { replayAnswer } from './answer-cache.js';
+import { AnswerLog } from './answer-log.js';
+import { hasCall, hasOnlyCalls } from './calls.js';
+import { lastResult } from './results.js';
+
+/** Number of calls that continue without callers of their own. The second serves if the oldest hangs. */
+const KEPT_CALLS = 2;
+const MAX_CALLS = 8;
+/** Backoff between the calls beyond the kept ones, in ms. A handler may ignore its cancellation and keep running. */
+const FIRST_DELAY = 5000;
+const MAX_DELAY = 60_000;
+/**
+ * How long calls are kept after the last timeout of a caller, in ms. A downstream dispatcher does not report that its
+ * callers have left a stream which it still needs for subscribers.
+ */
+const MAX_KEEP = 600_000;
+
+/** Whether another dispatcher or node calls the provider, and so manages the parallel calls. */
+export const isRelayed = ({ upstreams }: Stream): boolean =>
+  upstreams.some(({ provider }) => provider.relay !== undefined);
+
+/** The streams of one request, from the first timeout of a caller until all of them have closed. */
+export class ParallelCalls implements TimerOwner {
+  /** Oldest first. All but the last are detached. */
+  private streams: Stream[] = [];
+  private readonly lastResponses = new Map<Stream, Uint8Array>();
+  private readonly keeping = new Timer(this);
+  private newestSince = 0;
+  private delay = FIRST_DELAY;
+
+  constructor(
+    private readonly core: Core,
+    private readonly onEmpty: () => void,
+  ) {}
+
+  add(stream: Stream): void {
+    this.streams.push(stream);
+    this.newestSince = this.core.roughNow();
+    stream.parallel = this;
+  }
+
+  /** Removes a stream that has closed, or whose answer must not serve later callers. */
+  remove(stream: Stream): void {
+    this.streams = this.streams.filter((other) => other !== stream);
+    this.lastResponses.delete(stream);
+    stream.parallel = undefined;
+    if (this.streams.length > 0) this.review();
+    else {
+      this.core.context.timers.stop(this.keeping);
+      this.onEmpty();
+    }
+  }
+
+  /** Records that the newest call has outlasted a caller. Returns whether later callers may start another call. */
+  outlasted(): boolean {
+    const { core, streams } = this;
+    core.context.timers.start(this.keeping, MAX_KEEP);
+    if (streams.length <= KEPT_CALLS) return true;
+    if (streams.length >= MAX_CALLS || core.roughNow() - this.newestSince < this.delay) return false;
+    this.delay = Math.min(2 * this.delay, MAX_DELAY);
+    return true;
+  }
+
+  /** Whether a stream stays open for the callers of later calls. */
+  keeps(stream: Stream): boolean {
+    const index = this.streams.indexOf(stream);
+    return index < KEPT_CALLS && this.keeping.active && this.streams.slice(index + 1).some(hasCall);
+  }
+
+  /** Closes the calls that nobody waits for. */
+  review(): void {
+    for (const stream of this.streams) if (stream.isDetached) stream.closeIfUnused();
+  }
+
+  onTimer(): void {
+    this.review();
+  }
+
+  received(stream: Stream, buffer: Uint8Array, start: number, end: number): void {
+    if (this.streams.length === 1 && !stream.isDetached) {
+      // Nothing runs beside this stream any more, and it may be an endless one.
+      this.remove(stream);
+      return;
+    }
+    const last = lastResult(buffer, start, end);
+    if (last !== undefined) this.lastResponses.set(stream, last);
+  }
+
+  /** Called before a stream ends. A failure concerns only its own callers. */
+  complete(stream: Stream, ending: Ending): void {
+    if (!isSuccess(ending) || stream.status === 'stale') return;
+    this.delay = FIRST_DELAY;
+    const later = this.streams.slice(this.streams.indexOf(stream) + 1);
+    const log = this.answerOf(stream);
+    this.remove(stream);
+    if (log === undefined) return;
+    const isWhole = log === stream.answerLog || stream.messagesIn === 1;
+    for (const other of later) if (other.service === stream.service && log.isWhole) serve(other, log, ending, isWhole);
+    log.release();
+  }
+
+  /** Returns all responses of a stream if it has a log of them, or else its last. The caller releases the result. */
+  private answerOf(stream: Stream): AnswerLog | undefined {
+    const { answerLog, service, sequence } = stream;
+    // A reload has emptied the cache since the call began.
+    if (answerLog?.destination !== service.answers) return undefined;
+    if (answerLog?.isWhole && answerLog.count > 0) {
+      answerLog.retain();
+      return answerLog;
+    }
+    const last = this.lastResponses.get(stream);
+    // A loss or a new run of the handler after that response leaves the result unknown.
+    if (last === undefined || readU53(last, OFFSET.sequence) !== sequence) return undefined;
+    if (readU32(last, OFFSET.generation) !== stream.generation || stream.continuity.unknownGapAt === sequence)
+      return undefined;
+    const log = new AnswerLog(this.core.memory.cache, service, 0, undefined);
+    log.add(last, 0, last.length, 1, last.length);
+    return log;
+  }
+}
+
+/** Cancels the call of a stream and ends it with another call's answer, unless a subscriber would miss responses. */
+function serve(stream: Stream, log: AnswerLog, ending: Ending, isWhole: boolean): void {
+  if (stream.isClosed || stream.pinned || isRelayed(stream)) return;
+  const hasGap = !isWhole || stream.hasBegun;
+  if (hasGap && (stream.isTable || !hasOnlyCalls(stream))) return;
+  // The request's next handler must not wait for the cancelled one.
+  if (!stream.isDetached) stream.service.owner.detach(stream);
+  for (const upstream of stream.upstreams) stream.leaveUpstream(upstream, true);
+  replayAnswer(stream, log, ending, hasGap);
+}

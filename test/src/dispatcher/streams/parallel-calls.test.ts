@@ -1,0 +1,93 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Subscription } from '@trunkline/publisher/core';
+import type { Client } from '@trunkline/subscriber/core';
+import { CODE, standalone, type Topology, topologies } from '../../support/topologies.js';
+
+const call = (client: Client, timeoutMs = 2000): Promise<string> =>
+  client.request(CODE, { timeoutMs }).then(
+    (message) => message.text(),
+    ({ code }) => code,
+  );
+const never = new Promise(() => {});
+const running = (runs: readonly Subscription[]): number => runs.filter(({ over }) => !over).length;
+
+/** Starts a caller every 600 ms, and returns the results of the three that still wait. */
+async function keepCalling({ client, advance }: Topology, count: number): Promise<Promise<string>[]> {
+  const clients = [client(), client()];
+  const results: Promise<string>[] = [];
+  for (let index = 0; index < count; index++) {
+    results.push(call(clients[index % 2]!));
+    await advance(600);
+  }
+  return results.slice(-3);
+}
+
+const beginnings: Record<string, (run: Subscription) => unknown> = {
+  silent: () => {},
+  accepted: (run) => run.live(),
+  'with progress': (run) => run.respond('progress'),
+};
+
+for (const [where, start] of topologies) {
+  for (const service of [{}, { cache: '1m' }]) {
+    test(`the oldest call answers the callers that wait, with ${JSON.stringify(service)} ${where}`, async () => {
+      for (const [name, begin] of Object.entries(beginnings)) {
+        const system = await start(service);
+        const runs = await system.provide((run) => {
+          begin(run);
+          return never;
+        });
+        const waiting = await keepCalling(system, 18);
+        runs[0]!.respond('slow', { final: true });
+        await system.advance(2000);
+        assert.deepEqual([name, await Promise.all(waiting), running(runs)], [name, ['slow', 'slow', 'slow'], 0]);
+      }
+    });
+  }
+
+  test(`the kept calls are cancelled when the last caller has left ${where}`, async () => {
+    const system = await start({ linger: '0s' });
+    const runs = await system.provide(() => never);
+    await keepCalling(system, 14);
+    assert.equal(running(runs), 3);
+    await system.advance(2000);
+    assert.equal(running(runs), 0);
+  });
+}
+
+for (const fate of ['hangs', 'fails']) {
+  test(`a slow second call answers if the oldest ${fate}`, async () => {
+    const system = await standalone({});
+    const runs = await system.provide(() => never);
+    const waiting = await keepCalling(system, 30);
+    if (fate === 'fails') runs[0]!.refuse();
+    runs[1]!.respond('second', { final: true });
+    await system.advance(2000);
+    assert.deepEqual([await Promise.all(waiting), running(runs)], [['second', 'second', 'second'], 0]);
+  });
+}
+
+test('calls back off while all of them hang, and the request recovers', async () => {
+  const system = await standalone({});
+  let result: unknown = never;
+  const runs = await system.provide(() => result);
+  await keepCalling(system, 100);
+  assert.deepEqual([runs.length, running(runs)], [6, 3]);
+  result = 'back';
+  const waiting = await keepCalling(system, 50);
+  await system.advance(2000);
+  assert.deepEqual([await Promise.all(waiting), running(runs)], [['back', 'back', 'back'], 0]);
+});
+
+test('at most eight calls of a request run, even if each has a patient caller', async () => {
+  const { provide, client, advance } = await standalone({});
+  const runs = await provide(() => never);
+  const caller = client();
+  for (let round = 0; round < 12; round++) {
+    void call(caller, 3_600_000);
+    void call(caller, 61_000);
+    await advance(62_000);
+  }
+  assert.equal(runs.length, 8);
+});
