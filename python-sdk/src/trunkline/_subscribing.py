@@ -105,6 +105,8 @@ class Stream(Reader):
         self.ready: deque[Event] = deque()
         self._buffer: deque[tuple[Sequence[Event], int]] = deque()
         self._trailing_events = 0
+        # Earlier epochs, each with the event that follows its last message, or `None` if that was discarded.
+        self._past_epochs: list[tuple[bytes, Event | None]] = []
         self._snapshot_count = 0
         self._is_answer = False
         self._is_partial = False
@@ -136,6 +138,7 @@ class Stream(Reader):
                 return False
             await self.wait_for_change()
         if not self.ready:
+            self._past_epochs = self._unread_epochs()
             total = 0
             while self._buffer and total < HANDOVER_BYTES:
                 events, size = self._buffer.popleft()
@@ -145,7 +148,20 @@ class Stream(Reader):
             self.table.flow.release(self.backlog, total)
         return True
 
+    @property
+    def epoch(self) -> bytes:
+        """The epoch of the message that the application has read last."""
+        return unread[0][0] if (unread := self._unread_epochs()) else self.position.epoch
+
+    def _unread_epochs(self) -> list[tuple[bytes, Event | None]]:
+        if not self._past_epochs:
+            return []
+        # The blocking API calls this method from another thread, so it iterates over copies.
+        unread = {id(events[0]) for events, _ in self._buffer.copy()}.union(map(id, self.ready.copy()))
+        return [(epoch, end) for epoch, end in self._past_epochs if end is None or id(end) in unread]
+
     def discard(self) -> None:
+        self._past_epochs = [(epoch, None) for epoch, _ in self._unread_epochs()]
         self.ready.clear()
         self._buffer.clear()
 
@@ -194,11 +210,14 @@ class Stream(Reader):
     # ---- Messages from the dispatcher ----
 
     def on_accepted(self, route: Route, accepted: payloads.Accepted) -> None:
+        previous = self.position.epoch
         self.joined, is_history_replaced = self.position.begin(accepted, route.sequence)
         self._snapshot_count = 0
         self._is_answer |= accepted.answer
         self._is_partial |= accepted.partial
         self._set_status("stale" if accepted.status == "stale" else "live", accepted.reason)
+        if previous not in (b"", accepted.epoch):
+            self._past_epochs = [*self._unread_epochs(), (previous, self.status)]
         # In the other cases, the dispatcher follows with a GAP that has the number of lost responses (M-116).
         if is_history_replaced or not (self.table.session and self.table.session.supports("position")):
             self._report_due_gap()
@@ -351,8 +370,8 @@ class SubscriptionInfo:
 
     @property
     def epoch(self) -> bytes:
-        """Identifies the stream's sequence numbering. Pass it to `After` to resume in another process."""
-        return self._stream.position.epoch
+        """Identifies the numbering of the last message read. Pass it to `After` to resume in another process."""
+        return self._stream.epoch
 
 
 class Subscription(SubscriptionInfo):

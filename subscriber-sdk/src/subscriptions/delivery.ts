@@ -48,6 +48,9 @@ export abstract class Delivery implements LoopSource<Message> {
   /** Calls the `message` listeners. Returns a promise if any listener is asynchronous. Never throws or rejects. */
   protected abstract callListeners(message: Message): Promise<unknown> | undefined;
 
+  /** Called just before the application receives a message. */
+  protected abstract reached(message: Message): void;
+
   protected abstract handlerFailed(error: unknown): void;
 
   /**
@@ -56,7 +59,7 @@ export abstract class Delivery implements LoopSource<Message> {
    */
   protected abstract abandoned(): void;
 
-  private get hasConsumer(): boolean {
+  protected get hasConsumer(): boolean {
     return this.handler !== undefined || this.iterators.length > 0 || (this.hadListener && this.hasListeners());
   }
 
@@ -64,8 +67,13 @@ export abstract class Delivery implements LoopSource<Message> {
     return this.queue !== undefined && this.queue.size > 0;
   }
 
-  private get hasLoopBehind(): boolean {
+  protected get hasLoopBehind(): boolean {
     return this.iterators.length > 0 && this.iterators.some((iterator) => iterator.isBehind);
+  }
+
+  protected get firstBuffered(): Message | undefined {
+    for (const item of this.queue?.values() ?? []) if (item instanceof Message) return item;
+    return undefined;
   }
 
   private push(item: Message | (() => void)): void {
@@ -133,6 +141,7 @@ export abstract class Delivery implements LoopSource<Message> {
     let pending: PromiseLike<unknown> | undefined;
     this.busy = true;
     if (this.iterators.length > 0) this.pushToLoops(message);
+    else this.reached(message);
     if (this.handler !== undefined) {
       try {
         const result = this.handler(message);
@@ -208,6 +217,7 @@ export abstract class Delivery implements LoopSource<Message> {
   }
 
   take(message: Message): boolean {
+    this.reached(message);
     try {
       // Reading `meta` decodes the metadata and throws if it is malformed.
       if (message.meta !== undefined) return true;

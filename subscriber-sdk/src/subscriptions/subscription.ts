@@ -150,7 +150,7 @@ export interface SubscriptionInput {
 }
 
 /**
- * The stream position of the last received response. It is stored on the object that delivers the messages, because
+ * The stream position of the last delivered response. It is stored on the object that delivers the messages, because
  * updating a second object for every message is slow when there are many subscriptions.
  */
 interface Position {
@@ -159,6 +159,8 @@ interface Position {
 }
 
 export interface SubscriptionOwner {
+  /** @internal The sequence number after which the dispatcher sends responses. */
+  readonly resume?: number;
   readonly log: Log;
   /** Without timers, events wait for loops without a limit. */
   readonly timers?: Timers;
@@ -192,7 +194,7 @@ export let inputOf: (subscription: Subscription) => SubscriptionInput;
  * listeners and to `for await` loops. They are buffered while none of these exists or while handlers are slow (see the
  * client's `slow` event).
  *
- * Events are emitted in order with the messages. The properties `state`, `sequence`, `generation` and `epoch` reflect
+ * Events are emitted in order with the messages. The properties `state` and `generation` reflect
  * the last message received, which may be ahead of the last message delivered.
  */
 export class Subscription extends Events<SubscriptionEvents> implements AsyncIterable<Message>, AsyncDisposable {
@@ -244,8 +246,9 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
   }
 
   /**
-   * Sequence number of the last response received. Until a response arrives, it is the stream's last sequence number at
-   * the time of subscribing.
+   * Sequence number of the last response that the application has received, not counting buffered ones. Until the
+   * first, it is the position at which the subscription started. Without a handler, listener or loop, it is that of
+   * the last response that has arrived.
    */
   get sequence(): number {
     return this.#inside.sequence;
@@ -317,10 +320,6 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     this.#accepted = true;
     const inside = this.#inside;
     inside.generation = answer.generation;
-    if (!answer.snapshot) inside.sequence = answer.sequence;
-    // The stream has restarted its sequence numbering, so the old sequence number no longer applies.
-    else if (answer.epoch !== this.#epoch) inside.sequence = 0;
-    this.#epoch = answer.epoch;
     const acceptance = this.#acceptance;
     acceptance?.resolve();
     this.#acceptance = undefined;
@@ -355,6 +354,8 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     generation = 0;
     /** While the responses arrive late, the stream's own state. A stale stream keeps its own reason. */
     hidden: 'live' | 'stale' | undefined = undefined;
+    /** Epochs that wait behind buffered messages, by their first message, or by `undefined` until that arrives. */
+    epochs: Map<Message | undefined, string> | undefined = undefined;
 
     constructor(
       readonly subscription: Subscription,
@@ -365,11 +366,36 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     }
 
     accepted(answer: Accepted, state: 'live' | 'stale', reason: string): void {
-      this.subscription.#onAccepted(answer, state, reason);
+      const { subscription } = this;
+      const { epoch } = answer;
+      const first = this.firstBuffered;
+      const hasBacklog = first !== undefined || this.hasLoopBehind;
+      this.epochs = hasBacklog ? (this.epochs ?? new Map()).set(undefined, epoch) : undefined;
+      if (!hasBacklog || !this.hasConsumer) {
+        // A reader that starts later goes back to the epoch of the first message.
+        if (first !== undefined && !this.epochs!.has(first)) this.epochs!.set(first, subscription.#epoch);
+        if (!answer.snapshot) this.sequence = answer.sequence;
+        else if (subscription.#epoch === '') this.sequence = subscription.#owner.resume ?? 0;
+        // The stream has restarted its sequence numbering, so the old sequence number no longer applies.
+        else if (epoch !== subscription.#epoch) this.sequence = 0;
+        subscription.#epoch = epoch;
+      }
+      subscription.#onAccepted(answer, state, reason);
+    }
+
+    reached(message: Message): void {
+      this.sequence = message.sequence;
+      const epoch = this.epochs?.get(message);
+      if (epoch === undefined) return;
+      this.subscription.#epoch = epoch;
+      this.epochs!.delete(message);
+      if (this.epochs!.size === 0) this.epochs = undefined;
     }
 
     message(message: Message, sequence: number, generation: number): void {
-      this.sequence = sequence;
+      if (!this.hasConsumer) this.sequence = sequence;
+      const epoch = this.epochs?.get(undefined);
+      if (epoch !== undefined) this.epochs!.set(message, epoch).delete(undefined);
       this.generation = generation;
       this.deliver(message);
     }

@@ -152,7 +152,11 @@ class NodeRequest extends RelayRequest {
     return { from: payload.StartFrom.AFTER, sequence, epoch, count: 0 };
   }
 
-  override begin({ snapshot, status, source }: payload.KeyedAccepted, joined: number): Continuation {
+  override begin(
+    { snapshot, status, source, late, position = 0 }: payload.KeyedAccepted,
+    joined: number,
+  ): Continuation {
+    if (!late && position > 0) this.stream.ensureContinuity().runBeganAt = position;
     this.reading = snapshot;
     this.stale = status === 'stale' && !source;
     // Waiting subscribers are about to be told their start position, so first advance the local stream to the sequence
@@ -161,8 +165,6 @@ class NodeRequest extends RelayRequest {
     this.joined = joined;
     return 'continued';
   }
-
-  override moveTo(): void {}
 
   override received(): void {}
 

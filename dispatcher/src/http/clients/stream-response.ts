@@ -12,6 +12,7 @@ import {
   TrunklineError,
   Type,
 } from '@trunkline/proto';
+import { ResumePosition } from '../../streams/delivery/resume-position.js';
 import type { HttpResponder } from '../responses.js';
 import { endingOf, errorFields, isSuccess, refusalOf } from './errors.js';
 import type { EventCache, EventFormat } from './event-formats.js';
@@ -57,11 +58,7 @@ export class StreamResponse implements SessionListener {
   private isOver = false;
   private waitingFor: string;
   private cacheKey = '';
-  private epoch = '';
-  /** Every response up to this sequence number has been written, or reported in a gap. */
-  private position = 0;
-  /** The dispatcher's count of responses for a filter or return handler. 0 if sequence numbers suffice. */
-  private count = 0;
+  private readonly resume: ResumePosition;
   private readonly nonce: string;
   /** The stream's sequence number when the request was accepted. */
   private joined = 0;
@@ -98,6 +95,7 @@ export class StreamResponse implements SessionListener {
     private readonly response: ServerResponse,
     private readonly request: StreamRequest,
   ) {
+    this.resume = new ResumePosition(request.after);
     session.listen(this);
     this.hasLoaded = request.after !== undefined;
     this.nonce = toBase64(session.nonce);
@@ -114,11 +112,11 @@ export class StreamResponse implements SessionListener {
   }
 
   private get id(): string {
-    return this.idAt(this.position, this.count);
+    return this.idAt(this.resume.sequence, this.resume.count);
   }
 
   private idAt(position: number, count: number): string {
-    return count === 0 ? `${this.epoch}.${position}` : `${this.epoch}.${position}.${count}.${this.nonce}`;
+    return count === 0 ? `${this.resume.epoch}.${position}` : `${this.resume.epoch}.${position}.${count}.${this.nonce}`;
   }
 
   /** Returns the body of the response, and sends the headers first if necessary. */
@@ -171,26 +169,22 @@ export class StreamResponse implements SessionListener {
     const { epoch, snapshot, status, reason = '', late, count } = accepted;
     this.isAnswer = accepted.answer === true;
     this.isPartial = accepted.partial === true;
-    const { key, format, after } = this.request;
-    this.epoch = toBase64(epoch);
+    const { key, format } = this.request;
     this.joined = readU53(batch, at + OFFSET.sequence);
     this.late = late;
-    this.count = count;
-    this.cacheKey = [format.name, readU32(batch, at + OFFSET.line), this.epoch, key].join(' ');
-    const isResuming = after?.epoch === this.epoch;
-    if (isResuming) this.position = after.sequence;
-    this.snapshotLimit = late && isResuming ? (accepted.position ?? 0) : Number.POSITIVE_INFINITY;
-    if (this.position > this.joined) this.floor = this.position;
+    const how = this.resume.accept(toBase64(epoch), this.joined, count);
+    this.cacheKey = [format.name, readU32(batch, at + OFFSET.line), this.resume.epoch, key].join(' ');
+    this.snapshotLimit = late && how === 'continued' ? (accepted.position ?? 0) : Number.POSITIVE_INFINITY;
+    if (this.resume.sequence > this.joined) this.floor = this.resume.sequence;
     this.isTable = accepted.table === true;
     this.isLoading = this.isTable && accepted.loading === true;
     this.awaitsRows = this.isTable && snapshot;
     this.hasMissedStart = this.isPartial && !snapshot && this.request.isFromStart;
     this.reportStatus({ state: status, reason });
-    // The dispatcher reports the losses within an epoch. It cannot know what the client missed in an earlier epoch.
-    if (after !== undefined && !isResuming && after.sequence + this.joined > 0) this.unknownGap();
+    if (how === 'lost') this.unknownGap();
     this.snapshotCount = 0;
     if (snapshot) return;
-    this.advance(this.joined);
+    this.resume.advance(this.joined);
     this.endSnapshot(0);
   }
 
@@ -223,10 +217,6 @@ export class StreamResponse implements SessionListener {
     this.event('gap', { count: 0, first: 0, last: 0, reason: 'history' });
   }
 
-  private advance(sequence: number): void {
-    if (sequence > this.position) this.position = sequence;
-  }
-
   private endSnapshot(credit: number): void {
     if (this.awaitsRows) {
       this.awaitsRows = false;
@@ -238,16 +228,17 @@ export class StreamResponse implements SessionListener {
   }
 
   private moved(sequence: number): void {
-    if (this.snapshotCount !== undefined || sequence <= this.position) return;
-    this.position = sequence;
+    if (this.snapshotCount !== undefined || sequence <= this.resume.sequence) return;
+    this.resume.advance(sequence);
     this.body.write(this.request.format.position(this.id, sequence));
   }
 
-  private gap({ count, first, last, reason }: payload.Gap): void {
+  private gap(gap: payload.Gap): void {
+    const { count, first, last, reason } = gap;
     const isLive = this.snapshotCount === undefined;
     this.loss ??= reason;
-    if (isLive && reason !== 'history' && this.count > 0) this.count += count;
-    if (isLive && !this.late) this.advance(last);
+    if (isLive) this.resume.countMissed(gap);
+    if (isLive && !this.late) this.resume.advance(last);
     this.event('gap', { count, first, last, reason }, isLive ? this.id : '');
   }
 
@@ -256,14 +247,15 @@ export class StreamResponse implements SessionListener {
       const flags = batch[at + OFFSET.flags]! & SNAPSHOT_FLAGS;
       const sequence = readU53(batch, at + OFFSET.sequence);
       if (flags === Flag.SNAPSHOT || (flags === 0 && sequence > this.floor)) {
-        at = flags === 0 && this.count === 0 ? this.shared(batch, at, end) : this.individual(batch, at, end, flags);
+        at =
+          flags === 0 && this.resume.count === 0 ? this.shared(batch, at, end) : this.individual(batch, at, end, flags);
         continue;
       }
       const length = readU32(batch, at);
       at += length;
       if (flags === 0) this.session.consume(length);
       else {
-        this.advance(Math.min(sequence, this.snapshotLimit));
+        this.resume.advance(Math.min(sequence, this.snapshotLimit));
         this.endSnapshot(length);
       }
     }
@@ -275,8 +267,8 @@ export class StreamResponse implements SessionListener {
     let at = start + readU32(batch, start);
     for (; at < end && readU53(batch, at + OFFSET.sequence) === sequence + 1; at += readU32(batch, at)) sequence++;
     const events = this.services.cache.of(this.cacheKey, this.request.format);
-    this.body.write(events.run(batch, start, at, this.epoch), at - start);
-    this.advance(sequence);
+    this.body.write(events.run(batch, start, at, this.resume.epoch), at - start);
+    this.resume.advance(sequence);
     return at;
   }
 
@@ -289,14 +281,14 @@ export class StreamResponse implements SessionListener {
     const isLive = flags === 0;
     const liveLimit = this.late ? 0 : Number.POSITIVE_INFINITY;
     const furthest = isLive ? liveLimit : this.snapshotLimit;
-    let { position, count } = this;
+    let { sequence: position, count } = this.resume;
     let end = start;
     for (; end < limit && (batch[end + OFFSET.flags]! & SNAPSHOT_FLAGS) === flags; end += readU32(batch, end)) {
       const sequence = readU53(batch, end + OFFSET.sequence);
       if (isLive && sequence <= this.floor) break;
-      if (isLive) this.count++;
+      if (isLive) this.resume.countLive(1);
       else this.snapshotCount = (this.snapshotCount ?? 0) + 1;
-      this.advance(Math.min(sequence, furthest));
+      this.resume.advance(Math.min(sequence, furthest));
     }
     const events = this.services.cache.of(this.cacheKey, format);
     const encode = () => {

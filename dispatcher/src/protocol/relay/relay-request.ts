@@ -1,5 +1,6 @@
 import { keyBytes, payload } from '@trunkline/proto';
 import type { Missing, Upstream } from '../../providers/upstream.js';
+import { ResumePosition } from '../../streams/delivery/resume-position.js';
 import { ROLE_HASH_BYTES } from '../../streams/delivery/snapshot.js';
 import { reportLoss, reportUnknownGap } from '../../streams/status/continuity.js';
 import { streamOf } from '../../streams/status/upstream-events.js';
@@ -24,15 +25,7 @@ export class RelayRequest {
    * ID that identifies this subscription in the upstream dispatcher's message headers. 0 until the request is accepted.
    */
   line = 0;
-  /** ID of the upstream stream's sequence numbering. Empty if unknown. */
-  epoch = '';
-  /** Sequence number up to which all responses have been received. */
-  sequence = 0;
-  /**
-   * Number of responses delivered so far, as counted by the upstream dispatcher (PROTOCOL.md §18.4). 0 if that
-   * dispatcher does not count them.
-   */
-  private count = 0;
+  position = new ResumePosition();
   /** Whether the upstream dispatcher is still sending its snapshot. */
   reading = false;
   /**
@@ -74,10 +67,8 @@ export class RelayRequest {
    */
   startFrom(place: RelayRequest | undefined, isNew: boolean): payload.Start {
     if (place !== undefined) {
-      const { epoch, sequence, count } = place;
-      this.epoch = epoch;
-      this.sequence = sequence;
-      this.count = count;
+      const { epoch, sequence, count } = place.position;
+      this.position = new ResumePosition(place.position);
       this.generation = place.generation;
       return { from: AFTER, sequence, epoch: keyBytes(epoch), count };
     }
@@ -91,47 +82,39 @@ export class RelayRequest {
 
   /** Handles the upstream dispatcher's acceptance of the request. */
   begin({ epoch, snapshot, status, source, count }: payload.KeyedAccepted, joined: number): Continuation {
-    const isOther = this.epoch !== '' && this.epoch !== epoch;
-    // If the upstream stream has restarted its sequence numbers, assume that responses were lost. The exception is a
-    // stream that has had no responses at all, neither before nor after the restart.
-    const isLost = this.mayHaveMissed || (isOther && this.sequence + joined > 0);
-    const isContinued = this.epoch === epoch;
-    const hasOtherRole = isOther && this.epoch.slice(-ROLE_HASH_BYTES) !== epoch.slice(-ROLE_HASH_BYTES);
-    if (isOther) this.sequence = 0;
+    const { position } = this;
+    const hasOtherRole =
+      position.epoch !== '' && position.epoch.slice(-ROLE_HASH_BYTES) !== epoch.slice(-ROLE_HASH_BYTES);
+    const how = position.accept(epoch, joined, count);
     this.generation = this.id;
-    this.epoch = epoch;
     this.reading = snapshot;
     this.stale = status === 'stale' && !source;
-    this.count = count;
-    if (!snapshot) this.sequence = joined;
-    if (isLost) return hasOtherRole && this.isFiltered ? 'refiltered' : 'lost';
-    return isContinued ? 'continued' : 'restarted';
+    if (!snapshot) position.sequence = joined;
+    if (how === 'lost' || this.mayHaveMissed) return hasOtherRole && this.isFiltered ? 'refiltered' : 'lost';
+    return how === 'continued' ? how : 'restarted';
   }
 
   /** An upstream dispatcher counts a relay's responses only if the relay's role has a filter. */
   get isFiltered(): boolean {
-    return this.count > 0;
-  }
-
-  moveTo(sequence: number): void {
-    if (sequence > this.sequence) this.sequence = sequence;
+    return this.position.count > 0;
   }
 
   /** Records `count` consecutive responses, of which the last has the given sequence number. */
   received(sequence: number, count: number): void {
     // The overflow policy `latest` skips responses without a GAP, which would leave holes in an answer.
-    const hasSkipped = this.count === 0 && !this.reading && sequence > this.sequence + count;
+    const hasSkipped = this.position.count === 0 && !this.reading && sequence > this.position.sequence + count;
     const stream = streamOf(this.upstream);
     if (hasSkipped && stream.answerLog?.isWhole) reportUnknownGap(stream);
-    this.moveTo(sequence);
-    if (this.count > 0 && !this.reading) this.count += count;
+    this.position.advance(sequence);
+    if (!this.reading) this.position.countLive(count);
   }
 
   /** Handles a GAP from the upstream dispatcher. Returns true if its retained responses may differ from the local ones. */
-  missed({ count, last, reason }: payload.Gap): boolean {
+  missed(gap: payload.Gap): boolean {
+    const { count, last, reason } = gap;
     const stream = streamOf(this.upstream);
-    this.moveTo(last);
-    if (this.count > 0 && reason !== 'history') this.count += count;
+    this.position.advance(last);
+    this.position.countMissed(gap);
     reportLoss(stream, count, reason === 'source' ? reason : undefined);
     if (!this.reading || last > 0 || stream.status !== 'pending') return reason !== 'source';
     // The first snapshot is incomplete, and a second one would be too.
@@ -142,6 +125,6 @@ export class RelayRequest {
   /** Handles the end of the snapshot. */
   complete(sequence: number): void {
     this.reading = false;
-    this.moveTo(sequence);
+    this.position.advance(sequence);
   }
 }

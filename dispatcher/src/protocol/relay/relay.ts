@@ -116,7 +116,7 @@ export class Relay implements RelayPort {
 
   /** Saves the stream's position so that the next request can resume from there. */
   private savePosition(request: RelayRequest): void {
-    if (request.epoch !== '') this.positions.set(request.upstream.stream, request);
+    if (request.position.epoch !== '') this.positions.set(request.upstream.stream, request);
   }
 
   private forget(request: RelayRequest): void {
@@ -313,7 +313,7 @@ export class Relay implements RelayPort {
       followLoad(request, readU53(batch, at + OFFSET.sequence));
       this.resyncs.schedule(request);
     } else if (type === Type.POSITION) {
-      if (!request.reading) request.moveTo(readU53(batch, at + OFFSET.sequence));
+      if (!request.reading) request.position.advance(readU53(batch, at + OFFSET.sequence));
     } else if (type === Type.END) {
       const end = session.decode(payload.end, batch, at);
       if (end === undefined) return;

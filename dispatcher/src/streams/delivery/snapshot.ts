@@ -1,4 +1,4 @@
-import { LoadPhase, messageKey, OFFSET, payload, readU53, sameBytes, Type, writeU32 } from '@trunkline/proto';
+import { LoadPhase, messageKey, OFFSET, payload, readU53, Type, writeU32 } from '@trunkline/proto';
 import { hashOf } from '../../core/hash.js';
 import { lacksRemovals } from '../retained/outdated-keys.js';
 import type { ResponseSource } from '../retained/response-source.js';
@@ -8,10 +8,11 @@ import type { Stream } from '../stream.js';
 import { NOWHERE } from './announcements.js';
 import { groupOf, type Lane, type SpecialLane } from './lane.js';
 import type { StreamMember } from './member.js';
+import { decideResumption, isResuming, type Loss, type Resumption } from './resumption.js';
 import { StreamSnapshot } from './stream-snapshot.js';
 import { passes } from './visible-keys.js';
 
-const { KEPT, LIVE, AFTER } = payload.StartFrom;
+const { LIVE, AFTER } = payload.StartFrom;
 /** Marks a loss of an unknown number of responses. */
 const UNKNOWN = Number.POSITIVE_INFINITY;
 
@@ -20,90 +21,132 @@ export const ROLE_HASH_BYTES = 4;
 
 const NO_COPY = new Uint8Array(0);
 
-type Loss = Omit<payload.Gap, 'reason' | 'request'>;
-
 /**
  * Accepts a request and sends the earlier responses that it needs (protocol rule 9). Live responses are queued behind
  * the snapshot, so no response is lost or duplicated at the transition.
  * @param isDuplicate Whether the request has been accepted before and needs nothing but another ACCEPTED.
  */
 export function sendSnapshot(member: StreamMember, request: number, start: payload.Start, isDuplicate: boolean): void {
-  const { lane, counter, takesPositions: exact } = member;
+  const { lane, counter, takesPositions } = member;
   const { stream } = lane;
-  const { code, generation, sequence, history, answerLog } = stream;
-  if (counter !== undefined && counter.joinedAt < 0) counter.start(sequence, lane.delaysResponses);
+  if (counter !== undefined && counter.joinedAt < 0) counter.start(stream.sequence, lane.delaysResponses);
   const roleFilter = roleFilterOf(member);
   lane.keys?.accepted(roleFilter);
   const copy = copyOf(member, roleFilter);
   const epoch = epochOf(member, roleFilter);
-  const continues = copy !== undefined && continuesTable(lane, start, copy);
-  const live = start.from === LIVE;
-  // A request for earlier responses that names no epoch refers to the current one.
-  const known = start.epoch.length === 0 ? !live : sameBytes(start.epoch, epoch);
-  const resuming = continues || (known && (start.from === AFTER || (live && exact)));
-  const after = resuming ? start.sequence : 0;
-  const base = baseOf(member, start, resuming);
-  const source = isDuplicate ? undefined : sourceFor(member, live);
-  const isNode = stream.cluster?.nodes.includes(member) === true;
-  const loss = resuming && !continues ? lossOf(member, start, source, isNode) : undefined;
-  const hasAll = answerLog?.isWhole === true && (source === answerLog || answerLog.count === 0);
-  // A subscriber that resumes from a retained state does not receive the responses that newer ones have replaced.
-  const skips = after > 0 ? after < sequence && source !== undefined && history?.isState === true : stream.hasBegun;
-  const partial =
-    (((skips || (after === 0 && member.isRelay && lacksRemovals(stream))) && !hasAll) ||
-      missesRestart(member, after)) &&
-    !isDuplicate;
-  const isUnsure =
-    after > 0
-      ? loss === undefined && !continues && after <= stream.continuity.unknownGapAt
-      : source !== undefined && source === history && isIncomplete(stream, resuming, isNode);
-  const resumed = resuming && loss === undefined && !(isUnsure && after > 0);
+  const source = isDuplicate ? undefined : sourceFor(member, start.from === LIVE);
+  const resumption = decideResumption(start, {
+    isDuplicate,
+    epoch,
+    sequence: stream.sequence,
+    takesPositions,
+    table: copy && { copy, knownSince: changesKnownSince(lane) },
+    interruptedAt: interruptedAt(stream),
+    loss: () => lossOf(member, start, source),
+  });
+  const base = baseOf(member, start, isResuming(resumption));
+  const joining = { member, request, start, resumption, source, isPartial: isPartial(member, resumption, source) };
+  sendAccepted(joining, epoch, copy);
+  if (resumption.kind === 'lost' && resumption.loss !== undefined) sendLoss(member, request, resumption.loss);
+  if (hasUnknownGap(joining)) sendHistoryGap(member, request, NOWHERE);
+  if (source !== undefined) member.sendSnapshot(snapshotOf(joining, source, base));
+}
 
-  const late = exact && lane.late;
-  const count = exact && counter !== undefined ? counter.count : 0;
+/** A request that is being accepted. */
+interface Joining {
+  readonly member: StreamMember;
+  readonly request: number;
+  readonly start: payload.Start;
+  readonly resumption: Resumption;
+  readonly source: ResponseSource | undefined;
+  readonly isPartial: boolean;
+}
+
+const isNode = (member: StreamMember): boolean => member.lane.stream.cluster?.nodes.includes(member) === true;
+const isLate = (member: StreamMember): boolean => member.lane.late && member.takesPositions;
+const formsAnswer = ({ stream, isGroup }: Lane): boolean => stream.answerLog !== undefined && !isGroup;
+
+function sendAccepted(joining: Joining, epoch: Uint8Array, copy: Uint8Array = NO_COPY): void {
+  const { member, request, resumption, source } = joining;
+  const { lane, counter, takesAnswers } = member;
+  const { stream } = lane;
+  const { kind } = resumption;
   const { status, reason, source: bySource } = acceptedStatus(member);
-  const answer = answerLog !== undefined && !lane.isGroup;
-  const { takesAnswers } = member;
   const accepted = payload.writeAccepted({
     request,
     epoch,
     snapshot: source !== undefined,
-    resumed,
+    resumed: kind === 'resumed' || kind === 'continuedTable',
     status,
-    late,
-    count,
+    late: isLate(member),
+    count: counter !== undefined && member.takesPositions ? counter.count : 0,
     reason,
     source: bySource,
-    answer: answer && takesAnswers,
-    partial: partial && takesAnswers,
+    answer: formsAnswer(lane) && takesAnswers,
+    partial: joining.isPartial && takesAnswers,
     table: stream.isTable && (member.isRelay || stream.isAskedForRemovals || member.takesLoad),
-    loading: startsLoading(member) && !isDuplicate,
-    position: late && (resuming || start.from === AFTER) && source !== undefined ? lane.findPosition() : 0,
-    copy: copy ?? NO_COPY,
+    loading: startsLoading(member) && kind !== 'duplicate',
+    position: positionOf(joining),
+    copy,
   });
+  const { code, generation, sequence } = stream;
   member.sendAnswer({ type: Type.ACCEPTED, code, line: lane.line, generation, sequence }, accepted);
-  if (loss !== undefined) sendLoss(member, request, loss);
+}
+
+/** Returns the `position` of ACCEPTED (M-115). Another node needs the last interruption for its own subscribers (M-216). */
+function positionOf({ member, start, resumption, source }: Joining): number {
+  const { lane } = member;
+  if (!isLate(member)) return isNode(member) ? Math.max(0, interruptedAt(lane.stream)) : 0;
+  return source !== undefined && (isResuming(resumption) || start.from === AFTER) ? lane.findPosition() : 0;
+}
+
+/** Whether the stream has had responses that the subscriber neither has nor receives. */
+function isPartial(member: StreamMember, { kind, after }: Resumption, source: ResponseSource | undefined): boolean {
+  const { stream } = member.lane;
+  const { answerLog } = stream;
+  if (kind === 'duplicate') return false;
+  if (missesRestart(member, after)) return true;
+  if (answerLog?.isWhole && (source === answerLog || answerLog.count === 0)) return false;
+  if (after === 0) return stream.hasBegun || (member.isRelay && lacksRemovals(stream));
+  // A subscriber that resumes from a retained state does not receive the responses that newer ones have replaced.
+  return after < stream.sequence && source !== undefined && stream.history?.isState === true;
+}
+
+/** Whether the subscriber lacks something that sequence numbers cannot describe. */
+function hasUnknownGap({ member, resumption, source, isPartial }: Joining): boolean {
+  const { lane } = member;
+  const { history } = lane.stream;
+  const readsAllHistory = resumption.after === 0 && source !== undefined && source === history;
+  if (readsAllHistory && isIncomplete(member, isResuming(resumption))) return true;
+  if (resumption.kind === 'lost') return resumption.loss === undefined;
   // Where the snapshot is a complete state, a gap would make the subscriber fetch it again and again.
-  const lacksAnswer = answer && partial && loss === undefined && history?.isState !== true;
-  if (isUnsure || lacksAnswer) sendHistoryGap(member, request, NOWHERE);
-  if (source === undefined) return;
-  const repeatsKeys = source !== history || !stream.isTable;
+  return isPartial && formsAnswer(lane) && history?.isState !== true;
+}
+
+function snapshotOf(
+  { member, request, start, resumption }: Joining,
+  source: ResponseSource,
+  base: number,
+): StreamSnapshot {
+  const { lane } = member;
+  const { kind, after } = resumption;
+  const repeatsKeys = source !== lane.stream.history || !lane.stream.isTable;
   // With conflation, a resuming subscriber may already have received responses beyond its resume position. Replay only
   // the newest response per key, so that the subscriber never gets an older value after a newer one.
-  const isAhead = resuming && lane.replaces && (start.count ?? 0) > 0;
-  const conflates = isAhead && repeatsKeys;
-  const position = after > 0 || isAhead ? after : undefined;
-  const only = conflates ? newestOf(lane, source, after) : undefined;
+  const isAhead = isResuming(resumption) && lane.replaces && (start.count ?? 0) > 0;
+  const only = isAhead && repeatsKeys ? newestOf(lane, source, after) : undefined;
+  const hasResponses = after > 0 || isAhead;
   // Subscribers resume at any node, so another node needs the tombstones from the start.
-  const reader = source.read(after, position !== undefined || isNode, lane.options.filter?.keys);
-  const options = {
-    request,
-    after: continues ? start.base : position === undefined ? undefined : base,
-    late,
-    repeatsKeys,
-    only,
-  };
-  member.sendSnapshot(new StreamSnapshot(member, reader, options));
+  const reader = source.read(after, hasResponses || isNode(member), lane.options.filter?.keys);
+  const removalsAfter = kind === 'continuedTable' ? start.base : hasResponses ? base : undefined;
+  return new StreamSnapshot(member, reader, { request, after: removalsAfter, late: isLate(member), repeatsKeys, only });
+}
+
+/** A new run of the handler sends a state or an answer again, but not the events that it has missed. */
+function interruptedAt({ continuity, history, answerLog }: Stream): number {
+  const { unknownGapAt, runBeganAt } = continuity;
+  const isSentAgain = history?.isState === true || answerLog !== undefined;
+  return Math.max(unknownGapAt > 0 ? unknownGapAt : -1, isSentAgain ? -1 : runBeganAt);
 }
 
 /**
@@ -125,18 +168,13 @@ function copyOf(member: StreamMember, roleFilter: string): Uint8Array | undefine
   return roleFilter === '' ? stream.localEpoch.slice() : withRole(stream.localEpoch, roleFilter);
 }
 
-/**
- * Whether the retained responses after a table's position bring it to the state that it would have without the
- * interruption. That takes the same copy of the stream, no gap since its base, and every removal since then.
- */
-function continuesTable({ stream, keys }: Lane, start: payload.Start, copy: Uint8Array): boolean {
-  const { from, sequence, epoch, base = 0 } = start;
-  if (from !== KEPT || sequence === 0 || !sameBytes(epoch, copy)) return false;
+/** Returns the oldest position since which a table has had no gap, and every change and removal is known. */
+function changesKnownSince({ stream, keys }: Lane): number {
   const { continuity, cluster } = stream;
   const { isIncomplete, dropped } = stream.history!;
+  if (isIncomplete) return Number.POSITIVE_INFINITY;
   const removalsSince = keys === undefined ? 0 : Math.max(keys.since, continuity.skippedUpTo);
-  const knownSince = Math.max(dropped, continuity.unknownGapAt + 1, cluster?.continuousSince ?? 0, removalsSince);
-  return !isIncomplete && knownSince <= base && Math.max(base, sequence) <= stream.sequence;
+  return Math.max(dropped, continuity.unknownGapAt + 1, cluster?.continuousSince ?? 0, removalsSince);
 }
 
 /**
@@ -198,12 +236,7 @@ function sourceFor(member: StreamMember, live: boolean): ResponseSource | undefi
 }
 
 /** Returns the responses that a resuming subscriber has missed and that can no longer be replayed, if there are any. */
-function lossOf(
-  member: StreamMember,
-  start: payload.Start,
-  source: ResponseSource | undefined,
-  isNode: boolean,
-): Loss | undefined {
+function lossOf(member: StreamMember, start: payload.Start, source: ResponseSource | undefined): Loss | undefined {
   const { stream } = member.lane;
   const { sequence: after } = start;
   const history = source === stream.history ? stream.history : undefined;
@@ -213,9 +246,13 @@ function lossOf(
   if (count > 0 && after < stream.continuity.uncountedUpTo) count = UNKNOWN;
   // In a cluster, sequence numbers continue across owner changes and reopened streams, but do not count what was missed.
   const continuousSince = stream.cluster?.continuousSince ?? 0;
-  if (after < continuousSince && (after > 0 || count > 0 || isNode)) {
+  if (after < continuousSince && (after > 0 || count > 0 || isNode(member))) {
     // Another node reads from `first` where the current upstream subscription began.
-    return { count: UNKNOWN, first: isNode ? continuousSince : after + 1, last: Math.max(last, continuousSince) };
+    return {
+      count: UNKNOWN,
+      first: isNode(member) ? continuousSince : after + 1,
+      last: Math.max(last, continuousSince),
+    };
   }
   return count > 0 ? { count, first: after + 1, last } : undefined;
 }
@@ -252,9 +289,10 @@ function countLost(
 }
 
 /** Whether a snapshot of the retained responses leaves out something that sequence numbers cannot describe. */
-function isIncomplete(stream: Stream, resuming: boolean, isNode: boolean): boolean {
+function isIncomplete(member: StreamMember, resuming: boolean): boolean {
+  const { stream } = member.lane;
   const history = stream.history!;
-  if (history.isState) return history.isIncomplete && (!resuming || isNode);
+  if (history.isState) return history.isIncomplete && (!resuming || isNode(member));
   if (resuming) return false;
   // A ring may span responses that never reached the dispatcher, or a move to another cluster node.
   const oldest = history.firstAbove(0)?.sequence ?? Number.POSITIVE_INFINITY;

@@ -13,7 +13,9 @@ export class Continuity {
   skippedUpTo = 0;
   /** The stream's sequence number at the last gap that took none. Subscribers that resume from there missed the gap. */
   unknownGapAt = 0;
-  /** The stream's sequence number when the provider's handler last started over. */
+  /** The stream's sequence number when the provider's handler last started over, or -1. */
+  runBeganAt = -1;
+  /** Like `runBeganAt`, for the last run before which a table may have held keys, or 0. */
   restartedAt = 0;
   /** Whether the upstream dispatcher's stream had responses before this one joined it. */
   hasJoinedLate = false;
@@ -83,6 +85,7 @@ export function outdateKeys(stream: Stream): void {
 export function beginRun(stream: Stream): boolean {
   const { answerLog, hasBegun } = stream;
   outdateKeys(stream);
+  if (stream.status !== 'pending') stream.ensureContinuity().runBeganAt = stream.sequence;
   if (hasBegun && stream.needsRemovals) stream.ensureContinuity().restartedAt = stream.sequence;
   if (answerLog !== undefined && (answerLog.count > 0 || !answerLog.isWhole)) {
     breakAnswer(stream);
