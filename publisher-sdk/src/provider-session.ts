@@ -120,7 +120,7 @@ export class ProviderSession {
 
   /** Whether the dispatcher supports a protocol extension. */
   takes(feature: Session['peerFeatures'][number]): boolean {
-    return this.session.peerFeatures.includes(feature);
+    return this.session.peerHas(feature);
   }
 
   /** Returns the number of the current event-loop turn, and makes sure that it changes after that turn. */

@@ -104,6 +104,7 @@ export class Registry implements ServiceOwner {
     return stream;
   }
 
+  /** @internal */
   parallelCallsOf(stream: Stream): ParallelCalls {
     if (stream.parallel !== undefined) return stream.parallel;
     const key = requestOf(stream);

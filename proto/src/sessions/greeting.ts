@@ -41,6 +41,8 @@ export const FEATURES = [
   'pause',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
+/** The features in the released type of `Session.peerFeatures`, which must not widen. Test others with `peerHas`. */
+export type ReleasedFeature = Exclude<Feature, 'callers'>;
 
 /** The session that sends a HELLO or WELCOME. */
 interface Greeter {

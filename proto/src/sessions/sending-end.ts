@@ -35,6 +35,7 @@ export abstract class SendingEnd implements Flushable {
   private awaitsHalf = false;
   protected creditLimit = 0;
   protected initialCredit = 0;
+  /** @internal */
   batchesOut = 0;
   /** Whether the connecting side's heartbeats are paused (PROTOCOL.md §34.2). */
   protected isPaused = false;

@@ -19,6 +19,7 @@ import {
   type Feature,
   helloBatch,
   knownFeatures,
+  type ReleasedFeature,
   type ShownCredentials,
   welcomeBatch,
   withoutDeltas,
@@ -38,7 +39,7 @@ const transitions: Record<SessionState, readonly SessionState[]> = {
 
 import { Transit } from './transit.js';
 
-const NO_FEATURES: readonly Feature[] = [];
+const NO_FEATURES: readonly ReleasedFeature[] = [];
 const NO_NONCE = new Uint8Array(0);
 const NO_CREDENTIALS: ShownCredentials = {};
 /** Factor by which `beatOften` increases the heartbeat rate. */
@@ -55,7 +56,7 @@ export class Session extends SendingEnd implements TimerOwner {
   /** Identity of the peer. Empty until the session is open. */
   peer: Identity = { instance: new Uint8Array(0), name: '' };
   /** Protocol extensions that both sides support. */
-  peerFeatures: readonly Feature[] = NO_FEATURES;
+  peerFeatures: readonly ReleasedFeature[] = NO_FEATURES;
   /** Time at which the last batch was received. */
   lastReceived: number;
   /** Whether the peer has missed its heartbeats but is still connected. A busy peer is sent no data messages. */
@@ -318,6 +319,11 @@ export class Session extends SendingEnd implements TimerOwner {
     return this.transit?.isLate === true;
   }
 
+  /** @internal */
+  peerHas(feature: Feature): boolean {
+    return (this.peerFeatures as readonly Feature[]).includes(feature);
+  }
+
   private receiveHeartbeat({ batches, nextBytes, pauseMs, received }: payload.Heartbeat): void {
     // If the peer's count of sent batches differs from the number received, batches were lost or duplicated, and the
     // session must be reset (PROTOCOL.md §5.4).
@@ -417,7 +423,7 @@ export class Session extends SendingEnd implements TimerOwner {
     if (!this.move('open')) return;
     this.peer = { instance: peer.instance.slice(), name: peer.name.slice(0, MAX_NAME) };
     this.peerMaxMessage = peer.maxMessage;
-    this.peerFeatures = knownFeatures(peer.features);
+    this.peerFeatures = knownFeatures(peer.features) as readonly ReleasedFeature[];
     if (this.peerFeatures.includes('parts')) this.link.useParts?.();
     const { timers } = this.context;
     this.creditLimit = peer.credit;

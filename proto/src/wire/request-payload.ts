@@ -286,10 +286,11 @@ export const keyedRequest: Readable<KeyedRequest> = {
   read: readKeyedRequest,
 };
 
-const upstreamFields = generated.upstream;
 /** @internal */
 export const upstream: Codec<{ params: Uint8Array }> = {
-  ...upstreamFields,
+  // A spread would keep this codec in the bundle of a subscriber.
+  encode: (fields) => generated.upstream.encode(fields),
+  decode: (bytes) => generated.upstream.decode(bytes),
   read(batch, start, end) {
     reader.begin(batch, start, end);
     const fields = { params: none };
@@ -308,7 +309,7 @@ export const upstream: Codec<{ params: Uint8Array }> = {
  */
 export function writeUpstream(key: string): Written {
   writer.begin().text(0x0a, key, true);
-  return writer.odd ? whole(upstreamFields.encode({ params: keyBytes(key) })) : inScratch();
+  return writer.odd ? whole(generated.upstream.encode({ params: keyBytes(key) })) : inScratch();
 }
 
 /**
@@ -316,7 +317,7 @@ export function writeUpstream(key: string): Written {
  * @internal
  */
 export const upstreamKey: Readable<{ key: string }> = {
-  decode: (bytes) => ({ key: paramsKey(upstreamFields.decode(bytes).params) }),
+  decode: (bytes) => ({ key: paramsKey(generated.upstream.decode(bytes).params) }),
   read: readUpstreamKey,
 };
 

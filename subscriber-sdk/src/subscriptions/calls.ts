@@ -83,7 +83,7 @@ class Call implements SubscriptionInput {
     table.send(this.entry);
   }
 
-  /** The answer may have been invalidated since the REQUEST left, so a later caller needs a confirmation (M-215). */
+  /** The answer may have been invalidated since the REQUEST left, so a later caller needs a confirmation. */
   private add(waiter: Waiter): void {
     const { table } = this.calls;
     const { batch } = table;

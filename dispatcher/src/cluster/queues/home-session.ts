@@ -219,6 +219,6 @@ export class HomeSession implements NodeSessionEvents {
     if (type === Type.RECALL) consumer.markSettled(home.decode(payload.recall, message, 0)?.ranges ?? []);
     const isLoss = type === Type.GAP && home.decode(payload.gap, message, 0)?.count !== 0;
     const feature = type === Type.TIMESTAMP ? 'timestamp' : 'recall';
-    if (isLoss || session.peerFeatures.includes(feature)) this.waiting.send(session, { bytes: message, count: 0 });
+    if (isLoss || session.peerHas(feature)) this.waiting.send(session, { bytes: message, count: 0 });
   }
 }

@@ -93,7 +93,7 @@ function sendAccepted(joining: Joining, epoch: Uint8Array, copy: Uint8Array = NO
   member.sendAnswer({ type: Type.ACCEPTED, code, line: lane.line, generation, sequence }, accepted);
 }
 
-/** Returns the `position` of ACCEPTED (M-115). Another node needs the last interruption for its own subscribers (M-216). */
+/** Returns the `position` of ACCEPTED (M-115). Another node needs the last interruption for its own subscribers. */
 function positionOf({ member, start, resumption, source }: Joining): number {
   const { lane } = member;
   if (!isLate(member)) return isNode(member) ? Math.max(0, interruptedAt(lane.stream)) : 0;
