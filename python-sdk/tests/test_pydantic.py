@@ -12,7 +12,7 @@ import fastapi
 import pytest
 from fastapi import FastAPI
 from pydantic import BaseModel, ConfigDict, Field, RootModel, SecretStr
-from support import PLAIN, QUEUE, forever, in_loop, until
+from support import KEYED, PLAIN, QUEUE, forever, in_loop, until
 from test_models import call, received
 
 import trunkline
@@ -204,3 +204,19 @@ def test_a_param_can_be_passed_by_its_alias():
         return start, size
 
     assert call(handler, {"from": 1, "pageSize": 5}) == call(handler, {"start": 1, "size": 5}) == (1, 5)
+
+
+@in_loop
+async def test_a_table_takes_models_as_params_and_rows(address, n):
+    class Item(BaseModel):
+        sku: str
+        price: Decimal
+
+    async def stock(table: trunkline.ProvidedTable, item: Item):
+        await table.replace([item], key=lambda row: row.sku)
+
+    async with trunkline.connect(address) as client:
+        client.provide_table(KEYED + n)(stock)
+        async with client.table(KEYED + n, {"sku": "a", "price": "1.10"}) as seen:
+            await seen.ready()
+            assert seen == {"a": {"sku": "a", "price": "1.10"}}

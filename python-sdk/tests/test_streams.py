@@ -353,3 +353,23 @@ async def test_an_answer_without_its_beginning_has_a_gap_before_its_error(start_
                 events.append(each)
     assert failure.value.code == "SESSION_LOST"
     assert isinstance(events[-1], Gap)
+
+
+@in_loop
+async def test_the_epoch_is_that_of_the_last_message_read(start_dispatcher):
+    dispatcher = start_dispatcher()
+
+    async def trades():
+        yield 1
+        await forever()
+
+    async with trunkline.connect(dispatcher.address) as client:
+        client.provide(PLAIN)(trades)
+        async with client.subscribe(PLAIN) as subscription:
+            await subscription.receive()
+            old = subscription.epoch
+            await asyncio.to_thread(dispatcher.restart)
+            await until(lambda: subscription._stream.position.epoch != old)
+            assert subscription.epoch == old
+            await subscription.receive()
+            assert subscription.epoch != old

@@ -9,6 +9,7 @@ from ._content import Attribute
 from ._deliveries import ConsumeOptions
 from ._errors import PublishManyError, TrunklineError, TrunklineTimeoutError
 from ._messages import After, Event, Gap, Live, Message, Publication, Request, Response, SnapshotEnd, Stale, Status
+from ._provided_table import ProvidedTable
 from ._publishing import PublishOptions
 from ._queues import GroupInfo, PeekedMessage, QueueInfo, Queues, RedriveResult
 from ._subscribing import SubscribeOptions, Subscription
@@ -30,6 +31,7 @@ __all__ = [
     "Live",
     "Message",
     "PeekedMessage",
+    "ProvidedTable",
     "Publication",
     "PublishManyError",
     "PublishOptions",

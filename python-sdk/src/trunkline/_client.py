@@ -229,11 +229,21 @@ class Client:
         yields a stream of responses, and any other function returns one response. The params arrive as keyword
         arguments, or with `raw` as one `Request`. Functions and generators that are not async run in threads.
         """
-        codes = code_range(code)
+        return self._registrar(code_range(code), raw=raw, takes_table=False)
 
+    def provide_table(self, code: int | range, *, raw: bool = False) -> Callable[[Function], Function]:
+        """Like `provide`, for a service with `"keep": "lastPerKey"`.
+
+        The handler receives a `ProvidedTable` before its params. The table stays open after the handler has returned,
+        and a returned function is called for cleanup. After an exception, the handler is called again with backoff,
+        unless it is a `TrunklineError` with the code REFUSED, PARAMS_INVALID or FORBIDDEN that is not retryable.
+        """
+        return self._registrar(code_range(code), raw=raw, takes_table=True)
+
+    def _registrar(self, codes: range, *, raw: bool, takes_table: bool) -> Callable[[Function], Function]:
         def register(function: Function) -> Function:
             self._check_open()
-            self._router.provider.register(Handler(codes, function, raw=raw))
+            self._router.provider.register(Handler(codes, function, raw=raw, takes_table=takes_table))
             return function
 
         return register

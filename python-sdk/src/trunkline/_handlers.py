@@ -23,9 +23,10 @@ from ._models import (
 
 
 class Handler:
-    def __init__(self, codes: range, function: Callable[..., object], *, raw: bool) -> None:
+    def __init__(self, codes: range, function: Callable[..., object], *, raw: bool, takes_table: bool = False) -> None:
         check_callable("the handler", function)
         self.codes = codes
+        self.takes_table = takes_table
         self.is_async = is_async(function)
         # The codes for which the handler has yielded `SnapshotEnd()` after its initial keys (M-178).
         self.marked_codes: set[int] = set()
@@ -33,9 +34,13 @@ class Handler:
         self._raw = read_flag("raw", raw)
         signature = signature_of(function, follow_wrapped=not raw)
         bound = bound_keywords(function)
-        self._signature = signature.replace(
-            parameters=[each for each in signature.parameters.values() if each.name not in bound]
-        )
+        free = [each for each in signature.parameters.values() if each.name not in bound]
+        if takes_table:
+            if not free or free[0].kind > inspect.Parameter.VAR_POSITIONAL:
+                raise TrunklineError("OPTION_INVALID", "the handler must take the table as its first argument")
+            if free[0].kind != inspect.Parameter.VAR_POSITIONAL:
+                del free[0]
+        self._signature = signature.replace(parameters=free)
         parameters = self._signature.parameters
         named = {name: each for name, each in parameters.items() if each.kind in _NAMED}
         try:
@@ -67,10 +72,10 @@ class Handler:
         self._model = next(iter(self._hints), None) if len(parameters) == 1 else None
         self._model_fields = None if self._model is None else field_names(self._hints[self._model])
 
-    def bind(self, request: Request) -> Callable[[], object]:
+    def bind(self, request: Request) -> Callable[..., object]:
         """Returns the call for a request. Raises PARAMS_INVALID if the params do not fit the signature."""
         if self._raw:
-            return functools.partial(self._function, request)
+            return lambda *table: self._function(*table, request)
         params = request.params if request.params_bytes else {}
         if not isinstance(params, dict):
             raise TrunklineError("PARAMS_INVALID", "the params must be a JSON object")

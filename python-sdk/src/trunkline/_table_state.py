@@ -35,6 +35,7 @@ STABLE_AFTER = 10
 # Seconds for which a table waits for a mark that the dispatcher does not know to wait for.
 MARK_WAIT = 60
 
+LOADING = "waiting for the provider to send the current state"
 LOST = "responses were lost, or the dispatcher does not retain all keys"
 UNDECODED = "some values cannot be decoded"
 
@@ -68,7 +69,7 @@ class _Feed(Stream):
     def on_frame(self, frame: Frame) -> None:
         if frame.type != Type.LOAD:
             super().on_frame(frame)
-        elif frame.route.sequence in tuple(LoadPhase) and not self.is_ended:
+        elif frame.route.sequence in (LoadPhase.COMPLETE, LoadPhase.LOADING, LoadPhase.ASSUMED) and not self.is_ended:
             self._state.on_load(LoadPhase(frame.route.sequence))
 
     def _emit(self, event: Status | Gap | SnapshotEnd) -> None:
@@ -107,7 +108,7 @@ class TableState:
         self.params = params
         self.rows: dict[str, Any] = {}
         # The status and its reason change together, because other threads read them.
-        self.status: tuple[TableStatus, str] = ("loading", "")
+        self.status: tuple[TableStatus, str] = ("loading", LOADING)
         self.error: TrunklineError | None = None
         self.on_finished: Callable[[TableState], None] = lambda _: None
         self._decode = Message.json if decode is None else decode
@@ -308,7 +309,7 @@ class TableState:
             return
         has_loss = self._has_gap or self._has_had_gap
         if not self._has_loaded:
-            self.status = ("loading", self._outage or (LOST if has_loss else ""))
+            self.status = ("loading", self._outage or (LOST if has_loss else LOADING))
         elif self._outage:
             self.status = ("stale", self._outage)
         elif has_loss:

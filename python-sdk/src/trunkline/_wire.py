@@ -32,6 +32,7 @@ class LoadPhase(IntEnum):
     COMPLETE = 0
     LOADING = 1
     ASSUMED = 3
+    DECLARED = 4
 
 
 FIRST_APPLICATION_TYPE = 128

@@ -345,6 +345,16 @@ class Client:
         register = self._client.provide(code, raw=raw)
         return lambda function: self._loop.call(lambda: register(function))
 
+    def provide_table(self, code: int | range, *, raw: bool = False) -> Callable[[_client.Function], _client.Function]:
+        """Like `provide`, for a service with `"keep": "lastPerKey"`.
+
+        The handler receives a `ProvidedTable` before its params. The table stays open after the handler has returned,
+        and a returned function is called for cleanup. After an exception, the handler is called again with backoff,
+        unless it is a `TrunklineError` with the code REFUSED, PARAMS_INVALID or FORBIDDEN that is not retryable.
+        """
+        register = self._client.provide_table(code, raw=raw)
+        return lambda function: self._loop.call(lambda: register(function))
+
     def withdraw(self, code: int | range) -> None:
         """Removes the handler that was registered for `code`. Its streams move to another provider or become stale."""
         self._loop.call(lambda: self._client.withdraw(code))
