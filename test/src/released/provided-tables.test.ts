@@ -21,7 +21,7 @@ const RETRIED = { ...TABLE, retry: { initialDelay: '20ms' } };
 async function start(t: TestContext, { Daemon }: Version, service: object, more: object = {}) {
   const file = join(temporaryFolder(t), 'trunkline.json');
   writeFileSync(file, JSON.stringify({ listen: ['tcp://127.0.0.1:*'], drain: '50ms', services: [service], ...more }));
-  const daemon = await Daemon.start({ file, log });
+  const daemon = await Daemon.start({ file, log: { ...log, level: 'silent' } });
   return { address: daemon.dispatcher.addresses[0]!, [Symbol.asyncDispose]: async () => void (await daemon.stop()) };
 }
 
