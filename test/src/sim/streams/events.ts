@@ -1,6 +1,6 @@
 import { drawTerms } from './application.js';
 import { LEASE } from './deployment.js';
-import type { Feed } from './feed.js';
+import type { TableFeed } from './feed.js';
 import { LOSS, ROLE_CHANGE } from './model.js';
 import type { User } from './participants.js';
 import {
@@ -125,7 +125,7 @@ export class Events {
       sources.setState(sources.state === 'working' ? world.dice.pick(['stale', 'stale', 'silent']) : 'working');
     },
     'source gap': () => {
-      this.sim.model.disturb(LOSS, ['table']);
+      if (this.sim.scenario.style !== 'declared') this.sim.model.disturb(LOSS, ['table']);
       for (let count = 0; count < 4; count++) this.sim.sources.change(this.table());
       this.withFeed((feed) => feed.skip());
     },
@@ -186,7 +186,7 @@ export class Events {
     deployment.restart(host, isGraceful, time);
   }
 
-  private withFeed(act: (feed: Feed) => void): void {
+  private withFeed(act: (feed: TableFeed) => void): void {
     const { world, providers } = this.sim;
     const { process, handlers } = world.dice.pick(providers);
     if (process.alive && !process.paused && handlers.feeds.size > 0) act(world.dice.pick([...handlers.feeds]));
@@ -196,6 +196,7 @@ export class Events {
     const { world, deployment, model } = this.sim;
     const tier = world.dice.between(0, deployment.tiers.length - 1);
     const options = { ...deployment.tiers[tier]!, ...change };
+    if (tier === 0 && this.sim.scenario.style === 'declared') options.keep = 'lastPerKey';
     world.trace(`reload of tier ${tier}: ${describe(options)}`);
     // A dispatcher that is shutting down keeps its configuration until it exits.
     const isStopping = deployment.hosts.some(({ isRestarting, process }) => isRestarting && process.alive);

@@ -6,19 +6,29 @@ import type { Change, Follower } from './sources.js';
 import type { Stage } from './stage.js';
 
 /** Interval between the calls of `live()`, in milliseconds. */
-const LIVE_EVERY = 400;
+export const LIVE_EVERY = 400;
 /** Time within which the SDK reports a dropped response, in milliseconds. */
 const DROP_REPORTED = 2500;
 const ignore = () => {};
 
-export function respond(subscription: Subscription, value: Value, options: RespondOptions, size = 120): boolean {
-  const { id, key, desk, level, secret } = value;
-  const attrs = { id, desk, level, ...(secret && { secret }) };
-  return subscription.respond({ id, desk, padding: paddingOf(id, size) }, { key, attrs, ...options });
+export const attrsOf = ({ id, desk, level, secret }: Value) => ({ id, desk, level, ...(secret && { secret }) });
+export const bodyOf = ({ id, desk }: Value, size = 120) => ({ id, desk, padding: paddingOf(id, size) });
+
+export function respond(subscription: Subscription, value: Value, options: RespondOptions, size?: number): boolean {
+  return subscription.respond(bodyOf(value, size), { key: value.key, attrs: attrsOf(value), ...options });
+}
+
+/** What the events of a run do to a handler call for a table. */
+export interface TableFeed extends Follower {
+  fail(retryable: boolean): void;
+  /** The source has lost changes. */
+  skip(): void;
+  reportHealth(): void;
+  crashed(): void;
 }
 
 /** One handler call for a table. It sends all keys and then every change, in the style of its provider. */
-export class Feed implements Follower {
+export class Feed implements TableFeed {
   readonly stream: string;
   private readonly run: Run;
   private readonly stage: Stage;

@@ -68,6 +68,30 @@ export class LiveTables {
     this.all.push({ user, table, copy, view: received, horizon: sim.tables.horizon });
   }
 
+  /** Returns a function that names a table which is live now, and has changed its status since. */
+  watchStatus(): () => string | undefined {
+    let changed: string | undefined;
+    for (const { table, view, user } of this.all) {
+      if (table.status !== 'live' || !this.sim.users.has(user) || !this.isOwed(user)) continue;
+      this.sim.model.count('tables watched during replacements');
+      table.on('status', () => {
+        changed = view.name;
+      });
+    }
+    return () => changed;
+  }
+
+  /** Whether the configuration lets a user's table be live. */
+  private isOwed({ reader }: User): boolean {
+    const { scenario, deployment } = this.sim;
+    return (
+      [scenario.tiers, deployment.tiers]
+        .flatMap((tiers) => tiers.slice(0, reader.tier + 1).map(settingsOf))
+        .every(({ keep, evicts }) => keep === 'lastPerKey' && !evicts) &&
+      !scenario.troubles.some((trouble) => trouble === 'reload keep' || trouble === 'reload limits')
+    );
+  }
+
   /** Describes the first table that says `live` and lacks a key, or has a deleted one. */
   disagreement(process: object): string | undefined {
     const { tables, scenario, users, model } = this.sim;
@@ -75,7 +99,7 @@ export class LiveTables {
       if (user.process !== process || table.status !== 'live' || !users.has(user)) continue;
       // A relay cannot know when a tier without keys has loaded.
       const isKeyed = model.path(view).every((periods) => periods.every(({ keep }) => keep === 'lastPerKey'));
-      if (!isKeyed && scenario.style !== 'careful') continue;
+      if (!isKeyed && scenario.style !== 'careful' && scenario.style !== 'declared') continue;
       const since = user.reader.isSlow ? horizon : tables.horizon;
       const what = tables.disagreement(view, (key) => table.has(key), since, scenario.sendHandler !== 'all');
       if (what !== undefined) return what;
@@ -88,14 +112,9 @@ export class LiveTables {
    * is not live.
    */
   async checkRecovered(): Promise<string | undefined> {
-    const { world, model, deployment, users, scenario } = this.sim;
+    const { world, model, deployment, users } = this.sim;
     const open = this.all.filter(({ table, user }) => users.has(user) && table.status !== 'ended');
-    const isOwed = ({ reader }: User) =>
-      [scenario.tiers, deployment.tiers]
-        .flatMap((tiers) => tiers.slice(0, reader.tier + 1).map(settingsOf))
-        .every(({ keep, evicts }) => keep === 'lastPerKey' && !evicts) &&
-      !scenario.troubles.some((trouble) => trouble === 'reload keep' || trouble === 'reload limits');
-    const lagging = () => open.find(({ table, user }) => table.status !== 'live' && isOwed(user));
+    const lagging = () => open.find(({ table, user }) => table.status !== 'live' && this.isOwed(user));
     await world.until(RECOVER_WITHIN, 500, () => lagging() === undefined && model.disagreement() === undefined);
     if (lagging() !== undefined) return `${lagging()!.view.name} has not become live again`;
     assert.equal(model.disagreement(), undefined);

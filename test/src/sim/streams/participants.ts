@@ -4,6 +4,7 @@ import { Client } from '@trunkline/subscriber/core';
 import { SimProcess } from '../../support/simulated-runtime.js';
 import { limits } from '../scenario.js';
 import { Application } from './application.js';
+import { QUERY_FAILED } from './declared-feed.js';
 import { providerAddress } from './deployment.js';
 import type { Claims, Reader } from './model.js';
 import { ModelProvider } from './provider.js';
@@ -38,7 +39,7 @@ export class ProviderProcess {
     const { world, scenario } = sim;
     const process = new SimProcess(world, `provider-${this.index}`, limits);
     const provider = new Provider();
-    provider.on('error', (error) => world.fail(error));
+    provider.on('error', (error) => error.cause === QUERY_FAILED || world.fail(error));
     this.process = process;
     this.handlers = new ModelProvider(sim.stageOf(process), sim.sources, scenario.hasStaleAfter, scenario.style);
     this.handlers.serve(provider);

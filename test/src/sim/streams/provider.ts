@@ -1,5 +1,6 @@
 import type { Provider, Subscription } from '@trunkline/publisher/core';
-import { Feed, respond } from './feed.js';
+import { DeclaredFeed } from './declared-feed.js';
+import { Feed, respond, type TableFeed } from './feed.js';
 import type { Run, Value } from './model.js';
 import type { Style } from './scenario.js';
 import type { Sources } from './sources.js';
@@ -9,11 +10,13 @@ import { CODES, type Stage } from './stage.js';
 const LARGE_ROW = 1200;
 const ignore = () => {};
 
-const streamOf = ({ params }: Subscription) => (params as { stream: string }).stream;
+type Request = Pick<Subscription, 'params' | 'signal'>;
+
+const streamOf = ({ params }: Request) => (params as { stream: string }).stream;
 
 /** The handlers of one provider process. They report to the model what they send. */
 export class ModelProvider {
-  readonly feeds = new Set<Feed>();
+  readonly feeds = new Set<TableFeed>();
   /** Number of handler calls that have not ended. */
   running = 0;
   isResponsive = true;
@@ -28,13 +31,14 @@ export class ModelProvider {
     readonly style: Style = 'careful',
   ) {}
 
-  serve(provider: Pick<Provider, 'provide'>): void {
-    provider.provide(CODES.table, (subscription) => new Feed(this, subscription).start());
+  serve(provider: Pick<Provider, 'provide' | 'provideTable'>): void {
+    if (this.style === 'declared') provider.provideTable(CODES.table, (table) => new DeclaredFeed(this, table).start());
+    else provider.provide(CODES.table, (subscription) => new Feed(this, subscription).start());
     provider.provide(CODES.answer, (subscription) => this.answer(subscription));
     provider.provide(CODES.visit, (subscription) => void this.startRun(subscription));
   }
 
-  startRun(subscription: Subscription): Run {
+  startRun(subscription: Request): Run {
     const { stage } = this;
     const run = stage.model.startRun(streamOf(subscription));
     const name = `run of ${run.stream} from ${Math.round(run.startedAt)}`;

@@ -38,9 +38,10 @@ export type Trouble = (typeof TROUBLES)[number];
  * - `careless` ones ignore the result of `respond`, and send their keys in a plain loop before they return.
  * - `slow` ones pause or hang in the middle of their keys.
  * - `unmarked` ones never mark the end of their keys.
+ * - `declared` ones use `provideTable`, and have their own range of seeds.
  */
 export const STYLES = ['careful', 'careless', 'slow', 'unmarked'] as const;
-export type Style = (typeof STYLES)[number];
+export type Style = (typeof STYLES)[number] | 'declared';
 
 export const OVERFLOWS = ['dropOldest', 'latest', 'disconnect', 'block'] as const;
 export const STALE_AFTER = 1500;
@@ -64,6 +65,7 @@ export interface Options {
   /** The default overflow policy, which also applies to the next tier. */
   readonly overflow: (typeof OVERFLOWS)[number];
   readonly delta?: boolean;
+  readonly loadWait?: string;
   readonly outbox: number;
   readonly receiveWindow: number;
   readonly userRole: Filter;
@@ -87,7 +89,23 @@ export interface Scenario {
 /** The seeds from this one on have pages. */
 export const FIRST_PAGE_SEED = 100_001;
 
-export function drawScenario(dice: Dice, hasPages = false): Scenario {
+/** The seeds from this one on have providers that use `provideTable`. */
+export const FIRST_DECLARED_SEED = 200_001;
+
+export function drawScenario(dice: Dice, seed: number): Scenario {
+  if (seed < FIRST_DECLARED_SEED) return draw(dice, seed >= FIRST_PAGE_SEED);
+  const { tiers, sendHandler, ...rest } = draw(dice, dice.chance(0.2));
+  return {
+    ...rest,
+    style: 'declared',
+    // The shortest wait reveals any load that still depends on it.
+    tiers: tiers.with(0, { ...tiers[0]!, keep: 'lastPerKey', loadWait: dice.pick(['0s', '3s']) }),
+    // With `all`, no provider states the whole table.
+    sendHandler: sendHandler === 'all' ? 'failover' : sendHandler,
+  };
+}
+
+function draw(dice: Dice, hasPages: boolean): Scenario {
   const topology = dice.pick([...(Object.keys(TOPOLOGIES) as Scenario['topology'][]), 'single', 'relay'] as const);
   const style = dice.pick(STYLES);
   const isTight = dice.chance(style === 'careless' ? 0.6 : 0.3);
@@ -175,6 +193,7 @@ export function servicesOf(options: Options, providers: unknown, sendHandler = '
       sendHandler,
       keep: keep === 'lastPerKey' || keep === 'ring' ? { [keep]: size } : keep,
       limits: { maxKept },
+      ...(options.loadWait !== undefined && { loadWait: options.loadWait }),
       staleAfter: `${options.staleAfter}ms`,
     },
     {

@@ -1,6 +1,6 @@
 import { test } from 'node:test';
 import { assertAgreement } from './agreement.js';
-import { FIRST_PAGE_SEED, STYLES, TOPOLOGIES, TROUBLES } from './scenario.js';
+import { FIRST_DECLARED_SEED, FIRST_PAGE_SEED, STYLES, TOPOLOGIES, TROUBLES } from './scenario.js';
 
 test('2,200 seeds agree with the model of streams', () =>
   assertAgreement(2200, {
@@ -28,3 +28,17 @@ test('2,200 seeds agree with the model of streams', () =>
 
 test('500 seeds with deltas and slow links agree with the model of streams', () =>
   assertAgreement(500, { 'nodes with deltas': 300, 'relays with deltas': 100, 'slow links': 400 }, FIRST_PAGE_SEED));
+
+test('2,000 seeds with provideTable agree with the model of streams', () =>
+  assertAgreement(
+    2000,
+    {
+      'live tables checked after a step': 100_000,
+      'replacements of a live table': 8000,
+      'tables watched during replacements': 2000,
+      'changes during a load': 2000,
+      'slow loads': 600,
+      'exceptions of table handlers': 200,
+    },
+    FIRST_DECLARED_SEED,
+  ));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { assertAgreement } from './agreement.js';
-import { FIRST_PAGE_SEED, STYLES, TOPOLOGIES } from './scenario.js';
+import { FIRST_DECLARED_SEED, FIRST_PAGE_SEED, STYLES, TOPOLOGIES } from './scenario.js';
 import { simulateStreams } from './simulation.js';
 
 test('30 seeds agree with the model of streams, and reach each of its rules', () =>
@@ -28,6 +28,20 @@ test('30 seeds agree with the model of streams, and reach each of its rules', ()
 
 test('15 seeds with deltas and slow links agree with the model of streams', () =>
   assertAgreement(15, { 'nodes with deltas': 8, 'relays with deltas': 2, 'slow links': 10 }, FIRST_PAGE_SEED));
+
+test('12 seeds with provideTable agree with the model of streams', () =>
+  assertAgreement(
+    12,
+    {
+      'live tables checked after a step': 500,
+      'replacements of a live table': 40,
+      'tables watched during replacements': 10,
+      'changes during a load': 10,
+      'slow loads': 3,
+      'exceptions of table handlers': 1,
+    },
+    FIRST_DECLARED_SEED,
+  ));
 
 test('a seed of the stream model replays identically, with and without a trace', async () => {
   const lines: string[] = [];

@@ -8,16 +8,7 @@ import { DETECTION, Events } from './events.js';
 import { LiveTables } from './live-tables.js';
 import { Model } from './model.js';
 import { ProviderProcess, TOKEN_LIFE, User } from './participants.js';
-import {
-  describe,
-  drawScenario,
-  FIRST_PAGE_SEED,
-  type Scenario,
-  SMALL,
-  STALE_AFTER,
-  settingsOf,
-  VISIT_LIMIT,
-} from './scenario.js';
+import { describe, drawScenario, type Scenario, SMALL, STALE_AFTER, settingsOf, VISIT_LIMIT } from './scenario.js';
 import { Sources } from './sources.js';
 import { ANSWERS, type Stage, TABLES } from './stage.js';
 import { TableModel } from './table-model.js';
@@ -57,7 +48,7 @@ export class StreamSimulation {
     const { dice } = world;
     world.print = print;
     this.world = world;
-    this.scenario = drawScenario(dice, seed >= FIRST_PAGE_SEED);
+    this.scenario = drawScenario(dice, seed);
     const now = () => world.now;
     this.model = new Model(now, PROPAGATION, (guarantee, what) => world.fail(violation(guarantee, what)));
     this.tables = new TableModel(this.model, now, PROPAGATION);
@@ -91,7 +82,7 @@ export class StreamSimulation {
 
   private checkTables(process: SimProcess): void {
     // Changes wait at the provider while its source is down.
-    if (this.sources.state === 'stale') this.tables.delayData(PROPAGATION);
+    if (this.sources.state === 'stale' && this.scenario.style !== 'declared') this.tables.delayData(PROPAGATION);
     this.tables.advance();
     const what = this.liveTables.disagreement(process);
     if (what !== undefined) throw violation('tables', what);
@@ -137,8 +128,21 @@ export class StreamSimulation {
     if (world.dice.chance(0.3)) await this.hungCall();
     const lagging = await this.liveTables.checkRecovered();
     if (lagging !== undefined) throw violation('tables', lagging);
+    if (scenario.style === 'declared') await this.replacements();
     this.countDeltas();
     await this.departure();
+  }
+
+  /** Changes that providers send with `replace` must leave every table live. */
+  private async replacements(): Promise<void> {
+    this.world.trace('replacements');
+    const changed = this.liveTables.watchStatus();
+    for (let count = 0; count < 8; count++) {
+      this.sources.change(this.world.dice.pick(TABLES));
+      await this.wait(200);
+    }
+    await this.agree();
+    if (changed() !== undefined) throw violation('tables', `${changed()} has not stayed live`);
   }
 
   /** A receiver recovers from a wrong delta, which would hide it from the model. */
@@ -229,7 +233,8 @@ export class StreamSimulation {
       losses = sources.losses;
       await this.wait(Math.min(30_000, 1000 * 2 ** losses) + LOAD_WAIT);
     }
-    if (scenario.style !== 'careful') await this.wait(LOAD_WAIT);
+    if (sources.exceptions > 0) await this.wait(Math.min(30_000, 1000 * 2 ** sources.exceptions));
+    if (scenario.style !== 'careful' && scenario.style !== 'declared') await this.wait(LOAD_WAIT);
   }
 
   /** With several providers at once, a table is defined only after all of them have sent the same state. */

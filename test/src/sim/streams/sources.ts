@@ -30,6 +30,8 @@ export class Sources {
   loadsUntil = 0;
   /** Number of gaps and dropped responses so far. */
   losses = 0;
+  /** Number of exceptions of `provideTable` handlers so far. */
+  exceptions = 0;
   private readonly lastChanges = new Map<string, Change>();
 
   constructor(private readonly stage: Stage) {
