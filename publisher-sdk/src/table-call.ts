@@ -1,13 +1,16 @@
-import { type ErrorCode, Flag, isThenable, paramsKey, shown, TrunklineError } from '@trunkline/proto';
+import { type ErrorCode, Flag, isThenable, paramsKey, shown, Timer, TrunklineError } from '@trunkline/proto';
 import { messageOf } from '@trunkline/proto/internal/thrown';
+import { type Deferred, deferred } from './deferred.js';
 import { handlerFailure } from './handler-failure.js';
 import type { ProvidedTable, RowKey, RowOptions, TableHandler } from './provided-table.js';
 import type { ProviderSubscription } from './provider-subscription.js';
 import type { Handler } from './subscription.js';
-import { ABSENT, type EncodedRow, PendingReplacements, TableRows, TableTooLarge } from './table-rows.js';
+import { ABSENT, type EncodedRow, MAX_ROWS, PendingReplacements, TableRows, TableTooLarge } from './table-rows.js';
 import { TableSender } from './table-sender.js';
 
 const REFUSALS: readonly ErrorCode[] = ['REFUSED', 'PARAMS_INVALID', 'FORBIDDEN'];
+/** Bytes of rows that are encoded per event-loop turn. A large table would otherwise stop the session's heartbeats. */
+const SLICE_BYTES = 512 * 1024;
 
 type KeyOf = (row: never) => RowKey | (RowOptions & { readonly key: RowKey });
 
@@ -22,6 +25,10 @@ class TableCall implements ProvidedTable {
   readonly #subscription: ProviderSubscription;
   readonly #sender: TableSender;
   readonly #pending = new PendingReplacements();
+  /** Set while a `replace` encodes its rows over several turns. */
+  #encoding: Deferred | undefined = undefined;
+  /** The number of the newest `replace` whose rows have arrived. */
+  #newest = 0;
   /** The exception that has ended the call, which the handler may throw again. */
   #failure: unknown = undefined;
 
@@ -82,11 +89,22 @@ class TableCall implements ProvidedTable {
     const pending = this.#pending;
     const call = pending.open();
     const isWanted = () => pending.isOpen(call) && !this.#subscription.over;
+    let encoding: Deferred | undefined;
     try {
       const list = isThenable(given) ? await given : given;
       if (!isWanted()) return;
-      const rows = this.#encodeAll(list, keyOf);
-      // Encoding has run application code.
+      const items = copyOf(list);
+      // If calls come faster than their rows can be encoded, the one in progress finishes and only the newest follows.
+      this.#newest = Math.max(this.#newest, call);
+      while (this.#encoding !== undefined) await this.#encoding.promise;
+      if (call < this.#newest) return;
+      const rows = new TableRows();
+      for (let next = this.#encodeSlice(items, 0, keyOf, rows); next < items.length && isWanted(); ) {
+        encoding ??= deferred();
+        this.#encoding = encoding;
+        await new Promise((onTimer) => this.#subscription.peer.timers.start(new Timer({ onTimer }), 0));
+        next = this.#encodeSlice(items, next, keyOf, rows);
+      }
       if (!isWanted()) return;
       pending.replay(call, rows);
       pending.close(call);
@@ -94,6 +112,9 @@ class TableCall implements ProvidedTable {
     } catch (error) {
       if (isWanted()) this.#fail(error);
       throw error;
+    } finally {
+      if (this.#encoding === encoding) this.#encoding = undefined;
+      encoding?.resolve();
     }
   }
 
@@ -109,18 +130,15 @@ class TableCall implements ProvidedTable {
     }
   }
 
-  #encodeAll(list: unknown, keyOf: KeyOf | undefined): TableRows {
-    if (typeof list !== 'object' || list === null || !(Symbol.iterator in list))
-      throw new TrunklineError(
-        'OPTION_INVALID',
-        'replace needs an array or another synchronous iterable, or a promise of one',
-      );
-    const rows = new TableRows();
+  /** Returns the index of the first item that is left. */
+  #encodeSlice(items: readonly unknown[], first: number, keyOf: KeyOf | undefined, rows: TableRows): number {
     const add = (key: unknown, row: unknown, options?: RowOptions) => {
       const name = keyText(key);
       rows.put(name, this.#encode(name, row, options));
     };
-    for (const item of list as Iterable<unknown>) {
+    let next = first;
+    for (const until = rows.bytes + SLICE_BYTES; next < items.length && rows.bytes < until; next++) {
+      const item = items[next];
       if (typeof keyOf === 'function') {
         const key = keyOf(item as never);
         if (typeof key === 'object' && key !== null && 'key' in key) add(key.key, item, key);
@@ -132,7 +150,7 @@ class TableCall implements ProvidedTable {
           "replace needs a function that returns a row's key, or pairs of key and row",
         );
     }
-    return rows;
+    return next;
   }
 
   #encode(key: string, row: unknown, options: RowOptions | undefined): EncodedRow {
@@ -158,6 +176,17 @@ class TableCall implements ProvidedTable {
     if (subscription.accepted) subscription.end({ code, message, retryable });
     else subscription.refuse(code, message);
   }
+}
+
+/** The application may change its collection while the rows are being encoded. */
+function copyOf(list: unknown): unknown[] {
+  if (typeof list !== 'object' || list === null || !(Symbol.iterator in list)) {
+    const text = 'replace needs an array or another synchronous iterable, or a promise of one';
+    throw new TrunklineError('OPTION_INVALID', text);
+  }
+  const items: unknown[] = [];
+  for (const item of list as Iterable<unknown>) if (items.push(item) > MAX_ROWS) throw new TableTooLarge();
+  return items;
 }
 
 function cleanupOf(result: unknown): unknown {

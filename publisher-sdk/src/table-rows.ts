@@ -1,7 +1,7 @@
 import { TrunklineError } from '@trunkline/proto';
 
 /** The most keys that a dispatcher can retain for a stream. */
-const MAX_ROWS = 1_000_000;
+export const MAX_ROWS = 1_000_000;
 const MAX_MEBIBYTES = 256;
 
 /**
@@ -22,7 +22,7 @@ export class TableTooLarge extends TrunklineError {
 /** Encoded rows by key, within the size limit of a table. */
 export class TableRows {
   readonly byKey = new Map<string, EncodedRow>();
-  private bytes = 0;
+  bytes = 0;
 
   get(key: string): EncodedRow {
     return this.byKey.get(key) ?? ABSENT;

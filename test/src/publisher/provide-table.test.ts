@@ -184,12 +184,34 @@ test('a service without retained keys and a generator are errors that name the r
   assert.match((await start(async function* () {})).table.error!.message, /must not be a generator/);
 });
 
-test('a table that exceeds the size limit ends', async () => {
-  const { system, call, table, errors } = await loaded();
-  const body = new Uint8Array(2 ** 19);
-  await assert.rejects(call.replace(Array.from({ length: 513 }, (_, key) => [key, body] as const)), /256 MiB/);
+for (const [what, length, size] of [
+  ['rows', 1_000_001, 0],
+  ['bytes', 513, 2 ** 19],
+] as const) {
+  test(`a table with too many ${what} ends`, async () => {
+    const { system, call, table, errors } = await loaded();
+    let key = 0;
+    const replaced = call.replace(Array(length).fill(new Uint8Array(size)), () => key++);
+    await system.advance(1000);
+    await assert.rejects(replaced, /1000000 rows or 256 MiB/);
+    assert.deepEqual([stateOf(table), table.error?.code, errors.length], ['ended a1,b1', 'LIMIT_EXCEEDED', 1]);
+  });
+}
+
+test('a large replace yields to the event loop, and of the calls that wait for it only the newest is encoded', async () => {
+  const { system, call, table } = await loaded();
+  const encoded = [0, 0, 0];
+  const padding = 'x'.repeat(20_000);
+  for (const round of encoded.keys()) {
+    const list = Array(100).fill({ round, padding });
+    void call.replace(list, () => encoded[round]!++);
+    list.length = 0;
+  }
+  call.delete(99);
+  assert.ok(encoded[0]! < 100);
   await system.advance(100);
-  assert.deepEqual([stateOf(table), table.error?.code, errors.length], ['ended a1,b1', 'LIMIT_EXCEEDED', 1]);
+  assert.deepEqual(encoded, [100, 0, 100]);
+  assert.deepEqual([...table.values()], Array(99).fill({ round: 2, padding }));
 });
 
 test('filters see the tags and attributes of rows, and a change of only those is sent', async () => {
@@ -213,7 +235,7 @@ test('replacing 100,000 rows of which ten have changed sends ten, and the table 
   table.on('status', (status) => keys.push(status));
   const changed = list.filter(({ id }) => id % 10_000 === 0);
   for (const row of changed) row.price++;
-  await replace(call);
+  void replace(call);
   await system.advance(100);
   assert.deepEqual(
     keys,
