@@ -216,3 +216,18 @@ async def test_a_generator_that_marks_its_keys_again_after_an_outage_is_warned(a
         client.provide(KEYED + n)(lambda: iter([SnapshotEnd(), Stale("down"), SnapshotEnd()]))
         async with client.subscribe(KEYED + n):
             await until(lambda: "use provide_table" in caplog.text)
+
+
+@in_loop
+async def test_large_replacements_that_are_overtaken_are_not_encoded(address, n):
+    encoded = set()
+
+    def key_of(row):
+        encoded.add(row[1])
+        return row[0]
+
+    async with trunkline.connect(address) as client:
+        table, seen = await open_table(client, KEYED + n)
+        await asyncio.gather(*(table.replace([(key, poll) for key in range(1500)], key_of) for poll in range(5)))
+        await shows(seen, "live", {str(key): [key, 4] for key in range(1500)})
+    assert encoded == {0, 4}

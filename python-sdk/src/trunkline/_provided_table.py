@@ -53,6 +53,9 @@ class ProvidedTable:
     def __init__(self, call: TableCall) -> None:
         self._call = call
         self._sender = call.sender
+        self._encoding = asyncio.Lock()
+        # The number of the newest `replace` whose rows have arrived.
+        self._newest = 0
 
     def replace(self, rows: Query | Callable[[], Query], key: KeyOf = None) -> Awaitable[None]:
         """States all rows and makes the table live. Only the differences are sent.
@@ -134,9 +137,14 @@ class ProvidedTable:
             turn = Turn()
             with self._failing(number):
                 items = given if isinstance(given, list) else list(_items(await given, key))
-                for _ in self._take(number, items, key):
-                    if len(items) > MAX_ROWS_AT_ONCE and monotonic() > turn.ends_at:
-                        await turn.next()
+                self._newest = max(self._newest, number)
+                # If calls come faster than they are encoded, the one in progress finishes and only the newest follows.
+                async with self._encoding:
+                    if number < self._newest:
+                        return
+                    for _ in self._take(number, items, key):
+                        if len(items) > MAX_ROWS_AT_ONCE and monotonic() > turn.ends_at:
+                            await turn.next()
 
         task = asyncio.create_task(replace())
         if inspect.iscoroutine(given):
