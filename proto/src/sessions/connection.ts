@@ -158,9 +158,9 @@ export class Connection implements TimerOwner {
   constructor(private readonly options: ConnectionOptions) {
     if (options.addresses.length === 0) throw new TrunklineError('ADDRESS_INVALID', 'no address given');
     this.events = {
-      onOpen: (session) => this.opened(session),
-      onControl: (session, type, batch, at) => this.control(session, type, batch, at),
-      onData: (session, batch, start, end, count) => this.data(session, batch, start, end, count),
+      onOpen: (session) => this.#opened(session),
+      onControl: (session, type, batch, at) => this.#control(session, type, batch, at),
+      onData: (session, batch, start, end, count) => this.#data(session, batch, start, end, count),
       onCredit: (session) => {
         for (const role of [...this.roles]) role.onCredit(session);
       },
@@ -170,16 +170,16 @@ export class Connection implements TimerOwner {
       onBusy: (session) => {
         for (const role of [...this.roles]) role.onBusy?.(session);
       },
-      onClosed: (session, reason) => this.sessionClosed(session, reason),
+      onClosed: (session, reason) => this.#sessionClosed(session, reason),
     };
     this.linkEvents = {
-      onBatch: (link, batch) => this.receive(link, batch),
-      onUp: (link) => this.up(link),
-      onDown: (link, reason) => this.down(link, reason),
+      onBatch: (link, batch) => this.#receive(link, batch),
+      onUp: (link) => this.#up(link),
+      onDown: (link, reason) => this.#down(link, reason),
       onStepEnd: () => this.options.context.flusher.endStep(),
     };
     if (options.order === 'shuffled') this.fastFailovers = options.addresses.length - 1;
-    this.dial();
+    this.#dial();
     options.context.timers.start(this.waitingTimer, WAITING_DELAY);
   }
 
@@ -228,13 +228,13 @@ export class Connection implements TimerOwner {
 
   /** Describes why there is no session, for example `no dispatcher at tcp://127.0.0.1:7400 (ECONNREFUSED)`. */
   get missing(): string {
-    this.recordProblem();
+    this.#recordProblem();
     const places = [...this.problems].map(([address, trouble]) => `${address} (${trouble})`);
     return `no ${this.options.seeks ?? 'dispatcher'} at ${places.join(', ')}`;
   }
 
   /** Records why the current address has not produced a session. */
-  private recordProblem(): void {
+  #recordProblem(): void {
     const unanswered = this.linkUp ? 'connected, but no reply' : '';
     const pending = this.linkUp && this.tokenTimer.active ? 'waiting for the token function to return' : '';
     const trouble = this.refusal || pending || unanswered || this.link?.trouble || this.lastDown || 'no connection';
@@ -242,7 +242,7 @@ export class Connection implements TimerOwner {
   }
 
   /** Emits the `waiting` event once per outage, or logs a warning if the application has no listener for the event. */
-  private reportWaiting(): void {
+  #reportWaiting(): void {
     const yet = this.openedAt === 0 ? ' yet' : '';
     const waiting = { code: 'DISCONNECTED', message: `${this.missing}${yet}; still trying` } as const;
     let notified = false;
@@ -250,10 +250,10 @@ export class Connection implements TimerOwner {
     if (!notified) this.options.log.warn({ code: waiting.code }, waiting.message);
   }
 
-  private dial(): void {
+  #dial(): void {
     this.linkUp = false;
     this.link = this.options.transport.dial(this.address, this.linkEvents);
-    this.startAttempt();
+    this.#startAttempt();
     if (this.fastFailovers === 0) return;
     this.fastFailovers--;
     this.context.timers.start(this.failoverTimer, FAST_FAILOVER);
@@ -264,7 +264,7 @@ export class Connection implements TimerOwner {
    * only to detect a half-open connection, so it runs only while the link is up. The transport itself retries a link
    * that is down.
    */
-  private startAttempt(): void {
+  #startAttempt(): void {
     if (this.single && !this.linkUp) return;
     const { clock, timers } = this.options.context;
     this.triedSince = clock.now();
@@ -280,7 +280,7 @@ export class Connection implements TimerOwner {
    * Called when an attempt has timed out. A silent address may be behind a slow link, so it gets more time in the next
    * round. One that has failed does not, because waiting for it would only delay the others.
    */
-  private adjustAttempt(): void {
+  #adjustAttempt(): void {
     const { attemptFactors, index } = this;
     const hasFailed = !this.linkUp && this.link?.trouble;
     attemptFactors[index] = hasFailed ? 1 : Math.min(MAX_ATTEMPT_FACTOR, 2 * (attemptFactors[index] ?? 1));
@@ -290,16 +290,16 @@ export class Connection implements TimerOwner {
     return this.options.addresses.length === 1;
   }
 
-  private up(link: Link): void {
+  #up(link: Link): void {
     if (link !== this.link || this.state === 'closed') return;
     this.linkUp = true;
     this.context.timers.stop(this.failoverTimer);
-    if (this.single && this.state === 'connecting') this.startAttempt();
-    if (this.session === undefined) this.scheduleHello();
+    if (this.single && this.state === 'connecting') this.#startAttempt();
+    if (this.session === undefined) this.#scheduleHello();
     else this.session.ping();
   }
 
-  private down(link: Link, reason: string): void {
+  #down(link: Link, reason: string): void {
     if (link !== this.link || this.state === 'closed') return;
     this.linkUp = false;
     this.options.context.timers.stop(this.helloTimer);
@@ -307,20 +307,20 @@ export class Connection implements TimerOwner {
     this.options.log.debug({ address: this.address, reason }, 'link down');
     this.lastDown = reason;
     this.session?.down(reason);
-    if (reason === HANDSHAKE_REFUSED) this.refused();
+    if (reason === HANDSHAKE_REFUSED) this.#refused();
   }
 
   /**
    * Reports a refused handshake once every address has refused. Otherwise a wrong key would look like an unreachable
    * peer.
    */
-  private refused(): void {
+  #refused(): void {
     const { addresses, log } = this.options;
     const reason = this.link?.trouble ?? '';
     this.refusedBy.set(this.address, reason === HANDSHAKE_REFUSED ? '' : reason);
     log.info({ address: this.address, reason }, 'the handshake was refused');
     if (this.refusedBy.size < new Set(addresses).size) {
-      this.nextAddress();
+      this.#nextAddress();
       return;
     }
     const places = [...this.refusedBy].map(([address, cause]) => (cause === '' ? address : `${address} (${cause})`));
@@ -334,10 +334,10 @@ export class Connection implements TimerOwner {
   lastDown = '';
 
   /** Sends HELLO immediately on the first attempt, and with jittered exponential backoff after failures. */
-  private scheduleHello(): void {
+  #scheduleHello(): void {
     const { clock, timers, random } = this.options.context;
     if (this.failures === 0) {
-      this.begin();
+      this.#begin();
       return;
     }
     const max = (this.options.jitter ?? 100) * Math.min(32, 2 ** (this.failures - 1));
@@ -349,35 +349,35 @@ export class Connection implements TimerOwner {
     timers.start(this.attemptTimer, Math.max(0, this.triedSince + this.attempt + wait - clock.now()));
   }
 
-  private begin(): void {
+  #begin(): void {
     if (this.session !== undefined || this.link === undefined || this.state === 'closed') return;
     const { token = '' } = this.options;
-    if (typeof token === 'string') this.sendHello(token);
-    else if (!this.tokenTimer.active) this.fetch(token);
+    if (typeof token === 'string') this.#sendHello(token);
+    else if (!this.tokenTimer.active) this.#fetch(token);
   }
 
   /**
    * Calls the token function. HELLO is sent once a token is available, on the link that is up at that time. If the
    * function is slow, it is called again, and the first token to arrive is used.
    */
-  private fetch(token: TokenFunction): void {
+  #fetch(token: TokenFunction): void {
     this.context.timers.start(this.tokenTimer, TOKEN_TIMEOUT);
-    callTokenFunction(token, (result) => this.fetched(result));
+    callTokenFunction(token, (result) => this.#fetched(result));
   }
 
-  private fetched(result: string | Error): void {
+  #fetched(result: string | Error): void {
     this.context.timers.stop(this.tokenTimer);
     if (this.session !== undefined || !this.linkUp || this.state === 'closed') return;
     if (typeof result === 'string') {
-      this.sendHello(result);
+      this.#sendHello(result);
       return;
     }
     this.refusal = `cannot obtain a token: ${result.message}`;
     this.failures++;
-    this.scheduleHello();
+    this.#scheduleHello();
   }
 
-  private sendHello(token: string): void {
+  #sendHello(token: string): void {
     if (this.link === undefined) return;
     const { context, prove } = this.options;
     const nonce = context.random.bytes(8);
@@ -390,40 +390,40 @@ export class Connection implements TimerOwner {
 
   onTimer(timer: Timer): void {
     if (timer === this.waitingTimer) {
-      this.reportWaiting();
+      this.#reportWaiting();
       return;
     }
     if (timer === this.helloTimer || timer === this.tokenTimer) {
-      if (this.linkUp) this.begin();
+      if (this.linkUp) this.#begin();
       return;
     }
     if (this.state !== 'connecting') return;
-    if (timer === this.attemptTimer) this.adjustAttempt();
-    this.nextAddress();
+    if (timer === this.attemptTimer) this.#adjustAttempt();
+    this.#nextAddress();
   }
 
-  private nextAddress(): void {
+  #nextAddress(): void {
     const { addresses, context } = this.options;
     context.timers.stop(this.helloTimer);
     context.timers.stop(this.failoverTimer);
     const { session, link } = this;
     this.session = undefined;
     this.link = undefined;
-    this.recordProblem();
+    this.#recordProblem();
     this.refusal = '';
     session?.lost('no reply');
     link?.close();
     this.index = (this.index + 1) % addresses.length;
-    this.dial();
+    this.#dial();
   }
 
-  private receive(link: Link, batch: Uint8Array): void {
+  #receive(link: Link, batch: Uint8Array): void {
     if (link !== this.link) return;
     this.options.context.flusher.beginStep();
     this.session?.receive(batch);
   }
 
-  private opened(session: Session): void {
+  #opened(session: Session): void {
     if (this.session !== session) return;
     this.state = 'open';
     this.fastFailovers = 0;
@@ -442,69 +442,69 @@ export class Connection implements TimerOwner {
     this.waiting.resolve();
   }
 
-  private control(session: Session, type: number, batch: Uint8Array, at: number): void {
+  #control(session: Session, type: number, batch: Uint8Array, at: number): void {
     if (type === Type.EXPIRY) {
-      this.expires(session, session.decode(payload.expiry, batch, at));
+      this.#expires(session, session.decode(payload.expiry, batch, at));
       return;
     }
     for (const role of this.roles) if (role.onControl(session, type, batch, at)) return;
     if (type !== Type.RESET) session.countFault('unexpected');
   }
 
-  private expires(session: Session, expiry: payload.Expiry | undefined): void {
+  #expires(session: Session, expiry: payload.Expiry | undefined): void {
     const { context, token, log } = this.options;
     if (expiry === undefined || typeof token !== 'function') return;
     this.renewal ??= new TokenRenewal(session, this.token, { context, token, log });
     this.renewal.receive(expiry);
   }
 
-  private data(session: Session, batch: Uint8Array, start: number, end: number, count: number): void {
+  #data(session: Session, batch: Uint8Array, start: number, end: number, count: number): void {
     for (const role of this.roles) if (role.onData(session, batch, start, end, count)) return;
     session.consume(end - start);
   }
 
-  private sessionClosed(session: Session, reason: TrunklineError): void {
+  #sessionClosed(session: Session, reason: TrunklineError): void {
     if (this.session !== session || this.state === 'closed') return;
     this.session = undefined;
     this.renewal?.stop();
     this.renewal = undefined;
     const wasOpen = this.state === 'open';
     // Reconnect after a lost session. A rejection by the peer is final unless the peer marks it as retryable.
-    const final = !reason.retryable && (wasOpen || !(this.triesAnotherToken(reason) || this.isTolerated(reason)));
+    const final = !reason.retryable && (wasOpen || !(this.#triesAnotherToken(reason) || this.#isTolerated(reason)));
     if (wasOpen || final) this.options.log.info({ address: this.address, reason: reason.message }, 'disconnected');
     if (final) {
       const unaware = this.previous !== undefined || this.waiting.size === 0 ? [...this.roles] : [];
-      this.finish(reason);
+      this.#finish(reason);
       for (const role of unaware) role.onFailed?.(reason);
       return;
     }
     this.state = 'connecting';
-    this.countFailure(wasOpen, reason);
+    this.#countFailure(wasOpen, reason);
     this.refusal = wasOpen || reason.code === 'SESSION_LOST' ? '' : reason.message;
     if (wasOpen) {
       for (const role of [...this.roles]) role.onLost(reason, false);
       if (this.closedBy !== undefined) return;
-      this.startAttempt();
+      this.#startAttempt();
       this.options.context.timers.start(this.waitingTimer, WAITING_DELAY);
       const { order, addresses } = this.options;
       if (!this.single && (order === 'shuffled' || (order === undefined && session.peerFeatures.includes('node')))) {
         this.fastFailovers = addresses.length - 2;
-        this.nextAddress();
+        this.#nextAddress();
         return;
       }
     } else if (!this.single && this.linkUp) {
       // This peer is reachable but rejected the session, so try the next address.
-      this.nextAddress();
+      this.#nextAddress();
       return;
     }
-    if (this.linkUp && this.session === undefined) this.scheduleHello();
+    if (this.linkUp && this.session === undefined) this.#scheduleHello();
   }
 
   /**
    * Whether a rejected HELLO is retried with a new token. Before the first session, a pending `connect` fails at once.
    * Without one, as in React, the token function gets one more call, because its first token may have been cached.
    */
-  private triesAnotherToken({ code }: TrunklineError): boolean {
+  #triesAnotherToken({ code }: TrunklineError): boolean {
     const { token, context, hasFixedToken = false } = this.options;
     if (code !== 'UNAUTHENTICATED' || typeof token !== 'function') return false;
     const now = context.clock.now();
@@ -515,7 +515,7 @@ export class Connection implements TimerOwner {
     return this.rejectedFor < REJECTION_PATIENCE;
   }
 
-  private isTolerated(reason: TrunklineError): boolean {
+  #isTolerated(reason: TrunklineError): boolean {
     return reason.code === 'UNAUTHENTICATED' && this.roles.some((role) => role.onUnauthenticated?.(reason));
   }
 
@@ -523,13 +523,13 @@ export class Connection implements TimerOwner {
    * Updates the reconnect backoff after a session ends. If the peer resets a long-lived session, the client reconnects
    * immediately. Repeated resets increase the delay, which prevents a reconnect loop.
    */
-  private countFailure(wasOpen: boolean, reason: TrunklineError): void {
+  #countFailure(wasOpen: boolean, reason: TrunklineError): void {
     const steady = wasOpen && this.options.context.clock.now() - this.openedAt >= STABLE_AFTER;
     if (steady) this.failures = 0;
     if (!steady || !this.linkUp || reason.code !== 'SESSION_LOST') this.failures++;
   }
 
-  private finish(reason: TrunklineError): void {
+  #finish(reason: TrunklineError): void {
     if (this.state === 'closed') return;
     this.state = 'closed';
     this.closedBy = reason;
@@ -559,7 +559,7 @@ export class Connection implements TimerOwner {
       const { session } = this;
       this.session = undefined;
       session?.close('CLOSED');
-      this.finish(reason);
+      this.#finish(reason);
     }
     return this.disposed;
   }
