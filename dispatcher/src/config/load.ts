@@ -51,6 +51,7 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
   const { hidden } = placeholders;
   const served = ownSourceServices(document, placeholders).map((service) => ({
     retry: input.defaults?.retry,
+    cache: input.defaults?.cache,
     ...service,
   }));
   checkRefreshTokens(document);

@@ -150,7 +150,7 @@ function keepSourceSettings(root: Record<string, unknown>): void {
   // Every entry keeps its index, which error messages use to find its position.
   root.services = root.services.map((service: unknown) => {
     if (!isObject(service) || service.source === undefined) return { code: 1 };
-    const { code, name, params, keep, source, retry = defaults.retry } = service;
-    return { code, name, params, keep, source, retry };
+    const { code, name, params, keep, source, retry = defaults.retry, cache = defaults.cache } = service;
+    return { code, name, params, keep, source, retry, cache };
   });
 }

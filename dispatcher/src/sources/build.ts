@@ -20,6 +20,7 @@ interface ServiceWithSource {
   readonly name?: string;
   readonly keep?: unknown;
   readonly retry?: unknown;
+  readonly cache?: string | undefined;
   readonly providers?: unknown;
   readonly limits?: { readonly maxKept?: unknown };
   readonly source?: ServiceSourceInput;
@@ -107,6 +108,7 @@ function buildService(
     ...own,
     retention,
     ...retry,
+    ...(given.once && serviceOptions.cache.read(service.cache) !== undefined && { isCached: true }),
     ...read(kind.service.options, given),
   } as SourceServiceDefinition;
 }

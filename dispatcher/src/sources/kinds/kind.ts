@@ -44,6 +44,8 @@ export type ServiceOf<Kind extends SourceKind> = Kind extends SourceKind
       readonly code: number;
       /** The service's `retry`, if the file sets it. */
       readonly retry?: Backoff | false;
+      /** Set for a service with `once` and `cache`. */
+      readonly isCached?: true;
     } & (Kind extends {
         readonly source: object;
       }

@@ -5,8 +5,8 @@ const MARK =
 /** Whether a message that nothing selects is usual on a quiet feed, and so no sign that the options are wrong. */
 export const isHousekeeping = (text: string): boolean => text.length <= 2 || MARK.test(text);
 
-/** Matches a blank message, an empty object, or a short word such as "pong". */
-const KEEPALIVE = /^([a-z _-]{0,16}|\{\})\s*$/i;
+/** Matches a blank message, an empty object, or one of the words of `MARK` for a keepalive. */
+const KEEPALIVE = /^(p[io]ng|heart_?beat|keep[_-]?alive|\{\})?\s*$/i;
 
 /** Whether a message that cannot be delivered is a keepalive, and so no lost data. This holds for every kind of feed. */
 export const isKeepalive = (text: string | undefined): boolean => text !== undefined && KEEPALIVE.test(text);

@@ -13,7 +13,9 @@ import type { Target } from './poll.js';
 
 export type PolledService = Omit<Selection, 'topic'> &
   Repeatable &
-  Pick<HttpServiceDefinition, 'code' | 'every' | 'batch' | 'maxPages' | 'post'> & { readonly retention?: Retention };
+  Pick<HttpServiceDefinition, 'code' | 'isCached' | 'every' | 'batch' | 'maxPages' | 'post'> & {
+    readonly retention?: Retention;
+  };
 
 /** One part of a result. */
 export interface Page {

@@ -65,7 +65,9 @@ export class Results {
         else
           void state.outlet.complete(
             undefined,
-            pages.some(isProvisional) ? this.fetcher.statistics.reason('the source answered 202') : undefined,
+            service.isCached && pages.some(isProvisional)
+              ? this.fetcher.statistics.reason('the source answered 202')
+              : undefined,
           );
       } else state.outlet.setProblem(problem ?? state.mismatch);
     }

@@ -17,6 +17,8 @@ import { type SourceContext, SourceError, Timeout } from '../source.js';
 const CLOSE_WITHIN = 1000;
 /** Maximum number of messages from a module that wait to be sent. */
 const MAX_OUTGOING = 10_000;
+/** A reply such as "ok" to a message of the source, which cannot be lost data. */
+const SHORT_REPLY = /^[a-z _-]{1,16}\s*$/i;
 
 const TEXT = { contentType: '', isBinary: false };
 const BINARY = { contentType: '', isBinary: true };
@@ -205,7 +207,7 @@ export class FeedConnection {
 
   /** Handles a message that is not one JSON value. Some feeds send several, one per line. */
   private receivedOther(text: string | undefined): void {
-    if (text !== undefined && (isKeepalive(text) || text === this.definition.ping)) return;
+    if (text !== undefined && (isKeepalive(text) || SHORT_REPLY.test(text) || text === this.definition.ping)) return;
     const lines = text?.split('\n').filter((line) => line.trim() !== '') ?? [];
     const documents = lines.map((line) => parseDocument(Buffer.from(line)));
     if (lines.length < 2 || documents.includes(undefined)) this.listener.onUnreadable();
