@@ -20,8 +20,8 @@ import { UserLimits } from './user-limits.js';
  * memory of pending requests.
  */
 const MAX_EPOCH = 64;
-/** Maximum length of a group name, in characters. */
-const MAX_GROUP = 256;
+/** Maximum length of a group name or execution key, in characters. */
+const MAX_NAME = 256;
 
 /** Handles REQUEST and CANCEL from subscribers. */
 export class Subscriptions {
@@ -92,7 +92,7 @@ export class Subscriptions {
     const { request, start } = fields;
     if (request === 0) throw new TrunklineError('REQUEST_INVALID', 'the request ID must not be 0');
     if (start.epoch.length > MAX_EPOCH) throw new TrunklineError('REQUEST_INVALID', 'the epoch is too long');
-    if (fields.group.length > MAX_GROUP) throw new TrunklineError('REQUEST_INVALID', 'the group name is too long');
+    if (fields.group.length > MAX_NAME) throw new TrunklineError('REQUEST_INVALID', 'the group name is too long');
     const known = peer.requests.get(request);
     if (fields.removals && known instanceof StreamMember) known.lane.stream.askForRemovals();
     if (known?.repeat(request, code, fields.key)) return;
@@ -120,8 +120,8 @@ export class Subscriptions {
     const { request, start } = fields;
     const overflow = admission.admit(peer, service, code, fields);
     const options = admission.laneOptions(peer, service, fields, code);
-    if (peer.principal.role.hasLimits) this.limitUser(peer, service, code, fields.key, options);
-    const stream = this.stream(peer, service, code, fields.key);
+    if (peer.principal.role.hasLimits) this.limitUser(peer, service, code, fields, options);
+    const stream = this.stream(peer, service, code, fields);
     const other = stream.findLane(options)?.find(peer);
     const variant = other === undefined ? '' : this.variantBeside(other, overflow, request);
     if (fields.removals) stream.askForRemovals();
@@ -147,9 +147,16 @@ export class Subscriptions {
     else if (stream.lastNotice !== '') this.registry.notices.join(stream, member, request);
   }
 
-  private limitUser(peer: Peer, service: Service, code: number, params: string, options: LaneOptions): void {
+  private limitUser(
+    peer: Peer,
+    service: Service,
+    code: number,
+    fields: payload.KeyedRequest,
+    options: LaneOptions,
+  ): void {
     const group = groupOf(options, service.returnHandler(options.returnHandler)?.snapshots === false);
-    this.userLimits.admitSubscription(peer, { code, params, group }, () => this.registry.find(code, params));
+    const find = () => this.registry.find(code, fields.key, executionOf(service, fields));
+    this.userLimits.admitSubscription(peer, { code, params: fields.key, group }, find);
   }
 
   /**
@@ -207,18 +214,20 @@ export class Subscriptions {
     }
   }
 
-  private stream(peer: Peer, service: Service, code: number, params: string): Stream {
+  private stream(peer: Peer, service: Service, code: number, fields: payload.KeyedRequest): Stream {
+    const params = fields.key;
+    const execution = executionOf(service, fields);
     // A stream may still be at its previous owner node, because streams move in time slices and only after their first
     // response. Move it before adding the subscriber, which could otherwise receive duplicate responses.
     if (service.placement !== undefined && (this.core.bulkTasks.behind || peer.isDownstream)) {
-      const late = this.registry.find(code, params);
+      const late = this.registry.find(code, params, execution);
       if (late !== undefined) service.placement.follow(late);
     }
     const hasLine = this.core.lines.makeRoom();
-    const existing = this.registry.find(code, params);
+    const existing = this.registry.find(code, params, execution);
     if (hasLine && existing !== undefined) return existing;
     if (hasLine && (service.streams < service.definition.limits.maxStreams || this.reclaimStream(peer, service))) {
-      return this.registry.open(service, code, params);
+      return this.registry.open(service, code, params, execution);
     }
     throw new TrunklineError('LIMIT_EXCEEDED', `service ${service.definition.name} has too many streams`, {
       retryable: true,
@@ -247,6 +256,16 @@ export class Subscriptions {
       leftovers.closeStreams(hasCapacity);
     }
   }
+}
+
+/**
+ * Returns the key that gives a call its own stream. A service with `cache` declares that equal requests have equal answers.
+ * @throws TrunklineError REQUEST_INVALID
+ */
+function executionOf({ definition }: Service, { execution }: payload.Request): string {
+  if (execution === undefined || definition.cache !== undefined) return '';
+  if (execution.length > MAX_NAME) throw new TrunklineError('REQUEST_INVALID', 'the execution key is too long');
+  return execution;
 }
 
 /** Tells the cluster if the subscriber resumes at a position that this node has not reached. */

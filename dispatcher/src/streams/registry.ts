@@ -79,8 +79,8 @@ export class Registry implements ServiceOwner {
     return Object.hasOwn(returnHandlers, name) || this.handlers.return.has(name);
   }
 
-  find(code: number, params: string): Stream | undefined {
-    return this.streams.get(code)?.get(params);
+  find(code: number, params: string, execution = ''): Stream | undefined {
+    return this.streams.get(code)?.get(sharedKey(params, execution));
   }
 
   /** Returns the streams of a request, including the detached ones. */
@@ -90,14 +90,15 @@ export class Registry implements ServiceOwner {
   }
 
   /** Creates a stream. The caller must add the first member and call `assign`. */
-  open(service: Service, code: number, params: string): Stream {
+  open(service: Service, code: number, params: string, execution = ''): Stream {
     const stream = new Stream(service, code, params);
+    if (execution !== '') stream.execution = execution;
     let byParams = this.streams.get(code);
     if (byParams === undefined) {
       byParams = new TextMap();
       this.streams.set(code, byParams);
     }
-    byParams.set(params, stream);
+    byParams.set(sharedKey(params, execution), stream);
     service.streams++;
     service.totals.enter(stream);
     if (this.parallel.size > 0) this.parallel.get(requestOf(stream))?.add(stream);
@@ -117,7 +118,7 @@ export class Registry implements ServiceOwner {
   /** Lets a stream continue for its current subscribers, while `find` no longer returns it. */
   detach(stream: Stream): void {
     const byParams = this.streams.get(stream.code)!;
-    byParams.delete(stream.params);
+    byParams.delete(keyOf(stream));
     stream.isDetached = true;
     this.detached.add(stream);
     byParams.set(keyOf(stream), stream);
@@ -259,9 +260,12 @@ export class Registry implements ServiceOwner {
   }
 }
 
-/** Params have one character per byte, so no params equal the key of a detached stream. */
-const keyOf = ({ isDetached, line, params }: Stream): string => (isDetached ? `\u0100${line}` : params);
-const requestOf = ({ code, params }: Stream): string => `${code} ${params}`;
+/** Params have one character per byte, so no params equal the key of a detached stream or of an execution. */
+const keyOf = ({ isDetached, line, params, execution }: Stream): string =>
+  isDetached ? `\u0100${line}` : sharedKey(params, execution);
+const sharedKey = (params: string, execution: string): string =>
+  execution === '' ? params : `${params}\u0101${execution}`;
+const requestOf = ({ code, params, execution }: Stream): string => `${code} ${sharedKey(params, execution)}`;
 
 function nameOf(definition: ServiceDefinition): string {
   return definition.from === definition.to ? `${definition.from}` : `${definition.from}-${definition.to}`;

@@ -31,6 +31,7 @@ class StreamExtras {
   pinned = false;
   isAskedForRemovals = false;
   isDetached = false;
+  execution = '';
   parallel: ParallelCalls | undefined = undefined;
   /** Whether the service's params schema has changed since the stream's params were completed. */
   hasOlderParams = false;
@@ -166,6 +167,15 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   set isDetached(isDetached: boolean) {
     this.ensureExtras().isDetached = isDetached;
+  }
+
+  /** The key that sets the stream's calls apart from others with equal params, or an empty string. */
+  get execution(): string {
+    return this.extras?.execution ?? '';
+  }
+
+  set execution(execution: string) {
+    this.ensureExtras().execution = execution;
   }
 
   /** @internal The calls of the stream's request, once one of them has outlasted a caller. */

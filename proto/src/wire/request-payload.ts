@@ -46,6 +46,7 @@ interface RequestFields {
   removals?: boolean;
   call?: boolean;
   state?: boolean;
+  execution?: string;
 }
 const requestFields = codec<RequestFields>('Request', {
   request: 0,
@@ -62,6 +63,7 @@ const requestFields = codec<RequestFields>('Request', {
   removals: false,
   call: false,
   state: false,
+  execution: '',
 });
 /** @internal */
 export interface Request extends RequestFields {
@@ -185,6 +187,7 @@ export interface Terms {
   readonly removals?: boolean;
   readonly call?: boolean;
   readonly state?: boolean;
+  readonly execution?: string;
 }
 
 /**
@@ -196,7 +199,8 @@ export function writeRequest(request: number, params: Uint8Array | string, terms
   writer
     .flag(0x60, terms.removals === true)
     .flag(0x68, terms.call === true)
-    .flag(0x70, terms.state === true);
+    .flag(0x70, terms.state === true)
+    .text(0x7a, terms.execution ?? '');
   if (!writer.odd) return inScratch();
   const bytes = typeof params === 'string' ? keyBytes(params) : params;
   return whole(requestFields.encode({ ...terms, request, params: bytes, start }));
@@ -229,11 +233,12 @@ export const request: Codec<Request> = {
       .text(0x5a, selector)
       .flag(0x60, value.removals === true)
       .flag(0x68, value.call === true)
-      .flag(0x70, value.state === true);
+      .flag(0x70, value.state === true)
+      .text(0x7a, value.execution ?? '');
     return writer.odd ? requestFields.encode(value) : writer.done();
   },
   decode(bytes) {
-    const { selector, removals, call, state, ...common } = requestFields.decode(bytes);
+    const { selector, removals, call, state, execution, ...common } = requestFields.decode(bytes);
     // Most requests have none of these fields, and keep the shape that the fast decoder creates.
     const fields = {
       ...common,
@@ -241,6 +246,7 @@ export const request: Codec<Request> = {
       ...(removals && { removals }),
       ...(call && { call }),
       ...(state && { state }),
+      ...(execution && { execution }),
     };
     const given = fields.start as unknown as trunkline.Start.$Properties | undefined;
     if (given === undefined) return { ...fields, start: KEPT };

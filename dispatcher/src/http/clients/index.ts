@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { paramsKey, payload, singleMessage, TrunklineError, Type, writeJson } from '@trunkline/proto';
 import type { Principal } from '../../access/access.js';
@@ -297,14 +298,14 @@ export class HttpClients implements StreamServices {
     const { options } = call;
     const { isValue } = single;
     const { session, peer, code, service } = await this.open(call);
-    if (!isValue) checkIdempotencyKey(call.request, code, service);
     const params = isValue
       ? options.params(service?.paramsSchema?.rule)
       : paramsOf(call, body ?? (await this.readParams(call, service)), service);
     const from = isValue ? payload.StartFrom.KEPT : payload.StartFrom.LIVE;
     const start = { from, sequence: 0, epoch: NO_EPOCH };
     const filter = options.text('filter').trim();
-    const message = requestMessage(session, code, { params, filter, start, call: true });
+    const execution = isValue ? '' : executionOf(call.request);
+    const message = requestMessage(session, code, { params, filter, start, call: true, execution });
     // A lingering stream that retains nothing would make the next caller wait for a change.
     if (isValue && service?.definition.keep.mode !== 'none') {
       session.linger = lingerAfterValue(this.dispatcher.configuration, code);
@@ -375,15 +376,10 @@ export class HttpClients implements StreamServices {
   }
 }
 
-/**
- * Refuses a header that promises one execution per key, because requests are identified by their params alone. A
- * service with `cache` has no side effects, so the header makes no difference to it.
- */
-function checkIdempotencyKey({ headers }: IncomingMessage, code: number, service: Service | undefined): void {
-  if (!headers['idempotency-key'] || service === undefined || service.definition.cache !== undefined) return;
-  throw invalidOption(
-    `service ${code} does not support Idempotency-Key: remove the header, put the ID in the params, and let the provider deduplicate by it`,
-  );
+/** Returns the execution key for an Idempotency-Key, which can have any length and may be a quoted string. */
+function executionOf({ headers }: IncomingMessage): string {
+  const key = String(headers['idempotency-key'] ?? '').replace(/^"(.*)"$/, '$1');
+  return key && createHash('sha256').update(key).digest('base64url');
 }
 
 /** Returns the params of a `request`, which are in the body or else in the query string. */

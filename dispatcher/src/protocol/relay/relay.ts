@@ -150,6 +150,7 @@ export class Relay implements RelayPort {
       overflow: this.overflowOf(upstream),
       removals,
       call: hasCall(stream) && hasOnlyCalls(stream),
+      execution: stream.execution,
     };
     session.sendWritten({ type: Type.REQUEST, code }, payload.writeRequest(id, keyBytes(params), terms, start));
     return removals;

@@ -116,19 +116,20 @@ test('request does not answer with an empty tombstone that follows a response', 
   assert.equal((await answer).text, 'result');
 });
 
-test('a request with an Idempotency-Key is refused, unless the service has a cache', async (t) => {
-  const site = await Site.start(t, [{ code: 20 }, { code: 21, cache: '1m' }]);
+test('requests share an execution only if their Idempotency-Key is equal, or the service has a cache', async (t) => {
+  const site = await Site.start(t, [{ code: 1 }, { code: 21, cache: '1m' }]);
+  const ask = async (code: number, key: string) =>
+    (await site.post(`/services/${code}/request`, '{}', 'application/json', { 'idempotency-key': key })).text;
+  const answers = Promise.all(['a', '"a"', 'b'.repeat(1000), ''].map((key) => ask(1, key)));
+  await until(() => site.local.dispatcher.registry.service(1)!.subscribers === 4, 'all callers wait');
+  await site.source(2);
+  for (const [index, call] of site.upstream.entries()) call.respond(index, { final: true });
+  const [first, ...others] = await answers;
+  assert.deepEqual([first, new Set(others).size, site.upstream.length], [others[0], 3, 3]);
+
   let calls = 0;
-  site.provider.provide({ from: 20, to: 21 }, async () => ++calls);
-  const headers = { 'idempotency-key': 'order-7' };
-  const ask = (code: number) => site.post(`/services/${code}/request`, '{}', 'application/json', headers);
-  const refused = await ask(20);
-  assert.equal(calls, 0);
-  assert.equal(failure(refused), '400 OPTION_INVALID');
-  assert.match(refused.text, /put the ID in the params/);
-  assert.deepEqual([(await ask(21)).text, (await ask(21)).text], ['1', '1']);
-  assert.equal((await site.get('/services/20/value', headers)).text, '2');
-  assert.equal(failure(await ask(99)), '404 UNKNOWN_SERVICE');
+  site.provider.provide(21, async () => ++calls);
+  assert.deepEqual([await ask(21, 'a'), await ask(21, 'b')], ['1', '1']);
 });
 
 test('a response that the provider cannot encode is status 502', async (t) => {
