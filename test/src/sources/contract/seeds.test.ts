@@ -15,6 +15,10 @@ test('a poll that waits for its turn again after the renewal of a token becomes 
   assert.equal((await simulateSource('batch', 444)).failure, undefined);
 });
 
+test('a value that a reload has held back is not current after a reconnection', async () => {
+  assert.equal((await simulateSource('sse', 5)).failure, undefined);
+});
+
 test('a seed of the contract replays identically, with and without a trace', async () => {
   const fixed = { routes: [true, true], hasOAuth: true, troubles: ['down', 'stop runner'] as const };
   const lines: string[] = [];

@@ -106,7 +106,8 @@ export class TopicState {
   restart(): void {
     this.isContinued = false;
     this.hasSnapshot = false;
-    if (!this.isTable && this.outlets.size > 0) return;
+    // A held stream would receive the values of the previous subscription after its gap, as if they were current.
+    if (!this.isTable && this.outlets.size > 0 && this.held.size === 0) return;
     this.close();
     for (const outlet of this.outlets) {
       outlet.load.begin();
