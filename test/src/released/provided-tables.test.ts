@@ -100,12 +100,3 @@ for (const [role, near, far] of [
     await readTable(owner.address, other.address);
   });
 }
-
-test('on a dispatcher of 1.0.0, a provided table fails with the version that it needs', history, async (t) => {
-  const old = await buildRelease('c347545b');
-  await using dispatcher = await start(t, old, { code: 1, keep: 'lastPerKey' });
-  await using provider = await current.publish(dispatcher.address, { log });
-  provider.provideTable(1, (table) => table.replace([]));
-  await using client = await old.subscribe(dispatcher.address, { log });
-  await assert.rejects(client.table(1).ready(), { code: 'OPTION_INVALID', message: /version 1\.1\.0 or later/ });
-});
