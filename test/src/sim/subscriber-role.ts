@@ -186,7 +186,7 @@ export class SubscriberRole {
     }
     if (last.epoch !== epoch) return 0;
     const top = last.delivered.reduce((most, { sequence }) => Math.max(most, sequence), 0);
-    return Math.max(top, last.event.resumed ? last.before : 0, last.event.snapshot ? 0 : last.joined);
+    return Math.max(top, last.before, last.event.snapshot ? 0 : last.joined);
   }
 
   private remember(handle: Handle): void {

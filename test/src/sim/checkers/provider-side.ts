@@ -110,6 +110,10 @@ export class Linger extends Checker {
       const left = stream.members > 0 ? undefined : this.left(stream);
       known.set(stream, left);
       if (left === undefined) continue;
+      // A detached call continues for the callers of later ones (PROTOCOL.md §32).
+      const isAwaited = ({ code, params, members }: Stream) =>
+        code === stream.code && params === stream.params && members > 0;
+      if (stream.isDetached && streams.some(isAwaited)) continue;
       const { at, linger } = left;
       const wait = now - Math.max(at, this.sim.awakeSince);
       // When many streams end at once, the bulk task queue delays some of them.

@@ -30,7 +30,8 @@ export class Snapshots extends Checker {
     this.check(count === came, () => `${handle}: the snapshot reports ${count} responses, but ${came} arrived`);
     // A resumed group member does not receive the responses that went to other members meanwhile.
     if (ledger === undefined || !event.snapshot || (event.resumed && mode === 'group')) return;
-    const kept = ledger.keptAt(joined, event.resumed ? before : 0) ?? [];
+    // A subscriber continues from its position even if it is told of a gap.
+    const kept = ledger.keptAt(joined, before) ?? [];
     // With delayed delivery, the subscriber may already have responses beyond its position, and the SDK drops
     // duplicates.
     const had = handle.segments.filter((each) => each.ledger === ledger);
