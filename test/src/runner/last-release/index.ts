@@ -47,7 +47,7 @@ function runIn(tree: string, options: RunOptions, run: RunFiles): number {
   const manual = selectFiles(join(repository, 'test'), options).filter((file) => file.includes(MANUAL_TESTS));
 
   const nodeResults = runNodeTests(tree, [...node, ...manual], run);
-  const pythonResults = runPytest(tree, python);
+  const pythonResults = runPytest(tree, python, accepted);
   const { isOk, lines } = judge([...nodeResults, ...pythonResults], accepted);
   console.log(`\nThe tests of ${LAST_RELEASE} against the current build`);
   console.log(`TypeScript: ${nodeResults.length} tests in ${node.length} of ${allNode.length} files`);

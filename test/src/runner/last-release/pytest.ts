@@ -14,10 +14,15 @@ export function parseSummary(output: string): Result[] {
   );
 }
 
-/** Runs Python test files on the interpreter that has all optional packages. */
-export function runPytest(tree: string, files: readonly string[]): Result[] {
+/**
+ * Runs Python test files on the interpreter that has all optional packages. It skips the accepted differences, because a
+ * failed test waits for its timeout, and leaves threads behind that fail later tests.
+ */
+export function runPytest(tree: string, files: readonly string[], accepted: ReadonlySet<string>): Result[] {
   if (files.length === 0 || requires('newest-python').skip) return files.map((name) => ({ name, outcome: 'skipped' }));
   const options = ['-q', '-rpfE', '--tb=short', '--color=no', '--continue-on-collection-errors'];
+  const skipped = [...accepted].filter((name) => files.includes(name.split(': ')[0]!));
+  for (const name of skipped) options.push('--deselect', name.replace('python-sdk/', '').replace(': ', '::'));
   const { status, stdout } = spawnSync(
     newestPythonTool('pytest'),
     [...options, '--basetemp', join(tree, 'tmp'), ...files.map((name) => join(tree, name))],
@@ -30,7 +35,7 @@ export function runPytest(tree: string, files: readonly string[]): Result[] {
     },
   );
   console.log(stdout.replaceAll(/^PASSED .*\n/gm, ''));
-  const results = parseSummary(stdout);
+  const results = [...parseSummary(stdout), ...skipped.map((name): Result => ({ name, outcome: 'skipped' }))];
   const expected = results.some(({ outcome }) => outcome === 'failed') ? 1 : 0;
   return status === expected ? results : [...results, { name: `pytest exited with ${status}`, outcome: 'failed' }];
 }
