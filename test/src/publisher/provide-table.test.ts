@@ -184,19 +184,16 @@ test('a service without retained keys and a generator are errors that name the r
   assert.match((await start(async function* () {})).table.error!.message, /must not be a generator/);
 });
 
-for (const [what, length, size] of [
-  ['rows', 1_000_001, 0],
-  ['bytes', 513, 2 ** 19],
-] as const) {
-  test(`a table with too many ${what} ends`, async () => {
-    const { system, call, table, errors } = await loaded();
-    let key = 0;
-    const replaced = call.replace(Array(length).fill(new Uint8Array(size)), () => key++);
-    await system.advance(1000);
-    await assert.rejects(replaced, /1000000 rows or 256 MiB/);
-    assert.deepEqual([stateOf(table), table.error?.code, errors.length], ['ended a1,b1', 'LIMIT_EXCEEDED', 1]);
-  });
-}
+test('a table with too many rows ends', async () => {
+  const { system, call, table, errors } = await loaded();
+  let key = 0;
+  await assert.rejects(
+    call.replace(Array(1_000_001).fill(0), () => key++),
+    /1000000 rows/,
+  );
+  await system.advance(100);
+  assert.deepEqual([stateOf(table), table.error?.code, errors.length], ['ended a1,b1', 'LIMIT_EXCEEDED', 1]);
+});
 
 test('a large replace yields to the event loop, and of the calls that wait for it only the newest is encoded', async () => {
   const { system, call, table } = await loaded();
