@@ -4,7 +4,7 @@ import { lacksRemovals, reportEvictedKeys } from './retained/outdated-keys.js';
 import { createHistory, isHistoryOf } from './retained/retention.js';
 import type { Service } from './services.js';
 import { reportUnknownGap } from './status/continuity.js';
-import { watchSource } from './status/source-health.js';
+import { reportRefetch, watchSource } from './status/source-health.js';
 import { providerLost, SOURCE_CHANGED, updateStatus } from './status/stream-status.js';
 import type { Stream } from './stream.js';
 
@@ -116,6 +116,7 @@ function beginCompleteness(stream: Stream): void {
 /** Asks the providers to send their current state again. An upstream dispatcher sends its snapshot instead. */
 function fetchState(stream: Stream): void {
   const history = stream.history!;
+  const isDeclared = stream.upstreams.some(({ servedBy }) => servedBy === 'table');
   for (const upstream of stream.upstreams) {
     const { relay } = upstream.provider;
     if (relay === undefined || (stream.isTable && relay.lacksRemovals(upstream))) stream.leaveUpstream(upstream, true);
@@ -124,6 +125,8 @@ function fetchState(stream: Stream): void {
   // A new run of the handler is as complete as the first run of a new stream.
   if (stream.served) return;
   stream.completeness!.invalidate();
+  // The provider of a declared table answers only once it has its rows.
+  if (isDeclared) reportRefetch(stream, 'fetching the state again after a reload');
   reportEvictedKeys(stream);
   history.markComplete(stream.sequence);
 }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TrunklineError } from '@trunkline/proto';
 import type { ProvidedTable, TableHandler } from '@trunkline/publisher/core';
+import { configure } from '../support/memory-dispatcher.js';
 import { MemorySystem } from '../support/memory-system.js';
 import { stateOf, watch } from '../support/table-states.js';
 
@@ -283,4 +284,26 @@ test('the deadline repeats a hung load, and leaves a loaded table alone', async 
   await calls[1]!.replace(rows({ a: 1 }));
   await system.advance(60_000);
   assert.deepEqual([stateOf(table), calls.map(({ signal }) => signal.aborted)], ['live a1', [true, false]]);
+});
+
+test('a subscription is stale while a reload fetches the rows again', async () => {
+  const { system, calls } = await loaded({ keep: { lastPerKey: 1 } });
+  const plain = system.client().subscribe(CODE, {}, () => {});
+  await system.advance(100);
+  system.server.reload(configure([{ code: CODE, keep: 'lastPerKey' }]));
+  await system.advance(5000);
+  assert.equal(plain.state, 'stale');
+  await calls[1]!.replace([]);
+  await system.advance(100);
+  assert.equal(plain.state, 'live');
+});
+
+test('an exception during a shutdown of the dispatcher does not end a subscription', async () => {
+  const { system, call } = await loaded();
+  const plain = system.client().subscribe(CODE, {}, () => {});
+  await system.advance(100);
+  call.delete('');
+  void system.server.dispatcher.stop();
+  await system.advance(1000);
+  assert.equal(plain.state, 'disconnected');
 });

@@ -229,11 +229,15 @@ export function reportSource(stream: Stream, upstream: Upstream, reason: string 
 export function refetch(stream: Stream, upstream: Upstream, reason: string): void {
   if (stream.core.stopping) return;
   stream.leaveUpstream(upstream, true);
-  if (stream.status !== 'pending') {
-    ensureSource(stream);
-    updateStatus(stream, { kind: 'retry', reason });
-  }
+  reportRefetch(stream, reason);
   stream.assign();
+}
+
+/** Makes a stream stale until the upstream subscription that replaces a cancelled one has been answered. */
+export function reportRefetch(stream: Stream, reason: string): void {
+  if (stream.status === 'pending') return;
+  ensureSource(stream);
+  updateStatus(stream, { kind: 'retry', reason });
 }
 
 /** Whether the end of an upstream subscription calls for a new request. */
@@ -244,9 +248,11 @@ export function isRetried({ service, completeness }: Stream, upstream: Upstream,
 }
 
 /** Whether this dispatcher can retry after an upstream subscription has ended and has left the stream. */
-export function mayRetry({ service, served }: Stream, { provider }: Upstream): boolean {
+export function mayRetry({ service, served }: Stream, { provider, servedBy }: Upstream): boolean {
   const { core, placement, sendHandler } = service;
   // In a cluster, only the stream's owner node retries.
   if (placement?.isRemote(provider)) return false;
-  return !core.stopping && (!served || sendHandler.joins === true);
+  // During a shutdown, a declared table stays stale until its subscribers reconnect.
+  if (core.stopping && servedBy !== 'table') return false;
+  return !served || sendHandler.joins === true;
 }
