@@ -13,7 +13,7 @@ import type { Configuration } from './table/configuration.js';
 
 /** The AMQP listener's part in a graceful shutdown. */
 export interface DrainingEndpoint {
-  /** Stops accepting connections and delivering messages. Clients can still acknowledge and publish. */
+  /** Stops delivering messages. Clients can still connect, acknowledge and publish. */
   drain(): void;
   /** Whether clients whose connections lead to another node are still finishing their messages. */
   readonly isForwarding?: boolean;

@@ -17,6 +17,8 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
   // rejecting new work synchronously.
   const callsUntil = core.now() + modules.configuration.drain;
   const { amqpEndpoint } = modules.daemon;
+  core.isDraining = true;
+  for (const peer of peers.values()) clustering.wake(peer);
   amqpEndpoint?.drain();
   // Another node starts this node's sources as soon as it has left, and needs their latest state by then.
   const recalling = clustering.router && sourceRunners.recall();

@@ -6,7 +6,7 @@ import type { RemoteApi } from '../http/management-api.js';
 import { HANDSHAKE_MS } from './connection/connection.js';
 import type { AmqpListener } from './connection/listener.js';
 import { AmqpPorts, CLOSE_MS } from './connection/server-sockets.js';
-import { EntryAccess, EntryLogin } from './entry-access.js';
+import { EntryLogin } from './entry-access.js';
 import { forwardingManagementApi } from './management/forwarding.js';
 import type { ManagementContext } from './management/operation.js';
 import { TunnelSocket } from './tunnel-socket.js';
@@ -14,7 +14,7 @@ import { TunnelSocket } from './tunnel-socket.js';
 /**
  * Details of an AMQP client, sent along when a node forwards the client's connection to the node that hosts the broker.
  */
-interface ClientOrigin {
+export interface ClientOrigin {
   readonly peer: string;
   readonly certificateName: string;
   /** Whether the forwarding node checks logins against its own access rules. Older nodes do not. */
@@ -34,6 +34,9 @@ export class AmqpGateway {
   private readonly ports: AmqpPorts;
   private readonly clients = new Map<Socket, TunnelSocket | undefined>();
   private readonly rejections: Throttle;
+  /** The clients whose broker has announced its shutdown. */
+  private readonly atStoppingHome = new WeakSet<Socket>();
+  private isDraining = false;
 
   /**
    * @param home Returns the name of the node that hosts the broker.
@@ -92,6 +95,8 @@ export class AmqpGateway {
       socket.once('close', () => login.close());
       const home = new TunnelSocket(tunnel);
       this.clients.set(socket, home);
+      if (this.isDraining) tunnel.stop(true);
+      home.once('stop', () => this.atStoppingHome.add(socket));
       // Once the broker's node closes the tunnel, start a timeout, so that a client that has stopped reading cannot
       // keep the socket open.
       home.once('ended', () => socket.setTimeout(HANDSHAKE_MS));
@@ -106,6 +111,8 @@ export class AmqpGateway {
   private reject(socket: Socket): void {
     const { core } = this.subject;
     socket.destroy();
+    // The connection may have belonged to a running job, whose worker would then acknowledge it as failed.
+    for (const client of this.clients.keys()) if (this.atStoppingHome.has(client)) client.destroy();
     core.log[this.rejections.allows() ? 'warn' : 'debug'](
       { failure: 'cluster', home: this.home() },
       'rejecting AMQP clients: the home node is unavailable',
@@ -122,13 +129,13 @@ export class AmqpGateway {
     this.ports.renew(this.subject.configuration.amqp!);
   }
 
-  /** Stops accepting connections, and asks the broker's node to close each forwarded one once its consumers have finished. */
+  /**
+   * Asks the broker's node to close the forwarded connections once their consumers have finished. The ports stay open,
+   * because a running job may connect in order to publish.
+   */
   drain(): void {
-    this.ports.close();
-    for (const [socket, home] of this.clients) {
-      if (home === undefined) socket.destroy();
-      else home.tunnel.stop(true);
-    }
+    this.isDraining = true;
+    for (const home of this.clients.values()) home?.tunnel.stop(true);
   }
 
   get isForwarding(): boolean {
@@ -153,17 +160,4 @@ export class AmqpGateway {
     await Promise.all(gone);
     clearTimeout(limit);
   }
-}
-
-/** Makes the local broker accept AMQP connections that other cluster nodes forward to it. */
-export function acceptTunnels({ tunnels }: NodeServices, listener: AmqpListener): void {
-  tunnels.accept = (tunnel, about) => {
-    const { peer, certificateName, checksAccess, socket: local } = JSON.parse(about) as ClientOrigin;
-    const socket = Object.assign(new TunnelSocket(tunnel), local, checksAccess && { entry: new EntryAccess(tunnel) });
-    const connection = listener.accept(socket, peer, certificateName);
-    socket.on('stop', (drains: boolean) => (drains ? connection.shutDownWhenIdle() : connection.shutDown()));
-    // The messages that a draining connection leaves behind count no failed attempt.
-    socket.on('interrupted', () => connection.drain());
-    socket.on('buffered', () => connection.inputBuffered());
-  };
 }

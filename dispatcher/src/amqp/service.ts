@@ -11,7 +11,7 @@ import { DefinitionsImport } from './broker/definitions/import.js';
 import { BrokerOperator } from './broker/operator.js';
 import { AmqpError } from './codec/reply.js';
 import { AmqpListener } from './connection/listener.js';
-import { acceptTunnels } from './gateway.js';
+import { ForwardedConnections } from './forwarded-connections.js';
 import { logIn } from './login.js';
 import { countSession, limitLogin } from './login-limits.js';
 import { serveManagement } from './management/forwarding.js';
@@ -50,6 +50,7 @@ export class AmqpService {
     readonly listener: AmqpListener,
     /** RabbitMQ's management API, served by the HTTP listener. */
     readonly management: ManagementApi,
+    private readonly forwarded: ForwardedConnections,
   ) {}
 
   /**
@@ -96,11 +97,12 @@ export class AmqpService {
     });
     if (hasPorts) log.info({ amqp: listener.addresses }, 'AMQP port open');
     const management = new ManagementApi(broker, operator, subject);
+    const forwarded = new ForwardedConnections(listener, context.timers);
     if (subject.nodeServices !== undefined) {
-      acceptTunnels(subject.nodeServices, listener);
+      subject.nodeServices.tunnels.accept = (tunnel, about) => forwarded.accept(tunnel, about);
       serveManagement(subject.nodeServices.calls, management);
     }
-    return new AmqpService(subject, broker, listener, management);
+    return new AmqpService(subject, broker, listener, management, forwarded);
   }
 
   get addresses(): readonly string[] {
@@ -112,10 +114,9 @@ export class AmqpService {
     this.listener.ports.renew(this.subject.configuration.amqp!);
   }
 
-  /** Stops accepting connections and delivering messages. */
+  /** Stops delivering messages. */
   drain(): void {
-    const { nodeServices } = this.subject;
-    if (nodeServices !== undefined) nodeServices.tunnels.accept = undefined;
+    this.forwarded.announceShutdown();
     this.listener.drain();
   }
 
@@ -126,6 +127,7 @@ export class AmqpService {
       serveManagement(nodeServices.calls, undefined);
     }
     await this.listener.close();
+    this.forwarded.close();
     this.broker.close();
   }
 }

@@ -75,6 +75,8 @@ export class Core implements Flushable {
   readonly memory: MemoryBudget;
   readonly deltas: DeltaStore;
   readonly stalls: StallWatch;
+  /** True from the start of a shutdown, which in a cluster precedes `stopping` by the handover. */
+  isDraining = false;
   /** True during shutdown, when no more requests are sent to providers. */
   stopping = false;
   /** True while this node hands its replicated queues over. Local queues then deliver no more messages. */

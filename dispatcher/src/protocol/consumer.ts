@@ -72,7 +72,8 @@ export class Consumer implements MemberPort, QueueReader, Contender {
   }
 
   get isShuttingDown(): boolean {
-    return this.peer.isInterrupted || this.peer.core.deliveriesPaused;
+    const { isInterrupted, core } = this.peer;
+    return isInterrupted || core.isDraining || core.deliveriesPaused;
   }
 
   deliver(bytes: Uint8Array, start: number, end: number, { count, delivery, redelivered }: DeliveryTerms): void {

@@ -214,11 +214,10 @@ function refusal(fields: Partial<PublishRefusal>): PublishRefusal {
 }
 
 /** @internal */
-export interface Settle extends Omit<generated.Settle, 'immediate' | 'handBack' | 'stop'> {
-  immediate?: boolean;
-  handBack?: boolean;
-  stop?: boolean;
-}
+export interface Settle
+  extends Omit<generated.Settle, SettleExtension>,
+    Partial<Pick<generated.Settle, SettleExtension>> {}
+type SettleExtension = 'immediate' | 'handBack' | 'stop' | 'draining';
 /** @internal */
 export const settle: Codec<Settle> = tolerant(generated.settle);
 /** @internal */

@@ -193,6 +193,7 @@ class Settle(Payload):
     immediate: bool = False
     hand_back: bool = False
     stop: bool = False
+    draining: bool = False
 
 
 @dataclass

@@ -61,3 +61,56 @@ for (const [role, cluster, nodes] of cases) {
     }
   });
 }
+
+for (const [role, cluster, nodes] of cases) {
+  test(`no job is lost to a failure during the shutdown of ${role}`, requires('nats-server'), async (t) => {
+    const more = { services, amqp: { address: '127.0.0.1:0' }, dataDirectory: 'data', drain: '20s' };
+    await using system = await ProcessCluster.start({ nodes, cluster, more });
+    const entry = system.node('c');
+    const open = async () => {
+      const connection = await amqplib.connect((entry.logs('AMQP port open').at(-1)!.amqp as string[])[0]!);
+      t.after(() => connection.close().catch(() => {}));
+      return connection.on('error', () => {}).createConfirmChannel();
+    };
+    const started: QueueMessage[] = [];
+    const consumer = (await entry.client()).consume(
+      41,
+      { group: 'g' },
+      (message) => new Promise(() => started.push(message)),
+    );
+    await consumer.accepted;
+    const [worker, idle] = [await open(), await open()];
+    const closed = new Promise((resolve) => worker.once('close', resolve));
+    const held: amqplib.Message[] = [];
+    await worker.consume('jobs', (message) => held.push(message!));
+    await (await entry.publisher()).publishMany(41, [{ body: '1' }, { body: '2' }]);
+    await until(() => held.length === 2 && consumer.buffered === 1, 'the workers have their jobs', LIMIT);
+
+    const rows = await entry.list<{ node: string; queues?: string }>('nodes');
+    const home = system.node(rows.find(({ queues }) => queues === 'home')?.node ?? 'a');
+    const node = role === 'the node of the workers' ? entry : home;
+    node.dispatcher.signal('SIGTERM');
+    await until(() => consumer.buffered === 0, 'the prefetched job is handed back', LIMIT);
+    worker.reject(held[0]!, false);
+    idle.sendToQueue('jobs', Buffer.from('3'));
+    await idle.waitForConfirms();
+    if (role === 'the only home') await assert.rejects(open());
+    else {
+      await (await open()).checkQueue('jobs');
+      worker.reject(held[1]!, false);
+    }
+    // The SDK's job keeps the drain going, so only the refused connection can have closed the worker's.
+    if (role === 'the only home') await closed;
+    await started[0]!.nack();
+    await node.dispatcher.ended();
+    await consumer.close();
+
+    await node.startDispatcher();
+    for (const group of ['g', 'amqp']) {
+      const left: string[] = [];
+      (await entry.client()).consume(41, { group }, (message) => void left.push(message.text()));
+      await until(() => left.includes('3'), `the group ${group} gets its jobs`, LIMIT);
+      assert.deepEqual(left, ['1', '2', '3']);
+    }
+  });
+}

@@ -84,3 +84,21 @@ test('a running job can publish to a disk queue during a graceful shutdown, but 
   assert.equal((await stopping).unacknowledged, 0);
   assert.deepEqual(confirmed, [QUEUE]);
 });
+
+for (const failure of ['rejection', 'timeout', 'crash', 'closed consumer'] as const) {
+  test(`a ${failure} during a graceful shutdown is no failed attempt`, async () => {
+    const system = await startQueueSystem({ maxDeliveries: 1, ackTimeout: '2s' });
+    const worker = await member(system);
+    await items(system, system.provider(), 1);
+    const stopping = system.server.dispatcher.stop();
+    await system.advance(100);
+    if (failure === 'rejection') void worker.got[0]!.nack();
+    if (failure === 'crash') worker.kill();
+    if (failure === 'closed consumer') await worker.consumption.close();
+    for (let step = 0; step < 70; step++) await system.advance(100);
+    await stopping;
+    await worker.consumption.close();
+    await system.server.restart();
+    assert.equal(system.server.owner.queues.find(QUEUE)!.depth, 1);
+  });
+}

@@ -56,8 +56,6 @@ const REFUSED_MS = 1000;
 const CLOSE_MS = 10_000;
 /** Interval at which a blocked connection checks that its client is still there, in milliseconds. */
 const PROBE_MS = 1000;
-/** Interval at which a connection that is about to be shut down checks for unacknowledged messages, in milliseconds. */
-const IDLE_POLL_MS = 10;
 /** The bytes that Node.js reads from a socket after it has been paused. */
 const READ_AHEAD = 64 * 1024;
 /** Backpressure threshold, in bytes. Deliveries pause while this much data is waiting to be written to the socket. */
@@ -75,7 +73,6 @@ const CHECKS_PER_HEARTBEAT = 2;
 const TIMEOUT = 0;
 const HEARTBEAT = 1;
 const PROBE = 2;
-const IDLE = 3;
 
 /** An AMQP client connection. Handles the handshake, channel 0 methods, heartbeats and closing. */
 export class AmqpConnection
@@ -97,6 +94,7 @@ export class AmqpConnection
   private capabilities: ReadonlySet<string> = new Set();
   private readonly decoder = new FrameDecoder(this, MIN_FRAME);
   private opened: BrokerConnection | undefined = undefined;
+  private isDraining = false;
   private header: Uint8Array | undefined = new Uint8Array(0);
   private mechanism = '';
   /** Negotiated heartbeat interval in milliseconds, or 0 if heartbeats are disabled. */
@@ -345,6 +343,7 @@ export class AmqpConnection
       { vhost, user, peer: this.peer, allows, refusedUserId, details: this.details() },
       this,
     );
+    if (this.isDraining) this.opened.drain();
     this.vhost = vhost;
     context.timers.stop(this.timeout);
     this.transition('running');
@@ -491,7 +490,6 @@ export class AmqpConnection
   onTimer({ kind }: Timer): void {
     if (kind === TIMEOUT) this.timedOut();
     else if (kind === PROBE) this.probe();
-    else if (kind === IDLE) this.shutDownWhenIdle();
     else this.beat();
   }
 
@@ -546,25 +544,21 @@ export class AmqpConnection
     this.close(error, 0);
   }
 
-  /** Stops deliveries before a shutdown. A client that has not completed its handshake is disconnected. */
+  /** Stops deliveries before a shutdown. The client can still complete its handshake, publish and acknowledge. */
   drain(): void {
-    if (this.phase === 'running') this.broker.drain();
-    else if (this.phase === 'header') this.destroy();
-    else this.shutDown();
+    this.isDraining = true;
+    this.opened?.drain();
   }
 
-  /** Stops deliveries, and closes the connection once the client has settled all its messages. */
-  shutDownWhenIdle(): void {
-    this.drain();
-    if (this.phase !== 'running') return;
-    if (this.broker.hasUnacknowledged) this.settings.context.timers.start(new Timer(this, IDLE), IDLE_POLL_MS);
-    else this.shutDown();
+  get hasUnacknowledged(): boolean {
+    return this.phase === 'running' && this.broker.hasUnacknowledged;
   }
 
   /** Closes the connection because the broker is shutting down. */
   shutDown(): void {
-    this.opened?.drain();
-    this.close(new AmqpError('CONNECTION_FORCED', "broker forced connection closure with reason 'shutdown'"), 0);
+    this.drain();
+    if (this.phase === 'header') this.destroy();
+    else this.close(new AmqpError('CONNECTION_FORCED', "broker forced connection closure with reason 'shutdown'"), 0);
   }
 
   /**

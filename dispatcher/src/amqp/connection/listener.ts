@@ -10,6 +10,7 @@ export class AmqpListener {
   readonly connections = new Set<AmqpConnection>();
   readonly ports: AmqpPorts;
   private readonly slices: ReadSlices;
+  private isDraining = false;
   private empty: () => void = () => {};
 
   private constructor(private readonly settings: AmqpSettings) {
@@ -49,12 +50,13 @@ export class AmqpListener {
     const connection = new AmqpConnection(socket, peer, this.settings, certificateName, over, this.slices);
     socket.on('data', ({ length }) => collectYoung(length));
     this.connections.add(connection);
+    if (this.isDraining) connection.drain();
     return connection;
   }
 
-  /** Stops accepting connections and delivering messages. */
+  /** Stops delivering messages. The ports stay open, because a running job may connect in order to publish. */
   drain(): void {
-    this.ports.close();
+    this.isDraining = true;
     for (const connection of this.connections) connection.drain();
   }
 

@@ -95,6 +95,7 @@ export class HomeSession implements NodeSessionEvents {
     const paused = session.busy || core.stopping || !this.waiting.isEmpty;
     if (paused !== this.paused) for (const consumer of this.consumers.values()) consumer.pause(paused);
     this.paused = paused;
+    if (core.isDraining) for (const consumer of this.consumers.values()) consumer.reportDrain();
     if (core.stopping) this.recallPrefetched();
     if (this.owed === 0 || paused) return;
     if (session.isHalfFree) {

@@ -28,6 +28,7 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
   private paused = false;
   /** Whether messages were delivered since the client was last asked to hand them back. */
   private hasNewDeliveries = false;
+  private hasReportedDrain = false;
 
   constructor(
     readonly peer: Peer,
@@ -95,6 +96,14 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
     const message = batch.subarray(at, at + readU32(batch, at));
     writeU32(message, OFFSET.line, this.homeLine);
     this.home.session?.sendEncoded(message);
+  }
+
+  /** Tells the node that stores the queue, once, that this node is shutting down, so that it counts no failed attempts. */
+  reportDrain(): void {
+    if (this.hasReportedDrain || this.homeLine === 0) return;
+    this.hasReportedDrain = true;
+    const header = { type: Type.EXTEND, code: this.code, line: this.homeLine };
+    this.home.session?.send(header, payload.settle.encode({ draining: true }));
   }
 
   delivered(count: number): void {

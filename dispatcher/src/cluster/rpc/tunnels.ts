@@ -33,6 +33,11 @@ export class Tunnel {
 
   constructor(private readonly session: Session) {}
 
+  /** Instance ID of the node at the other end. */
+  get instance(): Uint8Array {
+    return this.session.peer.instance;
+  }
+
   /** Copies and sends the bytes. Calls `done` after they have been sent or dropped. */
   write(bytes: Uint8Array, done: () => void): void {
     const { session } = this;

@@ -413,10 +413,11 @@ export class Group implements TimerOwner {
     this.requeue(buffered, 0, reason, false);
   }
 
-  private requeueInterrupted({ begun, buffered }: Reclaimed): void {
+  /** Requeues messages without counting a failed attempt. */
+  requeueInterrupted({ begun, buffered }: Reclaimed, delay = 0): void {
     this.unfinishedInterruptions();
     this.interrupt(begun);
-    this.requeue([...begun, ...buffered], 0, '', false);
+    this.requeue([...begun, ...buffered], delay, '', false);
   }
 
   /** Counts a delivery, but no failed attempt, for started messages that a shutdown, crash or operator has taken back. */
@@ -560,7 +561,8 @@ export class Group implements TimerOwner {
       const taken = inFlight.takeDue(cutoff, isAlone ? this.queue.deadline() : undefined);
       if (taken.begun.length + taken.buffered.length > 0) {
         member.timedOut(taken.begun);
-        this.requeueReclaimed(taken, retryDelay, 'not acknowledged in time');
+        if (port.isShuttingDown) this.requeueInterrupted(taken);
+        else this.requeueReclaimed(taken, retryDelay, 'not acknowledged in time');
         port.recall([...taken.begun, ...taken.buffered]);
       }
       next = Math.min(next, Math.max(inFlight.earliestDeadline, this.grace.until), member.recallExpired(now));

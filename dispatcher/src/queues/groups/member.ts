@@ -33,7 +33,10 @@ export interface MemberPort {
   readonly room: number;
   /** Maximum message size that the receiver accepts, in bytes. */
   readonly maxMessage: number;
-  /** Whether a shutdown, a reload or a lost node is ending the consumer. The messages that it leaves have not failed. */
+  /**
+   * Whether a shutdown, a reload or a lost node is ending the consumer. That may be why its jobs fail, so a message that
+   * it rejects, leaves or lets time out has not failed.
+   */
   readonly isShuttingDown?: boolean;
   /** Delivers consecutive stored messages. The receiver must not modify `bytes`. */
   deliver(bytes: Uint8Array, start: number, end: number, terms: DeliveryTerms): void;
@@ -314,8 +317,12 @@ export class Member {
    */
   nack(ranges: readonly Range[], delay: RetryDelay, reason: string): readonly Range[] {
     const taken = this.take(ranges);
-    if (taken.parts.length > 0) this.failed(taken.parts);
-    this.group.requeue(taken.parts, delay, reason || 'rejected');
+    if (this.port.isShuttingDown)
+      this.group.requeueInterrupted({ begun: taken.parts, buffered: [] }, delay === 'backoff' ? 0 : delay);
+    else {
+      if (taken.parts.length > 0) this.failed(taken.parts);
+      this.group.requeue(taken.parts, delay, reason || 'rejected');
+    }
     this.group.pump();
     return taken.failed;
   }
@@ -372,7 +379,8 @@ export class Member {
    */
   reject(ranges: readonly Range[]): readonly Range[] {
     const taken = this.take(ranges);
-    this.group.reject(taken.parts, 'rejected', 1);
+    if (this.port.isShuttingDown) this.group.requeueInterrupted({ begun: taken.parts, buffered: [] });
+    else this.group.reject(taken.parts, 'rejected', 1);
     this.group.pump();
     return taken.failed;
   }

@@ -35,7 +35,7 @@ test('/readyz and the management API answer 503 until the AMQP port is open', as
   await Promise.all([poll('/readyz'), poll('/api/overview')]);
 });
 
-test('/readyz answers 503 as soon as a shutdown closes the AMQP port', async (t) => {
+test('/readyz answers 503 as soon as a shutdown begins', async (t) => {
   const local = await InProcessDaemon.start(t, [], listeners);
   // A client that does not answer connection.close keeps the shutdown in its first phase.
   const port = Number(new URL(local.dispatcher.amqpAddresses[0]!).port);

@@ -27,3 +27,25 @@ test('a shutdown lets an AMQP worker publish its result and acknowledge, and the
   await until(() => logged('dispatcher stopped') !== undefined, 'the shutdown ends');
   assert.deepEqual([got.length, logged('dispatcher stopped')!.unacknowledged], [1, 0]);
 });
+
+test('during a shutdown, a job can publish on a new connection, and a rejected job is kept', async (t) => {
+  const broker = await startAmqp(t, { drain: '5m' });
+  const open = async () => (await amqplib.connect(broker.url)).on('error', () => {}).createConfirmChannel();
+  const worker = await open();
+  await worker.assertQueue('jobs');
+  const got: amqplib.Message[] = [];
+  await worker.consume('jobs', (message) => got.push(message!));
+  worker.sendToQueue('jobs', Buffer.from('job'), { persistent: true });
+  await until(() => got.length === 1, 'the job arrives');
+
+  const stopped = broker.daemon.stop();
+  await until(() => logOf(broker.daemon.process).some(({ msg }) => msg === 'stopping'), 'the shutdown begins');
+  const late = await open();
+  await late.consume('jobs', (message) => got.push(message!));
+  late.sendToQueue('jobs', Buffer.from('follow-up'), { persistent: true });
+  await late.waitForConfirms();
+  worker.reject(got[0]!, false);
+  await stopped;
+  await broker.daemon.start();
+  assert.deepEqual([got.length, (await (await open()).checkQueue('jobs')).messageCount], [1, 2]);
+});
