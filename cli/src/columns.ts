@@ -45,7 +45,7 @@ export interface GroupRow {
   /** The part of `waiting` that is scheduled or waits for a retry. */
   readonly delayed?: number;
   readonly outstanding: number;
-  readonly members: readonly unknown[];
+  readonly members: readonly { readonly idle?: string }[];
   readonly paused?: boolean;
 }
 

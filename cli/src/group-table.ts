@@ -1,3 +1,4 @@
+import { idleConsumerLines } from '@trunkline/dispatcher/words';
 import type { GroupRow, ViewRow } from './columns.js';
 import { table } from './table.js';
 
@@ -7,7 +8,15 @@ export function groupTable(queues: readonly ViewRow[]): string[] {
     (groups as GroupRow[]).map(({ name, members, waiting, delayed = 0, outstanding, position, paused }) => {
       const state = paused === true ? 'paused' : members.length === 0 ? 'no consumers' : 'active';
       const note = delayed > 0 ? `, ${delayed} delayed` : '';
-      return [queue, name, members.length, waiting - delayed, outstanding, position, state + note];
+      return [
+        queue,
+        name,
+        members.length,
+        waiting - delayed,
+        outstanding,
+        position,
+        [state + note, ...idleConsumerLines(members)].join('; '),
+      ];
     }),
   );
   if (rows.length === 0) return [];

@@ -319,3 +319,38 @@ async def test_a_handler_may_return_the_result_of_stop(address, n):
             await client.publish(QUEUE + n, 0)
             consumer = client.consumer(QUEUE + n, group="g")
             await consumer.run(handler)
+
+
+@in_loop
+async def test_a_handler_learns_of_its_timeout_and_then_gets_further_jobs(address):
+    deliveries = []
+
+    async def handle(message):
+        deliveries.append((message.deliveries, message.aborted.is_set()))
+        if message.deliveries == 1:
+            await message.aborted.wait()
+        else:
+            consumer.stop()
+
+    async with trunkline.connect(address) as client:
+        consumer = client.consumer(IMPATIENT_QUEUE, group="aborted", start="latest")
+        await consumer.accepted()
+        await client.publish(IMPATIENT_QUEUE, "job")
+        await consumer.run(handle)
+    assert deliveries == [(1, False), (2, False)]
+
+
+def test_a_blocking_handler_learns_of_its_timeout_and_then_gets_further_jobs(address, n):
+    outcomes = []
+
+    def handle(message):
+        if message.deliveries == 1:
+            outcomes.append(message.aborted.wait(60))
+        else:
+            consumer.stop()
+
+    with trunkline.sync.connect(address) as client:
+        client.publish(QUEUE + n, "job")
+        consumer = client.consumer(QUEUE + n, group="g", ack_timeout=0.1)
+        consumer.run(handle)
+    assert outcomes == [True]

@@ -54,6 +54,11 @@ export class MessageIterator<Item = Message> implements AsyncIterableIterator<It
     return this.waiters.size === 0 && (this.given.size > 0 || this.messages.size > 0);
   }
 
+  /** @internal Number of `next()` calls that wait for a message. */
+  get pending(): number {
+    return this.waiters.size;
+  }
+
   push(message: Item): void {
     this.messages.push(message);
     this.give();

@@ -1,4 +1,4 @@
-import { counted, exactText } from '@trunkline/dispatcher/words';
+import { counted, exactText, idleConsumerLines } from '@trunkline/dispatcher/words';
 import { Action } from '../action.js';
 import { Bad, Count } from '../columns.js';
 import { act } from '../dispatcher.js';
@@ -63,6 +63,11 @@ export function Groups({
                   <td>{group.name}</td>
                   <td>
                     <GroupState group={group} />
+                    {idleConsumerLines(group.members).map((line) => (
+                      <div key={line} class="quiet">
+                        {line}
+                      </div>
+                    ))}
                   </td>
                   <td class="number" data-title="consumers">
                     {group.members.length}

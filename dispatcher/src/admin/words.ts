@@ -1,6 +1,6 @@
 /* Formatting of numbers and names, shared by the admin API, the CLI and the console. */
 import { failureCauses } from '../core/failure-causes.js';
-import { exactText } from '../core/words.js';
+import { counted, exactText } from '../core/words.js';
 
 export { counted, durationText, exactText, listText } from '../core/words.js';
 
@@ -93,4 +93,14 @@ export function shortName(name: string): string {
 /** @internal Returns what is counted for each cause of failures, such as "publishes rejected". */
 export function failureMeanings(): Record<string, string> {
   return Object.fromEntries(Object.entries(failureCauses).map(([name, { what }]) => [name, what[1]]));
+}
+
+/**
+ * Describes the idle consumers of a group, with one line for each reason.
+ * @internal
+ */
+export function idleConsumerLines(members: readonly { readonly idle?: string }[]): string[] {
+  const counts = new Map<string, number>();
+  for (const { idle } of members) if (idle !== undefined) counts.set(idle, (counts.get(idle) ?? 0) + 1);
+  return [...counts].map(([reason, count]) => `${counted(count, 'idle consumer')}: ${reason}`);
 }

@@ -217,7 +217,7 @@ function refusal(fields: Partial<PublishRefusal>): PublishRefusal {
 export interface Settle
   extends Omit<generated.Settle, SettleExtension>,
     Partial<Pick<generated.Settle, SettleExtension>> {}
-type SettleExtension = 'immediate' | 'handBack' | 'stop' | 'draining';
+type SettleExtension = 'immediate' | 'handBack' | 'stop' | 'draining' | 'reportsIdle' | 'idle';
 /** @internal */
 export const settle: Codec<Settle> = tolerant(generated.settle);
 /** @internal */

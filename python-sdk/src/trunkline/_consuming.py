@@ -61,7 +61,15 @@ class QueueMessage(DeliveredMessage):
     session ends before the dispatcher has replied.
     """
 
-    __slots__ = ()
+    __slots__ = ("_aborted",)
+
+    @property
+    def aborted(self) -> asyncio.Event:
+        """Is set if the message returns to the queue before it is settled, as at its acknowledgement timeout."""
+        if not hasattr(self, "_aborted"):
+            self._aborted = asyncio.Event()
+            self._delivery.watch(self._aborted.set)
+        return self._aborted
 
     async def ack(self) -> None:
         """Acknowledges the message, and waits until the acknowledgement is stored."""

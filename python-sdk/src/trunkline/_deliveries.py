@@ -62,6 +62,19 @@ class Delivery:
     index: int
     published_ms: int | None
     is_settled: bool = False
+    is_aborted: bool = False
+    on_abort: Callable[[], object] | None = None
+
+    def abort(self) -> None:
+        self.is_aborted = True
+        if self.on_abort is not None:
+            self.on_abort()
+
+    def watch(self, on_abort: Callable[[], object]) -> None:
+        """Calls `on_abort` at least once if the message returns to the queue. Any thread may call this method."""
+        self.on_abort = on_abort
+        if self.is_aborted:
+            on_abort()
 
 
 def nack_settlement(delay: float | None, reason: str) -> Settlement:
@@ -113,6 +126,10 @@ class Deliveries(Reader):
         )
         self._on_gap = check_listener("on_gap", options.get("on_gap"))
         self._unconfirmed = 0
+        # The number of reads that wait for a message.
+        self._idle = 0
+        # Whether the dispatcher may still count a handler as occupied by a message that it has taken back.
+        self._owes_idle_report = False
         self._burst_ends_at = 0.0
         self._extension = extend_settlement("ack_timeout", options["ack_timeout"]) if "ack_timeout" in options else None
         self.is_stopping = False
@@ -159,11 +176,15 @@ class Deliveries(Reader):
                 raise self.failure
             if self.is_ended or self.is_stopping:
                 return None
+            self._idle += 1
             try:
+                self._report_idle()
                 async with asyncio.timeout(None if deadline is None else deadline - monotonic()):
                     await self.wait_for_change()
             except TimeoutError:
                 raise timed_out(f"no message from queue {self.code} arrived in time") from None
+            finally:
+                self._idle -= 1
         delivery = self._begin(self._settlements)
         # The application may block the event loop or end the process, and the dispatcher would then blame the previous
         # message. A burst shares one write, so its messages can be blamed wrongly, but only on their first delivery.
@@ -171,6 +192,12 @@ class Deliveries(Reader):
             self._settlements.flush()
         self._burst_ends_at = monotonic() + BURST_GAP
         return delivery
+
+    def _report_idle(self) -> None:
+        """The dispatcher sends nothing after a timeout while it counts all handlers as occupied."""
+        if self._owes_idle_report and self._idle > 0 and not self._waiting and self._settlements is not None:
+            self._owes_idle_report = self._idle + len(self._held) < self.concurrency
+            self._settlements.report_idle(self._idle)
 
     async def receive(self, deadline: float | None) -> Delivery:
         if (delivery := await self.take(deadline)) is None:
@@ -294,7 +321,10 @@ class Deliveries(Reader):
     def discard(self) -> None:
         self.table.flow.release(self.backlog, sum(each.size for each in self._waiting))
         self._waiting.clear()
+        for delivery in self._held.values():
+            delivery.abort()
         self._held.clear()
+        self._owes_idle_report = False
         if self._settlements is not None:
             self._settlements.close()
         self._settlements = None
@@ -335,9 +365,9 @@ class Deliveries(Reader):
         before = len(self._waiting)
         for message in run.messages:
             settlements.received += 1
-            if message._has(REDELIVERED):
+            if message._has(REDELIVERED) and message.sequence in self._held:
                 # The new delivery replaces one that a handler may still be processing (M-111).
-                self._held.pop(message.sequence, None)
+                self._held.pop(message.sequence).abort()
             if self.is_private and not self._is_new(message):
                 settlements.add(ACK, message.sequence)
             else:
@@ -381,6 +411,7 @@ class Deliveries(Reader):
             self._on_recall(pairs(recall.ranges))
             if recall.hand_back and self._waiting:
                 self._hand_back()
+            self._report_idle()
             self._close_if_left()
         elif frame.type == Type.GAP and (gap := decode(payloads.Gap, frame)):
             if gap.count == 0 and gap.reason == "scheduled":
@@ -407,4 +438,6 @@ class Deliveries(Reader):
 
         self.table.flow.release(self.backlog, sum(each.size for each in self._waiting if is_recalled(each)))
         self._waiting = deque(each for each in self._waiting if not is_recalled(each))
-        self._held = {sequence: each for sequence, each in self._held.items() if not is_recalled(each)}
+        for delivery in list(filter(is_recalled, self._held.values())):
+            self._held.pop(delivery.message.sequence).abort()
+        self._owes_idle_report |= bool(ranges)

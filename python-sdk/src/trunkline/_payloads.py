@@ -194,6 +194,8 @@ class Settle(Payload):
     hand_back: bool = False
     stop: bool = False
     draining: bool = False
+    reports_idle: bool = False
+    idle: int = 0
 
 
 @dataclass

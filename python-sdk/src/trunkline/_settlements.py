@@ -20,6 +20,7 @@ class Settlement(NamedTuple):
     reason: str = ""
     hand_back: bool = False
     stop: bool = False
+    idle: int = 0
 
 
 ACK = Settlement(Type.ACK)
@@ -80,6 +81,11 @@ class Settlements:
         # An older dispatcher counts an attempt unless the progress report shows that the messages were not started.
         self.flush()
 
+    def report_idle(self, idle: int) -> None:
+        """Tells the dispatcher how many handlers wait for a message, after the outcomes of their last messages."""
+        self._unsent.append(_Call(Settlement(Type.EXTEND, idle=idle)))
+        self.flush()
+
     def schedule_flush(self) -> None:
         if not self._is_flush_due:
             self._is_flush_due = True
@@ -92,10 +98,11 @@ class Settlements:
             calls = [_Call(Settlement(Type.EXTEND))]
         self._reported = self.begun
         for call in calls:
-            kind, delay_ms, reason, hand_back, stop = call.settlement
+            kind, delay_ms, reason, hand_back, stop, idle = call.settlement
             settle = payloads.Settle(0, call.ranges, delay_ms or 0, reason, self.begun, self.received)
             settle.immediate = kind == Type.NACK and delay_ms == 0
             settle.hand_back, settle.stop = hand_back, stop
+            settle.reports_idle, settle.idle = True, idle
             # A message that has timed out before it is handed back is no failure.
             if call.waiters or hand_back:
                 settle.call = self._last_call = self._last_call % MAX_U32 + 1

@@ -4,6 +4,7 @@ import atexit
 import contextlib
 import inspect
 import os
+import threading
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from typing import Any, Self, TypeVar, Unpack, overload
@@ -151,11 +152,19 @@ class QueueMessage(DeliveredMessage):
     session ends before the dispatcher has replied.
     """
 
-    __slots__ = ("_loop",)
+    __slots__ = ("_aborted", "_loop")
 
     def __init__(self, loop: LoopThread, source: Deliveries, delivery: Delivery) -> None:
         super().__init__(source, delivery)
         self._loop = loop
+
+    @property
+    def aborted(self) -> threading.Event:
+        """Is set if the message returns to the queue before it is settled, as at its acknowledgement timeout."""
+        if not hasattr(self, "_aborted"):
+            self._aborted = threading.Event()
+            self._delivery.watch(self._aborted.set)
+        return self._aborted
 
     def _settle(self, settlement: Settlement) -> None:
         self._loop.wait(lambda: self._source.settle(self._delivery, settlement))

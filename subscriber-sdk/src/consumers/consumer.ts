@@ -119,6 +119,10 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   private trackedUpTo = 0;
   private wasAccepted = false;
   private running = 0;
+  /** Whether the dispatcher may still count a handler as occupied by a message that it has taken back. */
+  private owesIdleReport = false;
+  /** Created only for the messages whose `signal` is read. */
+  private readonly controllers = new WeakMap<QueueMessage, AbortController>();
   /**
    * The message that the body of the `for await` loop is processing. Like a handler, the body keeps running when the
    * message times out or its session ends.
@@ -205,6 +209,28 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     await extended;
   }
 
+  /** @internal */
+  signalOf(message: QueueMessage): AbortSignal {
+    const controller = this.controllers.get(message) ?? new AbortController();
+    this.controllers.set(message, controller);
+    if (message.life === 0 || (!message.settled && !this.holds(message))) this.abort(message);
+    return controller.signal;
+  }
+
+  private abort(message: QueueMessage): void {
+    this.controllers.get(message)?.abort(this.notHeldError(message));
+  }
+
+  /** Tells the dispatcher about free handlers after a timeout, because it sends nothing while it counts all as occupied. */
+  private reportIdle(): void {
+    if (!this.owesIdleReport || this.waiting.size > 0) return;
+    const { concurrency } = this.fields;
+    const idle = this.handler === undefined ? (this.loop?.pending ?? 0) : concurrency - this.running;
+    if (idle === 0) return;
+    this.owesIdleReport = idle + this.unsettled.size < concurrency;
+    this.settlements.reportIdle(idle);
+  }
+
   private holds(message: QueueMessage): boolean {
     return this.target !== undefined && message.life === this.life;
   }
@@ -289,6 +315,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
       this.call(handler, message);
     }
     if (bytes > 0) share?.consume(bytes);
+    this.reportIdle();
   }
 
   /** @internal Continues after the consumer has yielded to the event loop. */
@@ -359,6 +386,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   private readonly source: LoopSource<QueueMessage> = {
     acknowledges: true,
     admit: () => this.slice.admit(),
+    caughtUp: () => this.reportIdle(),
     take: (message) => {
       this.target?.share.consume(message.length);
       try {
@@ -426,6 +454,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   private takeBack(message: QueueMessage): void {
     message.life = 0;
     this.release(message);
+    this.abort(message);
   }
 
   /**
@@ -448,6 +477,8 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
       return false;
     });
     for (const message of this.unsettled) if (isRecalled(message)) this.takeBack(message);
+    this.owesIdleReport ||= ranges.length > 0;
+    this.reportIdle();
   }
 
   /** Returns the buffered messages to the group. A dispatcher that cannot take them now does so on `close`. */
@@ -579,7 +610,10 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     this.life++;
     for (const message of this.waiting.take()) share?.consume(message.length);
     this.slice.stop();
+    // A listener may close the consumer, so it must not run in the middle of this change of state.
+    for (const message of this.unsettled) void Promise.resolve().then(() => this.abort(message));
     this.unsettled.clear();
+    this.owesIdleReport = false;
     this.settlements.lost();
     this.checkFinished();
   }

@@ -85,8 +85,9 @@ export interface GroupInfo {
   readonly paused?: boolean;
   /**
    * Connected consumers, each with its window and its numbers of unacknowledged, delivered and acknowledged messages.
+   * `idle` explains why a consumer gets no messages.
    */
-  readonly members: readonly { window: number; outstanding: number; delivered: number; acked: number }[];
+  readonly members: readonly { window: number; outstanding: number; delivered: number; acked: number; idle?: string }[];
   /** Filter expression of the group. Empty if the group has no filter. */
   readonly filter: string;
   /** Number of redeliveries to the group. */

@@ -75,6 +75,14 @@ export class QueueMessage extends DataMessage {
   }
 
   /**
+   * Is aborted with NOT_HELD if the message returns to the queue before it is settled: at its acknowledgement timeout,
+   * when an operator redelivers it, or when the session or the consumer ends. Pass it to the calls of a job.
+   */
+  get signal(): AbortSignal {
+    return this[CONSUMER].signalOf(this);
+  }
+
+  /**
    * Acknowledges the message. Resolves when the acknowledgement is stored, after which the message is never
    * redelivered. Awaiting `ack`, `nack` or `extend` is optional, but otherwise a failure goes unnoticed.
    * @throws TrunklineError NOT_HELD if the call is too late or the message is already settled, DISCONNECTED if the

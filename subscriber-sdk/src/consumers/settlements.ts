@@ -103,6 +103,14 @@ export class Settlements implements Flushable {
     this.flush();
   }
 
+  /** Tells the dispatcher how many handlers wait for a message, after the outcomes of the messages that they finished. */
+  reportIdle(idle: number): void {
+    this.flush();
+    const target = this.target();
+    const bytes = payload.settle.encode({ ...this.progress, reportsIdle: true, idle });
+    target?.session.send({ type: Type.EXTEND, code: this.code, line: target.line }, bytes);
+  }
+
   /** Resolves when the dispatcher has processed all calls made so far, or the session is lost. */
   async confirmed(): Promise<void> {
     const terms = { type: Type.EXTEND, delayMs: 0, reason: '' };
@@ -161,7 +169,10 @@ export class Settlements implements Flushable {
     const { session, line } = target;
     const { begun, received } = this.progress;
     if (calls.length === 0 && begun !== this.reported && session.peerFeatures.includes('recall')) {
-      session.send({ type: Type.EXTEND, code: this.code, line }, payload.settle.encode({ begun, received }));
+      session.send(
+        { type: Type.EXTEND, code: this.code, line },
+        payload.settle.encode({ begun, received, reportsIdle: true }),
+      );
     }
     this.reported = begun;
     for (const { terms, ranges, waiters } of calls) {
@@ -183,6 +194,7 @@ export class Settlements implements Flushable {
         immediate,
         handBack,
         stop,
+        reportsIdle: true,
       });
       session.send({ type, code: this.code, line }, bytes);
     }

@@ -39,3 +39,33 @@ test('the jobs of a single crash are retried together', async () => {
   first.kill();
   assert.equal((await member(system, { concurrency: 5 })).got.length, 5);
 });
+
+for (const concurrency of [1, 4]) {
+  test(`a job that crashes its process dead-letters no job of another queue (concurrency ${concurrency})`, async () => {
+    const options = { maxDeliveries: 3, deadLetter: DEAD };
+    const system = await startQueueSystem(options, [{ code: 4003, kind: 'queue', ...options }]);
+    const provider = system.provider();
+    for (let job = 0; job < 8; job++) void provider.publish(4003, 'mail');
+    await items(system, provider, 8);
+    const done = new Set<string>();
+    const supervise = () => {
+      const client = system.client();
+      let isAlive = true;
+      for (const code of [QUEUE, 4003]) {
+        client.consume(code, { group: 'g', concurrency }, async (message) => {
+          const isFatal = message.text() === '1';
+          await system.sleep(isFatal ? 50 : 300);
+          if (!isAlive) return;
+          if (!isFatal) return void done.add(`${code} ${message.sequence}`);
+          isAlive = false;
+          system.kill(client.connection);
+          await system.sleep(1000);
+          supervise();
+        });
+      }
+    };
+    supervise();
+    await system.advance(20_000);
+    assert.deepEqual([done.size, system.server.owner.queues.find(DEAD)!.depth], [15, 1]);
+  });
+}

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { items, QUEUE, startQueueSystem } from '../support/queue-clients.js';
+import type { QueueMessage } from '@trunkline/subscriber/core';
+import { items, member, QUEUE, settled, startQueueSystem } from '../support/queue-clients.js';
 
 async function startsWith(options: object, overrunning: readonly number[]): Promise<number[]> {
   const system = await startQueueSystem({ ackTimeout: '1s', ...options });
@@ -36,4 +37,77 @@ test('a consumer logs a job that has ended after its timeout', async (t) => {
     JSON.stringify(warn.mock.calls.map((call: { arguments: unknown }) => call.arguments)),
     /message 1 .*ackTimeout/,
   );
+});
+
+for (const kind of ['handler', 'loop', 'handler that reports no idleness'] as const) {
+  test(`a ${kind} gets its share again after a job has timed out`, async () => {
+    const system = await startQueueSystem({ ackTimeout: '1s', maxDeliveries: 3 });
+    const counts = [0, 0, 0, 0];
+    for (const worker of counts.keys()) {
+      const handle = async ({ sequence }: QueueMessage) => {
+        await system.sleep(sequence === 1 ? 5000 : 300);
+        if (sequence > 1) counts[worker]!++;
+      };
+      const loop = async () => {
+        for await (const message of system.client().consume(QUEUE, { group: 'g' })) await handle(message);
+      };
+      if (kind === 'loop') void loop();
+      else system.client().consume(QUEUE, { group: 'g' }, handle);
+    }
+    await system.advance(100);
+    const { members } = system.server.owner.queues.find(QUEUE)!.groups.get('g')!;
+    for (const each of kind === 'handler that reports no idleness' ? members : []) {
+      const progress = each.progress.bind(each);
+      each.progress = (report) => progress({ ...report!, reportsIdle: false, idle: 0 });
+    }
+    await items(system, system.provider(), 1);
+    await system.advance(10_000);
+    await items(system, system.provider(), 32);
+    await system.advance(10_000);
+    assert.ok(
+      counts.every((count) => count >= 7),
+      counts.join('/'),
+    );
+  });
+}
+
+test('a consumer gets nothing while its handler overruns, and the list of queues says why', async () => {
+  const system = await startQueueSystem({ ackTimeout: '1s', maxDeliveries: 1 });
+  const client = system.client();
+  client.consume(QUEUE, { group: 'g' }, ({ sequence }) => system.sleep(sequence === 1 ? 5000 : 1));
+  await items(system, system.provider(), 2);
+  const state = async () => {
+    await system.advance(3000);
+    const queues = await settled(system, client.queues.list());
+    const { outstanding, acked, idle } = queues.find(({ code }) => code === QUEUE)!.groups[0]!.members[0]!;
+    return [outstanding, acked, idle];
+  };
+  assert.deepEqual(await state(), [0, 0, 'still running a job that timed out']);
+  assert.deepEqual(await state(), [0, 1, undefined]);
+});
+
+test('the signal of a message is aborted at its timeout or the end of the consumer, unless it is settled', async () => {
+  const system = await startQueueSystem({ ackTimeout: '1s', maxDeliveries: 1 });
+  const { got, consumption } = await member(system, { concurrency: 4 });
+  await items(system, system.provider(), 4);
+  const signals = got.slice(0, 3).map(({ signal }) => signal);
+  const reasons = () => [...signals, got[3]!.signal].map(({ reason }) => reason?.code);
+  void got[0]!.ack();
+  void got[1]!.extend({ timeMs: 60_000 });
+  await system.advance(1500);
+  assert.deepEqual(reasons(), [undefined, undefined, 'NOT_HELD', 'NOT_HELD']);
+  await consumption.close();
+  assert.deepEqual(reasons(), [undefined, 'NOT_HELD', 'NOT_HELD', 'NOT_HELD']);
+});
+
+test('a worker whose jobs all time out dead-letters nothing beside a healthy one', async () => {
+  const system = await startQueueSystem({ ackTimeout: '1s', maxDeliveries: 2 });
+  let done = 0;
+  system
+    .client()
+    .consume(QUEUE, { group: 'g' }, ({ signal }) => new Promise((end) => signal.addEventListener('abort', end)));
+  system.client().consume(QUEUE, { group: 'g' }, () => system.sleep(500).then(() => done++));
+  await items(system, system.provider(), 30);
+  await system.advance(30_000);
+  assert.equal(done, 30);
 });

@@ -1,5 +1,6 @@
 import { array, counter, flag, integer, type ListColumn, text } from '../../core/columns.js';
-import type { Group, QueueEntry } from '../../queues/index.js';
+import { idleReason } from '../../queues/groups/idle-reason.js';
+import type { Group, Member, QueueEntry } from '../../queues/index.js';
 import type { List } from '../query/list.js';
 
 /** A queue, plus the values of its row that must be loaded from the store. */
@@ -76,15 +77,16 @@ function groupView(group: Group) {
     failing: group.states.failingCount,
     online: members.length > 0,
     paused,
-    members: members.map(({ window, inFlight, delivered, acked }) => ({
-      window,
-      outstanding: inFlight.size,
-      delivered,
-      acked,
-    })),
+    members: members.map(memberView),
     filter: filter?.text ?? '',
     redelivered,
     deadLettered,
     expired,
   };
+}
+
+function memberView(member: Member) {
+  const { window, inFlight, delivered, acked } = member;
+  const idle = idleReason(member);
+  return { window, outstanding: inFlight.size, delivered, acked, ...(idle !== undefined && { idle }) };
 }

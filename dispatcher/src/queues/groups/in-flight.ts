@@ -73,6 +73,11 @@ export class InFlight {
     return this.size - this.begunCount;
   }
 
+  /** Like `bufferedCount`. Of a consumer that does not report its progress, only one message is known to be started. */
+  get prefetchedCount(): number {
+    return this.concurrency === 0 ? Math.max(0, this.size - 1) : this.bufferedCount;
+  }
+
   /** Delivery number of the most recent delivery. */
   get lastNumber(): number {
     return this.delivered;
@@ -136,15 +141,20 @@ export class InFlight {
     }
   }
 
-  /** Records the consumer's report of how many of its deliveries have been passed to a handler. */
-  begin(number: number, deadline: number): void {
-    // If the consumer has started another message, at least one of its handlers is not stuck.
-    if (number > this.reported) {
-      this.late = Math.min(this.late, this.concurrency - 1);
-      if (this.begun.size <= MAX_RESTARTED) this.restart(number, deadline);
-    }
+  /**
+   * Records the consumer's report of how many of its deliveries have been passed to a handler.
+   * @param idle Number of handlers that wait for a message, or 0 if the consumer has not reported it.
+   */
+  begin(number: number, deadline: number, idle = 0): void {
+    const hasStarted = number > this.reported;
+    if (hasStarted && this.begun.size <= MAX_RESTARTED) this.restart(number, deadline);
     this.reported = Math.max(this.reported, number);
     this.beginUpTo(number, deadline);
+    if (this.late > 0) {
+      // A handler that is idle or has started another message has finished the one that timed out.
+      const recovered = Math.max(hasStarted ? 1 : 0, idle + countOf([...this.begunRanges()]));
+      this.late = Math.max(0, Math.min(this.late, this.concurrency - recovered));
+    }
     if (!this.isStuck) this.bufferedDeadline = Number.POSITIVE_INFINITY;
     this.beginNext(deadline);
   }

@@ -3,10 +3,10 @@ import type { Range } from '../ranges.js';
 import type { Group } from './group.js';
 import { InFlight } from './in-flight.js';
 import { MemberHealth } from './member-health.js';
-import { State } from './message-page.js';
 import { PrefetchExpiry } from './prefetch-expiry.js';
 import { RetryBypass } from './retry-bypass.js';
 import { Selection } from './selection.js';
+import { WorkerProcess } from './worker-process.js';
 
 /**
  * Properties shared by all messages in one delivery batch.
@@ -84,6 +84,8 @@ export interface MemberTerms {
   readonly selector?: MessageFilter | undefined;
   /** Whether the queue's `retry` policy delays the messages that this consumer fails to process. Default: false. */
   readonly backoff?: boolean;
+  /** Returns the process in which the consumer runs. Default: a process of its own. */
+  readonly worker?: () => WorkerProcess;
 }
 
 /** A redelivery delay in ms, or `backoff` for the delay of the queue's `retry` policy. */
@@ -95,6 +97,10 @@ export interface MemberProgress {
   readonly begun: number;
   /** Number of deliveries that the consumer has received, or 0 if not reported. */
   readonly received: number;
+  /** Whether the consumer reports `idle` when a handler ends after its timeout. SDKs up to 1.1.0 do not. */
+  readonly reportsIdle?: boolean;
+  /** Number of handlers that wait for a message, or 0 if not reported. */
+  readonly idle?: number;
 }
 
 const UNKNOWN: MemberProgress = Object.freeze({ begun: 0, received: 0 });
@@ -118,8 +124,12 @@ export class Member {
   private bypass: RetryBypass | undefined = undefined;
   /** The messages that were waiting behind a job that timed out. This consumer gets them before that job's retry. */
   overdue: Range | undefined = undefined;
-  /** A message that must run alone. The consumer holds it, or is finishing its other messages to receive it. */
-  isolated: { readonly sequence: number; readonly isHeld: boolean } | undefined = undefined;
+  readonly worker: WorkerProcess;
+  /**
+   * How the group learns that a handler has ended after its timeout: the consumer reports it, or starts a single test
+   * message. It gets that message if no other consumer has room, or once the `Rebalancer` has made it due.
+   */
+  recovery: 'reported' | 'tested' | 'test due' = 'tested';
   /** Delivery number of the consumer's most recent redelivery. */
   lastRedelivery = 0;
   acked = 0;
@@ -146,25 +156,17 @@ export class Member {
     this.selection = selector && new Selection(group, selector);
     this.retryDelay = backoff ? 'backoff' : 0;
     this.inFlight = new InFlight(concurrency, infersProgress);
+    this.worker = terms.worker?.() ?? new WorkerProcess();
+    this.worker.add(this);
   }
 
-  /**
-   * Number of messages that the consumer can accept now. A consumer whose handlers have all timed out still gets one
-   * message, to test whether it has a free handler.
-   */
+  /** Number of messages that the consumer can accept now. */
   get room(): number {
     const { size, bufferedCount, isStuck } = this.inFlight;
     const free = this.window - size;
-    const room = isStuck ? Math.min(free, 1 - bufferedCount) : free;
-    if (room <= 0 || this.selection?.isExhausted || this.isHandingBack || this.isIsolating) return 0;
+    const room = isStuck ? Math.min(free, this.recovery === 'reported' ? 0 : 1 - bufferedCount) : free;
+    if (room <= 0 || this.selection?.isExhausted || this.isHandingBack || this.worker.isIsolating) return 0;
     return Math.min(room, this.port.room);
-  }
-
-  /** Whether the consumer gets no further message because of one that must run alone. */
-  get isIsolating(): boolean {
-    const { isolated } = this;
-    if (isolated === undefined || this.inFlight.size === 0) return false;
-    return isolated.isHeld || this.group.states.stateOf(isolated.sequence) === State.READY;
   }
 
   /**
@@ -219,7 +221,9 @@ export class Member {
   timedOut(begun: readonly Range[]): void {
     const { queue } = this.group;
     const newest = begun.at(-1);
-    if (newest === undefined || !this.inFlight.isStuck || queue.options.retry === 'immediate') return;
+    if (newest === undefined) return;
+    if (this.recovery === 'reported') this.failed(begun);
+    if (!this.inFlight.isStuck || queue.options.retry === 'immediate') return;
     this.overdue = { first: newest.last + 1, last: queue.last };
   }
 
@@ -259,15 +263,16 @@ export class Member {
   }
 
   /** Records the consumer's reported progress, which applies to the acknowledgements processed until the next call. */
-  progress({ begun, received }: MemberProgress = UNKNOWN): void {
+  progress({ begun, received, reportsIdle, idle = 0 }: MemberProgress = UNKNOWN): void {
     this.received = received === 0 ? Number.POSITIVE_INFINITY : received;
     if (received === 0) return;
     const deadline = this.group.queue.deadline();
     const wasHandingBack = this.isHandingBack;
-    this.inFlight.begin(begun, deadline);
+    if (reportsIdle) this.recovery = 'reported';
+    this.inFlight.begin(begun, deadline, idle);
     this.expiry?.forget(begun);
     this.group.arm(deadline);
-    if (wasHandingBack && !this.isHandingBack) this.group.pump();
+    if (idle > 0 || (wasHandingBack && !this.isHandingBack)) this.group.pump();
   }
 
   /**
