@@ -354,3 +354,17 @@ def test_a_blocking_handler_learns_of_its_timeout_and_then_gets_further_jobs(add
         consumer = client.consumer(QUEUE + n, group="g", ack_timeout=0.1)
         consumer.run(handle)
     assert outcomes == [True]
+
+
+@in_loop
+async def test_a_consumer_reports_the_messages_that_were_deleted_behind_an_unfinished_one(address, n):
+    gaps = []
+    async with trunkline.connect(address) as client, client.consumer(QUEUE + n, group="g") as worker:
+        await client.publish(QUEUE + n, "later", delay=600)
+        await client.publish_many(QUEUE + n, range(2))
+        await asyncio.gather(*[(await worker.receive()).ack() for _ in range(2)])
+        while not gaps:
+            await asyncio.sleep(0.2)
+            async with client.consumer(QUEUE + n, start=trunkline.After(0), on_gap=gaps.append) as reader:
+                await reader.fetch(1, 0.1)
+    assert gaps[0] == trunkline.Gap(2, 2, 3, "retention")

@@ -93,7 +93,9 @@ export class QueueGroups {
     // A later start would discard messages that belong to AMQP clients, or that the consumer may not see.
     const from = this.isAmqpGroup(name) || terms.selector !== undefined ? 'earliest' : start;
     const after = from === 'earliest' ? queue.floor : from === 'latest' ? queue.last : from.after;
-    return this.open(name, compiled, after).join(port, terms);
+    const opened = this.open(name, compiled, after);
+    if (typeof from === 'object') opened.missRemoved();
+    return opened.join(port, terms);
   }
 
   /**

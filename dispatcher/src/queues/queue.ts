@@ -18,6 +18,7 @@ import { PendingCommit } from './storage/pending-commit.js';
 import { Reclaimer } from './storage/reclaimer.js';
 import { RemovedMessages } from './storage/removed-messages.js';
 import { type QueueSize, Retention, sizeLimitOf } from './storage/retention.js';
+import { SizeMeter } from './storage/size-meter.js';
 
 /** A smaller queue leaves deleted messages in its oldest chunk, which saves it a timer and a read. */
 const COMPACT_HEAD_FROM = 16 * 1024;
@@ -45,6 +46,7 @@ export class Queue {
   /** Created on first use, because most queues delete messages only at their head. */
   private lazyReclaimer: Reclaimer | undefined = undefined;
   private lazyCompactor: Compactor | undefined = undefined;
+  private lazyMeter: SizeMeter | undefined = undefined;
   private ids: MessageIds | undefined = undefined;
   private storedFloor = 0;
   private lastStored = 0;
@@ -120,6 +122,12 @@ export class Queue {
     this.lazyCompactor ??= new Compactor(this);
     if (this.isStopped) this.lazyCompactor.stop();
     return this.lazyCompactor;
+  }
+
+  get sizeMeter(): SizeMeter {
+    this.lazyMeter ??= new SizeMeter(this, () => this.retention.enforceBounds());
+    if (this.isStopped) this.lazyMeter.stop();
+    return this.lazyMeter;
   }
 
   get durable(): boolean {
@@ -209,6 +217,7 @@ export class Queue {
     const freed = Math.min(state.freed ?? 0, stored.bytes);
     const removed = { count: this.removed.countIn(stored.first, stored.last), bytes: freed };
     this.chunkSizes.append(stored.first, stored.last, stored.bytes - freed, stored.last > stored.first, removed);
+    if (this.chunkSizes.unmeasured(this.floor) !== undefined) this.sizeMeter.schedule();
   }
 
   /** Records that part of the queue is unreadable in the store. The remaining messages can still be consumed. */
@@ -331,6 +340,7 @@ export class Queue {
     if (this.removed.size > 0) this.removed.remove(1, upTo);
     this.chunks.cache.trim(upTo);
     if (this.chunkSizes.isWorthTrimming(upTo)) this.trimChunks();
+    if (upTo < this.last) this.sizeMeter.schedule();
     if (upTo < this.last && this.durable && this.bytes + this.freed >= COMPACT_HEAD_FROM) this.compactor.floorRaised();
   }
 
@@ -384,6 +394,7 @@ export class Queue {
     this.retention.stop();
     this.lazyReclaimer?.stop();
     this.lazyCompactor?.stop();
+    this.lazyMeter?.stop();
     this.groupSet.stopTimers();
   }
 
@@ -395,6 +406,7 @@ export class Queue {
     this.retention.stop();
     this.lazyReclaimer?.stop();
     this.lazyCompactor?.stop();
+    this.lazyMeter?.stop();
     this.groupSet.end(reason);
     this.chunks.cache.clear();
     this.publishBuffer.refuse({ code: 'UNKNOWN_SERVICE', message: reason, retryable: false });

@@ -414,6 +414,9 @@ class Deliveries(Reader):
             self._report_idle()
             self._close_if_left()
         elif frame.type == Type.GAP and (gap := decode(payloads.Gap, frame)):
+            if gap.reason == "deleted":
+                self._on_deleted(gap.first, gap.last)
+                return
             if gap.count == 0 and gap.reason == "scheduled":
                 self._track_scheduled(gap.first, gap.last)
             else:
@@ -423,6 +426,16 @@ class Deliveries(Reader):
                 self._report(Gap(gap.count, gap.first, gap.last, gap.reason))
         elif frame.type == Type.END and (end := decode(payloads.End, frame)):
             self.finish(TrunklineError(end.code or "SERVICE_REMOVED", end.message))
+
+    def _on_deleted(self, first: int, last: int) -> None:
+        """Reports the messages after the resume position that are gone, except those that the consumer has finished."""
+        gone, unfinished = range(first, last + 1), self._unacknowledged
+        known = min(last, self._highest, (self._untracked_from or MAX_SEQUENCE) - 1)
+        awaited = {each for each in min(gone, unfinished, key=len) if each in gone and each in unfinished}
+        unfinished -= awaited
+        unseen = range(max(first, known + 1), last + 1)
+        if count := len(unseen) + sum(each <= known for each in awaited):
+            self._report(Gap(count, min({unseen.start, *awaited}), last, "retention"))
 
     def _on_settled(self, settled: payloads.Settled) -> None:
         if self.is_private:

@@ -570,6 +570,10 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
       this.trackScheduled(gap);
       return;
     }
+    if (gap.reason === 'deleted') {
+      this.deleted(gap);
+      return;
+    }
     const covers = (sequence: number) => sequence >= gap.first && sequence <= gap.last;
     // Stop tracking the lost messages as in flight, so that the consumer does not ask for them again after a reconnect.
     for (const sequence of gap.first === gap.last ? [gap.first] : this.inFlight)
@@ -578,6 +582,22 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     // Emit no `gap` event for dead-lettered messages. The dispatcher reports them as a gap that has a sequence range
     // but a count of 0.
     if (gap.count > 0 || gap.first === 0) this.emit('gap', gap);
+  }
+
+  /** Reports the messages after the resume position that are gone, without those that this consumer has finished. */
+  private deleted({ first, last }: GapEvent): void {
+    const { inFlight } = this;
+    const known = Math.min(last, this.highestSequence, (this.untrackedFrom ?? Number.POSITIVE_INFINITY) - 1);
+    let from = Math.max(first, known + 1);
+    let count = last - from + 1;
+    const candidates =
+      last - first < inFlight.size ? Array.from({ length: last - first + 1 }, (_, at) => first + at) : inFlight;
+    for (const sequence of candidates) {
+      if (sequence < first || sequence > last || !inFlight.delete(sequence) || sequence > known) continue;
+      from = Math.min(from, sequence);
+      count++;
+    }
+    if (count > 0) this.emit('gap', { count, first: from, last, reason: 'retention' });
   }
 
   /** Keeps the resume position before scheduled messages that later ones are about to overtake. */

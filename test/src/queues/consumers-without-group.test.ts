@@ -148,3 +148,27 @@ for (const cutsFirst of [false, true]) {
     assert.ok(!eventLog.some((event) => event.startsWith('gap')), eventLog.join());
   });
 }
+
+test('messages that were deleted behind a scheduled one are a gap, unless the consumer had finished them', async () => {
+  const system = await startQueueSystem();
+  const [client, provider] = [system.client(), system.provider()];
+  const got: QueueMessage[] = [];
+  client.consume(QUEUE, { group: 'workers' }, () => {});
+  const options = { ack: 'manual', window: 1 } as const;
+  const eventLog = events(client.consume(QUEUE, options, (message) => void got.push(message)));
+  await stored(system);
+  await settled(system, provider.publish(QUEUE, 'scheduled', { delayMs: 60_000 }));
+  await settled(system, provider.publishMany(QUEUE, [{ body: 'finished' }, { body: 'held' }, { body: 'unseen' }]));
+  await settled(system, got[0]!.ack());
+  await system.advance(1000);
+  await system.server.restart();
+  system.server.owner.queues.find(QUEUE)!.makeRoom({ messages: 1, bytes: Number.POSITIVE_INFINITY });
+  await system.advance(20_000);
+  const lateLog = events(client.consume(QUEUE, { group: 'late', start: { after: 0 } }, () => {}));
+  await system.advance(50_000);
+  assert.deepEqual(
+    [...eventLog, ...lateLog].filter((event) => event.startsWith('gap')),
+    ['gap 2 retention', 'gap 3 retention'],
+  );
+  assert.deepEqual(texts(got), ['finished', 'held', 'scheduled']);
+});

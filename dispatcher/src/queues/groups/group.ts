@@ -16,7 +16,7 @@ import { PAGE_MESSAGES, State } from './message-page.js';
 import type { MessageStates } from './message-states.js';
 import { ReadyMessages } from './ready-messages.js';
 import { StallGrace } from './stall-grace.js';
-import type { WorkerProcess } from './worker-process.js';
+import type { WorkerProcess } from './worker.js';
 
 /** Maximum number of delayed messages released per timer event, so that other work is not starved. */
 const MAX_DUE_AT_ONCE = 4096;
@@ -38,6 +38,8 @@ export class Group implements TimerOwner {
   private nextUnread: number;
   private currentRules: GroupRules = groupDefaults;
   private unreported: LostMessages;
+  /** Reported one by one, because a consumer without a group still waits for the messages between them. */
+  private missed: Range[] | undefined = undefined;
   private isPaused: boolean;
   private isClosed = false;
   private readonly totals = { redelivered: 0, deadLettered: 0, expired: 0 };
@@ -242,12 +244,33 @@ export class Group implements TimerOwner {
     };
   }
 
+  /** Notes that a new group, which asked for all messages after its position, will miss those that are deleted already. */
+  missRemoved(): void {
+    const { queue, next } = this;
+    const missed = [...queue.removed.overlapping(next, queue.last)].map(({ first, last }) => ({
+      first: Math.max(first, next),
+      last,
+    }));
+    if (this.name === '') this.missed = missed;
+    else for (const { first, last } of missed) this.addUnreported(last - first + 1, first, last);
+  }
+
+  private addUnreported(count: number, first: number, last: number): void {
+    const { lost } = this;
+    this.unreported = { count: lost.count + count, first: lost.first || first, last };
+  }
+
   /** Tells the group's consumers about messages that the queue dropped while the group had no consumers. */
   notifyLost(): void {
     const { count, first, last } = this.lost;
+    for (const { port } of count > 0 || this.missed !== undefined ? this.members : []) {
+      if (count > 0) port.lost(count, first, last, 'retention');
+      for (const range of this.missed ?? [])
+        port.lost(range.last - range.first + 1, range.first, range.last, 'deleted');
+    }
+    this.missed = undefined;
     if (count === 0) return;
     this.unreported = { count: 0, first: 0, last: 0 };
-    for (const { port } of this.members) port.lost(count, first, last, 'retention');
     this.changed();
   }
 
@@ -541,9 +564,7 @@ export class Group implements TimerOwner {
     this.changed();
     if (lost <= 0) return;
     for (const { port } of this.members) port.lost(lost, unread, to, reason);
-    if (this.members.length > 0) return;
-    const { lost: before } = this;
-    this.unreported = { count: before.count + lost, first: before.first || unread, last: to };
+    if (this.members.length === 0) this.addUnreported(lost, unread, to);
   }
 
   // ---- Timers ----

@@ -6,7 +6,7 @@ import { MemberHealth } from './member-health.js';
 import { PrefetchExpiry } from './prefetch-expiry.js';
 import { RetryBypass } from './retry-bypass.js';
 import { Selection } from './selection.js';
-import { WorkerProcess } from './worker-process.js';
+import { WorkerProcess } from './worker.js';
 
 /**
  * Properties shared by all messages in one delivery batch.

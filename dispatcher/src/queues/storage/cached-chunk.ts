@@ -28,6 +28,11 @@ export class CachedChunk implements Chunk {
     return this.offsets[sequence - this.first]!;
   }
 
+  /** Returns the size of the messages from `first` to `last`, in bytes. */
+  sizeOf(first: number, last: number): number {
+    return (last === this.last ? this.size : this.offsetOf(last + 1)) - this.offsetOf(first);
+  }
+
   private index(): Uint32Array {
     const offsets = new Uint32Array(this.last - this.first + 1);
     let index = 0;

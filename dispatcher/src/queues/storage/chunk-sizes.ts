@@ -1,5 +1,6 @@
 import type { LargeRanges } from '../large-ranges.js';
 import type { Range } from '../ranges.js';
+import type { CachedChunk } from './cached-chunk.js';
 
 interface SizedPart {
   readonly first: number;
@@ -10,14 +11,14 @@ interface SizedPart {
   freed: number;
   /** Number of messages that remain. */
   live: number;
-  /** Number of removed messages whose size has only been estimated. */
-  estimated: number;
+  /** A size is provisional from the deletion of some of the range's messages until `measured` has seen the others. */
+  accuracy: 'exact' | 'provisional' | 'unreadable';
   /** Whether this message range spans several stored chunks whose boundaries are unknown. */
   readonly coarse: boolean;
 }
 
 /**
- * Maximum number of message ranges whose sizes are tracked. Above the limit, adjacent ranges are merged in pairs. The
+ * Maximum number of message ranges whose sizes are tracked. Above the limit, adjacent ranges are merged. The
  * total size stays exact.
  */
 const MAX_PARTS = 4096;
@@ -25,8 +26,8 @@ const MAX_PARTS = 4096;
 const COARSE_STEP = 1024;
 /** Fewer messages are deleted once they have this size, because a full disk may need their space. */
 const COARSE_BYTES = 128 * 1024;
-/** The size of a range is measured again once the estimates concern this share of its remaining messages. */
-const MEASURE_AT = 0.1;
+/** Measured chunks form one range up to this size, so that tiny chunks do not use up `MAX_PARTS`. */
+const MAX_COMBINED = 16 * 1024;
 const NONE = { count: 0, bytes: 0 };
 
 const joined = (one: SizedPart, next: SizedPart): SizedPart => ({
@@ -35,11 +36,18 @@ const joined = (one: SizedPart, next: SizedPart): SizedPart => ({
   bytes: one.bytes + next.bytes,
   freed: one.freed + next.freed,
   live: one.live + next.live,
-  estimated: one.estimated + next.estimated,
+  accuracy: one.accuracy === next.accuracy ? one.accuracy : 'provisional',
   coarse: true,
 });
 
-/** Tracks the sizes of a queue's stored chunks, oldest first, and their total. */
+/** Whether the size of a range may differ from that of its messages above `floor`. */
+const needsMeasuring = ({ first, live, accuracy }: SizedPart, floor: number): boolean =>
+  accuracy === 'provisional' || (accuracy === 'exact' && first <= floor && live > 0);
+
+/**
+ * Tracks the sizes of a queue's stored chunks, oldest first, and their total. The sizes of single messages are not kept,
+ * because a backlog on disk must not need memory, so the `SizeMeter` reads a range that has lost some of its messages.
+ */
 export class ChunkSizes {
   private parts: SizedPart[] = [];
   bytes = 0;
@@ -49,18 +57,26 @@ export class ChunkSizes {
   /** @param removed The number and size of the messages in the range that have been removed already. */
   append(first: number, last: number, bytes: number, coarse = false, removed = NONE): void {
     const { count, bytes: freed } = removed;
-    this.parts.push({ first, last, bytes, freed, live: last - first + 1 - count, estimated: count, coarse });
+    const accuracy = count + freed > 0 ? 'provisional' : 'exact';
+    this.parts.push({ first, last, bytes, freed, live: last - first + 1 - count, accuracy, coarse });
     this.bytes += bytes;
     this.freed += freed;
     if (this.parts.length > MAX_PARTS) this.join();
   }
 
-  /** Merges adjacent message ranges in pairs, which keeps the amortized cost of an append constant. */
+  /** Size up to which merging adjacent ranges leaves at most half of `MAX_PARTS`. */
+  private get mergedBytes(): number {
+    return (4 * this.bytes) / MAX_PARTS;
+  }
+
+  /** Merges the ranges into ones of similar size, so that measuring one reads only a small part of the queue. */
   private join(): void {
-    this.parts = this.parts.flatMap((part, index, parts) => {
-      if (index % 2 === 1) return [];
-      return index + 1 < parts.length ? joined(part, parts[index + 1]!) : part;
-    });
+    const merged: SizedPart[] = [];
+    for (const part of this.parts) {
+      const fits = merged.length > 0 && merged.at(-1)!.bytes + part.bytes <= this.mergedBytes;
+      merged.push(fits ? joined(merged.pop()!, part) : part);
+    }
+    this.parts = merged;
   }
 
   /** The last sequence number of the oldest stored chunk. Undefined if deleting that chunk would empty the queue. */
@@ -102,7 +118,7 @@ export class ChunkSizes {
     return low;
   }
 
-  /** Subtracts messages that are removed from the middle of the queue, each with the average size in its range. */
+  /** Subtracts messages that are removed from the middle of the queue, provisionally with the average size in their range. */
   free(first: number, last: number): void {
     const { parts } = this;
     const from = this.find(first);
@@ -112,7 +128,7 @@ export class ChunkSizes {
       const count = Math.min(part.live, Math.min(last, part.last) - Math.max(first, part.first) + 1);
       this.resize(part, count === part.live ? 0 : Math.round(part.bytes * (1 - count / part.live)));
       part.live -= count;
-      part.estimated += count;
+      part.accuracy = part.live === 0 ? 'exact' : 'provisional';
     }
     // Adjacent ranges without messages become one, so that they do not cause the others to be merged.
     const start = Math.max(0, from - 1);
@@ -124,21 +140,64 @@ export class ChunkSizes {
     if (kept.length < to - start) parts.splice(start, to - start, ...kept);
   }
 
-  /** A range whose size rests on too many estimates. */
-  get uncertain(): Range | undefined {
-    return this.parts.find(({ live, estimated }) => live > 0 && estimated >= MEASURE_AT * live);
+  /** Returns the oldest range from `from` on that must be measured. */
+  unmeasured(floor: number, from = 0): Range | undefined {
+    return this.parts.find((part) => part.last >= from && part.last > floor && needsMeasuring(part, floor));
   }
 
   /**
-   * Corrects the size of the range that ends at `last`, unless its messages could not be read.
-   * @param live The number of messages that remain in it, without those at the head that are deleted already.
+   * Returns a range that must be measured before a size limit may drop the oldest chunk, because the queue may be within
+   * the limit or the end of that chunk is unknown.
    */
-  measured(last: number, averageBytes: number | undefined, live: number): void {
+  inDoubt(floor: number, maxBytes: number): Range | undefined {
+    const oldest = this.parts[0];
+    if (oldest?.coarse && oldest.accuracy !== 'unreadable') return oldest;
+    let certain = 0;
+    for (const part of this.parts) if (!needsMeasuring(part, floor)) certain += part.bytes;
+    return certain > maxBytes ? undefined : this.unmeasured(floor);
+  }
+
+  /** Records that the range that ends at `last` has no messages left. */
+  emptied(last: number): void {
+    const index = this.find(last);
+    const part = this.parts[index]!;
+    this.resize(part, 0);
+    this.parts[index] = { ...part, live: 0, accuracy: 'exact', coarse: false };
+  }
+
+  /** Gives up measuring the range that ends at `last`. */
+  unreadable(last: number): void {
     const part = this.parts[this.find(last)];
-    if (part?.last !== last) return;
-    part.estimated = 0;
-    part.live = live;
-    if (averageBytes !== undefined) this.resize(part, Math.round(averageBytes * live));
+    if (part?.last === last) part.accuracy = 'unreadable';
+  }
+
+  /** Takes the real sizes from chunks that have been read. A range of several chunks is measured from its start. */
+  measured(chunks: readonly CachedChunk[], floor: number, removed: LargeRanges): void {
+    if (this.parts.length > MAX_PARTS) this.join();
+    let previous: SizedPart | undefined;
+    for (const chunk of chunks) {
+      // A cached chunk can span several ranges, because the store may have cut it.
+      for (let next = Math.max(chunk.first, floor + 1); next <= chunk.last; ) {
+        const index = this.find(next);
+        const part = this.parts[index];
+        if (part === undefined) return;
+        next = part.last + 1;
+        if (!part.coarse && !needsMeasuring(part, floor)) continue;
+        const pieces = split(part, chunk, floor, removed);
+        if (pieces === undefined) continue;
+        const [piece, rest] = pieces;
+        this.bytes += piece.bytes + (rest?.bytes ?? 0) - part.bytes;
+        this.freed += piece.freed + (rest?.freed ?? 0) - part.freed;
+        if (
+          previous?.last === piece.first - 1 &&
+          previous.bytes + piece.bytes <= Math.min(MAX_COMBINED, this.mergedBytes)
+        ) {
+          pieces[0] = { ...joined(previous, piece), coarse: false };
+          this.parts.splice(index - 1, 2, ...pieces);
+        } else this.parts.splice(index, 1, ...pieces);
+        [previous] = pieces;
+      }
+    }
   }
 
   private resize(part: SizedPart, bytes: number): void {
@@ -159,7 +218,7 @@ export class ChunkSizes {
     if (gone > 0) this.parts.splice(0, gone);
     const oldest = this.parts[0];
     if (oldest === undefined || !oldest.coarse || floor < oldest.first) return;
-    // The sizes of the individual chunks in this range are unknown, so assume that all its messages have the same size.
+    // The sizes of the individual chunks in this range are unknown, so their average applies until they are measured.
     const holes = removed?.countIn(floor + 1, oldest.last) ?? 0;
     const live = oldest.last - floor - holes;
     const shareOf = (total: number, count: number, before: number) =>
@@ -168,7 +227,14 @@ export class ChunkSizes {
     const freed = shareOf(oldest.freed, holes, oldest.last - oldest.first + 1 - oldest.live);
     this.bytes += bytes - oldest.bytes;
     this.freed += freed - oldest.freed;
-    this.parts[0] = { ...oldest, first: floor + 1, bytes, freed, live };
+    this.parts[0] = {
+      ...oldest,
+      first: floor + 1,
+      bytes,
+      freed,
+      live,
+      accuracy: oldest.accuracy === 'unreadable' ? 'unreadable' : 'provisional',
+    };
   }
 
   clear(): void {
@@ -176,4 +242,31 @@ export class ChunkSizes {
     this.bytes = 0;
     this.freed = 0;
   }
+}
+
+/** Splits a range into the messages of a chunk, with their real size, and the rest. Undefined if others precede the chunk. */
+function split(
+  part: SizedPart,
+  chunk: CachedChunk,
+  floor: number,
+  removed: LargeRanges,
+): [SizedPart, ...SizedPart[]] | undefined {
+  const first = Math.max(part.first, floor + 1);
+  const last = Math.min(part.last, removed.rangeOf(chunk.last + 1)?.last ?? chunk.last);
+  if (first > last) return undefined;
+  const piece: SizedPart = { first, last, bytes: 0, freed: 0, live: 0, accuracy: 'exact', coarse: false };
+  for (const range of removed.holes(first, last)) {
+    if (range.first < chunk.first) return undefined;
+    piece.bytes += chunk.sizeOf(range.first, range.last);
+    piece.live += range.last - range.first + 1;
+  }
+  const isWhole = part.live === part.last - part.first + 1 && chunk.first <= part.first;
+  if (last === part.last) {
+    if (piece.live <= last - first) piece.freed = Math.max(0, part.freed + part.bytes - piece.bytes);
+    return [piece];
+  }
+  const bytes = Math.max(0, part.bytes - (isWhole ? chunk.sizeOf(part.first, last) : piece.bytes));
+  const live = part.last - last - removed.countIn(last + 1, part.last);
+  const isExact = part.accuracy === 'exact' && (isWhole || first === part.first);
+  return [piece, { ...part, first: last + 1, bytes, live, accuracy: isExact ? 'exact' : 'provisional' }];
 }

@@ -47,6 +47,7 @@ export class ChunkSource {
       }
       valid.push(new CachedChunk(chunk.first, chunk.last, chunk.bytes));
     }
+    this.queue.chunkSizes.measured(valid, this.queue.floor, this.queue.removed);
     return valid;
   }
 

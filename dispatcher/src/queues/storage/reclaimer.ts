@@ -4,7 +4,6 @@ import type { Queue } from '../queue.js';
 import type { Range } from '../ranges.js';
 import { damageOf } from './chunk-source.js';
 import { QueueContents } from './resident-chunks.js';
-import { SizeCorrection } from './size-correction.js';
 import { storedAt } from './stored-message.js';
 
 /** Time for which settled messages are collected before they are deleted, in ms. Most reach the head meanwhile. */
@@ -29,11 +28,8 @@ export class Reclaimer {
   private isReading = false;
   private isStopped = false;
   private readonly timer = new Timer({ onTimer: () => this.sweep() });
-  private readonly correction: SizeCorrection;
 
-  constructor(private readonly queue: Queue) {
-    this.correction = new SizeCorrection(queue);
-  }
+  constructor(private readonly queue: Queue) {}
 
   /** Notes messages that may have become deletable. */
   examine(first: number, last: number): void {
@@ -72,7 +68,7 @@ export class Reclaimer {
     const { cache } = queue.chunks;
     cache.free(hole);
     if (cache instanceof QueueContents) for (const end of [first, last]) cache.compact(end, queue);
-    this.correction.schedule();
+    queue.sizeMeter.schedule();
     if (!queue.durable) this.freed(hole);
     else {
       this.unfreed.add(first, last);
@@ -107,7 +103,6 @@ export class Reclaimer {
   stop(): void {
     this.isStopped = true;
     this.queue.timers.stop(this.timer);
-    this.correction.stop();
   }
 
   private sweepAfter(ms: number): void {

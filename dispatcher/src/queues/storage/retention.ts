@@ -61,6 +61,11 @@ export class Retention {
     for (;;) {
       const excess = maxMessages > 0 ? queue.depth - maxMessages : 0;
       const isTooLarge = maxBytes > 0 && queue.bytes > maxBytes;
+      const doubt = isTooLarge && excess <= 0 ? queue.chunkSizes.inDoubt(queue.floor, maxBytes) : undefined;
+      if (doubt !== undefined) {
+        if (queue.sizeMeter.measure(doubt, queue.bytes - maxBytes)) continue;
+        return;
+      }
       const end = excess > 0 ? this.endOfOldest(excess) : isTooLarge ? queue.chunkSizes.oldestEnd : undefined;
       if (end === undefined) return;
       // Settled messages must not push an unfinished one out.

@@ -226,3 +226,56 @@ test('an unfinished message in memory does not keep the messages that were store
   await work(world, next);
   assert.equal(world.queue.host.memory.queues.bytes, 0);
 });
+
+test('the size of a queue is that of its remaining messages, in any order of work and across crashes', async () => {
+  for (let seed = 1; seed <= 12; seed++) {
+    const dice = new Dice(seed);
+    const storage = seed % 4 === 0 ? 'memory' : 'disk';
+    const world = await MemoryQueueEngine.start({ storage, ackTimeout: 0 });
+    await publish(world, ['x']);
+    const overhead = world.queue.bytes - 1;
+    const sizes = [0, 1];
+    for (let round = 0; round < 10; round++) {
+      for (let batch = 0; batch < 4; batch++) {
+        const bodies = jobs(dice.chance(0.5) ? 1 : 12).map(() => 'x'.repeat(dice.chance(0.2) ? 40_000 : 10));
+        sizes.push(...bodies.map(({ length }) => length));
+        await publish(world, bodies);
+      }
+      const worker = world.consume('g', 1000);
+      const head = world.queue.floor + 15;
+      await work(world, worker, (sequence) => (seed % 3 === 0 ? sequence < head : dice.chance(0.5)));
+      worker.member.leave(false);
+      if (dice.chance(0.5)) await world.advance(2000);
+      if (storage === 'disk' && dice.chance(0.5)) await world.crash();
+      await world.advance(2000);
+      const { floor, removed, bytes } = world.queue;
+      const left = sizes.filter((_, sequence) => sequence > floor && !removed.has(sequence));
+      assert.equal(
+        bytes,
+        left.reduce((sum, size) => sum + size + overhead, 0),
+        `seed ${seed}, round ${round}`,
+      );
+    }
+  }
+});
+
+test('dropOldest keeps scheduled jobs that fit, right after large ones have finished', async () => {
+  const world = await MemoryQueueEngine.start({ maxBytes: 1_000_000, full: 'dropOldest' });
+  const confirms = new Confirms();
+  world.publish(jobs(500), 1, confirms, 'reminders', { delayMs: HOUR });
+  await publish(world, jobs(9, 100_000));
+  await world.crash();
+  await work(world, world.consume('g'));
+  await publish(world, jobs(9, 100_000));
+  await world.advance(2000);
+  assert.deepEqual([world.queue.depth, world.queue.counters.dropped], [509, 0]);
+});
+
+test('dropOldest drops no more than it must after a restart', async () => {
+  const world = await MemoryQueueEngine.start({ maxBytes: 1_000_000, full: 'dropOldest' });
+  for (let count = 0; count < 9; count++) await publish(world, jobs(1, 100_000));
+  await world.crash();
+  await publish(world, jobs(1, 100_000));
+  await world.advance(100);
+  assert.deepEqual([world.queue.depth, world.queue.counters.dropped], [9, 1]);
+});
