@@ -1,4 +1,5 @@
 // Imitates systemd below a temporary root folder, with the commands and settings of the installed unit.
+import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -18,10 +19,13 @@ export function unitCommand(root: string, name: 'ExecStart' | 'ExecReload'): str
   const [credential, file] = setting('LoadCredential').split(':');
   const [state, credentials] = [join(root, 'var/lib', setting('StateDirectory')), join(root, 'credentials')];
   const preparation = [`mkdir -p ${state} ${credentials}`, `cp ${file} ${credentials}/${credential}`];
-  const command = setting(name).replaceAll('$$', '$');
+  const command = setting(name).replace(/^\+/, '').replaceAll('$$', '$');
+  // As seen with systemd 252: only ExecStart can read the credentials, and only a command with "+" can read root's files.
+  assert.ok(setting(name).startsWith('+') || !command.includes(file!), `${name} cannot read ${file}`);
+  const visible = name === 'ExecStart' ? credentials : join(root, 'inaccessible');
   return [
     ...(name === 'ExecStart' ? preparation : []),
     `cd ${root}`,
-    `STATE_DIRECTORY=${state} CREDENTIALS_DIRECTORY=${credentials} exec ${command}`,
+    `STATE_DIRECTORY=${state} CREDENTIALS_DIRECTORY=${visible} exec ${command}`,
   ].join(' && ');
 }
