@@ -11,8 +11,12 @@ import { incompatible, reportLines, subjectOf } from './compatibility.js';
 
 const releases = readdirSync(join(root, 'api')).flatMap((name) => /^([0-9a-f.]+)\.txt$/.exec(name)?.[1] ?? []);
 const exceptions = reportLines('exceptions.txt');
-/** This interface extends a class with private members. Only a subclass can implement it, and inherits new methods. */
-const INHERITED = 'requires publisher.TypedProvider';
+/** These interfaces extend a class with private members. Only a subclass can implement one, and inherits new methods. */
+const INHERITED = [
+  'requires publisher.TypedProvider',
+  'requires subscriber.TypedConsumer',
+  'requires subscriber.TypedQueueMessage',
+];
 const mentions = (text: string, name: string) => new RegExp(`\`[^\`\n]*\\b${name}\\b[^\`\n]*\``).test(text);
 
 let compiled: Promise<Map<string, string>> | undefined;
@@ -35,7 +39,7 @@ for (const release of releases) {
     const found = await incompatibleIn(release);
     assert.deepEqual(
       found
-        .filter(([line]) => ![INHERITED, ...allowed].includes(subjectOf(line)))
+        .filter(([line]) => ![...INHERITED, ...allowed].includes(subjectOf(line)))
         .map(([line, error]) => `${line}\n${error}`),
       [],
     );
