@@ -4,6 +4,7 @@ import type { Chunk, Commit } from '../../queues/storage/store.js';
 import { CommitMarker } from './commit-marker.js';
 import { makeDirectory } from './directory.js';
 import { faultOf, isCorrupt, isFlushFailure, isFull, isLocked } from './faults.js';
+import { FileIdentity } from './file-identity.js';
 import { type Database, prepare, readRows, readValue, type Statement } from './library.js';
 import type { Fault, PackedContents, SqliteOptions } from './messages.js';
 import { Migration } from './migration.js';
@@ -43,6 +44,7 @@ export class StoreDatabase {
   private readonly queues: QueueChunks;
   private readonly migration: Migration;
   private readonly pinned: PinnedFile;
+  private files: readonly FileIdentity[] = [];
   /** Number of the latest commit. */
   private no = 0;
   /** Approximate bytes written to the write-ahead log since the last checkpoint. */
@@ -94,6 +96,8 @@ export class StoreDatabase {
     if (this.broken === undefined) {
       this.marker.start(directory, this.no);
       this.space.hold();
+      this.pinned.open();
+      this.files = ['queues.db', 'queues.db-wal'].map((name) => new FileIdentity(join(directory, name)));
     }
     return { records: records.batches, queues, damages };
   }
@@ -180,6 +184,7 @@ export class StoreDatabase {
   }
 
   usage(): { bytes: number; free: number } {
+    this.checkFiles();
     return this.space.usage();
   }
 
@@ -215,8 +220,14 @@ export class StoreDatabase {
     }
   }
 
+  private checkFiles(): void {
+    for (const file of this.files) file.check();
+  }
+
   private checkWritable(bytes: number, pieces: number): void {
     if (this.broken !== undefined) throw new TrunklineError(this.broken.code, this.broken.message);
+    // Acknowledgements are still written, so that consumers can finish the stored messages.
+    if (bytes > 0) this.checkFiles();
     if (bytes > 0 && !this.admit(bytes, pieces)) throw new TrunklineError('STORE_FULL', 'storing: the disk is full');
   }
 

@@ -18,10 +18,15 @@ export class PinnedFile {
     return this.pin !== undefined;
   }
 
+  /** Called when the store opens, so that a backup can still read a file that is deleted later. */
+  open(): number {
+    this.descriptor ??= openSync(this.path, 'r');
+    return this.descriptor;
+  }
+
   /** Freezes the database file for a backup and returns its size in bytes. */
   start(): number {
-    this.descriptor ??= openSync(this.path, 'r');
-    this.pin = { bytes: fstatSync(this.descriptor).size, buffer: Buffer.alloc(0) };
+    this.pin = { bytes: fstatSync(this.open()).size, buffer: Buffer.alloc(0) };
     return this.pin.bytes;
   }
 

@@ -1,0 +1,38 @@
+import assert from 'node:assert/strict';
+import { renameSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { SqliteStore } from '@trunkline/dispatcher/stores';
+import { temporaryFolder } from '../../support/cli-daemon.js';
+
+const append = (store: SqliteStore, sequence: number) =>
+  store.commit({
+    append: [{ queue: 1, first: sequence, last: sequence, bytes: new Uint8Array(64) }],
+    put: new Map(),
+    trim: [],
+    drop: [],
+  });
+
+const accidents: Record<string, (directory: string) => void> = {
+  'directory is deleted': (directory) => rmSync(directory, { recursive: true }),
+  'write-ahead log is deleted': (directory) => rmSync(join(directory, 'queues.db-wal')),
+  'database is replaced': (directory) => {
+    writeFileSync(join(directory, 'other'), '');
+    renameSync(join(directory, 'other'), join(directory, 'queues.db'));
+  },
+};
+
+for (const [accident, cause] of Object.entries(accidents)) {
+  test(`a store whose ${accident} refuses messages, and can still be backed up`, async (t) => {
+    const [directory, rescued] = [temporaryFolder(t), temporaryFolder(t)];
+    const [store, copy] = [new SqliteStore({ directory }), new SqliteStore({ directory: rescued })];
+    t.after(() => Promise.all([store.close(), copy.close()]));
+    await store.open();
+    await append(store, 1);
+    cause(directory);
+    await assert.rejects(append(store, 2), { code: 'STORE_FAILED', message: /deleted|replaced/ });
+    const snapshot = await store.snapshot();
+    writeFileSync(join(rescued, 'queues.db'), await snapshot.read(0, snapshot.bytes), 'base64');
+    assert.equal((await copy.open()).queues[0]?.last, 1);
+  });
+}
