@@ -45,6 +45,7 @@ export interface GroupRow {
   /** The part of `waiting` that is scheduled or waits for a retry. */
   readonly delayed?: number;
   readonly outstanding: number;
+  readonly prefetched?: number;
   readonly members: readonly { readonly idle?: string }[];
   readonly paused?: boolean;
 }
@@ -70,9 +71,9 @@ const usage =
     return `${text(Number(row[field]))}${max > 0 && max < Number.MAX_SAFE_INTEGER ? ` of ${text(max)}` : ''}`;
   };
 
-const shortGroupText = ({ name, waiting, delayed = 0, members }: GroupRow): string => {
+const shortGroupText = ({ name, waiting, delayed = 0, prefetched = 0, members }: GroupRow): string => {
   const notes = `${delayed > 0 ? `, ${compactText(delayed)} delayed` : ''}${members.length === 0 ? ', no consumers' : ''}`;
-  return `${name}(${compactText(waiting - delayed)}${notes})`;
+  return `${name}(${compactText(waiting - delayed + prefetched)}${notes})`;
 };
 
 /**

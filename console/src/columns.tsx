@@ -263,11 +263,11 @@ export function fillOf({ messages, bytes, options }: QueueRow): number {
 
 /** Shows the name and backlog of a consumer group inline. */
 const GroupSummary = ({ group }: { readonly group: GroupRow }) => {
-  const { name, waiting, outstanding, online, paused } = group;
+  const { name, waiting, outstanding, prefetched = 0, online, paused } = group;
   return (
     <span class="group">
-      {name} {compactText(waiting)}
-      {outstanding > 0 && ` + ${compactText(outstanding)} in flight`}
+      {name} {compactText(waiting + prefetched)}
+      {outstanding > prefetched && ` + ${compactText(outstanding - prefetched)} in flight`}
       {paused ? <b class="info"> paused</b> : !online && waiting > 0 && <b class="info"> no consumers</b>}
     </span>
   );

@@ -90,6 +90,15 @@ groups:
           summary: "A consumer group of {{ $labels.queue }} has been stuck for over {{ $value | humanizeDuration }}."
           action: trunkline top queues
 
+      - alert: TrunklineQueueBehind
+        expr: trunkline_queue_oldest_due_age_seconds >= 600
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A job in {{ $labels.queue }} has been due for {{ $value | humanizeDuration }}."
+          action: trunkline queues
+
       - alert: TrunklineQueueFailingMessages
         expr: trunkline_queue_failing_messages > 0
         for: 10m

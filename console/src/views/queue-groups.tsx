@@ -38,7 +38,7 @@ export function Groups({
                 <th scope="col" class="number">
                   consumers
                 </th>
-                <th scope="col" class="number">
+                <th scope="col" class="number" title="includes prefetched messages">
                   backlog
                 </th>
                 <th scope="col" class="number">
@@ -73,7 +73,7 @@ export function Groups({
                     {group.members.length}
                   </td>
                   <td class="number" data-title="backlog">
-                    {exactText(group.waiting)}
+                    {exactText(group.waiting + (group.prefetched ?? 0))}
                   </td>
                   <td class="number" data-title="in flight">
                     {exactText(group.outstanding)}

@@ -140,6 +140,7 @@ export class QueueMetrics {
     text.add('trunkline_queue_dead_letters', 'gauge', 'Number of unprocessed messages in the dead letter queue.', dead);
     await addBacklogs(text, own);
     const health = await checkQueues(dispatcher, deadLetters);
+    await addDueAges(text, own, health);
     for (const [name, help, measure] of healthMetrics) {
       const worst: Gauges = new Map([...own.values()].map((each) => [label('queue', each), 0]));
       await core.background.each(health.entries(), ([entry, found]) => {
@@ -184,4 +185,23 @@ async function addBacklogs(text: MetricsText, queues: ReadonlyMap<QueueEntry, st
     unacknowledged,
   );
   text.add('trunkline_queue_group_paused', 'gauge', '1 if the consumer group is paused, otherwise 0.', paused);
+}
+
+async function addDueAges(
+  text: MetricsText,
+  queues: ReadonlyMap<QueueEntry, string>,
+  health: ReadonlyMap<QueueEntry, QueueHealth>,
+): Promise<void> {
+  const ages: Gauges = new Map();
+  // Each backlog may need a read from the store.
+  let left = MAX_LABELS;
+  for (const [entry, name] of queues) {
+    const backlogs = health.get(entry)?.backlogs.slice(0, Math.max(1, left)) ?? [];
+    left -= backlogs.length;
+    let age = 0;
+    for (const backlog of backlogs) age = Math.max(age, await backlog.dueAge());
+    ages.set(label('queue', name), Math.round(age) / 1000);
+  }
+  const help = 'Time for which the oldest message that a consumer group has not started has been due, in seconds.';
+  text.add('trunkline_queue_oldest_due_age_seconds', 'gauge', help, ages);
 }

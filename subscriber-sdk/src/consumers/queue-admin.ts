@@ -75,6 +75,8 @@ export interface GroupInfo {
   readonly waiting: number;
   /** Number of messages that are delivered but not yet acknowledged. */
   readonly outstanding: number;
+  /** Number of `outstanding` messages that no handler is known to have started. Omitted if there are none. */
+  readonly prefetched?: number;
   /** Number of waiting messages whose delivery delay or retry delay has not passed yet. */
   readonly delayed?: number;
   /** Number of unfinished messages that have failed at least three delivery attempts. */

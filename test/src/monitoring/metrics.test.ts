@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
 import { buildCommit, dispatcherVersion } from '@trunkline/dispatcher/internal/version';
 import { connect as connectPublisher } from '@trunkline/publisher';
+import { connect } from '@trunkline/subscriber';
 import amqplib from 'amqplib';
 import { startAmqp } from '../support/amqp-daemon.js';
 import { logOf } from '../support/cli-daemon.js';
@@ -154,4 +155,18 @@ test("a group's waiting messages exclude scheduled ones", async (t) => {
   await publisher.publish(41, 'job', { delayMs: 3_600_000 });
   await until(async () => (await scrape()).get('queue_delayed_messages{queue="jobs"}') === 1, 'the delay is known');
   assert.equal((await scrape()).get('queue_group_waiting{queue="jobs",group="amqp"}'), 0);
+});
+
+test('the age of due jobs and the backlog count prefetched jobs, but no scheduled or running ones', async (t) => {
+  const { daemon, scrape } = await start(t, { services: [{ code: 41, name: 'jobs', kind: 'queue' }] });
+  await using publisher = await connectPublisher(daemon.address);
+  await using client = await connect(daemon.address);
+  const age = async () => (await scrape()).get('queue_oldest_due_age_seconds{queue="jobs"}');
+  await publisher.publishMany(41, [{ body: 'scheduled', delayMs: 3_600_000 }, { body: 'running' }]);
+  await new Promise((started) => client.consume(41, { group: 'g' }, () => new Promise(() => started(true))));
+  assert.equal(await age(), 0);
+  await publisher.publish(41, 'prefetched');
+  await until(async () => (await client.queues.list())[0]!.groups[0]!.prefetched === 1, 'the job is prefetched');
+  await until(async () => (await age())! > 0, 'the job has an age');
+  assert.equal((await scrape()).get('queue_group_waiting{queue="jobs",group="g"}'), 0);
 });

@@ -150,6 +150,24 @@ export class BacklogWatch {
     this.update(now);
   }
 
+  /** Returns the time for which the oldest message that no consumer has started has been due, in ms. */
+  async dueAge(): Promise<number> {
+    const { group, queue } = this;
+    const prefetched = (group?.members ?? []).flatMap(({ inFlight }) => inFlight.bufferedRanges[0]?.first ?? []);
+    const oldestPrefetched = prefetched.reduce((one, other) => Math.min(one, other), Number.POSITIVE_INFINITY);
+    let age = 0;
+    for (const sequence of [
+      oldestPrefetched,
+      group?.states.firstReady(1)?.first,
+      this.dueUnread() ?? this.firstUnread(),
+    ]) {
+      if (sequence === undefined || sequence > queue.last || !this.isDue(sequence)) continue;
+      const chunk = await queue.chunks.load(sequence).catch(() => undefined);
+      if (chunk !== undefined) age = Math.max(age, queue.time() - this.dueOf(chunk.bytes, chunk.offsetOf(sequence)));
+    }
+    return age;
+  }
+
   /** Returns the time from which a message waits for a consumer of the group, or Infinity if it never does. */
   private dueOf(bytes: Uint8Array, at: number): number {
     const { group, queue } = this;

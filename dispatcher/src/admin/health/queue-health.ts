@@ -30,6 +30,8 @@ export interface Backlog {
   readonly stalledMs: number;
   /** The time without a consumer in ms, if the backlog has grown in that time and the time is too long. Otherwise 0. */
   readonly unattendedMs: number;
+  /** Reads the time for which the oldest message that no consumer has started has been due, in ms. */
+  dueAge(): Promise<number>;
 }
 
 export interface QueueHealth {
@@ -105,7 +107,17 @@ function backlogOf(queue: Queue, watch: BacklogWatch, now: number): Backlog | un
   const stalledMs = group === undefined || unattendedMs > 0 ? 0 : Math.max(0, standstillMs - queue.options.ackTimeout);
   const hasConsumer = unattendedSince === undefined;
   const rejectsAll = rejected !== undefined;
-  return { group, messages: watch.backlog, hasConsumer, rejectsAll, oldest, standstillMs, stalledMs, unattendedMs };
+  return {
+    group,
+    messages: watch.backlog,
+    hasConsumer,
+    rejectsAll,
+    oldest,
+    standstillMs,
+    stalledMs,
+    unattendedMs,
+    dueAge: () => watch.dueAge(),
+  };
 }
 
 function limitsOf(queue: Queue): QueueLimit[] {

@@ -125,7 +125,7 @@ export class History {
     let consumers = 0;
     if (queue.groups.size > 0 || queue.privateGroups.size > 0) {
       for (const group of queue.allGroups()) {
-        backlog = Math.max(backlog, group.waitingCount);
+        backlog = Math.max(backlog, group.waitingCount + group.prefetchedCount);
         consumers += group.consumerCount;
       }
     }

@@ -67,12 +67,13 @@ export const queues = {
 
 function groupView(group: Group) {
   const { name, position, waitingCount, inFlightCount, members, paused, filter } = group;
-  const { redelivered, deadLettered, expired } = group;
+  const { redelivered, deadLettered, expired, prefetchedCount: prefetched } = group;
   return {
     name,
     position,
     waiting: waitingCount,
     outstanding: inFlightCount,
+    ...(prefetched > 0 && { prefetched }),
     delayed: group.states.delayedCount,
     failing: group.states.failingCount,
     online: members.length > 0,

@@ -156,6 +156,11 @@ export class Group implements TimerOwner {
     return sum;
   }
 
+  /** Number of in-flight messages that are not known to be started. */
+  get prefetchedCount(): number {
+    return this.members.reduce((sum, { inFlight }) => sum + inFlight.prefetchedCount, 0);
+  }
+
   /** Number of push consumers. Consumers that only fetch single messages are not counted. */
   get consumerCount(): number {
     let count = 0;
