@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import { decodeText } from '@trunkline/dispatcher/internal/text';
 import type { ConnectCurve } from '@trunkline/proto/connect';
 import { curveKeyBytes, type KeyFault, parseKey, parseKeys, publicKeyOf } from '@trunkline/proto/keys';
 import type { Input } from './command.js';
@@ -68,13 +69,16 @@ export function allowedKeysOf(input: Input): readonly string[] | undefined {
 }
 
 function keysIn<T extends object>(file: string, parse: (text: string) => T | KeyFault): T {
-  let text: string;
+  let bytes: Uint8Array;
   try {
-    text = readFileSync(file, 'utf8');
+    bytes = readFileSync(file);
   } catch (error) {
     throw usage(`${file}: ${(error as Error).message}`);
   }
+  const { text, problem } = decodeText(bytes);
   const parsed = parse(text);
+  // Invalid UTF-8 in a comment does no harm.
+  if (problem !== undefined && (text === '' || 'message' in parsed)) throw usage(`${file}: ${problem.message}`);
   if ('message' in parsed) throw usage(`${file}: line ${parsed.line}: ${parsed.message}`);
   return parsed;
 }

@@ -16,7 +16,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} streams of {{ $labels.service }} are stale because their provider is disconnected or unresponsive."
+          summary: "{{ $value }} streams of {{ $labels.service }} are stale because their provider or its source is unavailable."
           action: trunkline streams --columns code,params,subscribers,since,reason --where 'status == "stale"'
 
       - alert: TrunklineNoProvider
@@ -224,7 +224,7 @@ groups:
           severity: warning
         annotations:
           summary: The dispatcher at {{ $labels.instance }} has refused its configuration file, and may fail to restart.
-          action: trunkline reload --dry-run
+          action: Correct what trunkline reload --dry-run reports, then run trunkline reload, even if nothing has changed.
 
       - alert: TrunklineConfigurationNotApplied
         expr: trunkline_configuration_problems{kind=~"restart|conflict"} > 0

@@ -53,7 +53,7 @@ export async function adminRequest(
     const { address } = client.connection;
     const reason =
       client.state === 'connected'
-        ? `the dispatcher at ${address} did not respond within ${timeoutMs} ms; increase --timeout to wait longer`
+        ? `the dispatcher at ${address} did not respond within ${timeoutMs} ms; increase --timeout to wait longer${'do' in params && !('dryRun' in params) ? ', but check first whether the action has taken effect' : ''}`
         : `cannot connect to a dispatcher at ${address}`;
     throw new Failure(Exit.TIMEOUT, `TIMEOUT: ${reason}`);
   }

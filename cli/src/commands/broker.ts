@@ -1,4 +1,5 @@
 import { readFile } from 'node:fs/promises';
+import { decodeText } from '@trunkline/dispatcher/internal/text';
 import { readJson } from '@trunkline/proto';
 import type { Command, Input } from '../command.js';
 import { Exit, Failure } from '../exit.js';
@@ -174,7 +175,9 @@ async function printAccess({ operands: [file] }: Input): Promise<number> {
 
 async function textOf(file: string): Promise<string> {
   try {
-    return await readFile(file, 'utf8');
+    const { text, problem } = decodeText(await readFile(file));
+    if (problem !== undefined) throw new Error(problem.message);
+    return text;
   } catch (error) {
     throw new Failure(Exit.USAGE, `${file}: ${(error as Error).message}`);
   }

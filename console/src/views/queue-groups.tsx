@@ -25,8 +25,8 @@ export function Groups({
       </div>
       {groups.length === 0 ? (
         <div class="empty card">
-          <p>This queue has no consumer groups. To consume as a member of a group, run:</p>
-          <Command text={`npx trunkline consume ${code} --group workers`} />
+          <p>This queue has no consumer groups. To read its messages without removing them, run:</p>
+          <Command text={`npx trunkline peek ${code}`} />
         </div>
       ) : (
         <div class="wide card">

@@ -29,6 +29,9 @@ export class BacklogWatch {
   searchedAt = Number.NEGATIVE_INFINITY;
   /** The smallest backlog since the last consumer left. */
   private baseline: number;
+  /** Time at which a publish was last seen, on the monotonic clock. */
+  publishedAt = Number.NEGATIVE_INFINITY;
+  private published = 0;
   private delivered: number;
   private deliveredAhead = 0;
   private acknowledged = 0;
@@ -59,6 +62,8 @@ export class BacklogWatch {
   /** Updates the watch. Returns true if only `search` can tell whether a message is due. */
   update(now: number): boolean {
     const { group, queue } = this;
+    if (queue.counters.published !== this.published) this.publishedAt = now;
+    this.published = queue.counters.published;
     const hasConsumer = group !== undefined && group.consumerCount + group.inFlightCount > 0;
     // A consumer that polls is rarely connected at the time of a check.
     const wasPolled = queue.counters.delivered !== this.delivered && group !== undefined && group.next !== this.next;

@@ -30,6 +30,8 @@ export interface Backlog {
   readonly stalledMs: number;
   /** The time without a consumer in ms, if the backlog has grown in that time and the time is too long. Otherwise 0. */
   readonly unattendedMs: number;
+  /** Whether the queue has stored a message in the last few minutes. */
+  readonly isGrowing: boolean;
   /** Reads the time for which the oldest message that no consumer has started has been due, in ms. */
   dueAge(): Promise<number>;
 }
@@ -116,6 +118,7 @@ function backlogOf(queue: Queue, watch: BacklogWatch, now: number): Backlog | un
     standstillMs,
     stalledMs,
     unattendedMs,
+    isGrowing: now - watch.publishedAt < STUCK_AFTER,
     dueAge: () => watch.dueAge(),
   };
 }

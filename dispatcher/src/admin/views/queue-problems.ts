@@ -6,6 +6,9 @@ import { type Backlog, checkQueues, NEARLY_FULL, type QueueHealth, STUCK_AFTER }
 import { bytesText, counted, exactText, shortName, virtualHostText } from '../words.js';
 import type { ProblemList, Trouble } from './problems.js';
 
+const HELD_ON_PURPOSE =
+  ' No action is needed if an AMQP worker holds the message on purpose, as Celery does for countdown and eta.';
+
 type GroupProblem = Pick<Trouble, 'kind' | 'text' | 'messages' | 'advice' | 'command' | 'severity'>;
 
 /**
@@ -116,7 +119,7 @@ function backlogProblem(backlog: Backlog, code: number): GroupProblem | undefine
     return {
       kind: 'unread',
       severity: 'warning',
-      text: `${what}, ${counted(messages, 'message')} waiting${unattendedMs > 0 ? ' and the backlog is growing' : ''}`,
+      text: `${what}, ${counted(messages, 'message')} waiting${unattendedMs > 0 && backlog.isGrowing ? ' and the backlog is growing' : ''}`,
       messages,
       advice: `Start a consumer and check its log, or ${otherwise}.`,
       command,
@@ -141,7 +144,7 @@ function backlogProblem(backlog: Backlog, code: number): GroupProblem | undefine
     kind: 'stuck',
     text: `${groupText(group.name)} is stuck at message ${oldest}, with ${counts}`,
     messages,
-    advice: 'Check whether a consumer hangs. Restarting it redelivers the messages that it has not acknowledged.',
+    advice: `Check whether a consumer hangs. Restarting it redelivers the messages that it has not acknowledged.${group.rules.deal === 'turns' ? HELD_ON_PURPOSE : ''}`,
     command,
   };
 }

@@ -123,13 +123,13 @@ function describe(
   return { text: provider === '' ? text : `${text}: ${provider}`, advice };
 }
 
-function sourceAdvice({ source, code, reason }: ExampleStream): string {
+function sourceAdvice({ source, code, reason, params }: ExampleStream): string {
   if (reason === SLOW_LINK)
     return 'The streams carry more data than the link. Give it more bandwidth, or set "delta" on services with large values.';
   if (source === 'paused')
     return `The source waits as long as the server has asked. If this recurs, lower its "budget". To end the pause now, run trunkline resume-source ${code}.`;
   if (source === 'running')
-    return `The source keeps trying. If the system behind it works, correct the source's options, and test them with trunkline sources --try ${code}.`;
+    return `The source keeps trying. If the system behind it works, correct the source's options, and test them with trunkline sources --try ${code}${params === '' ? '' : ", giving the stream's params in --params"}.`;
   return 'The provider is connected, but its source is unavailable. The streams become live when the source recovers.';
 }
 
