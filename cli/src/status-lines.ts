@@ -79,6 +79,7 @@ const memoryMeanings: Readonly<Record<string, string>> = {
   blocked: 'bytes received from blocked publishers',
   cache: 'bytes in the read cache of the queues',
   incoming: 'bytes in partly received AMQP messages and open transactions',
+  sources: 'bytes used by the process of the sources',
   outboxes: 'bytes waiting for slow subscribers',
   retained: 'bytes in responses retained for late subscribers',
   ids: 'bytes in message IDs that queues remember to detect duplicates',

@@ -33,6 +33,7 @@ import { Queues } from './queues/index.js';
 import type { Store } from './queues/storage/store.js';
 import { Reloader } from './reloader.js';
 import { standalone } from './standalone.js';
+import { releaseStreams } from './streams/memory-shortage.js';
 import { Recorder } from './streams/recorder.js';
 import { Registry } from './streams/registry.js';
 import { CodeOwners } from './table/code-owners.js';
@@ -86,6 +87,7 @@ export class Modules {
     this.renewals = new TokenRenewals(this.authenticator, date);
     this.statics = new StaticProviders(core, (provider) => this.providerSessions.dial(provider));
     this.registry = new Registry(core, configuration.services, handlers, (address) => this.statics.get(address));
+    core.memory.onExceeded = (bytes) => releaseStreams(core, this.registry, bytes);
     this.queues = this.createQueues(options.store);
     this.owners = new CodeOwners(this.registry, queues);
     this.providers = new ProviderMessages(core);

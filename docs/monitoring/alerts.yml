@@ -126,6 +126,15 @@ groups:
           summary: The dispatcher at {{ $labels.instance }} is blocking publishers because it has reached its memory limit.
           action: trunkline queues --sort -bytes
 
+      - alert: TrunklineMemoryLow
+        expr: trunkline_memory_low == 1 or trunkline_memory_resident_bytes > trunkline_memory_limit_bytes
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: The dispatcher at {{ $labels.instance }} is near its memory limit, and may refuse new streams.
+          action: trunkline top
+
       - alert: TrunklineStoreFull
         expr: trunkline_store_state{state="full"} == 1
         for: 1m

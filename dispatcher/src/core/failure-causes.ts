@@ -118,7 +118,8 @@ export const failureCauses = {
   evicted_keys: {
     severity: 'warning',
     what: ['retained key evicted', 'retained keys evicted'],
-    advice: 'Late subscribers receive incomplete snapshots. Raise the limits of "keep", or "limits.maxKept".',
+    advice:
+      'Late subscribers receive incomplete snapshots. Raise the limits of "keep", or "limits.maxKept", or memory.limit if that was reached.',
     command: 'services',
   },
   gap: {

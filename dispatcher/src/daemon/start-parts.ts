@@ -88,6 +88,8 @@ export async function startParts(parts: Parts, startup: Startup): Promise<Runnin
     }),
   });
   created = dispatcher;
+  dispatcher.core.memory.onPressure = () => sources.releaseMemory();
+  sources.onMemory = (usage) => dispatcher.core.memory.reportSources(usage);
   audit.attach(dispatcher.core.audit);
   watchFailures(dispatcher, audit, transport.counters);
   if (output !== undefined) output.onDropped = () => dispatcher.core.counters.droppedLogLines++;

@@ -9,6 +9,10 @@ import { ReadCache } from './read-cache.js';
  * garbage and for data that is already in transit.
  */
 const HIGH_WATERMARK = 0.8;
+/** Fraction of the memory limit above which running streams retain no more. New streams are refused well before. */
+const FREEZE_RETAINED_AT = 0.9;
+/** Streams are ended at the limit only if they use more than this fraction of it. */
+const STREAMS_SHARE = 1 / 4;
 /** Fraction of the memory limit above which a garbage collection is forced. */
 const COLLECT_AT = 0.85;
 /**
@@ -62,6 +66,12 @@ export interface MemoryProbe {
   collectGarbage(): void;
 }
 
+/** The memory that another process uses, and its resident size, in bytes. */
+export interface ProcessUsage {
+  readonly used: number;
+  readonly resident: number;
+}
+
 /** A queue, as a destination of messages. */
 export interface Destination {
   /** Whether messages of this size must wait, because storing them would add to the memory shortage. */
@@ -83,13 +93,25 @@ export interface MemoryUsage {
   readonly accounts: Readonly<Record<AccountName, number>>;
 }
 
-export type AccountName = 'queues' | 'publishing' | 'blocked' | 'cache' | 'incoming' | 'outboxes' | 'retained' | 'ids';
+export type AccountName =
+  | 'queues'
+  | 'publishing'
+  | 'blocked'
+  | 'cache'
+  | 'incoming'
+  | 'outboxes'
+  | 'retained'
+  | 'ids'
+  | 'sources';
 
 /** The number of bytes used for one purpose. */
 export class MemoryAccount {
   bytes = 0;
 
-  constructor(private readonly budget: MemoryBudget) {}
+  constructor(
+    private readonly budget: MemoryBudget,
+    private readonly freezesWhen: 'underPressure' | 'isAtLimit' = 'underPressure',
+  ) {}
 
   /** Adds bytes, or releases them if the number is negative. */
   add(bytes: number): void {
@@ -100,7 +122,7 @@ export class MemoryAccount {
   /** Whether buffers of this kind must stop growing, because memory is low and they use a large share of it. */
   get isFrozen(): boolean {
     const { budget } = this;
-    return budget.underPressure && this.bytes > budget.limit * FAIR_SHARE;
+    return budget[this.freezesWhen] && this.bytes > budget.limit * FAIR_SHARE;
   }
 }
 
@@ -121,9 +143,12 @@ export class MemoryBudget implements Flushable {
   /** Responses that wait for a subscriber's credit. A response counts once per subscriber, though its bytes are shared. */
   readonly outboxes = new MemoryAccount(this);
   /** Responses that streams retain for late subscribers. */
-  readonly retained = new MemoryAccount(this);
+  readonly retained = new MemoryAccount(this, 'isAtLimit');
   /** Message IDs that queues remember to detect duplicates. */
   readonly ids = new MemoryAccount(this);
+  /** The process that runs the built-in sources, which shares the container. */
+  readonly sources = new MemoryAccount(this);
+  private sourcesResident = 0;
   readonly cache = new ReadCache(new MemoryAccount(this));
   readonly pages: PageArena;
   limit = Number.POSITIVE_INFINITY;
@@ -135,6 +160,12 @@ export class MemoryBudget implements Flushable {
   alarmSince = 0;
   /** Whether memory use is close to the limit even without the read cache. */
   underPressure = false;
+  /** Whether memory use has kept growing under pressure. */
+  isAtLimit = false;
+  /** Called every second under pressure, to evict the caches of the sources. */
+  onPressure: (() => void) | undefined = undefined;
+  /** Called when streams have grown beyond the limit, with the size of the retained responses that must be released. */
+  onExceeded: ((bytes: number) => void) | undefined = undefined;
   /** Called when `alarm` or `underPressure` has changed. */
   onChange: (() => void) | undefined = undefined;
   /** Size that queued messages may reach before publishers are blocked, in bytes. */
@@ -222,6 +253,21 @@ export class MemoryBudget implements Flushable {
     for (const retry of this.waiting.splice(0)) retry();
   }
 
+  /** Whether streams that retain responses must not be opened, because memory is low and streams use a large share of it. */
+  get refusesStreams(): boolean {
+    return this.underPressure && this.retained.bytes + this.sources.bytes > this.limit * FAIR_SHARE;
+  }
+
+  /** Resident size of this process and that of the sources, in bytes. */
+  get resident(): number | undefined {
+    return this.probe && this.probe.resident() + this.sourcesResident;
+  }
+
+  reportSources({ used, resident }: ProcessUsage): void {
+    this.sourcesResident = resident;
+    this.sources.add(used - this.sources.bytes);
+  }
+
   /** Sets bytes aside for data that a publisher has been permitted to send. A negative number returns them. */
   reserve(bytes: number): void {
     this.reserved += bytes;
@@ -239,10 +285,11 @@ export class MemoryBudget implements Flushable {
       outboxes: outboxes.bytes,
       retained: retained.bytes,
       ids: this.ids.bytes,
+      sources: this.sources.bytes,
     };
     return {
       limit,
-      used: Math.round(this.probe?.used(limit, this.pages) ?? this.exact + this.estimated),
+      used: Math.round(this.probe === undefined ? this.exact + this.estimated : this.used(this.probe)),
       alarm,
       alarms,
       accounts,
@@ -263,9 +310,9 @@ export class MemoryBudget implements Flushable {
     return this.queues.bytes + this.publishing.bytes;
   }
 
-  /** Total size of the queued, blocked and cached messages, which is known exactly. */
+  /** Total size of the queued, blocked and cached messages and of the sources, which is known without a measurement. */
   private get exact(): number {
-    return this.backlog + this.blocked.bytes + this.cache.bytes;
+    return this.backlog + this.blocked.bytes + this.cache.bytes + this.sources.bytes;
   }
 
   /** Estimated size of the remaining tracked buffers, some of which share their memory. */
@@ -295,7 +342,10 @@ export class MemoryBudget implements Flushable {
     const high = limit * HIGH_WATERMARK;
     this.measure();
     cache.evict(this.exact + this.other - high);
-    this.allowance = Math.max(limit * MIN_ALLOWANCE, high - this.other - Math.min(this.reserved, limit * MAX_UNSTORED));
+    this.allowance = Math.max(
+      limit * MIN_ALLOWANCE,
+      high - this.other - this.sources.bytes - Math.min(this.reserved, limit * MAX_UNSTORED),
+    );
     const alarm = this.backlog > this.allowance * (this.alarm ? CLEAR_AT : 1);
     const underPressure = this.exact + this.other > high * (this.underPressure ? CLEAR_AT : 1) + cache.bytes;
     const hasChanged = alarm !== this.alarm || underPressure !== this.underPressure;
@@ -303,6 +353,7 @@ export class MemoryBudget implements Flushable {
     if (!alarm || !this.alarm) this.ceiling = Math.max(this.allowance, this.backlog) + limit * ALARM_RESERVE;
     this.alarm = alarm;
     this.underPressure = underPressure;
+    this.isAtLimit = this.exact + this.other - cache.bytes > limit * (this.isAtLimit ? COLLECT_AT : FREEZE_RETAINED_AT);
     this.turnover = 0;
     // During an alarm, check after every change, so that publishers are unblocked promptly.
     this.reviewAfter = alarm ? 0 : Math.min(4 * MIB, limit / 128);
@@ -336,11 +387,11 @@ export class MemoryBudget implements Flushable {
       return;
     }
     this.peak = Math.max(this.peak, this.exact + this.estimated);
-    const used = probe.used(limit, this.pages);
+    const used = this.used(probe);
     const unaccounted = Math.max(0, used - this.exact);
     // Each thread's allocator keeps its own freed memory, so resident size can near the limit long before `used` does.
     const hasGarbage = unaccounted - this.other > limit * MIN_GARBAGE;
-    const resident = hasGarbage ? probe.resident() : 0;
+    const resident = hasGarbage ? this.resident! : 0;
     const isHigh = Math.max(used, resident) > limit * COLLECT_AT;
     const due = resident > limit * URGENT_AT ? this.nextUrgentCollection : this.nextCollection;
     if (isHigh && this.ports.clock.now() >= due) this.collect(probe);
@@ -355,8 +406,27 @@ export class MemoryBudget implements Flushable {
     const end = clock.now();
     this.nextCollection = end + Math.max(MIN_PAUSE, (end - start) * PAUSE_FACTOR);
     this.nextUrgentCollection = end + (end - start);
-    this.other = Math.max(0, probe.used(this.limit, this.pages) - this.exact);
+    this.other = Math.max(0, this.used(probe) - this.exact);
     this.peak = this.exact + this.estimated;
+    this.checkStreams();
+  }
+
+  private used(probe: MemoryProbe): number {
+    return probe.used(this.limit, this.pages) + this.sources.bytes;
+  }
+
+  /**
+   * Streams that were admitted together, or whose values grow, can exceed the limit although new ones are refused. Runs
+   * right after a collection, and ignores publishes in transit, so that no passing peak ends a stream.
+   */
+  private checkStreams(): void {
+    const { limit, retained, sources } = this;
+    const streams = retained.bytes + sources.bytes;
+    const lasting = this.other + this.queues.bytes + sources.bytes - this.incoming.bytes;
+    if (lasting <= limit || streams <= limit * STREAMS_SHARE) return;
+    const excess = ((lasting - limit * FREEZE_RETAINED_AT) * retained.bytes) / streams;
+    const bytes = Math.min(excess, retained.bytes - limit * FAIR_SHARE);
+    if (bytes > 0) this.onExceeded?.(bytes);
   }
 
   /**
@@ -369,6 +439,7 @@ export class MemoryBudget implements Flushable {
     if (wasIdle && isWorthCollecting) this.collect(this.probe!);
     this.idle = true;
     this.review();
+    if (this.underPressure) this.onPressure?.();
     if (!wasIdle || this.alarm || this.underPressure) this.ports.timers.start(this.timer, TICK_MS);
   }
 

@@ -7,6 +7,7 @@ import { callerLeaves, callOutlasted, confirmCallers } from '../streams/answers/
 import { groupOf, type Lane, type LaneOptions } from '../streams/delivery/lane.js';
 import { StreamMember } from '../streams/delivery/member.js';
 import { noteMirror } from '../streams/delivery/new-keys.js';
+import { checkMemoryFor } from '../streams/memory-shortage.js';
 import type { Registry } from '../streams/registry.js';
 import type { Service } from '../streams/services.js';
 import type { Stream } from '../streams/stream.js';
@@ -226,6 +227,7 @@ export class Subscriptions {
     const hasLine = this.core.lines.makeRoom();
     const existing = this.registry.find(code, params, execution);
     if (hasLine && existing !== undefined) return existing;
+    checkMemoryFor(service);
     if (hasLine && (service.streams < service.definition.limits.maxStreams || this.reclaimStream(peer, service))) {
       return this.registry.open(service, code, params, execution);
     }

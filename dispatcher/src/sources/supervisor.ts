@@ -4,6 +4,7 @@ import { existsSync, lstatSync, mkdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { type Log, TrunklineError } from '@trunkline/proto';
+import type { ProcessUsage } from '../memory/budget.js';
 import { type SourcesDefinition, withoutSecrets } from './definitions.js';
 import { SourceModules } from './modules/source-modules.js';
 
@@ -18,7 +19,7 @@ export type ToSourcesProcess =
       readonly definition: SourcesDefinition;
     }
   | { readonly type: 'update'; readonly definition: SourcesDefinition }
-  | { readonly type: 'ping' };
+  | { readonly type: 'ping' | 'memory low' };
 
 /**
  * A message from the sources process to its dispatcher.
@@ -26,6 +27,7 @@ export type ToSourcesProcess =
  */
 export type FromSourcesProcess =
   | { readonly type: 'ready' | 'pong' }
+  | { readonly type: 'memory'; readonly usage: ProcessUsage }
   | { readonly type: 'log'; readonly level: keyof Log; readonly fields: object; readonly message: string };
 
 /** The part of the configuration that the supervisor reads. */
@@ -52,6 +54,7 @@ const MAX_TMPDIR = 60;
  * listens on a socket in a private directory, where the dispatcher connects to it as a static provider.
  */
 export class SourcesProcess {
+  onMemory: (usage: ProcessUsage) => void = () => {};
   private definition: SourcesDefinition | undefined = undefined;
   private directory: string | undefined = undefined;
   private child: ChildProcess | undefined = undefined;
@@ -119,6 +122,11 @@ export class SourcesProcess {
     if (this.directory !== undefined) rmSync(this.directory, { recursive: true, force: true });
   }
 
+  /** Asks the child to forget the results that no stream reads. */
+  releaseMemory(): void {
+    this.send({ type: 'memory low' });
+  }
+
   private update(definition: SourcesDefinition | undefined): void {
     this.definition = definition;
     if (definition === undefined) this.stopChild();
@@ -164,6 +172,7 @@ export class SourcesProcess {
     return new Promise((resolve) => {
       const ended = (reason: string) => {
         clearInterval(pings);
+        this.onMemory({ used: 0, resident: 0 });
         resolve();
         if (this.child !== child) return;
         this.child = undefined;
@@ -174,6 +183,7 @@ export class SourcesProcess {
       child.on('error', (error) => child.pid === undefined && ended(error.message));
       child.on('message', (message: FromSourcesProcess) => {
         missedPings = 0;
+        if (message.type === 'memory' && this.child === child) this.onMemory(message.usage);
         if (message.type === 'log') this.log[message.level](message.fields, message.message);
         if (message.type !== 'ready') return;
         this.log.info({ pid: child.pid }, 'sources process started');

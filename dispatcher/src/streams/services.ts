@@ -140,11 +140,18 @@ export class Service {
   keysForgotten({ code }: Stream, count: number): void {
     const { core, definition } = this;
     core.counters.forgottenKeys += count;
-    core.failures.note('evicted_keys', '', code, count);
+    const lacksMemory = core.memory.retained.isFrozen;
+    core.failures.note('evicted_keys', lacksMemory ? 'memory.limit was reached' : '', code, count);
     if (this.totals.forgottenKeys === 0) {
       const { keep, limits } = definition;
-      const fields = { service: code, keep, maxKept: limits.maxKept };
-      core.log.warn(fields, 'retention limit exceeded: late subscribers will not receive the evicted keys');
+      const fields = {
+        service: code,
+        ...(lacksMemory ? { memoryLimit: core.memory.limit } : { keep, maxKept: limits.maxKept }),
+      };
+      core.log.warn(
+        fields,
+        `${lacksMemory ? 'memory.limit reached' : 'retention limit exceeded'}: late subscribers will not receive the evicted keys`,
+      );
     }
     this.totals.forgottenKeys += count;
   }

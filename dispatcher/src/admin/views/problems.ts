@@ -1,13 +1,13 @@
 import { dateOf, type Moment } from '../../core/columns.js';
 import type { FailureName } from '../../core/failure-causes.js';
 import { type Severity, severities } from '../../core/timeline.js';
-import type { MemoryBudget } from '../../memory/budget.js';
 import type { Peer } from '../../peers/peer.js';
 import type { StoreStatus } from '../../queues/index.js';
 import type { AdminContext } from '../context.js';
 import { bytesText, counted, shortName } from '../words.js';
 import { addConfigurationProblems } from './configuration-problems.js';
 import { type RecentFailures, recentFailures } from './failure-problems.js';
+import { memoryProblem } from './memory-problem.js';
 import { addQueueProblems } from './queue-problems.js';
 import { findStreamProblems, type StreamFindings } from './stream-problems.js';
 
@@ -140,7 +140,8 @@ export async function findProblems(dispatcher: AdminContext, at: Moment): Promis
     explained.add('store');
   }
   if (queues.damages.length > 0) problemList.add(damageProblem(queues.damages));
-  if (core.memory.alarm) problemList.add(memoryProblem(core.memory, at));
+  if (core.memory.alarm || core.memory.underPressure) problemList.add(memoryProblem(core.memory, at));
+  if (core.memory.retained.isFrozen) explained.add('evicted_keys');
   const auditError = core.audit.fileError();
   if (auditError !== undefined) {
     problemList.add(auditProblem(auditError));
@@ -193,19 +194,6 @@ function storeProblem({ state, error }: StoreStatus): Trouble {
     messages: 0,
     advice: 'Publishing is rejected until the store can write again. Check whether the disk is full or read-only.',
     command: 'trunkline queues',
-  };
-}
-
-function memoryProblem(memory: MemoryBudget, at: Moment): Trouble {
-  const { used, limit, accounts } = memory.usage();
-  return {
-    kind: 'memory',
-    text: `memory alarm: publishers are blocked, ${bytesText(used)} of ${bytesText(limit)} used, ${bytesText(accounts.queues)} by in-memory queues`,
-    since: dateOf(memory.alarmSince, at),
-    subscribers: 0,
-    messages: 0,
-    advice: 'Consume or purge the largest in-memory queues, or raise memory.limit and reload the configuration.',
-    command: 'trunkline queues --sort -bytes',
   };
 }
 

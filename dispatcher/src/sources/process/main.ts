@@ -2,8 +2,11 @@
 import { rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Log } from '@trunkline/proto';
+import { collectAll } from '@trunkline/proto/transport';
 import { bind, collectGarbageEarly } from '@trunkline/publisher';
+import { MIB } from '../../options/units.js';
 import type { FromSourcesProcess, ToSourcesProcess } from '../supervisor.js';
+import { reportMemory } from './memory-reporter.js';
 import { SourceRunner } from './runner.js';
 
 /** Time after which the process exits even if a command has not ended. The command's watchdog then stops it. */
@@ -31,6 +34,10 @@ async function start({ socket, definition }: ToSourcesProcess & { type: 'start' 
   return started;
 }
 
+function releaseMemory(started: SourceRunner): void {
+  if (started.forgetUnused() >= MIB) collectAll();
+}
+
 async function stop(): Promise<void> {
   setTimeout(() => process.exit(), EXIT_WITHIN_MS);
   await (await runner)?.close();
@@ -44,9 +51,11 @@ function orphaned(): void {
 }
 
 collectGarbageEarly();
+reportMemory((usage) => send({ type: 'memory', usage }));
 process.on('message', (message: ToSourcesProcess) => {
   if (message.type === 'start') runner = start(message);
   else if (message.type === 'update') void runner?.then((started) => started.update(message.definition));
+  else if (message.type === 'memory low') void runner?.then(releaseMemory);
   else send({ type: 'pong' });
 });
 process.on('disconnect', orphaned);

@@ -13,7 +13,7 @@ import { Outlet } from './outlet.js';
 import { Grants, type Standing } from './permit.js';
 import { canMove, rejoin } from './reload.js';
 import { SavedBudget } from './saved-budget.js';
-import { type Leave, type SourceContext, SourceStatistics } from './source.js';
+import { type Leave, type Source, type SourceContext, SourceStatistics } from './source.js';
 import { StoredState } from './stored-state.js';
 
 // `trunkline sources` serializes its reloads with this class.
@@ -237,6 +237,15 @@ export class SourceRunner implements Reporter {
     this.services.delete(definition.code);
     void provided?.withdraw();
     if (!('source' in definition)) this.closeSource(running);
+  }
+
+  /** Forgets the remembered results that no stream reads. Returns their size in bytes. */
+  forgetUnused(): number {
+    const sources = new Set([...this.services.values()].map(({ running }) => running.source));
+    return [...sources].reduce(
+      (bytes, source: Pick<Source<never>, 'forgetUnused' | 'close'>) => bytes + (source.forgetUnused?.() ?? 0),
+      0,
+    );
   }
 
   private closeSource({ source }: Running): void {

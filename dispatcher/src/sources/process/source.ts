@@ -42,6 +42,8 @@ export interface Source<Service, Joined extends Leave | Promise<Leave> = Leave> 
   inherit?(legacy: payload.SourceLegacy): void;
   /** Polls the request with these params now, or all requests of the service, and forgets remembered results. */
   invalidate?(service: Service, only?: { readonly params: unknown }): void;
+  /** Forgets the remembered results that no stream reads, because memory is low. Returns their size in bytes. */
+  forgetUnused?(): number;
   /** The gauges that only the source knows. */
   figures(): Partial<payload.SourceFigures>;
   /** Releases connections, timers and processes. The streams have left before. */

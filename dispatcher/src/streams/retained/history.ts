@@ -79,6 +79,11 @@ export abstract class History implements ResponseSource {
     replaced?: Replaced,
   ): number;
 
+  /** The size that counts against the memory budget, in bytes. */
+  get memoryBytes(): number {
+    return this.reported;
+  }
+
   /** Reports the size of the retained responses to the memory budget. Pass 0 when they are discarded. */
   report(account: MemoryAccount, bytes: number): void {
     account.add(bytes - this.reported);

@@ -89,6 +89,10 @@ export class CommandSource implements Source<CommandServiceDefinition, Leave | P
     if (service.every !== undefined) this.poller.invalidate(service, only);
   }
 
+  forgetUnused(): number {
+    return this.poller.forgetUnused();
+  }
+
   figures(): Partial<payload.SourceFigures> {
     return { connections: this.commands.launcher.processes, intervalMs: Math.round(this.poller.averageInterval) };
   }

@@ -78,6 +78,10 @@ export class HttpSource implements Source<HttpServiceDefinition> {
     this.client.close();
   }
 
+  forgetUnused(): number {
+    return this.poller.forgetUnused();
+  }
+
   figures(): Partial<payload.SourceFigures> {
     const { budget } = this.client;
     const connected = [...this.streams.values()].filter(({ feed }) => feed.isConnected);

@@ -89,6 +89,14 @@ export class PollTable<Service extends PolledService> {
     poll.expiry.start(Math.max(limits.grace, useful));
   }
 
+  /** Forgets the values that no stream reads, except those that carry a backoff. Returns their size in bytes. */
+  forgetUnused(): number {
+    const before = this.retainedBytes;
+    for (const poll of this.unused)
+      if (poll.bytes > 0 && (poll.refusal ?? poll.failure) === undefined) this.forget(poll);
+    return before - this.retainedBytes;
+  }
+
   forget(poll: Poll): void {
     const { batched } = poll;
     this.events.onForget(poll);

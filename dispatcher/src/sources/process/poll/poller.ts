@@ -136,6 +136,10 @@ export class Poller<Service extends PolledService> implements Spender {
     this.nextRequest.start(0);
   }
 
+  forgetUnused(): number {
+    return this.table.forgetUnused();
+  }
+
   close(): void {
     for (const poll of this.table.all()) this.table.forget(poll);
     this.continuing.clear();

@@ -1,0 +1,42 @@
+import { dateOf, type Moment } from '../../core/columns.js';
+import type { AccountName, MemoryBudget } from '../../memory/budget.js';
+import { bytesText } from '../words.js';
+import type { Trouble } from './problems.js';
+
+const QUEUES = ['Consume or purge the largest in-memory queues', 'queues --sort -bytes'] as const;
+const PUBLISHERS = ['Slow the publishers down', 'status'] as const;
+
+const users: Record<AccountName, readonly [what: string, remedy: string, command: string]> = {
+  queues: ['in-memory queues', ...QUEUES],
+  blocked: ['blocked publishes', ...QUEUES],
+  publishing: ['publishes that are being stored', ...PUBLISHERS],
+  incoming: ['partly received messages', ...PUBLISHERS],
+  cache: ['caches', 'Reduce the number of connections, subscriptions and queues', 'status'],
+  outboxes: ['responses for slow subscribers', 'Disconnect slow subscribers', 'sessions --sort -outboxBytes'],
+  retained: ['retained responses', 'Lower "keep" or "limits.maxStreams" of the largest services', 'services'],
+  ids: ['message IDs', "Shrink the queues' deduplication windows", 'queues'],
+  sources: ['the process of the sources', 'Fetch fewer or smaller documents', 'services'],
+};
+
+/** Describes a memory shortage by its effects and its largest account. */
+export function memoryProblem(memory: MemoryBudget, at: Moment): Trouble {
+  const { used, limit, accounts, alarm } = memory.usage();
+  const [name, bytes] = Object.entries(accounts).reduce((one, other) => (other[1] > one[1] ? other : one));
+  const [what, remedy, command] = users[name as AccountName];
+  const effects = [
+    alarm && 'publishers are blocked',
+    memory.refusesStreams && 'new streams are refused',
+    memory.retained.isFrozen && 'retained responses are evicted',
+  ].filter(Boolean);
+  const figures = [`${bytesText(used)} of ${bytesText(limit)} used`, `${bytesText(bytes)} by ${what}`];
+  return {
+    kind: 'memory',
+    severity: effects.length > 0 ? 'critical' : 'warning',
+    text: `${alarm ? 'memory alarm' : 'memory is low'}: ${[...effects, ...figures].join(', ')}`,
+    since: alarm ? dateOf(memory.alarmSince, at) : 0,
+    subscribers: 0,
+    messages: 0,
+    advice: `${remedy}, or raise memory.limit and reload the configuration.`,
+    command: `trunkline ${command}`,
+  };
+}
