@@ -12,9 +12,11 @@ import { lastResult } from './results.js';
 /** Number of calls that continue without callers of their own. The second serves if the oldest hangs. */
 const KEPT_CALLS = 2;
 const MAX_CALLS = 8;
-/** Backoff between the calls beyond the kept ones, in ms. A handler may ignore its cancellation and keep running. */
-const FIRST_DELAY = 5000;
-const MAX_DELAY = 60_000;
+/**
+ * Least time between the calls beyond the kept ones, in ms, because a handler may ignore its cancellation. It does not
+ * grow, which would prolong an outage.
+ */
+const CALL_INTERVAL = 5000;
 /**
  * How long calls are kept after the last timeout of a caller, in ms. A downstream dispatcher does not report that its
  * callers have left a stream which it still needs for subscribers.
@@ -32,7 +34,6 @@ export class ParallelCalls implements TimerOwner {
   private readonly lastResponses = new Map<Stream, Uint8Array>();
   private readonly keeping = new Timer(this);
   private newestSince = 0;
-  private delay = FIRST_DELAY;
 
   constructor(
     private readonly core: Core,
@@ -62,9 +63,7 @@ export class ParallelCalls implements TimerOwner {
     const { core, streams } = this;
     core.context.timers.start(this.keeping, MAX_KEEP);
     if (streams.length <= KEPT_CALLS) return true;
-    if (streams.length >= MAX_CALLS || core.roughNow() - this.newestSince < this.delay) return false;
-    this.delay = Math.min(2 * this.delay, MAX_DELAY);
-    return true;
+    return streams.length < MAX_CALLS && core.roughNow() - this.newestSince >= CALL_INTERVAL;
   }
 
   /** Whether a stream stays open for the callers of later calls. */
@@ -95,10 +94,15 @@ export class ParallelCalls implements TimerOwner {
   /** Called before a stream ends. A failure concerns only its own callers. */
   complete(stream: Stream, ending: Ending): void {
     if (!isSuccess(ending) || stream.status === 'stale') return;
-    this.delay = FIRST_DELAY;
-    const later = this.streams.slice(this.streams.indexOf(stream) + 1);
+    const index = this.streams.indexOf(stream);
+    const [older, later] = [this.streams.slice(0, index), this.streams.slice(index + 1)];
     const log = this.answerOf(stream);
     this.remove(stream);
+    // An older call must not answer a caller that may have seen this newer answer.
+    for (const other of older) {
+      if (other.parallel === this) this.remove(other);
+      if (!other.isClosed) other.closeIfUnused();
+    }
     if (log === undefined) return;
     const isWhole = log === stream.answerLog || stream.messagesIn === 1;
     for (const other of later) if (other.service === stream.service && log.isWhole) serve(other, log, ending, isWhole);

@@ -68,16 +68,31 @@ for (const fate of ['hangs', 'fails']) {
   });
 }
 
-test('calls back off while all of them hang, and the request recovers', async () => {
+test('calls start 5 seconds apart while all of them hang, and the request recovers with the next', async () => {
   const system = await standalone({});
   let result: unknown = never;
   const runs = await system.provide(() => result);
   await keepCalling(system, 100);
-  assert.deepEqual([runs.length, running(runs)], [6, 3]);
+  // The two oldest calls are kept, and the two newest have callers.
+  assert.deepEqual([runs.length, running(runs)], [13, 4]);
   result = 'back';
-  const waiting = await keepCalling(system, 50);
+  const waiting = await keepCalling(system, 13);
   await system.advance(2000);
   assert.deepEqual([await Promise.all(waiting), running(runs)], [['back', 'back', 'back'], 0]);
+});
+
+test('an old call answers only its own callers once a newer one has succeeded', async () => {
+  const { provide, client, advance } = await standalone({});
+  const runs = await provide(() => never);
+  const results = [call(client(), 60_000), call(client())];
+  await advance(3000);
+  for (const answers of [{ 1: 'new' }, { 0: 'old', 2: 'newest' }]) {
+    results.push(call(client()));
+    await advance(100);
+    for (const [index, text] of Object.entries(answers)) runs[Number(index)]!.respond(text, { final: true });
+    await advance(100);
+  }
+  assert.deepEqual(await Promise.all(results), ['old', 'TIMEOUT', 'new', 'newest']);
 });
 
 test('at most eight calls of a request run, even if each has a patient caller', async () => {
