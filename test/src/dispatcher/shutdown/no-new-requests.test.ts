@@ -73,8 +73,9 @@ for (const [moment, begin] of Object.entries(moments)) {
     assert.deepEqual(system.wire.filter(upstream), []);
     assert.equal(dispatcher.peers.size, 0);
     assert.deepEqual(system.server.leftovers(), nothing);
-    await Promise.all([...clients, bound, late, filler, stuck].map((each) => each.close()));
+    const closing = Promise.all([...clients, bound, late, filler, stuck].map((each) => each.close()));
     await system.advance(10_000);
+    await closing;
     assert.equal(world.timers.size, 0);
   });
 }
