@@ -11,6 +11,8 @@ const PROPOSED = '?';
 export class HistoryId {
   onRenamed: () => void = () => {};
   private isFixed = false;
+  /** The revision at which each lease was first seen, by incarnation, so that a rewritten proposal keeps its rank. */
+  private firstSeen = new Map<string, number>();
 
   /** @param name The ID to propose if this node is the first: 8 bytes in hexadecimal. */
   constructor(public name: string) {}
@@ -25,9 +27,13 @@ export class HistoryId {
     if (this.isFixed) return;
     let first: string | undefined;
     let min = Number.POSITIVE_INFINITY;
+    const known = this.firstSeen;
+    this.firstSeen = new Map();
     for (const { lease, revision } of others) {
+      const since = Math.min(revision, known.get(lease.incarnation) ?? revision);
+      this.firstSeen.set(lease.incarnation, since);
       const isProposed = lease.history.endsWith(PROPOSED);
-      const rank = isProposed ? revision : 0;
+      const rank = isProposed ? since : 0;
       if (rank >= min) continue;
       min = rank;
       first = isProposed ? lease.history.slice(0, -PROPOSED.length) : lease.history;

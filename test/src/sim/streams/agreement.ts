@@ -1,12 +1,6 @@
 import assert from 'node:assert/strict';
 import { simulateStreams } from './simulation.js';
 
-/**
- * This seed shows a known fault of the cluster, with any provider: nodes that start at the same moment can commit to
- * different IDs (`HistoryId`), and then refuse each other's requests.
- */
-const SPLIT_CLUSTER_SEED = 201_398;
-
 /** Runs `count` seeds, and checks that they agree with the model and apply each rule at least as often as given. */
 export async function assertAgreement(
   count: number,
@@ -15,7 +9,6 @@ export async function assertAgreement(
 ): Promise<void> {
   const totals = new Map<string, number>();
   for (let seed = first; seed < first + count; seed++) {
-    if (seed === SPLIT_CLUSTER_SEED) continue;
     const { failure, coverage = [] } = await simulateStreams(seed);
     const reason = failure instanceof Error ? failure.stack : failure;
     assert.equal(failure, undefined, `npm run sim -- --streams --seed ${seed} --trace\n${reason}`);

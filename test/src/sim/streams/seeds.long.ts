@@ -31,7 +31,7 @@ test('500 seeds with deltas and slow links agree with the model of streams', () 
 
 test('2,000 seeds with provideTable agree with the model of streams', () =>
   assertAgreement(
-    2001,
+    2000,
     {
       'live tables checked after a step': 100_000,
       'replacements of a live table': 8000,
