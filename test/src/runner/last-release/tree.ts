@@ -7,6 +7,7 @@ import { LAST_RELEASE } from '../../support/requirements.js';
 
 /** The product besides its workspaces. The tests, manual, examples, configurations and deployment files stay. */
 const PRODUCT = [
+  'node_modules',
   'lib',
   'console',
   'scripts',
@@ -19,15 +20,11 @@ const PRODUCT = [
 /** The parts of the workspaces that users and other SDKs have copied. */
 const COPIED_BY_USERS = ['proto/fixtures', 'cli/init'];
 
-/** Links the installed packages. The links to the workspaces are relative, so their copies point into the tree. */
 function linkPackages(tree: string, folder: string): void {
   if (!existsSync(join(repository, folder))) return;
   mkdirSync(join(tree, folder));
-  for (const name of readdirSync(join(repository, folder))) {
-    const [from, to] = [join(repository, folder, name), join(tree, folder, name)];
-    if (name === '@trunkline' || name === '.bin') cpSync(from, to, { recursive: true, verbatimSymlinks: true });
-    else symlinkSync(from, to);
-  }
+  for (const name of readdirSync(join(repository, folder)))
+    symlinkSync(join(repository, folder, name), join(tree, folder, name));
 }
 
 /** Fills an empty folder, and compiles its tests. The API reports check the types, so the compiler does not. */
@@ -38,12 +35,16 @@ export function buildTree(tree: string): void {
   git('checkout', '--quiet', '--detach', LAST_RELEASE);
   for (const path of [...workspaces, ...PRODUCT]) {
     rmSync(join(tree, path), { recursive: true, force: true });
-    cpSync(join(repository, path), join(tree, path), { recursive: true, preserveTimestamps: true });
+    cpSync(join(repository, path), join(tree, path), {
+      recursive: true,
+      preserveTimestamps: true,
+      verbatimSymlinks: true,
+    });
   }
   git('restore', ...COPIED_BY_USERS);
-  for (const folder of ['.', 'test/tools', 'bench']) linkPackages(tree, join(folder, 'node_modules'));
   // Some tests ask git for the files of the checkout.
   git('add', '--all');
+  for (const folder of ['test/tools/node_modules', 'bench/node_modules']) linkPackages(tree, folder);
   const compiler = ['node_modules/typescript/bin/tsc', '-p', 'test', '--noCheck'];
   execFileSync(process.execPath, compiler, { cwd: tree, stdio: 'inherit' });
 }
