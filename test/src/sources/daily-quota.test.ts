@@ -3,13 +3,12 @@ import { type TestContext, test } from 'node:test';
 import { Budget } from '../../../dispatcher/dist/sources/process/budget.js';
 import { SavedBudget } from '../../../dispatcher/dist/sources/process/saved-budget.js';
 import { SealedRecord } from '../../../dispatcher/dist/sources/process/sealed-record.js';
-import { quiet } from '../support/in-process-daemon.js';
 import { Dice } from '../support/simulated-runtime.js';
 import { until } from '../support/wait.js';
-import { observe } from './harness.js';
 import { DailyQuota } from './quota-scenario.js';
 import { PATIENCE } from './servers.js';
 
+const MINUTE = 60_000;
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
 
@@ -24,7 +23,7 @@ function machineOf(t: TestContext, limit: Budget['limit']) {
       reportSoon: () => machine.writes++,
       hasStored: () => machine.disk.version >= record.current.version,
     };
-    const saved = new SavedBudget({ budget: record }, keepers);
+    const saved = new SavedBudget({ budget: record }, keepers, { now: () => machine.now });
     const budget = new Budget({ now: () => machine.now }, limit, undefined, saved);
     saved.restore();
     const flush = () => Object.assign(machine, { disk: record.current });
@@ -33,45 +32,42 @@ function machineOf(t: TestContext, limit: Budget['limit']) {
   return machine;
 }
 
-test('a daily quota holds through a restart, a reload and kill -9', async (t) => {
-  const quota = await DailyQuota.start(t);
+test('after kill -9, each source sends a new burst as far as its daily quota allows', async (t) => {
+  const quota = await DailyQuota.start(t, PATIENCE);
   const system = await quota.add('a');
-  const client = await system.client({ ...quiet, limits: {} });
-  observe(client, 20, { id: 'first' });
-  await until(() => quota.counts[2] === 1, 'one request is spent', PATIENCE);
-  await client.close();
-  await quota.disrupt(system, 'restart');
-  await quota.hasLeft(system, [2, 10, 19]);
-  for (const how of ['reload', 'kill'] as const) {
-    await quota.demand(system, 2);
-    await quota.disrupt(system, how);
-  }
-  await quota.demand(system, 21);
-  assert.ok(quota.counts.every((count) => count > 0));
+  const spends = (counts: number[]) =>
+    quota.demand(system, 21, async () => {
+      await until(() => `${quota.counts}` === `${counts}`, `${counts} requests have arrived`, PATIENCE);
+      await quota.hasLeft(system, [0, 0, 0]);
+    });
+  await spends([2, 10, 20]);
+  await quota.disrupt(system, 'kill');
+  await spends([4, 20, 20]);
 });
 
-test('no day has more than the budget, whenever a process stops or crashes', (t) => {
-  const limit = { requests: 20, per: DAY, burst: 1 };
-  const machine = machineOf(t, limit);
-  for (limit.burst of [1, 2, 10, 20]) {
-    const dice = new Dice(limit.burst);
-    const times: number[] = [];
-    let runner = machine.start();
-    for (let step = 0; step < 2000; step++) {
-      machine.now += dice.next() < 0.01 ? 3 * DAY : Math.floor(HOUR * dice.next() ** 4);
-      if (runner.budget.take() === 0) times.push(machine.now);
-      const ends = dice.next() < 0.2;
-      if (ends && dice.next() < 0.5) runner.saved.release();
-      if (dice.next() < 0.7) runner.flush();
-      if (ends) runner = machine.start();
+for (const per of [MINUTE, DAY])
+  test(`no period of ${per} ms has more than the budget, whenever a process stops or crashes`, (t) => {
+    const limit = { requests: 20, per, burst: 1 };
+    const machine = machineOf(t, limit);
+    for (limit.burst of [1, 2, 10, 20]) {
+      const dice = new Dice(limit.burst);
+      const times: number[] = [];
+      let runner = machine.start();
+      for (let step = 0; step < 2000; step++) {
+        machine.now += dice.next() < 0.01 ? 3 * DAY : Math.floor((per / 24) * dice.next() ** 4);
+        if (runner.budget.take() === 0) times.push(machine.now);
+        const ends = dice.next() < 0.2;
+        if (ends && dice.next() < 0.5) runner.saved.release();
+        if (dice.next() < 0.7) runner.flush();
+        if (ends) runner = machine.start();
+      }
+      assert.ok(times.length > 20, `${times.length} requests with the burst ${limit.burst}`);
+      for (const [at, time] of times.slice(20).entries()) assert.ok(time - times[at]! >= per);
     }
-    assert.ok(times.length > 20, `${times.length} requests with the burst ${limit.burst}`);
-    for (const [at, time] of times.slice(20).entries()) assert.ok(time - times[at]! >= DAY);
-  }
-});
+  });
 
 test('an orderly stop keeps the rest of the bucket, a crash costs a quarter, and downtime refills it', (t) => {
-  const machine = machineOf(t, { requests: 200, per: DAY, burst: 20 });
+  const machine = machineOf(t, { requests: 200, per: MINUTE, burst: 20 });
   const runner = machine.start();
   assert.ok(runner.send());
   assert.equal(machine.start().budget.left, 14);
@@ -83,9 +79,33 @@ test('an orderly stop keeps the rest of the bucket, a crash costs a quarter, and
 });
 
 test('thousands of requests in an hour cost four writes', (t) => {
-  const machine = machineOf(t, { requests: 5000, per: HOUR, burst: 500 });
+  const machine = machineOf(t, { requests: 100, per: MINUTE, burst: 20 });
   const runner = machine.start();
   let sent = 0;
   for (; machine.now < DAY + HOUR; machine.now += 500) if (runner.send()) sent++;
   assert.deepEqual([sent > 4500, machine.writes], [true, 4]);
+});
+
+test('a restart can fetch its results again while the daily quota has room', (t) => {
+  const machine = machineOf(t, { requests: 25, per: DAY, burst: 1 });
+  const startsWithData = (isOrderly: boolean) => {
+    let count = 0;
+    for (let runner = machine.start(); runner.send(); runner = machine.start()) {
+      count++;
+      if (isOrderly) runner.saved.release();
+      runner.flush();
+    }
+    return count;
+  };
+  assert.equal(startsWithData(true), 25);
+  machine.now += DAY;
+  assert.equal(startsWithData(false), 13);
+});
+
+test('counting a quota delays no request of a running source, and takes few writes', (t) => {
+  const limit = { requests: 5000, per: HOUR, burst: 500 };
+  const machine = machineOf(t, limit);
+  const [runner, unsaved] = [machine.start(), new Budget({ now: () => machine.now }, limit)];
+  for (; machine.now < DAY + 3 * HOUR; machine.now += 500) assert.equal(runner.send(), unsaved.take() === 0);
+  assert.ok(machine.writes <= 3 * 64, `${machine.writes} writes`);
 });

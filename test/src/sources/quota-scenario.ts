@@ -22,10 +22,12 @@ export class DailyQuota {
   private constructor(
     private readonly t: TestContext,
     private readonly api: Awaited<ReturnType<typeof startApi>>,
+    private readonly timeoutMs: number,
   ) {}
 
-  static async start(t: TestContext): Promise<DailyQuota> {
-    return new DailyQuota(t, await startApi(t, (_, response) => response.end('1')));
+  /** @param timeoutMs The sources' `timeout`, after which a stream also reports that it waits for the budget. */
+  static async start(t: TestContext, timeoutMs = 500): Promise<DailyQuota> {
+    return new DailyQuota(t, await startApi(t, (_, response) => response.end('1')), timeoutMs);
   }
 
   /** The number of requests that each source has sent. */
@@ -75,7 +77,7 @@ export class DailyQuota {
     await client.close();
     const { counts } = this;
     assert.ok(
-      counts.every((sent, at) => sent <= BURSTS[at]!),
+      counts.every((sent) => sent <= QUOTA),
       `${counts} requests for the bursts ${BURSTS}`,
     );
   }
@@ -110,7 +112,7 @@ export class DailyQuota {
     const source = {
       http: api.url,
       budget: `${QUOTA}/1d`,
-      timeout: `${500 + reloads}ms`,
+      timeout: `${this.timeoutMs + reloads}ms`,
       query: { version: `${reloads >> 1}` },
     };
     return Object.fromEntries(BURSTS.map((burst) => [`api${burst}`, { ...source, burst }]));

@@ -61,11 +61,18 @@ test('the state file of format 1 can be read', () => {
 
 test('a budget that was saved in format 1 can be read', () => {
   const file = new SourceStateFile(join(repository, 'test/fixtures/source-state-1-budget'), false, silentLog);
-  const saved = new SavedBudget(stateOf(file.read()), { reportSoon() {}, hasStored: () => true });
+  const saved = new SavedBudget(stateOf(file.read()), { reportSoon() {}, hasStored: () => true }, { now: () => 0 });
   const levels: number[] = [];
   saved.bucket = { level: 10, lowerTo: (left) => levels.push(left) };
   saved.restore();
   assert.deepEqual(levels, [7]);
+});
+
+test('a quota that was saved in format 1 can be read', () => {
+  const file = new SourceStateFile(join(repository, 'test/fixtures/source-state-1-quota'), false, silentLog);
+  const saved = new SavedBudget(stateOf(file.read()), { reportSoon() {}, hasStored: () => true }, { now: () => 0 });
+  saved.restore();
+  assert.equal(saved.quota.left({ requests: 20, per: Number.POSITIVE_INFINITY }), 17);
 });
 
 test('an unreadable state file is kept under another name', async (t) => {

@@ -4,6 +4,7 @@ import { MAX_PAUSE } from '../ledger.js';
 import { PERMIT_POLL, type Permit, type Standing, UNLIMITED } from './permit.js';
 import type { Pause } from './rate-limit.js';
 import type { SavedBudget } from './saved-budget.js';
+import type { SavedQuota } from './saved-quota.js';
 
 /** Share of the allowed rate that is used. A server counts arrivals, which can be closer together than departures. */
 const MARGIN = 0.95;
@@ -22,6 +23,11 @@ const RECOVERS_WITHIN = 600_000;
 const AVERAGED = 30_000;
 /** A bucket that fills within this time is full after any restart, so its requests need not wait for storage, in ms. */
 const SHORTEST_RESTART = 200;
+/**
+ * From this period on, the requests are saved instead of the bucket, in ms. A restart needs a new burst to fetch its
+ * results again, and would wait too long for it. For a short period, counting would take too many writes.
+ */
+const LONG_PERIOD = 600_000;
 
 type Limit = HttpSourceDefinition['budget'];
 
@@ -84,7 +90,12 @@ export class Budget {
 
   /** Number of requests that may be sent at once. */
   get left(): number {
-    return this.pause > 0 || !this.permit.isValid ? 0 : Math.floor(this.refill());
+    if (this.pause > 0 || !this.permit.isValid) return 0;
+    return Math.min(Math.floor(this.refill()), this.quota?.left(this.limit) ?? this.limit.burst);
+  }
+
+  private get quota(): SavedQuota | undefined {
+    return this.limit.per >= LONG_PERIOD ? this.saved?.quota : undefined;
   }
 
   /** The recent request rate, as a percentage of the rate that the budget allows. */
@@ -101,14 +112,19 @@ export class Budget {
 
   /** Spends one request and returns 0, or returns the time until a request may be sent, in ms. */
   take(): number {
-    const wait = Math.max(this.pause, this.refillTime, this.permit.isValid ? 0 : PERMIT_POLL);
+    const wait = Math.max(this.pause, this.refillTime, this.permit.isValid ? 0 : PERMIT_POLL) || this.save();
     if (wait > 0) return wait;
-    const { burst } = this.limit;
-    const outlastsRestart = burst / this.rate > SHORTEST_RESTART;
-    if (outlastsRestart && this.saved?.reserve(this.tokens - 1, burst) === false) return PERMIT_POLL;
     this.tokens--;
     this.recentRate += 1 / AVERAGED;
     return 0;
+  }
+
+  /** Returns 0 if the saved state covers one more request, or else the time until the next attempt, in ms. */
+  private save(): number {
+    if (this.quota !== undefined) return this.quota.take(this.limit);
+    const { burst } = this.limit;
+    const outlastsRestart = burst / this.rate > SHORTEST_RESTART;
+    return outlastsRestart && this.saved?.reserve(this.tokens - 1, burst) === false ? PERMIT_POLL : 0;
   }
 
   /**

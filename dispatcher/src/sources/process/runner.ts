@@ -180,7 +180,7 @@ export class SourceRunner implements Reporter {
       },
     });
     const saved = new StoredState((record) => this.dispatchers.store([record]));
-    const savedBudget = new SavedBudget(saved, this.dispatchers);
+    const savedBudget = new SavedBudget(saved, this.dispatchers, this.context.clock);
     const tenure = { grants, saved, savedBudget, health: new Health(), resumed: 0, credentials: 0 };
     this.stakes.set(id, tenure);
     return tenure;

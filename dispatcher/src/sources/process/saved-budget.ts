@@ -1,3 +1,5 @@
+import type { Clock } from '@trunkline/proto';
+import { type Keepers, SavedQuota } from './saved-quota.js';
 import type { SealedRecord } from './sealed-record.js';
 
 /** Duration of a reservation, in ms. After a crash, the bucket has not refilled during the rest of it. */
@@ -17,18 +19,14 @@ interface Bucket {
   lowerTo(left: number, idleMs: number): void;
 }
 
-/** The dispatchers that keep the record. */
-interface Keepers {
-  reportSoon(): void;
-  hasStored(record: SealedRecord): boolean;
-}
-
 /**
  * Stores a lower bound of a token bucket before requests are sent, so that no restart or crash refills it. An idle
  * source stays above its bound and a saturated one has the bound 0, so a source needs at most four writes an hour.
  */
 export class SavedBudget {
   bucket: Bucket | undefined = undefined;
+  /** Used instead of the bound by budgets with a long period. */
+  readonly quota: SavedQuota;
   private reservation: (Bound & { readonly record: SealedRecord; isStored: boolean }) | undefined = undefined;
   /** The last value that this runner has written or applied. */
   private known: string | undefined = undefined;
@@ -36,10 +34,14 @@ export class SavedBudget {
   constructor(
     private readonly state: { readonly budget: SealedRecord | undefined },
     private readonly keepers: Keepers,
-  ) {}
+    clock: Clock,
+  ) {
+    this.quota = new SavedQuota(state, keepers, clock);
+  }
 
   /** Applies what another process has spent. Called when the source becomes active, and its record is thus current. */
   restore(): void {
+    this.quota.restore();
     const text = this.state.budget?.get(NAME);
     if (text === this.known) return;
     this.known = text;
@@ -65,6 +67,7 @@ export class SavedBudget {
 
   /** Gives the unused part of the reservation back. The source must have been active until now. */
   release(): void {
+    this.quota.release();
     const { reservation, bucket } = this;
     this.reservation = undefined;
     if (reservation === undefined || reservation.record.get(NAME) !== this.known) return;
