@@ -9,8 +9,12 @@ import { ReadCache } from './read-cache.js';
  * garbage and for data that is already in transit.
  */
 const HIGH_WATERMARK = 0.8;
-/** Fraction of the memory limit above which running streams retain no more. New streams are refused well before. */
-const FREEZE_RETAINED_AT = 0.9;
+/** Fractions of the memory limit for `streamLoad` at which new streams are refused, and admitted again. */
+const REFUSE_STREAMS_AT = 0.9;
+const ADMIT_STREAMS_AT = 0.88;
+/** Fractions of the memory limit at which retained responses stop growing, and grow again. */
+const FREEZE_RETAINED_AT = 0.95;
+const THAW_RETAINED_AT = 0.9;
 /** Streams are ended at the limit only if they use more than this fraction of it. */
 const STREAMS_SHARE = 1 / 4;
 /** Fraction of the memory limit above which a garbage collection is forced. */
@@ -162,6 +166,8 @@ export class MemoryBudget implements Flushable {
   underPressure = false;
   /** Whether memory use has kept growing under pressure. */
   isAtLimit = false;
+  /** Whether streams that retain responses must not be opened. */
+  refusesStreams = false;
   /** Called every second under pressure, to evict the caches of the sources. */
   onPressure: (() => void) | undefined = undefined;
   /** Called when streams have grown beyond the limit, with the size of the retained responses that must be released. */
@@ -176,6 +182,8 @@ export class MemoryBudget implements Flushable {
   private reserved = 0;
   /** Memory used by everything except queued and cached messages, in bytes. Excludes garbage. */
   private other = 0;
+  /** The part of `other` that is neither retained nor incoming. It rises only after a garbage collection. */
+  private overhead = 0;
   /** Bytes allocated and released since the last check of memory use, and the amount that triggers the next check. */
   private turnover = 0;
   private reviewAfter = Number.POSITIVE_INFINITY;
@@ -253,11 +261,6 @@ export class MemoryBudget implements Flushable {
     for (const retry of this.waiting.splice(0)) retry();
   }
 
-  /** Whether streams that retain responses must not be opened, because memory is low and streams use a large share of it. */
-  get refusesStreams(): boolean {
-    return this.underPressure && this.retained.bytes + this.sources.bytes > this.limit * FAIR_SHARE;
-  }
-
   /** Resident size of this process and that of the sources, in bytes. */
   get resident(): number | undefined {
     return this.probe && this.probe.resident() + this.sourcesResident;
@@ -315,6 +318,14 @@ export class MemoryBudget implements Flushable {
     return this.backlog + this.blocked.bytes + this.cache.bytes + this.sources.bytes;
   }
 
+  /**
+   * The memory by which streams are refused or ended. It excludes the messages of queues: a backlog takes all the room
+   * that it finds, and is bounded by blocking its publishers.
+   */
+  private get streamLoad(): number {
+    return this.overhead + this.retained.bytes + this.sources.bytes;
+  }
+
   /** Estimated size of the remaining tracked buffers, some of which share their memory. */
   private get estimated(): number {
     return this.incoming.bytes + this.outboxes.bytes + this.retained.bytes + this.ids.bytes;
@@ -353,7 +364,11 @@ export class MemoryBudget implements Flushable {
     if (!alarm || !this.alarm) this.ceiling = Math.max(this.allowance, this.backlog) + limit * ALARM_RESERVE;
     this.alarm = alarm;
     this.underPressure = underPressure;
-    this.isAtLimit = this.exact + this.other - cache.bytes > limit * (this.isAtLimit ? COLLECT_AT : FREEZE_RETAINED_AT);
+    this.isAtLimit =
+      this.exact + this.other - cache.bytes > limit * (this.isAtLimit ? THAW_RETAINED_AT : FREEZE_RETAINED_AT);
+    this.refusesStreams =
+      this.streamLoad > limit * (this.refusesStreams ? ADMIT_STREAMS_AT : REFUSE_STREAMS_AT) &&
+      this.retained.bytes + this.sources.bytes > limit * FAIR_SHARE;
     this.turnover = 0;
     // During an alarm, check after every change, so that publishers are unblocked promptly.
     this.reviewAfter = alarm ? 0 : Math.min(4 * MIB, limit / 128);
@@ -389,6 +404,7 @@ export class MemoryBudget implements Flushable {
     this.peak = Math.max(this.peak, this.exact + this.estimated);
     const used = this.used(probe);
     const unaccounted = Math.max(0, used - this.exact);
+    this.overhead = Math.min(this.overhead, this.overheadOf(unaccounted));
     // Each thread's allocator keeps its own freed memory, so resident size can near the limit long before `used` does.
     const hasGarbage = unaccounted - this.other > limit * MIN_GARBAGE;
     const resident = hasGarbage ? this.resident! : 0;
@@ -408,7 +424,12 @@ export class MemoryBudget implements Flushable {
     this.nextUrgentCollection = end + (end - start);
     this.other = Math.max(0, this.used(probe) - this.exact);
     this.peak = this.exact + this.estimated;
+    this.overhead = this.overheadOf(this.other);
     this.checkStreams();
+  }
+
+  private overheadOf(other: number): number {
+    return other - this.retained.bytes - this.incoming.bytes;
   }
 
   private used(probe: MemoryProbe): number {
@@ -417,14 +438,13 @@ export class MemoryBudget implements Flushable {
 
   /**
    * Streams that were admitted together, or whose values grow, can exceed the limit although new ones are refused. Runs
-   * right after a collection, and ignores publishes in transit, so that no passing peak ends a stream.
+   * right after a collection, so that no passing peak ends a stream.
    */
   private checkStreams(): void {
-    const { limit, retained, sources } = this;
+    const { limit, retained, sources, streamLoad } = this;
     const streams = retained.bytes + sources.bytes;
-    const lasting = this.other + this.queues.bytes + sources.bytes - this.incoming.bytes;
-    if (lasting <= limit || streams <= limit * STREAMS_SHARE) return;
-    const excess = ((lasting - limit * FREEZE_RETAINED_AT) * retained.bytes) / streams;
+    if (streamLoad <= limit || streams <= limit * STREAMS_SHARE) return;
+    const excess = ((streamLoad - limit * THAW_RETAINED_AT) * retained.bytes) / streams;
     const bytes = Math.min(excess, retained.bytes - limit * FAIR_SHARE);
     if (bytes > 0) this.onExceeded?.(bytes);
   }

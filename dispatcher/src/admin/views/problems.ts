@@ -140,7 +140,8 @@ export async function findProblems(dispatcher: AdminContext, at: Moment): Promis
     explained.add('store');
   }
   if (queues.damages.length > 0) problemList.add(damageProblem(queues.damages));
-  if (core.memory.alarm || core.memory.underPressure) problemList.add(memoryProblem(core.memory, at));
+  if (core.memory.alarm || core.memory.underPressure || core.memory.refusesStreams)
+    problemList.add(memoryProblem(core.memory, at));
   if (core.memory.retained.isFrozen) explained.add('evicted_keys');
   const auditError = core.audit.fileError();
   if (auditError !== undefined) {

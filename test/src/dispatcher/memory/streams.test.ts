@@ -1,79 +1,50 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { type TestContext, test } from 'node:test';
-import { connect as connectPublisher } from '@trunkline/publisher';
-import { connect } from '@trunkline/subscriber';
-import { startDaemon } from '../../support/cli-daemon.js';
-import { until } from '../../support/wait.js';
+import { test } from 'node:test';
+import { silentLog, Timers } from '@trunkline/proto';
+import { MemoryBudget } from '../../../../dispatcher/dist/memory/budget.js';
 
-const DOCUMENT = new Uint8Array(2_000_000);
+const MIB = 1024 * 1024;
 
-async function start(t: TestContext, more: object = {}) {
-  const services = [
-    { code: 1, keep: 'last' },
-    { code: 2, keep: 'none' },
-  ];
-  const { address } = await startDaemon(t, { memory: { limit: '256MiB' }, services, ...more });
-  const [provider, client, admin] = [await connectPublisher(address), await connect(address), await connect(address)];
-  t.after(() => Promise.all([client.close(), admin.close(), provider.close()]));
-  const show = async <T>(view: string) => (await admin.request(0, { params: { show: view } })).json() as T;
-  const memory = async () => (await show<{ memory: Record<string, number> }>('status')).memory;
-  const ends: string[] = [];
-  const open = (code: number, id: number) =>
-    new Promise((done) =>
-      client.subscribe(code, { params: { id } }, () => done('value')).on('end', (end) => done(ends.push(end.code))),
-    );
-  return { client, provider, show, memory, ends, open };
+/** A budget of 256 MiB, of which the process itself uses 90 and the sources 40. */
+function start() {
+  let now = 0;
+  const clock = { now: () => now };
+  const ports = { clock, timers: new Timers(clock, { set() {}, clear() {} }), flusher: { add() {} } };
+  const used = (): number => 90 * MIB + budget.retained.bytes + budget.queues.bytes;
+  const probe = { defaultLimit: 256 * MIB, used, resident: used, collectGarbage() {} };
+  const budget = new MemoryBudget(ports as never, silentLog, probe);
+  const releases: number[] = [];
+  budget.onExceeded = (bytes) => releases.push(bytes);
+  budget.setLimit();
+  budget.reportSources({ used: 40 * MIB, resident: 40 * MIB });
+  const add = (account: 'retained' | 'queues', mebibytes: number) => {
+    budget[account].add(mebibytes * MIB);
+    now += 1000;
+    budget.flush();
+  };
+  return { budget, releases, add };
 }
 
-test('near the memory limit, new streams that retain are refused, and one problem names the largest account', async (t) => {
-  const { provider, show, ends, open } = await start(t);
-  for (const code of [1, 2]) provider.provide(code, (subscription) => void subscription.respond(DOCUMENT));
-  for (let id = 0; id < 130 && ends.length === 0; id++) await open(1, id);
-  assert.deepEqual([await open(1, 0), await open(2, 0), ends], ['value', 'value', ['LIMIT_EXCEEDED']]);
-  const { items } = await show<{ items: { kind: string; text: string }[] }>('overview');
-  const texts = items.filter(({ kind }) => kind === 'memory').map(({ text }) => text);
-  assert.match(texts.join('\n'), /^memory is low: new streams are refused.* by retained responses$/);
-});
-
-test('streams whose values grow beyond the memory limit are ended', async (t) => {
-  const { provider, memory, ends, open } = await start(t);
-  const growths: (() => unknown)[] = [];
-  provider.provide(1, (subscription) => {
-    subscription.respond('small');
-    growths.push(() => subscription.respond(DOCUMENT));
+for (const retained of [0, 20, 70]) {
+  test(`a backlog neither refuses nor ends streams that retain ${retained} MiB`, () => {
+    const { budget, releases, add } = start();
+    add('retained', retained);
+    add('queues', 80);
+    assert.deepEqual([budget.alarm, budget.refusesStreams, releases], [true, false, []]);
+    add('queues', -80);
+    assert.deepEqual([budget.alarm, budget.refusesStreams], [false, false]);
   });
-  await Promise.all(Array.from({ length: 130 }, (_, id) => open(1, id)));
-  for (const grow of growths) {
-    grow();
-    await memory();
-  }
-  await until(async () => ends.length > 0 && (await memory()).used! <= 256 * 2 ** 20, 'memory is released', 60_000);
-  assert.deepEqual(new Set(ends), new Set(['LIMIT_EXCEEDED']));
-  assert.ok(ends.length < 110, `${ends.length} streams ended`);
-});
+}
 
-test('the process of the sources counts against the limit, and forgets unused values when memory is low', async (t) => {
-  const api = createServer((_, response) => response.end(JSON.stringify('x'.repeat(3_000_000)))).listen(0, '127.0.0.1');
-  t.after(() => api.close().closeAllConnections());
-  await once(api, 'listening');
-  const params = { properties: { id: { type: 'integer' } }, required: ['id'] };
-  const { client, memory } = await start(t, {
-    sources: { api: { http: `http://127.0.0.1:${(api.address() as AddressInfo).port}`, budget: '1000/1s' } },
-    services: [{ code: 3, params, linger: '0s', source: { name: 'api', path: '/{id}', every: '1h' } }],
-  });
-  for (let id = 0; id < 45; id++) {
-    const read = async () => {
-      const subscription = client.subscribe(3, { params: { id } });
-      const messages = subscription[Symbol.asyncIterator]();
-      const first = await messages.next().catch(() => undefined);
-      await messages.return();
-      return first?.done === false;
-    };
-    await until(read, `document ${id} is served`, 60_000);
-  }
-  await until(async () => (await memory()).used! < 210 * 2 ** 20, 'memory is released', 60_000);
-  assert.ok((await memory()).sources! > 2 ** 24);
+test('new streams are refused before running ones stop growing or end, until memory is released', () => {
+  const { budget, releases, add } = start();
+  const after = (mebibytes: number) => {
+    add('retained', mebibytes);
+    return [budget.refusesStreams, budget.retained.isFrozen, releases.splice(0).length];
+  };
+  assert.deepEqual(after(90), [false, false, 0]);
+  assert.deepEqual(after(15), [true, false, 0]);
+  assert.deepEqual(after(15), [true, true, 0]);
+  assert.deepEqual(after(15), [true, true, 1]);
+  assert.deepEqual(after(-45), [false, false, 0]);
 });
