@@ -283,7 +283,7 @@ async def test_awaiting_stop_waits_for_the_running_handler(address, n):
         consumer = client.consumer(QUEUE + n, group="g")
         running = asyncio.create_task(consumer.run(handle))
         await started.wait()
-        stopped = asyncio.ensure_future(consumer.stop())
+        stopped = asyncio.create_task(consumer.stop())
         await client.publish(QUEUE + n, 2)
         assert not stopped.done()
         release.set()
@@ -368,3 +368,15 @@ async def test_a_consumer_reports_the_messages_that_were_deleted_behind_an_unfin
             async with client.consumer(QUEUE + n, start=trunkline.After(0), on_gap=gaps.append) as reader:
                 await reader.fetch(1, 0.1)
     assert gaps[0] == trunkline.Gap(2, 2, 3, "retention")
+
+
+@in_loop
+async def test_a_handler_that_awaits_stop_does_not_wait_for_itself(address, n):
+    async def handle(_):
+        await consumer.stop()
+
+    async with trunkline.connect(address) as client:
+        await client.publish(QUEUE + n, 0)
+        consumer = client.consumer(QUEUE + n, group="g")
+        await consumer.run(handle)
+        assert len(await client.queues.peek(QUEUE + n)) == 0

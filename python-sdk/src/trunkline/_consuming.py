@@ -5,7 +5,7 @@ import contextlib
 import functools
 import inspect
 import weakref
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Callable
 from datetime import UTC, datetime
 from typing import Self
 
@@ -167,7 +167,7 @@ class Consumer:
         source = self._reading()
         await run_handlers(source, lambda delivery: handler(QueueMessage(source, delivery)), in_loop=is_async(handler))
 
-    def stop(self) -> Awaitable[None]:
+    def stop(self) -> OptionalWait:
         """Starts a graceful shutdown: prefetched messages return to the group, and those in progress can be settled.
 
         Any thread may call this method. Awaiting the result is optional: it waits for the running handlers and the

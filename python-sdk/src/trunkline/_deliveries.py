@@ -242,6 +242,9 @@ class Deliveries(Reader):
     async def close_when_finished(self) -> None:
         """Closes a stopping consumer once its handlers have returned and its messages are settled."""
         self.table.owner.check()
+        if asyncio.current_task() in self.workers:
+            # A handler cannot wait for itself. `run` closes the consumer.
+            return
         if self.workers:
             await asyncio.wait(self.workers)
         while self._held or self._unconfirmed:

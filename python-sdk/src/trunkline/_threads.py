@@ -7,11 +7,12 @@ that blocks in one of them would keep the process from exiting.
 import asyncio
 import contextlib
 import contextvars
+import functools
 import inspect
 import queue
 import threading
 from collections import deque
-from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterator
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterator
 from typing import Any, TypeVar
 
 from ._errors import log, warn_once
@@ -149,14 +150,27 @@ def _as_exception(error: BaseException) -> Exception:
     return wrapped
 
 
-class OptionalWait:
-    """A result that the caller may await. Unlike a coroutine, it causes no warning if it is ignored."""
+class OptionalWait(Coroutine[Any, Any, None]):
+    """A coroutine that is created on first use, so that it causes no warning if it is ignored."""
 
-    def __init__(self, wait: Callable[[], Awaitable[None]]) -> None:
+    def __init__(self, wait: Callable[[], Coroutine[Any, Any, None]]) -> None:
         self._wait = wait
 
-    def __await__(self) -> Generator[object, None, None]:
+    @functools.cached_property
+    def _coroutine(self) -> Coroutine[Any, Any, None]:
+        return self._wait()
+
+    def __await__(self) -> Generator[Any, None, None]:
         return self._wait().__await__()
+
+    def send(self, value: Any) -> Any:
+        return self._coroutine.send(value)
+
+    def throw(self, *error: Any) -> Any:
+        return self._coroutine.throw(*error)
+
+    def close(self) -> None:
+        self._coroutine.close()
 
 
 async def call_anywhere(function: Callable[[], object], worker: Worker | None) -> object:
