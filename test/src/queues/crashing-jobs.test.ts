@@ -40,32 +40,24 @@ test('the jobs of a single crash are retried together', async () => {
   assert.equal((await member(system, { concurrency: 5 })).got.length, 5);
 });
 
-for (const concurrency of [1, 4]) {
-  test(`a job that crashes its process dead-letters no job of another queue (concurrency ${concurrency})`, async () => {
-    const options = { maxDeliveries: 3, deadLetter: DEAD };
-    const system = await startQueueSystem(options, [{ code: 4003, kind: 'queue', ...options }]);
+for (const isLongJobFirst of [true, false]) {
+  const title = isLongJobFirst ? 'wait for a long job' : 'hold up the jobs';
+  test(`a last attempt after crashes does not ${title} of another queue in its process`, async () => {
+    const system = await startQueueSystem({ maxDeliveries: 3, deadLetter: DEAD }, [{ code: 4003, kind: 'queue' }]);
     const provider = system.provider();
-    for (let job = 0; job < 8; job++) void provider.publish(4003, 'mail');
-    await items(system, provider, 8);
-    const done = new Set<string>();
-    const supervise = () => {
-      const client = system.client();
-      let isAlive = true;
-      for (const code of [QUEUE, 4003]) {
-        client.consume(code, { group: 'g', concurrency }, async (message) => {
-          const isFatal = message.text() === '1';
-          await system.sleep(isFatal ? 50 : 300);
-          if (!isAlive) return;
-          if (!isFatal) return void done.add(`${code} ${message.sequence}`);
-          isAlive = false;
-          system.kill(client.connection);
-          await system.sleep(1000);
-          supervise();
-        });
-      }
-    };
-    supervise();
-    await system.advance(20_000);
-    assert.deepEqual([done.size, system.server.owner.queues.find(DEAD)!.depth], [15, 1]);
+    void provider.publish(4003, 'report');
+    await items(system, provider, 2);
+    for (let crash = 0; crash < 2; crash++) {
+      (await member(system, { concurrency: 2 })).kill();
+      await system.advance(5000);
+    }
+    const client = system.client();
+    const codes = isLongJobFirst ? [4003, QUEUE] : [QUEUE, 4003];
+    const attempts: number[] = [];
+    for (const code of codes) {
+      client.consume(code, { group: 'g' }, ({ deliveries }) => new Promise(() => attempts.push(deliveries)));
+      await system.advance(1000);
+    }
+    assert.deepEqual(attempts, isLongJobFirst ? [1, 3] : [3, 1]);
   });
 }

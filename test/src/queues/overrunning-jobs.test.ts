@@ -39,7 +39,7 @@ test('a consumer logs a job that has ended after its timeout', async (t) => {
   );
 });
 
-for (const kind of ['handler', 'loop', 'handler that reports no idleness'] as const) {
+for (const kind of ['handler', 'loop'] as const) {
   test(`a ${kind} gets its share again after a job has timed out`, async () => {
     const system = await startQueueSystem({ ackTimeout: '1s', maxDeliveries: 3 });
     const counts = [0, 0, 0, 0];
@@ -55,11 +55,6 @@ for (const kind of ['handler', 'loop', 'handler that reports no idleness'] as co
       else system.client().consume(QUEUE, { group: 'g' }, handle);
     }
     await system.advance(100);
-    const { members } = system.server.owner.queues.find(QUEUE)!.groups.get('g')!;
-    for (const each of kind === 'handler that reports no idleness' ? members : []) {
-      const progress = each.progress.bind(each);
-      each.progress = (report) => progress({ ...report!, reportsIdle: false, idle: 0 });
-    }
     await items(system, system.provider(), 1);
     await system.advance(10_000);
     await items(system, system.provider(), 32);
@@ -110,4 +105,20 @@ test('a worker whose jobs all time out dead-letters nothing beside a healthy one
   await items(system, system.provider(), 30);
   await system.advance(30_000);
   assert.equal(done, 30);
+});
+
+test('a hung consumer that reports no idleness gets no job while another has room', async () => {
+  const system = await startQueueSystem({ ackTimeout: '2s' });
+  system.client().consume(QUEUE, { group: 'g' }, () => new Promise(() => {}));
+  await system.advance(100);
+  const hung = system.server.owner.queues.find(QUEUE)!.groups.get('g')!.members[0]!;
+  const progress = hung.progress.bind(hung);
+  hung.progress = (report) => progress({ ...report!, reportsIdle: false, idle: 0 });
+  await items(system, system.provider(), 1);
+  let done = 0;
+  system.client().consume(QUEUE, { group: 'g' }, () => system.sleep(300).then(() => done++));
+  await system.advance(10_000);
+  await items(system, system.provider(), 8);
+  await system.advance(5000);
+  assert.deepEqual([hung.delivered, done], [1, 9]);
 });

@@ -8,8 +8,8 @@ const MAX_SUSPECTS = 1024;
 const MIN_FAILURES = 2;
 
 /**
- * The messages that were running when their consumer crashed, and that have one attempt left. Each gets that
- * attempt alone in a process, so that only the job that causes the crash is dead-lettered.
+ * The messages that were running together when their consumer crashed, and that have one attempt left. Each gets that
+ * attempt alone on a consumer, so that only the job that causes the crash is dead-lettered.
  */
 export class CrashSuspects {
   private readonly sequences = new Set<number>();
@@ -20,6 +20,7 @@ export class CrashSuspects {
   crashed(begun: readonly Range[]): void {
     const { group, sequences } = this;
     for (const sequence of sequences) if (group.isDone(sequence)) sequences.delete(sequence);
+    if (begun.length === 1 && begun[0]!.first === begun[0]!.last) return;
     for (const { first, last } of begun) {
       for (let sequence = first; sequence <= last && sequences.size < MAX_SUSPECTS; sequence++) {
         const count = group.states.countOf(sequence);

@@ -384,8 +384,8 @@ export class DeliveryLoop {
       return true;
     }
     const isAlone = group.runsAlone(first) && this.takes.length === 0;
-    if (isAlone && member.worker.hasMessages) {
-      member.worker.isolate({ phase: 'clearing', member, sequence: first });
+    if (isAlone && member.inFlight.size > 0) {
+      member.isolated = { sequence: first, isHeld: false };
       return true;
     }
     let at = start + length;
@@ -419,8 +419,7 @@ export class DeliveryLoop {
     if (!member.noAck) member.inFlight.add(first, last, deadline);
     if (this.firstExpiry !== Number.POSITIVE_INFINITY) member.expiresAt(this.firstExpiry);
     member.delivered += count;
-    if (before > 0 && group.runsAlone(first)) member.worker.isolate({ phase: 'running', member, sequence: first });
-    if (member.recovery === 'test due') member.recovery = 'tested';
+    member.isolated = before > 0 && group.runsAlone(first) ? { sequence: first, isHeld: true } : undefined;
     if (redelivered) member.lastRedelivery = member.inFlight.lastNumber;
     group.queue.counters.delivered += count;
     group.arm(deadline);

@@ -16,7 +16,6 @@ import { PAGE_MESSAGES, State } from './message-page.js';
 import type { MessageStates } from './message-states.js';
 import { ReadyMessages } from './ready-messages.js';
 import { StallGrace } from './stall-grace.js';
-import type { WorkerProcess } from './worker.js';
 
 /** Maximum number of delayed messages released per timer event, so that other work is not starved. */
 const MAX_DUE_AT_ONCE = 4096;
@@ -53,7 +52,6 @@ export class Group implements TimerOwner {
   private letterer: DeadLetterer | undefined = undefined;
   private grace: StallGrace | undefined = undefined;
   private suspects: CrashSuspects | undefined = undefined;
-  private processes: Set<WorkerProcess> | undefined = undefined;
 
   constructor(
     readonly queue: Queue,
@@ -313,7 +311,6 @@ export class Group implements TimerOwner {
     if (at < 0) return;
     this.members.splice(at, 1);
     this.loop?.forget(member);
-    member.worker.remove(member);
     if (this.name === '' && !(lost && this.queue.groupSet.detach(this, member.consumer))) {
       this.queue.groupSet.close(this);
       return;
@@ -329,7 +326,7 @@ export class Group implements TimerOwner {
     this.pump();
   }
 
-  /** Whether a message must be the only one in its process. See `CrashSuspects`. */
+  /** Whether a message must be the only one of its consumer. See `CrashSuspects`. */
   runsAlone(sequence: number): boolean {
     return this.suspects?.has(sequence) === true && this.rules.deal === 'share';
   }
@@ -338,21 +335,6 @@ export class Group implements TimerOwner {
     if (this.closed) return;
     if (this.loop === undefined && this.members.length === 0 && this.waitingCount === 0) this.readyMessages.check();
     else this.deliveryLoop.run();
-    if (this.processes !== undefined) this.reviewIsolations();
-  }
-
-  /** The processes of the group's consumers that are isolating a message, of this group or another. */
-  get isolating(): Set<WorkerProcess> {
-    this.processes ??= new Set();
-    return this.processes;
-  }
-
-  private reviewIsolations(): void {
-    for (const worker of [...(this.processes ?? [])]) {
-      worker.review();
-      if (!worker.isIsolating) this.processes?.delete(worker);
-    }
-    if (this.processes?.size === 0) this.processes = undefined;
   }
 
   /** Pauses or resumes deliveries. The state survives restarts. Returns false if the state was already set. */
@@ -638,8 +620,6 @@ export class Group implements TimerOwner {
     this.isClosed = true;
     this.stopTimers();
     this.storage.close();
-    for (const member of this.members) member.worker.remove(member);
-    this.reviewIsolations();
   }
 
   // ---- Names of earlier releases ----

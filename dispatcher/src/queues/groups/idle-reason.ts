@@ -4,12 +4,9 @@ import type { Member } from './member.js';
 export function idleReason(member: Member): string | undefined {
   const { group, inFlight, health, window } = member;
   if (inFlight.isStuck) {
-    return member.recovery === 'reported'
-      ? 'still running a job that timed out'
-      : 'has started no job since one timed out';
+    return member.reportsIdle ? 'still running a job that timed out' : 'has started no job since one timed out';
   }
   if (inFlight.size > 0 || window === 0 || group.paused) return undefined;
-  if (member.worker.isIsolating) return 'its worker is reserved for the last attempt of a job after a crash';
   if (group.readyCount === 0 && group.members.every((other) => other.inFlight.bufferedCount === 0)) return undefined;
   if (member.selection?.isExhausted) return "its role's filter excludes the waiting jobs";
   if (member.port.room <= 0) return 'held back by flow control, or on standby';

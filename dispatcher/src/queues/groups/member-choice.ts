@@ -68,7 +68,8 @@ export class MemberChoice {
   }
 
   /**
-   * Returns the available consumer with the fewest unacknowledged messages. See also `Member.recovery`.
+   * Returns the available consumer with the fewest unacknowledged messages. A consumer whose handlers have all timed
+   * out is the last resort.
    */
   private leastLoaded(isEligible?: (member: Member) => boolean): Member | undefined {
     const { members } = this.group;
@@ -172,8 +173,6 @@ function isHealthier(one: Member, other: Member): boolean {
   return one.health.trouble < other.health.trouble && one.window > 0 && !one.inFlight.isStuck && one.covers(other);
 }
 
-function isBefore(one: Member, other: Member): boolean {
-  return isLastResort(one) === isLastResort(other) ? one.inFlight.size < other.inFlight.size : isLastResort(other);
+function isBefore({ inFlight: one }: Member, { inFlight: other }: Member): boolean {
+  return one.isStuck === other.isStuck ? one.size < other.size : other.isStuck;
 }
-
-const isLastResort = ({ inFlight, recovery }: Member): boolean => inFlight.isStuck && recovery === 'tested';

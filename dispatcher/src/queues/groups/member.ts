@@ -3,10 +3,10 @@ import type { Range } from '../ranges.js';
 import type { Group } from './group.js';
 import { InFlight } from './in-flight.js';
 import { MemberHealth } from './member-health.js';
+import { State } from './message-page.js';
 import { PrefetchExpiry } from './prefetch-expiry.js';
 import { RetryBypass } from './retry-bypass.js';
 import { Selection } from './selection.js';
-import { WorkerProcess } from './worker.js';
 
 /**
  * Properties shared by all messages in one delivery batch.
@@ -84,8 +84,6 @@ export interface MemberTerms {
   readonly selector?: MessageFilter | undefined;
   /** Whether the queue's `retry` policy delays the messages that this consumer fails to process. Default: false. */
   readonly backoff?: boolean;
-  /** Returns the process in which the consumer runs. Default: a process of its own. */
-  readonly worker?: () => WorkerProcess;
 }
 
 /** A redelivery delay in ms, or `backoff` for the delay of the queue's `retry` policy. */
@@ -124,12 +122,13 @@ export class Member {
   private bypass: RetryBypass | undefined = undefined;
   /** The messages that were waiting behind a job that timed out. This consumer gets them before that job's retry. */
   overdue: Range | undefined = undefined;
-  readonly worker: WorkerProcess;
+  /** A message that must run alone. The consumer holds it, or is finishing its other messages to receive it. */
+  isolated: { readonly sequence: number; readonly isHeld: boolean } | undefined = undefined;
   /**
-   * How the group learns that a handler has ended after its timeout: the consumer reports it, or starts a single test
-   * message. It gets that message if no other consumer has room, or once the `Rebalancer` has made it due.
+   * Whether the consumer reports that a handler has ended after its timeout. If not, it gets a single test message when
+   * no other consumer has room.
    */
-  recovery: 'reported' | 'tested' | 'test due' = 'tested';
+  reportsIdle = false;
   /** Delivery number of the consumer's most recent redelivery. */
   lastRedelivery = 0;
   acked = 0;
@@ -156,17 +155,25 @@ export class Member {
     this.selection = selector && new Selection(group, selector);
     this.retryDelay = backoff ? 'backoff' : 0;
     this.inFlight = new InFlight(concurrency, infersProgress);
-    this.worker = terms.worker?.() ?? new WorkerProcess();
-    this.worker.add(this);
   }
 
   /** Number of messages that the consumer can accept now. */
   get room(): number {
     const { size, bufferedCount, isStuck } = this.inFlight;
     const free = this.window - size;
-    const room = isStuck ? Math.min(free, this.recovery === 'reported' ? 0 : 1 - bufferedCount) : free;
-    if (room <= 0 || this.selection?.isExhausted || this.isHandingBack || this.worker.isIsolating) return 0;
+    const room = isStuck ? Math.min(free, this.reportsIdle ? 0 : 1 - bufferedCount) : free;
+    if (room <= 0 || this.selection?.isExhausted || this.isHandingBack || this.isIsolating) return 0;
     return Math.min(room, this.port.room);
+  }
+
+  /**
+   * Whether the consumer gets no further message because of one that must run alone. The other consumers of its process
+   * continue, because their jobs may be long, or needed by this one.
+   */
+  get isIsolating(): boolean {
+    const { isolated } = this;
+    if (isolated === undefined || this.inFlight.size === 0) return false;
+    return isolated.isHeld || this.group.states.stateOf(isolated.sequence) === State.READY;
   }
 
   /**
@@ -222,7 +229,7 @@ export class Member {
     const { queue } = this.group;
     const newest = begun.at(-1);
     if (newest === undefined) return;
-    if (this.recovery === 'reported') this.failed(begun);
+    if (this.reportsIdle) this.failed(begun);
     if (!this.inFlight.isStuck || queue.options.retry === 'immediate') return;
     this.overdue = { first: newest.last + 1, last: queue.last };
   }
@@ -268,7 +275,7 @@ export class Member {
     if (received === 0) return;
     const deadline = this.group.queue.deadline();
     const wasHandingBack = this.isHandingBack;
-    if (reportsIdle) this.recovery = 'reported';
+    if (reportsIdle) this.reportsIdle = true;
     this.inFlight.begin(begun, deadline, idle);
     this.expiry?.forget(begun);
     this.group.arm(deadline);

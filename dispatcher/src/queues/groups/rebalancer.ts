@@ -30,11 +30,8 @@ export class Rebalancer {
 
   private review(): void {
     const busy = this.findBusy();
-    if (busy !== undefined && busy === this.busy && busy.inFlight.firstBufferedNumber <= this.mark) {
-      const isWorking = busy.inFlight.lastStarted > 0 && !busy.inFlight.isStuck;
-      if (isWorking) for (const member of this.group.members) if (isUntested(member)) member.recovery = 'test due';
+    if (busy !== undefined && busy === this.busy && busy.inFlight.firstBufferedNumber <= this.mark)
       busy.askToHandBack();
-    }
     this.watch();
   }
 
@@ -42,7 +39,7 @@ export class Rebalancer {
   private findBusy(): Member | undefined {
     const { members, paused } = this.group;
     if (paused) return undefined;
-    const idle = members.filter((member) => isIdle(member) || isUntested(member));
+    const idle = members.filter(isIdle);
     if (idle.length === 0) return undefined;
     let busy: Member | undefined;
     for (const member of members) {
@@ -56,7 +53,6 @@ export class Rebalancer {
   private mayTakeOver(idle: Member, busy: Member): boolean {
     const { states, queue } = this.group;
     if (!idle.covers(busy) || idle.port.maxMessage < busy.port.maxMessage) return false;
-    if (idle.inFlight.isStuck && busy.inFlight.isStuck) return false;
     if (idle.health.trouble <= busy.health.trouble) return true;
     if (idle.health.isFailing && idle.inFlight.size > 0) return false;
     const now = queue.clock.now();
@@ -78,8 +74,5 @@ export class Rebalancer {
   }
 }
 
-const isIdle = ({ inFlight, window, port, worker }: Member): boolean =>
-  inFlight.hasFreeHandler && inFlight.size < window && port.room > 0 && !worker.isIsolating;
-
-/** Whether the consumer's handlers have all timed out, and only a message can show whether one is free again. */
-const isUntested = (member: Member): boolean => member.inFlight.isStuck && member.room > 0;
+const isIdle = ({ inFlight, window, port, isIsolating }: Member): boolean =>
+  inFlight.hasFreeHandler && inFlight.size < window && port.room > 0 && !isIsolating;
