@@ -59,8 +59,11 @@ test('AMQP clients connected to nodes other than the home node', requires('nats-
     assert.ok(finished && (await b.channel.get('jobs')));
     const idle = await connect('b');
     system.node('b').dispatcher.signal('SIGTERM');
-    assert.match(String(await idle.closed), /320 \(CONNECTION-FORCED\)/);
+    await system.node('b').logged('stopping');
+    // A running job may publish on another connection than it came from.
+    await idle.channel.checkQueue('jobs');
     b.channel.ack(finished);
+    assert.match(String(await idle.closed), /320 \(CONNECTION-FORCED\)/);
     assert.match(String(await b.closed), /320 \(CONNECTION-FORCED\)/);
     assert.deepEqual(await system.node('b').dispatcher.ended(), { code: 0, signal: null });
     await until(async () => (await c.channel.checkQueue('jobs')).messageCount === 1, 'the message is requeued');
