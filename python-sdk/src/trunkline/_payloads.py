@@ -79,6 +79,7 @@ class Request(Payload):
     removals: bool = False
     call: bool = False
     state: bool = False
+    execution: str = ""
 
 
 @dataclass
