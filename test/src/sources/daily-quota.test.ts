@@ -109,3 +109,15 @@ test('counting a quota delays no request of a running source, and takes few writ
   for (; machine.now < DAY + 3 * HOUR; machine.now += 500) assert.equal(runner.send(), unsaved.take() === 0);
   assert.ok(machine.writes <= 3 * 64, `${machine.writes} writes`);
 });
+
+test('a restart gets a new burst if the bucket would take long to fill, also after a change of the budget', (t) => {
+  const limit = { requests: 5, per: MINUTE, burst: 1 };
+  const machine = machineOf(t, limit);
+  assert.ok(machine.start().send());
+  Object.assign(limit, { requests: 60, burst: 60 });
+  const runner = machine.start();
+  for (let count = 0; count < 50; count++) assert.ok(runner.send());
+  assert.equal(machine.start().budget.left, 10);
+  machine.now += 2 * MINUTE;
+  assert.equal(machine.start().budget.left, 60);
+});

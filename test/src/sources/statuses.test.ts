@@ -24,6 +24,16 @@ test('rate limit headers pause the source whatever rule matches', async () => {
   }
 });
 
+test('the Retry-After of a 202 that is retried does not pause other requests', async () => {
+  const api = new SimulatedApi({ budget, errors: JSON.parse('[{"status":202,"then":"retry"}]') }, { every: '1h' });
+  api.answer = ({ path }) => (path === '/1' ? { status: 202, headers: { 'retry-after': '600' } } : { body: '1' });
+  for (const id of [1, 2]) {
+    api.subscribe(id);
+    await api.run(5);
+  }
+  assert.equal(api.timesOf(2).length, 1);
+});
+
 test('a redirect is followed only after its Retry-After', async () => {
   const api = new SimulatedApi({ budget }, { every: '1h' });
   api.answer = ({ path }) =>

@@ -24,10 +24,10 @@ const AVERAGED = 30_000;
 /** A bucket that fills within this time is full after any restart, so its requests need not wait for storage, in ms. */
 const SHORTEST_RESTART = 200;
 /**
- * From this period on, the requests are saved instead of the bucket, in ms. A restart needs a new burst to fetch its
- * results again, and would wait too long for it. For a short period, counting would take too many writes.
+ * From this period or time to fill the bucket on, the requests are saved instead of the bucket, in ms. A restart needs a
+ * new burst to fetch its results again, and would wait too long for it. Otherwise, counting would take too many writes.
  */
-const LONG_PERIOD = 600_000;
+const SLOW = { per: 600_000, fill: 60_000 };
 
 type Limit = HttpSourceDefinition['budget'];
 
@@ -94,8 +94,11 @@ export class Budget {
     return Math.min(Math.floor(this.refill()), this.quota?.left(this.limit) ?? this.limit.burst);
   }
 
-  private get quota(): SavedQuota | undefined {
-    return this.limit.per >= LONG_PERIOD ? this.saved?.quota : undefined;
+  /** The count of requests, if it is saved instead of the bucket. */
+  get quota(): SavedQuota | undefined {
+    const { requests, burst, per } = this.limit;
+    const isSlow = per >= SLOW.per || (burst * per) / (requests - burst + 1) >= SLOW.fill;
+    return isSlow ? this.saved?.quota : undefined;
   }
 
   /** The recent request rate, as a percentage of the rate that the budget allows. */

@@ -116,7 +116,8 @@ export class ErrorRules {
 /** Returns the status by which the rate limit headers are read. They apply whatever the rule's reaction is. */
 function pausingStatus({ action, status: named }: ErrorRule, status = 200): number {
   if (action === 'pause') return 429;
-  if (status < 400) return action === 'accept' ? status : 400;
+  // The Retry-After of a 202 says when one result will be ready, which is no reason to pause other requests.
+  if (status < 400) return action === 'accept' || status === 202 ? status : 400;
   // A rule that names a status such as 429 overrules the pause that this status causes without any header.
   return named === undefined ? status : 400;
 }

@@ -16,6 +16,7 @@ interface Bound {
 
 interface Bucket {
   readonly level: number;
+  readonly quota?: SavedQuota | undefined;
   lowerTo(left: number, idleMs: number): void;
 }
 
@@ -25,7 +26,7 @@ interface Bucket {
  */
 export class SavedBudget {
   bucket: Bucket | undefined = undefined;
-  /** Used instead of the bound by budgets with a long period. */
+  /** Used instead of the bound by budgets that refill slowly. */
   readonly quota: SavedQuota;
   private reservation: (Bound & { readonly record: SealedRecord; isStored: boolean }) | undefined = undefined;
   /** The last value that this runner has written or applied. */
@@ -46,7 +47,7 @@ export class SavedBudget {
     if (text === this.known) return;
     this.known = text;
     this.reservation = undefined;
-    if (text === undefined) return;
+    if (text === undefined || this.bucket?.quota !== undefined) return;
     const { left, until } = JSON.parse(text) as Bound;
     this.bucket?.lowerTo(left, Math.max(0, Date.now() - until));
   }

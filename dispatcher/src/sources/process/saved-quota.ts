@@ -7,6 +7,8 @@ import type { SealedRecord } from './sealed-record.js';
  * bucket, so a source that is never restarted does not wait for its quota.
  */
 const SHARE = 1 / 32;
+/** A reservation must outlast its own write, in ms. */
+const SHORTEST_RESERVATION = 15_000;
 /** Maximum number of entries. Only frequent restarts reach it, and the oldest two are then merged. */
 const MAX_ENTRIES = 200;
 const NAME = 'quota';
@@ -78,7 +80,12 @@ export class SavedQuota {
         this.entries[0]!.count += count;
       }
       const count = Math.min(left, Math.max(2, Math.ceil(SHARE * limit.requests)));
-      reservation = { count, until: now + SHARE * limit.per, spent: { count: 0, until: now }, record };
+      reservation = {
+        count,
+        until: now + Math.max(SHORTEST_RESERVATION, SHARE * limit.per),
+        spent: { count: 0, until: now },
+        record,
+      };
       this.reservation = reservation;
       this.write(record, [...this.entries, reservation]);
     }
