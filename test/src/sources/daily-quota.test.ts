@@ -3,8 +3,11 @@ import { type TestContext, test } from 'node:test';
 import { Budget } from '../../../dispatcher/dist/sources/process/budget.js';
 import { SavedBudget } from '../../../dispatcher/dist/sources/process/saved-budget.js';
 import { SealedRecord } from '../../../dispatcher/dist/sources/process/sealed-record.js';
+import { temporaryFolder } from '../support/cli-daemon.js';
+import { freePort } from '../support/process-system.js';
 import { Dice } from '../support/simulated-runtime.js';
 import { until } from '../support/wait.js';
+import { observe, startSources, stringParams } from './harness.js';
 import { DailyQuota } from './quota-scenario.js';
 import { PATIENCE } from './servers.js';
 
@@ -120,4 +123,27 @@ test('a restart gets a new burst if the bucket would take long to fill, also aft
   assert.equal(machine.start().budget.left, 10);
   machine.now += 2 * MINUTE;
   assert.equal(machine.start().budget.left, 60);
+});
+
+test('requests without a token or connection do not count toward the quota', async (t) => {
+  const url = `http://127.0.0.1:${await freePort()}`;
+  const source = { http: url, budget: '4/1d', burst: 4 };
+  const sources = { plain: source, oauth: { ...source, oauth: { url, form: { client_secret: 'wrong' } } } };
+  const services = Object.keys(sources).map((name, index) => ({
+    code: index + 1,
+    params: stringParams('id'),
+    source: { name, path: '/{id}', every: '1h' },
+  }));
+  const dataDirectory = temporaryFolder(t);
+  for (const start of ['first', 'second']) {
+    const { local, client } = await startSources(t, sources, services, { dataDirectory });
+    const streams = services.flatMap(({ code }) => [...'abcd'].map((id) => observe(client, code, { id })));
+    await until(
+      () => streams.every(({ reasons }) => /ECONNREFUSED/.test(reasons.join())),
+      `the ${start} start has tried`,
+      PATIENCE,
+    );
+    await client.close();
+    await local.daemon.stop();
+  }
 });

@@ -95,6 +95,18 @@ export class SavedQuota {
     return 0;
   }
 
+  /** Takes back the count of a request that was not sent after all. */
+  refund(): void {
+    const { reservation } = this;
+    const newest = this.spent().at(-1);
+    // Without a reservation, another runner may own the record.
+    if (reservation === undefined || newest === undefined || reservation.record.get(NAME) !== this.known) return;
+    newest.count--;
+    if (newest === reservation.spent) return;
+    if (newest.count === 0) this.entries.pop();
+    this.write(reservation.record, [...this.entries, reservation]);
+  }
+
   /** Gives the unused part of the reservation back. */
   release(): void {
     const record = this.reservation?.record;

@@ -18,6 +18,7 @@ import { OAuth, type Requester } from './oauth.js';
 import { type AccessToken, RefreshTokens } from './refresh-token.js';
 import { TokenEndpoint } from './token-endpoint.js';
 import {
+  isUnsent,
   networkError,
   nodeTransport,
   type OpenResponse,
@@ -193,6 +194,15 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
    * @throws SourceError
    */
   async prepare(request: SourceRequest, hooks: Hooks): Promise<SourceRequest> {
+    try {
+      return await this.complete(request, hooks);
+    } catch (error) {
+      this.budget.quota?.refund();
+      throw error;
+    }
+  }
+
+  private async complete(request: SourceRequest, hooks: Hooks): Promise<SourceRequest> {
     const { definition, oauth } = this;
     const token = oauth && (await this.tokenOf(oauth));
     const url = new URL(request.url);
@@ -254,6 +264,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
         signal,
       );
     } catch (error) {
+      if (isUnsent(error)) this.budget.quota?.refund();
       throw networkError(signal.aborted ? signal.reason : error);
     }
   }

@@ -24,6 +24,10 @@ const UNTRUSTED = /SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)/;
 
 export const isUntrusted = (error: unknown): boolean => UNTRUSTED.test(codeOf(error));
 
+/** Whether an error proves that the server has not received the request. A route can also fail after it has. */
+export const isUnsent = (error: unknown): boolean =>
+  /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN)$/.test(codeOf(error)) || isUntrusted(error);
+
 /** Describes a network error without its message, which can contain the URL or a header. */
 export function networkError(error: unknown, what = 'no response'): SourceError {
   if (error instanceof SourceError) return error;
