@@ -53,7 +53,13 @@ async function world(t: TestContext) {
   const [browser, site, elsewhere] = await Promise.all([Browser.start(t), startSite(t), startSite(t)]);
   const local = await InProcessDaemon.start(
     t,
-    [{ code: 1001, keep: { ring: 100 }, linger: '20s' }, { code: 1002 }, { code: '2001-2005' }],
+    [
+      { code: 1001, keep: { ring: 100 }, linger: '20s' },
+      { code: 1002 },
+      { code: 2001, keep: 'lastPerKey' },
+      { code: '2002-2003' },
+      { code: '2004-2005', keep: 'lastPerKey' },
+    ],
     {
       http: '127.0.0.1:0',
       listen: ['tcp://127.0.0.1:0', { address: 'ws://127.0.0.1:0', origins: [site] }],
