@@ -17,6 +17,7 @@ for await (const message of client.consume(4001, { group: 'billing' })) {
   if (message.json() === 5) break;
 }
 await daemon.stop();
-await start(2);
+const restarted = await start(2);
 console.log('started');
+await restarted.stop();
 process.exit();
