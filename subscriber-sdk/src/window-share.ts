@@ -70,7 +70,7 @@ export class WindowShare implements CreditSink {
   /** Number of bytes that the dispatcher was last allowed to send to this throttled subscription. */
   private allowance = 0;
   private received = 0;
-  private isStopped = false;
+  #isStopped = false;
 
   constructor(
     private readonly window: SharedWindow,
@@ -185,12 +185,12 @@ export class WindowShare implements CreditSink {
   stop(): void {
     this.allowance = 0;
     this.#sendFlow(false);
-    this.isStopped = true;
+    this.#isStopped = true;
   }
 
   #sendFlow(open: boolean): void {
     const { session, canPause } = this.window;
-    if (!canPause || this.isStopped) return;
+    if (!canPause || this.#isStopped) return;
     const { allowance: room, held } = this;
     const { request, code } = this.user;
     session.send({ type: Type.FLOW, code }, payload.flow.encode({ request, room, held, open }));
@@ -242,7 +242,7 @@ export class SharedWindow implements TimerOwner {
   slowCount = 0;
   readonly maxLent: number;
   private readonly shares = new Set<WindowShare>();
-  private readonly timer = new Timer(this);
+  readonly #timer = new Timer(this);
 
   constructor(
     readonly session: Session,
@@ -280,7 +280,7 @@ export class SharedWindow implements TimerOwner {
   }
 
   watch(): void {
-    if (!this.timer.active && this.session.state === 'open') this.context.timers.start(this.timer, REVIEW_INTERVAL);
+    if (!this.#timer.active && this.session.state === 'open') this.context.timers.start(this.#timer, REVIEW_INTERVAL);
   }
 
   forget(share: WindowShare): void {
@@ -338,7 +338,7 @@ export class SharedWindow implements TimerOwner {
 
   /** Stops checking for slow subscriptions when the session ends. */
   close(): void {
-    this.context.timers.stop(this.timer);
+    this.context.timers.stop(this.#timer);
     this.shares.clear();
   }
 }

@@ -119,41 +119,41 @@ export class Connection implements TimerOwner {
 
   private readonly roles: Role[] = [];
   private readonly waiting = new Waiters();
-  private disposed: Promise<void> = Promise.resolve();
+  #disposed: Promise<void> = Promise.resolve();
   private link: Link | undefined = undefined;
-  private linkUp = false;
+  #linkUp = false;
   /** Runs while a call to the token function is pending. */
-  private readonly tokenTimer = new Timer(this);
+  readonly #tokenTimer = new Timer(this);
   /** The token in the latest HELLO. */
   private token = '';
   private renewal: TokenRenewal | undefined = undefined;
   /** Time of the latest rejected token since the last session. */
-  private rejectedAt: number | undefined = undefined;
+  #rejectedAt: number | undefined = undefined;
   /** The part of `REJECTION_PATIENCE` that has been used since the last session. */
-  private rejectedFor = 0;
+  #rejectedFor = 0;
   private index = 0;
   /** The length of the next attempt as a multiple of the option `attempt`, by address index. The default is 1. */
   private attemptFactors: number[] = [];
   /** Number of remaining connection attempts that use the short failover timeout instead of the normal timeout. */
-  private fastFailovers = 0;
-  private readonly failoverTimer = new Timer(this);
+  #fastFailovers = 0;
+  readonly #failoverTimer = new Timer(this);
   /** Start time of the attempt on the current address. */
-  private triedSince = 0;
+  #triedSince = 0;
   /** Number of consecutive failed attempts and short-lived sessions, which determines the backoff. */
   private failures = 0;
   private openedAt = 0;
   /** Addresses that refused the handshake since the last session. */
-  private readonly refusedBy = new Map<string, string>();
+  readonly #refusedBy = new Map<string, string>();
   /** Reason for the failure of each address tried since the last session. */
   private readonly problems = new Map<string, string>();
   /** Reason with which the peer at the current address rejected HELLO. */
   private refusal = '';
   /** Delays the `waiting` event while there is no session. */
-  private readonly waitingTimer = new Timer(this);
-  private readonly attemptTimer = new Timer(this);
-  private readonly helloTimer = new Timer(this);
+  readonly #waitingTimer = new Timer(this);
+  readonly #attemptTimer = new Timer(this);
+  readonly #helloTimer = new Timer(this);
   private readonly events: SessionEvents;
-  private readonly linkEvents: LinkEvents;
+  readonly #linkEvents: LinkEvents;
 
   constructor(private readonly options: ConnectionOptions) {
     if (options.addresses.length === 0) throw new TrunklineError('ADDRESS_INVALID', 'no address given');
@@ -172,15 +172,15 @@ export class Connection implements TimerOwner {
       },
       onClosed: (session, reason) => this.#sessionClosed(session, reason),
     };
-    this.linkEvents = {
+    this.#linkEvents = {
       onBatch: (link, batch) => this.#receive(link, batch),
       onUp: (link) => this.#up(link),
       onDown: (link, reason) => this.#down(link, reason),
       onStepEnd: () => this.options.context.flusher.endStep(),
     };
-    if (options.order === 'shuffled') this.fastFailovers = options.addresses.length - 1;
+    if (options.order === 'shuffled') this.#fastFailovers = options.addresses.length - 1;
     this.#dial();
-    options.context.timers.start(this.waitingTimer, WAITING_DELAY);
+    options.context.timers.start(this.#waitingTimer, WAITING_DELAY);
   }
 
   get address(): string {
@@ -235,8 +235,8 @@ export class Connection implements TimerOwner {
 
   /** Records why the current address has not produced a session. */
   #recordProblem(): void {
-    const unanswered = this.linkUp ? 'connected, but no reply' : '';
-    const pending = this.linkUp && this.tokenTimer.active ? 'waiting for the token function to return' : '';
+    const unanswered = this.#linkUp ? 'connected, but no reply' : '';
+    const pending = this.#linkUp && this.#tokenTimer.active ? 'waiting for the token function to return' : '';
     const trouble = this.refusal || pending || unanswered || this.link?.trouble || this.lastDown || 'no connection';
     this.problems.set(this.address, trouble);
   }
@@ -251,12 +251,12 @@ export class Connection implements TimerOwner {
   }
 
   #dial(): void {
-    this.linkUp = false;
-    this.link = this.options.transport.dial(this.address, this.linkEvents);
+    this.#linkUp = false;
+    this.link = this.options.transport.dial(this.address, this.#linkEvents);
     this.#startAttempt();
-    if (this.fastFailovers === 0) return;
-    this.fastFailovers--;
-    this.context.timers.start(this.failoverTimer, FAST_FAILOVER);
+    if (this.#fastFailovers === 0) return;
+    this.#fastFailovers--;
+    this.context.timers.start(this.#failoverTimer, FAST_FAILOVER);
   }
 
   /**
@@ -265,10 +265,10 @@ export class Connection implements TimerOwner {
    * that is down.
    */
   #startAttempt(): void {
-    if (this.single && !this.linkUp) return;
+    if (this.single && !this.#linkUp) return;
     const { clock, timers } = this.options.context;
-    this.triedSince = clock.now();
-    timers.start(this.attemptTimer, this.attempt);
+    this.#triedSince = clock.now();
+    timers.start(this.#attemptTimer, this.attempt);
   }
 
   private get attempt(): number {
@@ -282,7 +282,7 @@ export class Connection implements TimerOwner {
    */
   #adjustAttempt(): void {
     const { attemptFactors, index } = this;
-    const hasFailed = !this.linkUp && this.link?.trouble;
+    const hasFailed = !this.#linkUp && this.link?.trouble;
     attemptFactors[index] = hasFailed ? 1 : Math.min(MAX_ATTEMPT_FACTOR, 2 * (attemptFactors[index] ?? 1));
   }
 
@@ -292,8 +292,8 @@ export class Connection implements TimerOwner {
 
   #up(link: Link): void {
     if (link !== this.link || this.state === 'closed') return;
-    this.linkUp = true;
-    this.context.timers.stop(this.failoverTimer);
+    this.#linkUp = true;
+    this.context.timers.stop(this.#failoverTimer);
     if (this.single && this.state === 'connecting') this.#startAttempt();
     if (this.session === undefined) this.#scheduleHello();
     else this.session.ping();
@@ -301,9 +301,9 @@ export class Connection implements TimerOwner {
 
   #down(link: Link, reason: string): void {
     if (link !== this.link || this.state === 'closed') return;
-    this.linkUp = false;
-    this.options.context.timers.stop(this.helloTimer);
-    if (this.single) this.options.context.timers.stop(this.attemptTimer);
+    this.#linkUp = false;
+    this.options.context.timers.stop(this.#helloTimer);
+    if (this.single) this.options.context.timers.stop(this.#attemptTimer);
     this.options.log.debug({ address: this.address, reason }, 'link down');
     this.lastDown = reason;
     this.session?.down(reason);
@@ -317,13 +317,13 @@ export class Connection implements TimerOwner {
   #refused(): void {
     const { addresses, log } = this.options;
     const reason = this.link?.trouble ?? '';
-    this.refusedBy.set(this.address, reason === HANDSHAKE_REFUSED ? '' : reason);
+    this.#refusedBy.set(this.address, reason === HANDSHAKE_REFUSED ? '' : reason);
     log.info({ address: this.address, reason }, 'the handshake was refused');
-    if (this.refusedBy.size < new Set(addresses).size) {
+    if (this.#refusedBy.size < new Set(addresses).size) {
       this.#nextAddress();
       return;
     }
-    const places = [...this.refusedBy].map(([address, cause]) => (cause === '' ? address : `${address} (${cause})`));
+    const places = [...this.#refusedBy].map(([address, cause]) => (cause === '' ? address : `${address} (${cause})`));
     const error = new TrunklineError('HANDSHAKE_REFUSED', `the handshake was refused by ${places.join(', ')}`);
     const awaited = this.waiting.size > 0;
     this.waiting.reject(error);
@@ -342,18 +342,18 @@ export class Connection implements TimerOwner {
     }
     const max = (this.options.jitter ?? 100) * Math.min(32, 2 ** (this.failures - 1));
     const wait = random.next() * max;
-    timers.start(this.helloTimer, wait);
+    timers.start(this.#helloTimer, wait);
     // Extend the timeout of this connection attempt by the backoff delay. Otherwise the timeout would often expire
     // before HELLO is sent. The extension does not accumulate if the link goes up and down repeatedly.
-    if (!this.attemptTimer.active) return;
-    timers.start(this.attemptTimer, Math.max(0, this.triedSince + this.attempt + wait - clock.now()));
+    if (!this.#attemptTimer.active) return;
+    timers.start(this.#attemptTimer, Math.max(0, this.#triedSince + this.attempt + wait - clock.now()));
   }
 
   #begin(): void {
     if (this.session !== undefined || this.link === undefined || this.state === 'closed') return;
     const { token = '' } = this.options;
     if (typeof token === 'string') this.#sendHello(token);
-    else if (!this.tokenTimer.active) this.#fetch(token);
+    else if (!this.#tokenTimer.active) this.#fetch(token);
   }
 
   /**
@@ -361,13 +361,13 @@ export class Connection implements TimerOwner {
    * function is slow, it is called again, and the first token to arrive is used.
    */
   #fetch(token: TokenFunction): void {
-    this.context.timers.start(this.tokenTimer, TOKEN_TIMEOUT);
+    this.context.timers.start(this.#tokenTimer, TOKEN_TIMEOUT);
     callTokenFunction(token, (result) => this.#fetched(result));
   }
 
   #fetched(result: string | Error): void {
-    this.context.timers.stop(this.tokenTimer);
-    if (this.session !== undefined || !this.linkUp || this.state === 'closed') return;
+    this.context.timers.stop(this.#tokenTimer);
+    if (this.session !== undefined || !this.#linkUp || this.state === 'closed') return;
     if (typeof result === 'string') {
       this.#sendHello(result);
       return;
@@ -389,23 +389,23 @@ export class Connection implements TimerOwner {
   }
 
   onTimer(timer: Timer): void {
-    if (timer === this.waitingTimer) {
+    if (timer === this.#waitingTimer) {
       this.#reportWaiting();
       return;
     }
-    if (timer === this.helloTimer || timer === this.tokenTimer) {
-      if (this.linkUp) this.#begin();
+    if (timer === this.#helloTimer || timer === this.#tokenTimer) {
+      if (this.#linkUp) this.#begin();
       return;
     }
     if (this.state !== 'connecting') return;
-    if (timer === this.attemptTimer) this.#adjustAttempt();
+    if (timer === this.#attemptTimer) this.#adjustAttempt();
     this.#nextAddress();
   }
 
   #nextAddress(): void {
     const { addresses, context } = this.options;
-    context.timers.stop(this.helloTimer);
-    context.timers.stop(this.failoverTimer);
+    context.timers.stop(this.#helloTimer);
+    context.timers.stop(this.#failoverTimer);
     const { session, link } = this;
     this.session = undefined;
     this.link = undefined;
@@ -426,17 +426,17 @@ export class Connection implements TimerOwner {
   #opened(session: Session): void {
     if (this.session !== session) return;
     this.state = 'open';
-    this.fastFailovers = 0;
+    this.#fastFailovers = 0;
     this.previous = session.nonce;
     this.openedAt = this.options.context.clock.now();
-    this.rejectedAt = undefined;
-    this.rejectedFor = 0;
+    this.#rejectedAt = undefined;
+    this.#rejectedFor = 0;
     this.attemptFactors = [];
-    this.refusedBy.clear();
+    this.#refusedBy.clear();
     this.problems.clear();
     this.refusal = '';
-    this.options.context.timers.stop(this.attemptTimer);
-    this.options.context.timers.stop(this.waitingTimer);
+    this.options.context.timers.stop(this.#attemptTimer);
+    this.options.context.timers.stop(this.#waitingTimer);
     this.options.log.info({ address: this.address, peer: session.peer.name }, 'connected');
     for (const role of [...this.roles]) if (session.state === 'open') role.onOpen(session);
     this.waiting.resolve();
@@ -485,19 +485,19 @@ export class Connection implements TimerOwner {
       for (const role of [...this.roles]) role.onLost(reason, false);
       if (this.closedBy !== undefined) return;
       this.#startAttempt();
-      this.options.context.timers.start(this.waitingTimer, WAITING_DELAY);
+      this.options.context.timers.start(this.#waitingTimer, WAITING_DELAY);
       const { order, addresses } = this.options;
       if (!this.single && (order === 'shuffled' || (order === undefined && session.peerFeatures.includes('node')))) {
-        this.fastFailovers = addresses.length - 2;
+        this.#fastFailovers = addresses.length - 2;
         this.#nextAddress();
         return;
       }
-    } else if (!this.single && this.linkUp) {
+    } else if (!this.single && this.#linkUp) {
       // This peer is reachable but rejected the session, so try the next address.
       this.#nextAddress();
       return;
     }
-    if (this.linkUp && this.session === undefined) this.#scheduleHello();
+    if (this.#linkUp && this.session === undefined) this.#scheduleHello();
   }
 
   /**
@@ -508,11 +508,11 @@ export class Connection implements TimerOwner {
     const { token, context, hasFixedToken = false } = this.options;
     if (code !== 'UNAUTHENTICATED' || typeof token !== 'function') return false;
     const now = context.clock.now();
-    const isFirstRejection = this.rejectedAt === undefined;
-    this.rejectedFor += Math.min(MAX_REJECTION_INTERVAL, now - (this.rejectedAt ?? now));
-    this.rejectedAt = now;
+    const isFirstRejection = this.#rejectedAt === undefined;
+    this.#rejectedFor += Math.min(MAX_REJECTION_INTERVAL, now - (this.#rejectedAt ?? now));
+    this.#rejectedAt = now;
     if (this.previous === undefined) return isFirstRejection && !hasFixedToken && this.waiting.size === 0;
-    return this.rejectedFor < REJECTION_PATIENCE;
+    return this.#rejectedFor < REJECTION_PATIENCE;
   }
 
   #isTolerated(reason: TrunklineError): boolean {
@@ -526,7 +526,7 @@ export class Connection implements TimerOwner {
   #countFailure(wasOpen: boolean, reason: TrunklineError): void {
     const steady = wasOpen && this.options.context.clock.now() - this.openedAt >= STABLE_AFTER;
     if (steady) this.failures = 0;
-    if (!steady || !this.linkUp || reason.code !== 'SESSION_LOST') this.failures++;
+    if (!steady || !this.#linkUp || reason.code !== 'SESSION_LOST') this.failures++;
   }
 
   #finish(reason: TrunklineError): void {
@@ -534,18 +534,18 @@ export class Connection implements TimerOwner {
     this.state = 'closed';
     this.closedBy = reason;
     const { timers } = this.options.context;
-    timers.stop(this.attemptTimer);
-    timers.stop(this.helloTimer);
-    timers.stop(this.failoverTimer);
-    timers.stop(this.waitingTimer);
-    timers.stop(this.tokenTimer);
+    timers.stop(this.#attemptTimer);
+    timers.stop(this.#helloTimer);
+    timers.stop(this.#failoverTimer);
+    timers.stop(this.#waitingTimer);
+    timers.stop(this.#tokenTimer);
     this.renewal?.stop();
     this.link?.close();
     this.link = undefined;
     this.session = undefined;
     // Start closing the transport before notifying clients and providers. If their `onLost` callback calls `close`,
     // that call then waits until the transport has closed.
-    this.disposed = this.options.dispose?.() ?? Promise.resolve();
+    this.#disposed = this.options.dispose?.() ?? Promise.resolve();
     for (const role of [...this.roles]) role.onLost(reason, true);
     this.waiting.reject(reason);
   }
@@ -561,6 +561,6 @@ export class Connection implements TimerOwner {
       session?.close('CLOSED');
       this.#finish(reason);
     }
-    return this.disposed;
+    return this.#disposed;
   }
 }

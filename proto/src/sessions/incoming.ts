@@ -59,10 +59,10 @@ export class Incoming implements Resumable {
    * Maximum size of the received batches that wait to be processed, in bytes. It is the most that flow control lets the
    * peer send: one receive window plus one message.
    */
-  private readonly maxWaitingBytes: number;
+  readonly #maxWaitingBytes: number;
 
   /** Maximum number of messages to process before checking the elapsed time again. */
-  private stretch = INITIAL_STRETCH;
+  #stretch = INITIAL_STRETCH;
   /**
    * Maximum number of messages to process before checking the elapsed time, when the next messages belong to a
    * different subscription than the previous ones.
@@ -81,7 +81,7 @@ export class Incoming implements Resumable {
     private readonly context: SessionContext,
     private readonly events: SessionEvents,
   ) {
-    this.maxWaitingBytes = context.limits.receiveWindow + context.limits.maxMessage;
+    this.#maxWaitingBytes = context.limits.receiveWindow + context.limits.maxMessage;
   }
 
   /** Whether received messages are waiting to be processed in a later event-loop iteration. */
@@ -112,7 +112,7 @@ export class Incoming implements Resumable {
     this.batch = batch;
     this.at = 0;
     this.number = number;
-    if (this.dispatch(now, now + LONGEST_TURN)) this.context.turns.add(this);
+    if (this.#dispatch(now, now + LONGEST_TURN)) this.context.turns.add(this);
   }
 
   private wait(entry: DeferredBatch, now: number): void {
@@ -123,12 +123,12 @@ export class Incoming implements Resumable {
     if (entry.batch[OFFSET.type] === Type.BYE) this.receivedBye = true;
     // If too many batches are waiting, process the excess immediately. No input is read in the meantime, which applies
     // backpressure to the peer.
-    if (this.waitingBytes > this.maxWaitingBytes && !this.dispatching && !this.dispatch(now, now))
+    if (this.waitingBytes > this.#maxWaitingBytes && !this.dispatching && !this.#dispatch(now, now))
       this.context.turns.remove(this);
   }
 
   resume(until: number): boolean {
-    return this.dispatch(this.context.clock.now(), until);
+    return this.#dispatch(this.context.clock.now(), until);
   }
 
   /** Drops the unprocessed messages when the session ends. */
@@ -145,10 +145,10 @@ export class Incoming implements Resumable {
    * Processes received messages and ends the session if a callback throws. This is the only try/catch on the receive
    * path.
    */
-  private dispatch(now: number, until: number): boolean {
+  #dispatch(now: number, until: number): boolean {
     this.dispatching = true;
     try {
-      return this.dispatchUntil(now, until);
+      return this.#dispatchUntil(now, until);
     } catch (error) {
       this.clear();
       this.session.failed(error);
@@ -162,17 +162,17 @@ export class Incoming implements Resumable {
    * Processes messages until time `until`, or longer if the backlog exceeds its size limit. Returns true if messages
    * remain.
    */
-  private dispatchUntil(began: number, until: number): boolean {
+  #dispatchUntil(began: number, until: number): boolean {
     let now = began;
     for (let { batch } = this; batch !== undefined; batch = this.batch) {
       const before = this.messages;
-      this.dispatchStretch(batch);
+      this.#dispatchStretch(batch);
       if (this.batch === undefined) return false;
       if (this.at === batch.length) this.next();
       const then = now;
       now = this.context.clock.now();
-      this.adaptStretch(now - then, this.messages - before);
-      if (now >= until && this.waitingBytes <= this.maxWaitingBytes) return this.batch !== undefined;
+      this.#adaptStretch(now - then, this.messages - before);
+      if (now >= until && this.waitingBytes <= this.#maxWaitingBytes) return this.batch !== undefined;
     }
     return false;
   }
@@ -188,8 +188,8 @@ export class Incoming implements Resumable {
     if (this.first === undefined) this.last = undefined;
   }
 
-  private dispatchStretch(batch: Uint8Array): void {
-    let left = this.mixed && this.stretch > this.unknown ? this.unknown : this.stretch;
+  #dispatchStretch(batch: Uint8Array): void {
+    let left = this.mixed && this.#stretch > this.unknown ? this.unknown : this.#stretch;
     const begin = this.at;
     this.mixed = false;
     while (this.at < batch.length && left > 0 && this.batch === batch) {
@@ -205,11 +205,12 @@ export class Incoming implements Resumable {
         if (at > begin || line === CONTROL) this.mixed = true;
         this.line = line;
       }
-      left -= line === CONTROL ? this.dispatchControl(batch, at, type) : this.dispatchRun(batch, at, type, line, left);
+      left -=
+        line === CONTROL ? this.#dispatchControl(batch, at, type) : this.#dispatchRun(batch, at, type, line, left);
     }
   }
 
-  private dispatchControl(batch: Uint8Array, at: number, type: number): number {
+  #dispatchControl(batch: Uint8Array, at: number, type: number): number {
     this.messages++;
     this.at = at + readU32(batch, at);
     if (type === Type.DELTA && this.session.isInitiator) {
@@ -224,10 +225,10 @@ export class Incoming implements Resumable {
    * Delivers up to `max` consecutive messages in one call, as long as their headers have the same type, line ID and
    * generation. Returns the number of messages delivered.
    */
-  private dispatchRun(batch: Uint8Array, start: number, type: number, line: number, max: number): number {
+  #dispatchRun(batch: Uint8Array, start: number, type: number, line: number, max: number): number {
     let end = start + readU32(batch, start);
     if (this.bases !== undefined && this.bases.step !== 0)
-      return this.dispatchRebuilt(this.bases, batch.subarray(start, end));
+      return this.#dispatchRebuilt(this.bases, batch.subarray(start, end));
     let count = 1;
     if ((batch[start + OFFSET.flags]! & BOUNDARY_FLAGS) === 0) {
       const generation = readU32(batch, start + OFFSET.generation);
@@ -249,7 +250,7 @@ export class Incoming implements Resumable {
     return count;
   }
 
-  private dispatchRebuilt(bases: DeltaBases, response: Uint8Array): number {
+  #dispatchRebuilt(bases: DeltaBases, response: Uint8Array): number {
     this.messages++;
     this.at += response.length;
     const whole = bases.take(response, this.context.limits.maxMessage);
@@ -262,10 +263,10 @@ export class Incoming implements Resumable {
    * Adjusts how many messages are processed before the elapsed time is checked again, given that the last `count`
    * messages took `elapsed` milliseconds.
    */
-  private adaptStretch(elapsed: number, count: number): void {
+  #adaptStretch(elapsed: number, count: number): void {
     const fits = elapsed > 0 ? Math.max(1, Math.floor((count * STRETCH) / elapsed)) : Number.POSITIVE_INFINITY;
-    if (fits < this.stretch) this.stretch = fits;
-    else if (count >= this.stretch) this.stretch = Math.min(fits, this.stretch * GROWTH);
+    if (fits < this.#stretch) this.#stretch = fits;
+    else if (count >= this.#stretch) this.#stretch = Math.min(fits, this.#stretch * GROWTH);
     // Adjust how many messages are processed between checks of the elapsed time. Lower that number immediately after
     // slow messages, but raise it gradually, because messages for fast and slow handlers may alternate.
     if (fits < this.unknown) this.unknown = fits;

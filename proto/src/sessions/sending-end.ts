@@ -29,10 +29,10 @@ export abstract class SendingEnd implements Flushable {
   messagesOut = 0;
   bytesOut = 0;
   protected readonly outgoing: Outgoing;
-  private dirty = false;
+  #dirty = false;
   protected exhausted = false;
   /** Whether to call `onCredit` once more than half of the peer's receive window is free. */
-  private awaitsHalf = false;
+  #awaitsHalf = false;
   protected creditLimit = 0;
   protected initialCredit = 0;
   /** @internal */
@@ -153,18 +153,18 @@ export abstract class SendingEnd implements Flushable {
   }
 
   private touch(): void {
-    if (this.dirty) return;
-    this.dirty = true;
+    if (this.#dirty) return;
+    this.#dirty = true;
     this.context.flusher.add(this);
   }
 
   flush(): void {
-    this.dirty = false;
+    this.#dirty = false;
     if (this.state !== 'open' || this.outgoing.bytes === 0) return;
     const { bytes } = this.outgoing;
     this.bytesOut += bytes;
     if (this.isPaused) this.sentInPause();
-    if (bytes >= LONG_BATCH) this.announce();
+    if (bytes >= LONG_BATCH) this.#announce();
     else this.batchesOut += this.outgoing.flush(this.link);
   }
 
@@ -180,10 +180,10 @@ export abstract class SendingEnd implements Flushable {
   protected abstract sentInPause(): void;
 
   /** Flushes, announcing each large batch in a heartbeat so that the peer does not time out while receiving it. */
-  private announce(): void {
+  #announce(): void {
     this.outgoing.flush({
       send: (batch) => {
-        if (batch.length >= LONG_BATCH) this.sendHeartbeat({ nextBytes: batch.length });
+        if (batch.length >= LONG_BATCH) this.#sendHeartbeat({ nextBytes: batch.length });
         this.link.send(batch);
         this.batchesOut++;
       },
@@ -200,7 +200,7 @@ export abstract class SendingEnd implements Flushable {
 
   /** Requests an `onCredit` call once more than half of the peer's receive window is free. */
   awaitHalf(): void {
-    this.awaitsHalf = true;
+    this.#awaitsHalf = true;
   }
 
   /** Sends a heartbeat immediately, which makes the transport detect a disconnected peer. */
@@ -211,10 +211,10 @@ export abstract class SendingEnd implements Flushable {
   protected beat(fields?: Partial<payload.Heartbeat>): void {
     this.flush();
     if (this.isPaused) this.sentInPause();
-    this.sendHeartbeat(fields);
+    this.#sendHeartbeat(fields);
   }
 
-  private sendHeartbeat(fields?: Partial<payload.Heartbeat>): void {
+  #sendHeartbeat(fields?: Partial<payload.Heartbeat>): void {
     const bytes = payload.heartbeat.encode({ batches: this.batchesOut, ...fields });
     this.batchesOut++;
     this.link.send(singleMessage({ type: Type.HEARTBEAT }, bytes));
@@ -226,9 +226,9 @@ export abstract class SendingEnd implements Flushable {
     if (bytes <= 0) return false;
     this.creditLimit = limit;
     this.credit += bytes;
-    const half = this.awaitsHalf && this.isHalfFree;
+    const half = this.#awaitsHalf && this.isHalfFree;
     if (!half && !(this.exhausted && this.credit > 0)) return false;
-    if (half) this.awaitsHalf = false;
+    if (half) this.#awaitsHalf = false;
     if (this.credit > 0) this.exhausted = false;
     return true;
   }

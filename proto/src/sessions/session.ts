@@ -64,7 +64,7 @@ export class Session extends SendingEnd implements TimerOwner {
   /** Whether this side has sent HELLO. */
   isInitiator = false;
   /** Reason for the BYE that this side sent, while the session is `leaving`. */
-  private leaveReason: TrunklineError | undefined = undefined;
+  #leaveReason: TrunklineError | undefined = undefined;
   /**
    * Whether all of the peer's in-flight messages have arrived during a graceful shutdown. Some of the messages may
    * still be unprocessed.
@@ -78,12 +78,12 @@ export class Session extends SendingEnd implements TimerOwner {
   bytesIn = 0;
 
   private readonly incoming: Incoming;
-  private helloWait: number;
+  #helloWait: number;
   private beatAfter: number;
   private transit: Transit | undefined = undefined;
   private readonly heartbeatTimer = new Timer(this);
   readonly liveness: Liveness;
-  private readonly helloTimer = new Timer(this);
+  readonly #helloTimer = new Timer(this);
   private readonly grants: Grants;
   private readonly credentials: ShownCredentials;
 
@@ -102,7 +102,7 @@ export class Session extends SendingEnd implements TimerOwner {
     this.incoming = new Incoming(this, context, events);
     this.liveness = new Liveness(this, context);
     this.grants = new Grants(context, (limit) => this.send({ type: Type.CREDIT }, payload.credit.encode({ limit })));
-    this.helloWait = context.limits.helloAfter;
+    this.#helloWait = context.limits.helloAfter;
     this.beatAfter = context.limits.heartbeat;
     this.lastReceived = context.clock.now();
   }
@@ -139,8 +139,8 @@ export class Session extends SendingEnd implements TimerOwner {
     const { limits, random, timers } = this.context;
     this.isInitiator = true;
     this.link.send(helloBatch(this.context, this, this.credentials));
-    timers.start(this.helloTimer, Math.min(MAX_DELAY, this.helloWait * (0.75 + random.next() / 2)));
-    this.helloWait = Math.min(limits.helloCap, this.helloWait * 2);
+    timers.start(this.#helloTimer, Math.min(MAX_DELAY, this.#helloWait * (0.75 + random.next() / 2)));
+    this.#helloWait = Math.min(limits.helloCap, this.#helloWait * 2);
   }
 
   /** Sends WELCOME. Also called for a repeated HELLO, because the first WELCOME may have been lost. */
@@ -155,7 +155,7 @@ export class Session extends SendingEnd implements TimerOwner {
   receive(batch: Uint8Array): void {
     if (this.state === 'closed') return;
     if (!hasGoodHeaders(batch, this.context.limits.maxMessage)) {
-      this.receiveFaulty(batch);
+      this.#receiveFaulty(batch);
       return;
     }
     if (batch.length === 0) return;
@@ -164,11 +164,11 @@ export class Session extends SendingEnd implements TimerOwner {
       this.isPaused = false;
       this.liveness.received();
     }
-    if (this.busy && !this.endBusy()) return;
+    if (this.busy && !this.#endBusy()) return;
     const first = batch[OFFSET.type]!;
     if (this.state === 'connecting') {
       try {
-        this.receiveConnecting(batch, first);
+        this.#receiveConnecting(batch, first);
       } catch (error) {
         this.failed(error);
       }
@@ -182,7 +182,7 @@ export class Session extends SendingEnd implements TimerOwner {
    * Restores the flow-control credit when an unresponsive peer responds again. Returns false if a callback closed the
    * session.
    */
-  private endBusy(): boolean {
+  #endBusy(): boolean {
     this.busy = false;
     this.liveness.received();
     this.credit += this.withheld;
@@ -200,14 +200,14 @@ export class Session extends SendingEnd implements TimerOwner {
   }
 
   /** Drops a malformed batch and counts the fault of its first invalid header. */
-  private receiveFaulty(batch: Uint8Array): void {
+  #receiveFaulty(batch: Uint8Array): void {
     const { maxMessage } = this.context.limits;
     for (let at = 0; at < batch.length; at += readU32(batch, at)) {
       const fault = headerFault(batch, at, batch.length, maxMessage);
       if (fault === undefined) continue;
       this.countFault(fault);
       if (this.state === 'open') this.incoming.skip();
-      else if (fault === 'version' && at === 0) this.receiveOtherVersion(batch);
+      else if (fault === 'version' && at === 0) this.#receiveOtherVersion(batch);
       return;
     }
   }
@@ -259,19 +259,19 @@ export class Session extends SendingEnd implements TimerOwner {
     this.reset('a value could not be rebuilt from its delta, so whole values are requested');
   }
 
-  private receiveConnecting(batch: Uint8Array, type: number): void {
+  #receiveConnecting(batch: Uint8Array, type: number): void {
     if (type === Type.WELCOME) {
       const welcome = this.decode(payload.welcome, batch, 0);
       if (welcome === undefined || !sameBytes(welcome.nonce, this.nonce)) return;
       if (welcome.heartbeatMs > 0) this.open(welcome);
       else this.countFault('payload');
     } else if (type === Type.BYE) {
-      this.receiveBye(batch, 0);
+      this.#receiveBye(batch, 0);
     }
   }
 
   /** Handles a BYE in another protocol version. Only the version and type fields are at known offsets. */
-  private receiveOtherVersion(batch: Uint8Array): void {
+  #receiveOtherVersion(batch: Uint8Array): void {
     if (batch[OFFSET.type] !== Type.BYE) return;
     const version = batch[OFFSET.version];
     this.end(
@@ -286,16 +286,16 @@ export class Session extends SendingEnd implements TimerOwner {
   receiveOwn(batch: Uint8Array, at: number, type: number): void {
     if (type === Type.HEARTBEAT) {
       const beat = this.decode(payload.heartbeat, batch, at);
-      if (beat !== undefined) this.receiveHeartbeat(beat);
-      if (this.context.mayDelayTimers === true) this.beatIfSoonDue();
+      if (beat !== undefined) this.#receiveHeartbeat(beat);
+      if (this.context.mayDelayTimers === true) this.#beatIfSoonDue();
     } else if (type === Type.CREDIT) {
       const credit = this.decode(payload.credit, batch, at);
       if (credit !== undefined && this.state === 'open' && this.addCredit(credit.limit)) this.events.onCredit(this);
     } else if (type === Type.MARK) {
       this.send({ type: Type.MARKED, sequence: readU53(batch, at + OFFSET.sequence) });
-      if (this.isInitiator) this.measureTransit(readU32(batch, at + OFFSET.generation));
+      if (this.isInitiator) this.#measureTransit(readU32(batch, at + OFFSET.generation));
     } else if (type === Type.BYE) {
-      this.receiveBye(batch, at);
+      this.#receiveBye(batch, at);
     } else if (type === Type.RESET) {
       this.lost('the peer does not know the session');
     } else {
@@ -303,7 +303,7 @@ export class Session extends SendingEnd implements TimerOwner {
     }
   }
 
-  private measureTransit(sentAt: number): void {
+  #measureTransit(sentAt: number): void {
     const now = this.context.clock.now();
     const wasLate = this.isLate;
     this.transit ??= new Transit(sentAt, now);
@@ -324,19 +324,19 @@ export class Session extends SendingEnd implements TimerOwner {
     return (this.peerFeatures as readonly Feature[]).includes(feature);
   }
 
-  private receiveHeartbeat({ batches, nextBytes, pauseMs, received }: payload.Heartbeat): void {
+  #receiveHeartbeat({ batches, nextBytes, pauseMs, received }: payload.Heartbeat): void {
     // If the peer's count of sent batches differs from the number received, batches were lost or duplicated, and the
     // session must be reset (PROTOCOL.md §5.4).
     if (batches !== this.incoming.number) this.reset('batches were lost on the link');
     else if (nextBytes > 0) this.liveness.expect(nextBytes);
     else if (this.state !== 'open' || this.isPaused) return;
-    else if (!this.isInitiator) this.grantPause();
+    else if (!this.isInitiator) this.#grantPause();
     // A batch that the peer had not received yet has ended the pause.
-    else if (pauseMs > 0 && received === this.batchesOut) this.takePause(pauseMs);
+    else if (pauseMs > 0 && received === this.batchesOut) this.#takePause(pauseMs);
   }
 
   /** Reading and writing heartbeats would otherwise take most of the CPU time that a subscribing page costs. */
-  private grantPause(): void {
+  #grantPause(): void {
     const { incoming } = this;
     if (!this.peerFeatures.includes('pause') || !incoming.isLatest || this.events.mayPause?.(this) !== true) return;
     const pauseMs = this.liveness.pause();
@@ -346,7 +346,7 @@ export class Session extends SendingEnd implements TimerOwner {
     this.outgoing.rest();
   }
 
-  private takePause(ms: number): void {
+  #takePause(ms: number): void {
     const { timers, clock } = this.context;
     const remaining = Math.max(0, this.heartbeatTimer.deadline - clock.now());
     timers.start(this.heartbeatTimer, Math.min(MAX_DELAY, remaining + ms));
@@ -359,7 +359,7 @@ export class Session extends SendingEnd implements TimerOwner {
     this.context.timers.start(this.heartbeatTimer, this.beatAfter);
   }
 
-  private receiveBye(batch: Uint8Array, at: number): void {
+  #receiveBye(batch: Uint8Array, at: number): void {
     const bye = this.decode(payload.bye, batch, at);
     if (bye === undefined) return;
     // Flush first, because a peer that has sent BYE still processes in-flight messages.
@@ -430,14 +430,14 @@ export class Session extends SendingEnd implements TimerOwner {
     this.credit = peer.credit;
     this.exhausted = peer.credit === 0;
     this.initialCredit = peer.credit;
-    timers.stop(this.helloTimer);
+    timers.stop(this.#helloTimer);
     timers.start(this.heartbeatTimer, this.beatAfter);
     this.liveness.begin(peer.heartbeatMs);
     this.events.onOpen(this);
   }
 
   onTimer(timer: Timer): void {
-    if (timer === this.helloTimer) {
+    if (timer === this.#helloTimer) {
       this.hello();
     } else {
       this.context.timers.start(timer, this.beatAfter);
@@ -447,7 +447,7 @@ export class Session extends SendingEnd implements TimerOwner {
   }
 
   /** A heartbeat that is due just after the peer's would otherwise wait for the peer's next one, a whole interval later. */
-  private beatIfSoonDue(): void {
+  #beatIfSoonDue(): void {
     const { heartbeatTimer: timer, context, beatAfter } = this;
     if (timer.active && timer.deadline - context.clock.now() < beatAfter / 2) this.onTimer(timer);
   }
@@ -487,7 +487,7 @@ export class Session extends SendingEnd implements TimerOwner {
   /** Ends the session without BYE, because the peer is gone or no longer knows the session. */
   lost(reason: string): void {
     if (this.state === 'closed') return;
-    this.end(this.leaveReason ?? new TrunklineError('SESSION_LOST', reason, { retryable: true }));
+    this.end(this.#leaveReason ?? new TrunklineError('SESSION_LOST', reason, { retryable: true }));
   }
 
   /**
@@ -498,14 +498,14 @@ export class Session extends SendingEnd implements TimerOwner {
    */
   leave(code: ErrorCode, accepted: boolean): void {
     if (this.state !== 'open') return;
-    this.sendBye(code, '', true);
+    this.#sendBye(code, '', true);
     if (accepted) this.beat();
     this.move('leaving');
-    this.leaveReason = new TrunklineError(code, undefined, { retryable: true });
+    this.#leaveReason = new TrunklineError(code, undefined, { retryable: true });
     this.context.timers.stop(this.heartbeatTimer);
   }
 
-  private sendBye(code: ErrorCode, message: string, retryable: boolean): void {
+  #sendBye(code: ErrorCode, message: string, retryable: boolean): void {
     this.flush();
     this.link.send(singleMessage({ type: Type.BYE }, payload.bye.encode({ code, message, retryable })));
   }
@@ -513,7 +513,7 @@ export class Session extends SendingEnd implements TimerOwner {
   /** Flushes, sends BYE and ends the session. Does nothing if the session is already closed. */
   close(code: ErrorCode = 'CLOSED', message = '', retryable = false): void {
     if (this.state === 'closed') return;
-    if (this.state !== 'leaving') this.sendBye(code, message, retryable);
+    if (this.state !== 'leaving') this.#sendBye(code, message, retryable);
     const text = message || (code === 'CLOSED' ? 'the session was closed locally' : undefined);
     this.end(new TrunklineError(code, text, { retryable }));
   }
@@ -521,7 +521,7 @@ export class Session extends SendingEnd implements TimerOwner {
   private end(reason: TrunklineError): void {
     if (!this.move('closed')) return;
     const { timers } = this.context;
-    timers.stop(this.helloTimer);
+    timers.stop(this.#helloTimer);
     timers.stop(this.heartbeatTimer);
     this.liveness.end();
     this.grants.stop();

@@ -35,7 +35,7 @@ export function callTokenFunction(token: TokenFunction, done: (result: string | 
  * remaining time has passed, so there are several more attempts if one fails or returns a cached token.
  */
 export class TokenRenewal implements TimerOwner {
-  private readonly timer = new Timer(this);
+  readonly #timer = new Timer(this);
   /** Time at which the dispatcher ends the session. */
   private deadline = 0;
   private calls = 0;
@@ -44,7 +44,7 @@ export class TokenRenewal implements TimerOwner {
   /** The token of the RENEW that the dispatcher has not answered yet. */
   private sent: string | undefined = undefined;
   /** Whether a failure has been logged since the last renewal. */
-  private warned = false;
+  #warned = false;
 
   /** @param current The token with which the session was opened. */
   constructor(
@@ -62,19 +62,19 @@ export class TokenRenewal implements TimerOwner {
       return;
     }
     this.current = sent ?? this.current;
-    this.warned = false;
+    this.#warned = false;
     this.deadline = this.options.context.clock.now() + remainingMs;
     if (remainingMs === 0) this.stop();
-    else this.schedule(MAX_DELAY);
+    else this.#schedule(MAX_DELAY);
   }
 
   stop(): void {
-    this.options.context.timers.stop(this.timer);
+    this.options.context.timers.stop(this.#timer);
   }
 
   onTimer(): void {
     // The next attempt is scheduled first, so that it also happens if the token function never returns.
-    this.schedule(TOKEN_TIMEOUT);
+    this.#schedule(TOKEN_TIMEOUT);
     const call = ++this.calls;
     callTokenFunction(this.options.token, (result) => this.fetched(call, result));
   }
@@ -87,20 +87,20 @@ export class TokenRenewal implements TimerOwner {
     }
     this.answered = call;
     if (result === this.current) {
-      this.schedule(MAX_DELAY);
+      this.#schedule(MAX_DELAY);
       return;
     }
     this.sent = result;
     this.session.send({ type: Type.RENEW }, payload.renew.encode({ token: result }));
   }
 
-  private schedule(maxDelay: number): void {
+  #schedule(maxDelay: number): void {
     const { clock, timers } = this.options.context;
-    timers.start(this.timer, Math.min(maxDelay, Math.max(MIN_DELAY, (this.deadline - clock.now()) / 2)));
+    timers.start(this.#timer, Math.min(maxDelay, Math.max(MIN_DELAY, (this.deadline - clock.now()) / 2)));
   }
 
   private failed(reason: string): void {
-    if (!this.warned) this.options.log.warn({ reason }, 'renewing the token failed; still trying');
-    this.warned = true;
+    if (!this.#warned) this.options.log.warn({ reason }, 'renewing the token failed; still trying');
+    this.#warned = true;
   }
 }

@@ -30,7 +30,7 @@ export abstract class Delivery implements LoopSource<Message> {
   private busy = false;
   private stopped = false;
   /** Whether a `message` listener was ever added. While false, the hot path skips the listener lookup. */
-  private hadListener = false;
+  #hadListener = false;
   private end: { readonly error: TrunklineError | undefined } | undefined = undefined;
   /** Runs while events wait for a loop. Created on first use. */
   private patience: Timer | undefined = undefined;
@@ -60,7 +60,7 @@ export abstract class Delivery implements LoopSource<Message> {
   protected abstract abandoned(): void;
 
   protected get hasConsumer(): boolean {
-    return this.handler !== undefined || this.iterators.length > 0 || (this.hadListener && this.hasListeners());
+    return this.handler !== undefined || this.iterators.length > 0 || (this.#hadListener && this.hasListeners());
   }
 
   private get waits(): boolean {
@@ -99,16 +99,16 @@ export abstract class Delivery implements LoopSource<Message> {
     if (this.immediate) event();
     else {
       this.push(event);
-      if (this.hasLoopBehind) this.waitForLoops();
+      if (this.hasLoopBehind) this.#waitForLoops();
     }
   }
 
-  private waitForLoops(): void {
+  #waitForLoops(): void {
     this.patience ??= new Timer({ onTimer: () => this.drain(true) });
     if (!this.patience.active) this.timers?.start(this.patience, LOOP_PATIENCE);
   }
 
-  private stopWaiting(): void {
+  #stopWaiting(): void {
     if (this.patience !== undefined) this.timers?.stop(this.patience);
   }
 
@@ -131,7 +131,7 @@ export abstract class Delivery implements LoopSource<Message> {
   }
 
   /** Emits the buffered events and keeps the messages, because nothing reads the messages yet. */
-  private emitEvents(): void {
+  #emitEvents(): void {
     const items = this.queue?.take() ?? [];
     for (const item of items) if (item instanceof Message) this.push(item);
     for (const item of items) if (!(item instanceof Message) && !this.stopped) item();
@@ -140,7 +140,7 @@ export abstract class Delivery implements LoopSource<Message> {
   private call(message: Message): void {
     let pending: PromiseLike<unknown> | undefined;
     this.busy = true;
-    if (this.iterators.length > 0) this.pushToLoops(message);
+    if (this.iterators.length > 0) this.#pushToLoops(message);
     else this.reached(message);
     if (this.handler !== undefined) {
       try {
@@ -150,7 +150,7 @@ export abstract class Delivery implements LoopSource<Message> {
         this.handlerFailed(error);
       }
     }
-    if (this.hadListener && this.hasListeners()) {
+    if (this.#hadListener && this.hasListeners()) {
       const listeners = this.callListeners(message);
       pending = pending === undefined || listeners === undefined ? (pending ?? listeners) : all(pending, listeners);
     }
@@ -163,7 +163,7 @@ export abstract class Delivery implements LoopSource<Message> {
     pending.then(() => this.settled(message));
   }
 
-  private pushToLoops(message: Message): void {
+  #pushToLoops(message: Message): void {
     for (const iterator of this.iterators) {
       if (iterator.over) continue;
       hold(message);
@@ -182,7 +182,7 @@ export abstract class Delivery implements LoopSource<Message> {
   private drain(overtakes = false): void {
     while (!this.busy && this.waits && this.hasConsumer) {
       if (!overtakes && !(this.queue!.peek() instanceof Message) && this.hasLoopBehind) {
-        this.waitForLoops();
+        this.#waitForLoops();
         return;
       }
       const item = this.queue!.shift()!;
@@ -193,13 +193,13 @@ export abstract class Delivery implements LoopSource<Message> {
         item();
       }
     }
-    this.stopWaiting();
-    if (!this.busy && this.waits) this.emitEvents();
+    this.#stopWaiting();
+    if (!this.busy && this.waits) this.#emitEvents();
   }
 
   /** Called when a `message` listener is added. Buffered messages are delivered in a microtask. */
   listened(): void {
-    this.hadListener = true;
+    this.#hadListener = true;
     if (this.waits) Promise.resolve().then(() => this.drain());
   }
 
@@ -270,7 +270,7 @@ export abstract class Delivery implements LoopSource<Message> {
   stop(error: TrunklineError | undefined): void {
     if (this.stopped) return;
     this.stopped = true;
-    this.stopWaiting();
+    this.#stopWaiting();
     for (const item of this.queue?.take() ?? []) if (item instanceof Message) release(item);
     for (const iterator of this.iterators) for (const message of iterator.drop()) release(message);
     this.end ??= { error };
