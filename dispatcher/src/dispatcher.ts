@@ -13,6 +13,7 @@ import type { Handlers } from './handlers/handlers.js';
 import { Modules } from './modules.js';
 import type { Peer } from './peers/peer.js';
 import type { PeerTable } from './peers/peer-table.js';
+import type { Pushes } from './protocol/pushes.js';
 import type { SourceRunners } from './protocol/sources/source-runners.js';
 import type { Provider } from './providers/provider.js';
 import type { StaticProviders } from './providers/static-providers.js';
@@ -79,6 +80,11 @@ export class Dispatcher implements AdminContext {
   /** The queue engine. A cluster node replaces it when the node gains or loses the replicated queues. */
   get queues(): Queues {
     return this.modules.queues;
+  }
+
+  /** @internal */
+  get pushes(): Pushes {
+    return this.modules.pushes;
   }
 
   /** The active configuration. */

@@ -20,6 +20,7 @@ import { admit, unauthenticatedSubject } from './protocol/hello.js';
 import { OfferMessages } from './protocol/offer-messages.js';
 import { ProviderMessages } from './protocol/provider-messages.js';
 import { ProviderSessions } from './protocol/provider-sessions.js';
+import { Pushes } from './protocol/pushes.js';
 import { compileFor, QueueMessages } from './protocol/queue-messages.js';
 import { Relays } from './protocol/relay/relays.js';
 import { SessionAccess } from './protocol/session-access.js';
@@ -63,6 +64,7 @@ export class Modules {
   readonly subscriptions: Subscriptions;
   readonly queueMessages: QueueMessages;
   readonly providers: ProviderMessages;
+  readonly pushes: Pushes;
   readonly renewals: TokenRenewals;
   readonly offers: OfferMessages;
   readonly relays: Relays;
@@ -91,6 +93,7 @@ export class Modules {
     this.queues = this.createQueues(options.store);
     this.owners = new CodeOwners(this.registry, queues);
     this.providers = new ProviderMessages(core);
+    this.pushes = new Pushes(core, this.registry, this.providers);
     this.peerTable = this.createPeerTable();
     this.peers = this.peerTable.present;
     const userLimits = new UserLimits(core, this.peerTable.former);
@@ -216,6 +219,7 @@ export class Modules {
         ...parts,
         ...homes,
         providerMessages: providers,
+        pushes: this.pushes,
         sourceRunners: this.sourceRunners,
         queuesHost: this.queuesHost(),
       },

@@ -66,7 +66,7 @@ export const role = section('Permissions of the clients that have this role. Any
     .default('')
     .convert((filter) => filter.trim()),
   restrict: dictionary(
-    '[Expressions over `params` and `claims`](authentication.md#per-user-authorization) that a subscription must satisfy, by service code, range or `"all"`.',
+    '[Expressions over `params` and `claims`](authentication.md#per-user-authorization) that a subscription or a [post](push.md#access) must satisfy, by service code, range or `"all"`.',
     string('an expression', 'Expression that must be true.'),
   ).with({
     title: 'an object with an expression per service code or range, such as {"1001": "params.account == claims.sub"}',

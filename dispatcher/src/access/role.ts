@@ -184,6 +184,13 @@ export class AccessRole {
     return restrictions === undefined || this.expressions.allows(code, params, this.claims);
   }
 
+  /** @internal Whether the role may post to a stream of a pushed service. */
+  allowsPush(code: number, params: string): boolean {
+    return this.parts.some(
+      (role) => role.allows('provide', code) && role.expressions.allows(code, params, role.claims),
+    );
+  }
+
   /** Whether the role may consume from a queue, in a named group or else in a private one. */
   allowsQueue(code: number, group: string | undefined): boolean {
     return this.parts.some(

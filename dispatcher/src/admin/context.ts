@@ -4,6 +4,7 @@ import type { NodeServices } from '../cluster/node-services.js';
 import type { NodeState } from '../cluster/ports.js';
 import type { Core } from '../core/core.js';
 import type { Peer } from '../peers/peer.js';
+import type { Pushes } from '../protocol/pushes.js';
 import type { SourceRunners } from '../protocol/sources/source-runners.js';
 import type { Provider } from '../providers/provider.js';
 import type { StaticProviders } from '../providers/static-providers.js';
@@ -52,6 +53,8 @@ export interface AdminContext {
   readonly core: Core;
   readonly authenticator: Authenticator;
   readonly registry: Registry;
+  /** @internal */
+  readonly pushes: Pushes;
   readonly host: SessionHost;
   readonly peers: ReadonlyMap<number, Peer>;
   readonly statics: StaticProviders;

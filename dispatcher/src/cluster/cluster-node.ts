@@ -6,6 +6,7 @@ import type { Peer } from '../peers/peer.js';
 import type { Admission } from '../protocol/admission.js';
 import type { ProviderMessages } from '../protocol/provider-messages.js';
 import type { ProviderSessions } from '../protocol/provider-sessions.js';
+import type { Pushes } from '../protocol/pushes.js';
 import type { SourceRunners } from '../protocol/sources/source-runners.js';
 import type { Recorder } from '../streams/recorder.js';
 import type { Registry } from '../streams/registry.js';
@@ -21,6 +22,7 @@ import { MovingHome } from './queues/moving-home.js';
 import type { RemoteQueues } from './queues/remote-queues.js';
 import { RemoteRecorder } from './queues/remote-recorder.js';
 import { nodeAdmission, receivePosition, receiveShare } from './streams/node-subscriptions.js';
+import { RemotePushes } from './streams/remote-pushes.js';
 import { StreamRouter } from './streams/stream-router.js';
 
 /** The components of a dispatcher that clustering extends. */
@@ -34,6 +36,7 @@ export interface ClusterHost {
   readonly recorder: Recorder;
   readonly providerMessages: ProviderMessages;
   readonly providerSessions: ProviderSessions;
+  readonly pushes: Pushes;
   readonly sourceRunners: SourceRunners;
   readonly queuesHost: QueuesHost;
   /** Returns the current assignment of queues to nodes. */
@@ -74,6 +77,7 @@ export class ClusterNode implements Cluster {
         : new MovingHome({ ...parts, host: host.queuesHost, hasAmqp, ownQueues });
     this.router.replicaStatus = () => this.movingHome?.status;
     host.authenticator.extension = (token) => this.credentials.identify(token);
+    host.pushes.router = new RemotePushes(host, this.router, this.services.calls);
     recorder.remote = new RemoteRecorder(recorder, registry, this.services.calls, host.homes);
   }
 

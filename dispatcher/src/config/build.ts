@@ -3,7 +3,7 @@ import type { Files, In, Out } from '../options/option.js';
 import { ParamsSchema } from '../params/params-schema.js';
 import { keepOfSource } from '../sources/build.js';
 import { sourceProviders } from '../sources/definitions.js';
-import type { ServiceOptionsInput } from '../streams/options.js';
+import { pushDefaults, type ServiceOptionsInput } from '../streams/options.js';
 import type { Configuration, ConfiguredQueue } from '../table/configuration.js';
 import { settings } from '../table/options.js';
 import { relayName } from '../table/relay-name.js';
@@ -42,6 +42,7 @@ function byProviderAddress({ defaults, services }: ConfigurationInput, key: 'tok
 
 function defaultsOf(service: ServiceInput, input: ConfigurationInput): ServiceOptionsInput {
   const { defaults = {} } = input;
+  if (service.push === true) return { ...pushDefaults, ...defaults, upstream: 'one', cache: '0s' };
   if (service.source === undefined) return defaults;
   const providers = sourceProviders(input.cluster !== undefined);
   return { retry: true, ...defaults, keep: keepOfSource(service.source), providers };
@@ -49,7 +50,9 @@ function defaultsOf(service: ServiceInput, input: ConfigurationInput): ServiceOp
 
 function buildService(service: ServiceInput, defaults: ServiceOptionsInput): ServiceDefinition {
   const inherited = { ...defaults, ...service, limits: { ...defaults.limits, ...service.limits } };
-  const { code, name, kind, source, providers, record, ...options } = liveEntry.read(inherited as In<typeof liveEntry>);
+  const { code, name, kind, source, providers, record, push, ...options } = liveEntry.read(
+    inherited as In<typeof liveEntry>,
+  );
   return {
     ...code,
     name: name ?? String(service.code),
@@ -58,6 +61,7 @@ function buildService(service: ServiceInput, defaults: ServiceOptionsInput): Ser
         ? providers
         : providers.map(({ address, kind }) => (kind === 'dispatcher' ? relayName(address) : address)),
     ...options,
+    ...(push && { push, providers: [] }),
     ...(record && { record: buildRecord(record, options.params) }),
   };
 }

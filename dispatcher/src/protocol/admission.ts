@@ -59,7 +59,7 @@ export function streamParamsOf(service: Service, key: string): string {
  * own limits, so only the message tells them apart.
  */
 export const isOversizedParams = ({ code, message }: TrunklineError): boolean =>
-  code === 'LIMIT_EXCEEDED' && /^params are \d+ bytes long, but the service allows/.test(message);
+  code === 'LIMIT_EXCEEDED' && /^(line \d+: )?params are \d+ bytes long, but the service allows/.test(message);
 
 /** Returns the policy for a WebSocket or HTTP client that names none. It needs no outdated values if it wants only the state. */
 export function overflowOfPage(

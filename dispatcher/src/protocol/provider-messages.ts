@@ -72,6 +72,19 @@ export class ProviderMessages {
   ): void {
     const isFinal = (batch[start + OFFSET.flags]! & Flag.FINAL) !== 0;
     if (isFinal) streamOf(upstream).completeness?.ending(upstream, true);
+    this.deliver(session, sink, batch, start, end, count);
+    if (isFinal) upstream.end({ code: 'COMPLETED', message: '' }, true);
+  }
+
+  /** Like `pass`, for responses that need no upstream subscription. */
+  deliver(
+    session: CreditTaker,
+    sink: Pick<Stream, 'receive'>,
+    batch: Uint8Array,
+    start: number,
+    end: number,
+    count: number,
+  ): void {
     const run = { session, hold: undefined as CreditHold | undefined };
     this.run = run;
     try {
@@ -81,7 +94,6 @@ export class ProviderMessages {
     }
     if (run.hold === undefined) session.consume(end - start);
     else run.hold.settle(end - start);
-    if (isFinal) upstream.end({ code: 'COMPLETED', message: '' }, true);
   }
 
   /** Returns the active upstream subscription that a message belongs to. Sends CANCEL if the subscription has ended. */

@@ -265,7 +265,7 @@ export class Subscriptions {
  * @throws TrunklineError REQUEST_INVALID
  */
 function executionOf({ definition }: Service, { execution }: payload.Request): string {
-  if (execution === undefined || definition.cache !== undefined) return '';
+  if (execution === undefined || definition.cache !== undefined || definition.push) return '';
   if (execution.length > MAX_NAME) throw new TrunklineError('REQUEST_INVALID', 'the execution key is too long');
   return execution;
 }

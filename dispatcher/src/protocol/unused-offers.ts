@@ -17,6 +17,7 @@ interface Reason {
 const UNKNOWN: Reason = { code: 'UNKNOWN_SERVICE', text: 'the forwarding table has no service for' };
 const QUEUE: Reason = { code: 'REQUEST_INVALID', text: 'the dispatcher has a queue for' };
 const ELSEWHERE: Reason = { code: 'REQUEST_INVALID', text: 'the forwarding table lists other providers for' };
+const PUSHED: Reason = { code: 'REQUEST_INVALID', text: 'the dispatcher takes only HTTP posts ("push") for' };
 const USED: Reason = { code: '', text: 'the forwarding table has a service for' };
 
 /** Looks up whether a code belongs to a service or a queue. */
@@ -71,7 +72,8 @@ function useOf(code: number, provider: Provider, { table, isQueue, excludes }: C
   const { address } = provider;
   if (isQueue(code)) return QUEUE;
   if (excludes?.(provider, code)) return ELSEWHERE;
-  const providers = table.find(code)?.providers;
+  const { providers, push } = table.find(code) ?? {};
+  if (push) return PUSHED;
   if (providers === undefined) return UNKNOWN;
   const isNamed =
     providers === 'dynamic' ? address === undefined || address === SOURCES_PROVIDER : providers.includes(address!);
@@ -87,7 +89,7 @@ function useWithin({ from, to }: OfferedRange, { table }: CodeUse): Reason {
  * order of the map.
  */
 function nothingFound(): Map<Reason, OfferedRange[]> {
-  return new Map([UNKNOWN, QUEUE, ELSEWHERE, USED].map((reason) => [reason, []]));
+  return new Map([UNKNOWN, QUEUE, ELSEWHERE, PUSHED, USED].map((reason) => [reason, []]));
 }
 
 function notify(session: Peer['session'], found: ReadonlyMap<Reason, readonly OfferedRange[]>): void {

@@ -40,12 +40,26 @@ export function adoptService(stream: Stream, service: Service, rehandled: Readon
   const outdated = stream.upstreams.filter((upstream) => !service.serves(stream.code, upstream.provider));
   for (const upstream of outdated) stream.leaveUpstream(upstream, true);
   if (outdated.length > 0) providerLost(stream, 'provider removed from the table', outdated[0]!.provider.label);
-  if (mustFetch) fetchState(stream);
+  if (stream.isPushed) adoptPushed(stream);
+  else if (mustFetch) fetchState(stream);
+  // The responses that the last provider still had to send are lost.
+  if (service.definition.push && outdated.length > 0) reportUnknownGap(stream);
   stream.completeness?.review();
   if (!stream.served || service.sendHandler.joins) stream.assign();
   for (const upstream of stream.upstreams) upstream.retime();
   if (stream.hasLiveUpstream) watchSource(stream);
   updateStatus(stream, SOURCE_CHANGED);
+}
+
+/** A pushed stream has no state to fetch, unless its service now takes providers. */
+function adoptPushed(stream: Stream): void {
+  if (stream.service.definition.push) {
+    stream.completeness?.settle();
+    return;
+  }
+  stream.isPushed = false;
+  stream.completeness?.invalidate();
+  providerLost(stream, 'the service is no longer pushed', '');
 }
 
 /** Drops the retained responses of a stream whose code has passed to a different service, and fetches its state. */

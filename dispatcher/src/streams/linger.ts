@@ -128,6 +128,16 @@ export class Linger extends Timer {
     if (streams.size > 1 && streams.delete(stream)) streams.add(stream);
   }
 
+  /** Like `renew`, for a stream that may never have had a subscriber. */
+  keepOpen(ms: number): void {
+    const { stream } = this;
+    this.renew(ms);
+    if (stream.members > 0 || stream.pinned || this.active || stream.isClosed) return;
+    if (ms === 0) stream.close();
+    else stream.core.context.timers.start(this, ms);
+    this.review();
+  }
+
   /** Called when the timer has expired. Returns true if the stream has been read since, and must stay open. */
   extend(): boolean {
     const { heldFor } = this;
@@ -190,6 +200,7 @@ export class Linger extends Timer {
     this.isUnused = isUnused;
     if (isUnused) stream.service.leftovers.streams.add(stream);
     else stream.service.leftovers.streams.delete(stream);
+    stream.service.owner.unread.update(stream);
     if (isOpen) for (const upstream of stream.upstreams) upstream.provider.relay?.sendIdle(upstream, isUnused);
   }
 }

@@ -207,6 +207,9 @@ export const ownServiceOptions = {
       additionalProperties: { description: 'A JSON Schema keyword, such as "properties" or "required".' },
     },
   ),
+  push: flag(
+    'Whether backends [post the responses over HTTP](push.md), in place of a provider. The defaults of `keep` and `linger` are then `{"ring": 1000}` and `"1m"`.',
+  ).default(false),
   record: shorthand(
     'the service code of a queue, or {"queue": CODE, "params": [PARAMS, …]}, or the same with "exchange": NAME and "vhost": NAME',
     'The queue or exchange in which the responses are also [recorded](configuration.md#recording).',
@@ -223,6 +226,9 @@ export const ownServiceOptions = {
     },
   ),
 };
+
+/** The built-in defaults that differ for a pushed service, so that a reloading page misses nothing. */
+export const pushDefaults = { keep: { ring: 1000 }, linger: '1m' } as const;
 
 export type ReleasedServiceOption =
   | 'providers'

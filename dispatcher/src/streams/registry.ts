@@ -11,12 +11,20 @@ import type { ServiceDefinition } from '../table/service.js';
 import { adoptService, dropRetained } from './adopt-service.js';
 import { ParallelCalls } from './answers/parallel-calls.js';
 import type { Placement } from './placement.js';
+import { UnreadStreams } from './pushed.js';
+import { missesPosts } from './reload-effects.js';
 import { Service, type ServiceOwner } from './services.js';
 import { Notices } from './status/notices.js';
 import { Stream } from './stream.js';
 
 /** Sequence numbers that are set aside for the further responses of a detached stream in a cluster. */
 const DETACHED_RESPONSES = 2 ** 16;
+
+const OTHER_PARAMS = {
+  code: 'PARAMS_INVALID',
+  message: 'the params schema of the service has changed: subscribe again',
+  retryable: true,
+} as const;
 
 /** Registry of all services by code, and of all streams by service code and params (protocol rule 1). */
 export class Registry implements ServiceOwner {
@@ -28,6 +36,8 @@ export class Registry implements ServiceOwner {
   recordRemovals: ServiceOwner['recordRemovals'] = () => {};
   placement: Placement | undefined = undefined;
   readonly notices: Notices;
+  /** @internal */
+  readonly unread: UnreadStreams;
   /** The current forwarding table, which is replaced on reload. */
   table: ForwardingTable;
   private readonly services = new Map<string, Service>();
@@ -45,6 +55,7 @@ export class Registry implements ServiceOwner {
     private readonly provider: (address: string) => Provider,
   ) {
     this.notices = new Notices(core);
+    this.unread = new UnreadStreams(core);
     this.table = new ForwardingTable(definitions);
     for (const definition of definitions) this.services.set(nameOf(definition), this.create(definition));
     this.indexServices(definitions);
@@ -254,7 +265,9 @@ export class Registry implements ServiceOwner {
         return;
       }
       if (!sameValue(previous.find(stream.code)?.params, service.definition.params)) stream.hasOlderParams = true;
-      adoptService(stream, service, rehandled);
+      if (stream.hasOlderParams && missesPosts(stream, previous.find(stream.code), service.definition))
+        stream.end(OTHER_PARAMS);
+      else adoptService(stream, service, rehandled);
     });
     return removed;
   }

@@ -1,6 +1,7 @@
 import { TrunklineError } from '@trunkline/proto';
 import { NODE } from '../access/access.js';
 import { counted } from '../core/words.js';
+import { sameValue } from '../options/json.js';
 import { ParamsSchema } from '../params/params-schema.js';
 import type { ChangedSources } from '../sources/changed-values.js';
 import { reservedCodes } from '../sources/definitions.js';
@@ -31,6 +32,10 @@ const NOTES = {
     'ended',
     (count: number) =>
       `${counted(count, 'stream keeps', 'streams keep')} params that the new schema would complete or reject, and will end with PARAMS_INVALID if the source needs other ones`,
+  ],
+  pushed: [
+    'ended',
+    (count: number) => `${counted(count, 'stream ends', 'streams end')}, because the params of posts change`,
   ],
   modes: [
     'warning',
@@ -152,11 +157,18 @@ function fateOf(
     (providers === 'dynamic'
       ? registry.offers.has(provider, code) && (provider.runsSources || !sources.reserved.has(code))
       : providers.includes(provider.address ?? ''));
-  if (!upstreams.every(stays)) return 'moved';
+  if (missesPosts(stream, stream.service.definition, next)) return 'pushed';
+  if (!upstreams.every(stays) || (stream.isPushed && !next.push)) return 'moved';
   if (upstreams.length === 0) return undefined;
   if (sources.outdated.has(code) && !fitsParams(stream, next)) return 'params';
   if (lacksState(stream, next)) return 'restarted';
   return sources.renewed.has(code) ? 'keptValues' : sources.restarted.has(code) ? 'restarted' : undefined;
+}
+
+/** Whether the posts that were meant for a stream may get other params from a changed schema. */
+export function missesPosts(stream: Stream, before: ServiceDefinition | undefined, next: ServiceDefinition): boolean {
+  if (!next.push || (before?.push && sameValue(before.params, next.params))) return false;
+  return next.params === undefined ? before?.params !== undefined : !fitsParams(stream, next);
 }
 
 const schemas = new WeakMap<ServiceDefinition, ParamsSchema>();

@@ -19,6 +19,7 @@ import { AnswerCache } from './answers/answer-cache.js';
 import type { ParallelCalls } from './answers/parallel-calls.js';
 import { Leftovers } from './linger.js';
 import type { Placement } from './placement.js';
+import type { UnreadStreams } from './pushed.js';
 import { Markings } from './retained/inference.js';
 import { ServiceTotals } from './service-totals.js';
 import type { SourceHealth } from './status/source-health.js';
@@ -31,6 +32,8 @@ const NO_PROVIDERS: readonly Provider[] = [];
 export interface ServiceOwner {
   /** Assigns streams to cluster nodes. Undefined in a standalone dispatcher. */
   readonly placement: Placement | undefined;
+  /** @internal */
+  readonly unread: UnreadStreams;
   /** Returns the stream that a new request joins. */
   find(code: number, params: string): Stream | undefined;
   /** Makes equal requests open another stream. */

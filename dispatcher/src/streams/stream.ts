@@ -12,6 +12,7 @@ import { sendSnapshot, startsLoading } from './delivery/snapshot.js';
 import { SpecialLanes } from './delivery/special-lanes.js';
 import { holdTime, Linger, lingerTime } from './linger.js';
 import type { StreamClusterState } from './placement.js';
+import { beginPush } from './pushed.js';
 import { Completeness } from './retained/completeness.js';
 import type { History, Replaced } from './retained/history.js';
 import { OutdatedKeys } from './retained/outdated-keys.js';
@@ -31,6 +32,7 @@ class StreamExtras {
   pinned = false;
   isAskedForRemovals = false;
   isDetached = false;
+  isPushed = false;
   execution = '';
   parallel: ParallelCalls | undefined = undefined;
   /** Whether the service's params schema has changed since the stream's params were completed. */
@@ -167,6 +169,15 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   set isDetached(isDetached: boolean) {
     this.ensureExtras().isDetached = isDetached;
+  }
+
+  /** @internal Whether this dispatcher takes the stream's posts, which counts as a live upstream subscription. */
+  get isPushed(): boolean {
+    return this.extras?.isPushed === true;
+  }
+
+  set isPushed(isPushed: boolean) {
+    if (isPushed !== this.isPushed) this.ensureExtras().isPushed = isPushed;
   }
 
   /** The key that sets the stream's calls apart from others with equal params, or an empty string. */
@@ -358,6 +369,11 @@ export class Stream implements TimerOwner, UpstreamOwner {
    */
   assign(without?: readonly Provider[]): void {
     const remote = this.service.placement?.remoteProviders(this);
+    if (remote === undefined && this.service.definition.push) {
+      beginPush(this);
+      return;
+    }
+    this.isPushed = false;
     if (remote !== undefined) this.source?.cancelRetry();
     else if (this.source?.isBackingOff || this.service.answers?.serve(this)) return;
     for (const provider of remote ?? this.service.choose(this, without)) {
@@ -399,12 +415,12 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /** Whether the stream has an upstream subscription. */
   get served(): boolean {
-    return this.upstream !== undefined;
+    return this.upstream !== undefined || this.isPushed;
   }
 
   get hasLiveUpstream(): boolean {
     for (let each = this.upstream; each !== undefined; each = each.sibling) if (each.state === 'live') return true;
-    return false;
+    return this.isPushed;
   }
 
   upstreamOf(provider: Provider): Upstream | undefined {

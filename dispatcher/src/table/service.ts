@@ -23,6 +23,8 @@ export interface ServiceDefinition extends Omit<Options, 'providers'> {
   readonly providers: 'dynamic' | readonly string[];
   /** JSON Schema for the params of requests. If undefined, params are opaque bytes. */
   readonly params?: object | undefined;
+  /** Set if the responses are posted over HTTP. `providers` is then empty. */
+  readonly push?: true;
   /** The queue or exchange into which responses are recorded, if any. */
   readonly record?: RecordDefinition;
 }

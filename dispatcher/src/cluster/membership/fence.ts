@@ -74,16 +74,19 @@ export class Fence {
     return now - this.renewedAt > this.cluster.lease * FENCE_FRACTION;
   }
 
+  mayBeEvicted(now: number): boolean {
+    return this.isExpired(now) || this.reconnectedAt !== undefined || this.isPartitioned(now);
+  }
+
   /**
    * Whether this node must stop serving streams. The result is never cached, so it is correct immediately after the
    * process resumes from a suspension.
    */
   isFenced(now: number): boolean {
     const { alone, grace } = this.cluster;
-    const isExpired = this.isExpired(now);
-    if (alone === 'stop') return isExpired || this.reconnectedAt !== undefined || this.isPartitioned(now);
+    if (alone === 'stop') return this.mayBeEvicted(now);
     // With the setting `alone: "keep"`, this node keeps serving after its lease has expired, unless the process was
     // suspended. During a suspension, the other nodes may have taken over its streams.
-    return isExpired && (this.wasPaused(now) || now - this.wokeAt < grace);
+    return this.isExpired(now) && (this.wasPaused(now) || now - this.wokeAt < grace);
   }
 }

@@ -143,6 +143,11 @@ export class Membership implements LeaseEvents, TimerOwner {
     return this.fence.isExpired(this.now());
   }
 
+  /** Whether other nodes may have taken over this node's streams, regardless of the `alone` setting. */
+  get mayBeEvicted(): boolean {
+    return this.fence.mayBeEvicted(this.now());
+  }
+
   /** Whether the stream's previous owner node may still be subscribed at a provider. */
   mayBeHeld(code: number, params: string): boolean {
     return (this.past.waiting && this.past.mayBeHeld(code, params)) || this.nodes.isFinishing(code, params);

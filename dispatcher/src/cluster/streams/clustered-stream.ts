@@ -4,6 +4,7 @@ import { endOne } from '../../streams/delivery/announcements.js';
 import type { SpecialLane } from '../../streams/delivery/lane.js';
 import type { StreamMember } from '../../streams/delivery/member.js';
 import type { StreamClusterState } from '../../streams/placement.js';
+import { dropPushedValue } from '../../streams/pushed.js';
 import type { Recorder } from '../../streams/recorder.js';
 import { reportGap, reportLoss } from '../../streams/status/continuity.js';
 import { markBoundary } from '../../streams/status/stream-status.js';
@@ -133,6 +134,7 @@ export class ClusteredStream implements StreamClusterState {
     }
     this.skipped += sequence - stream.sequence;
     stream.sequence = sequence;
+    dropPushedValue(stream);
     // The new owner calls the provider's handler again.
     if (stream.history !== undefined) stream.history.restartedAt = sequence;
     this.continuousSince = Math.max(this.continuousSince, sequence);

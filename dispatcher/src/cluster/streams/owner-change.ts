@@ -20,6 +20,7 @@ export function awaitsAnswer(stream: Stream): boolean {
 /** Moves a stream to its current owner node: closes outdated upstream subscriptions and subscribes at the new owner. */
 export function followOwner(stream: Stream, placement: Placement): void {
   const isHere = placement.isHere(stream.code, stream.params);
+  if (!isHere) stream.isPushed = false;
   const owner = isHere ? [] : (placement.remoteProviders(stream) ?? []);
   for (const upstream of stream.upstreams) {
     const { provider } = upstream;

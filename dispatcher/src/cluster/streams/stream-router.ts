@@ -179,7 +179,25 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   }
 
   isHere(code: number, params: string): boolean {
-    return this.membership.ownerOf(code, params) === this.cluster.node && this.membership.mayOwn;
+    return this.membership.ownerOf(code, params) === this.cluster.node && this.mayOwn(code);
+  }
+
+  /** Two owners of a pushed stream would each get a part of its posts, so `alone` does not apply to it. */
+  private mayOwn(code: number): boolean {
+    const { membership, registry } = this;
+    return membership.mayOwn && !(registry.service(code)?.definition.push && membership.mayBeEvicted);
+  }
+
+  /** Gives up the pushed streams when the lease may have expired, and takes them again once it is renewed. */
+  private reviewPushed(): void {
+    const pushed = [...this.registry.allServices()].filter(({ definition }) => definition.push);
+    if (pushed.length === 0) return;
+    const streams = this.membership.mayBeEvicted
+      ? [...this.registry.allStreams()].filter(({ isPushed }) => isPushed)
+      : pushed.flatMap(({ unserved }) => [...unserved]);
+    this.core.bulkTasks.each(streams.values(), (stream) => {
+      if (!stream.isClosed) this.follow(stream);
+    });
   }
 
   servesNodes(code: number, params: string): boolean {
@@ -204,7 +222,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     if (this.finishing.has(stream) || awaitsAnswer(stream)) return NO_PROVIDERS;
     const owner = this.membership.ownerOf(code, params);
     if (owner === this.cluster.node) {
-      if (!this.membership.mayOwn || this.membership.mayBeHeld(code, params)) return NO_PROVIDERS;
+      if (!this.mayOwn(code) || this.membership.mayBeHeld(code, params)) return NO_PROVIDERS;
       this.history.take(stream);
       return undefined;
     }
@@ -288,6 +306,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     if (timer === this.pollTimer) {
       this.core.context.timers.start(this.pollTimer, POLL_MS);
       if (!this.core.stopping) this.links.tick();
+      this.reviewPushed();
       this.flush();
       return;
     }

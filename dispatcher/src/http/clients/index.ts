@@ -21,6 +21,7 @@ import { END_ID, type EventId, fromBase64, parseEventId, toBase64 } from './even
 import { FlushQueue } from './flush-queue.js';
 import { LocalSession, labelOf } from './local-session.js';
 import { invalidOption, type Options } from './options.js';
+import { Post } from './post.js';
 import { BODY_TYPES, type BodyType, metaOf, Publication } from './publish.js';
 import { RequestAnswer } from './request-answer.js';
 import type { Route } from './routes.js';
@@ -116,6 +117,7 @@ export class HttpClients implements StreamServices {
       if (format !== undefined) return await this.stream(call, format);
       const identified = this.identify(call);
       const principal = identified instanceof Promise ? await identified : identified;
+      if (route.verb === 'push') return await this.push(call, principal);
       const pending = route.verb === 'publish' ? this.publish(call) : this.single(call, principal);
       if (pending !== undefined) await pending;
     } catch (error) {
@@ -147,7 +149,7 @@ export class HttpClients implements StreamServices {
       return true;
     }
     // No HTML form can send the accepted content types, so a page needs a successful preflight to post.
-    const types = verb === 'publish' ? BODY_TYPES : PARAMS_TYPES;
+    const types = verb === 'request' ? PARAMS_TYPES : BODY_TYPES;
     if (!methods.includes(method)) {
       response.setHeader('allow', `${methods.join(', ')}, OPTIONS`);
       this.responder.fail(response, 405, 'OPTION_INVALID', `this path requires the method ${methods[0]}`);
@@ -344,6 +346,34 @@ export class HttpClients implements StreamServices {
       const stored = writeJson(isLines ? { sequences } : { sequence: sequences[0] });
       this.responder.send(response, 201, 'application/json', `${stored}\n`);
     }
+  }
+
+  /** Answers a post to a pushed service, which needs no session. */
+  private async push(call: Call, principal: Principal): Promise<void> {
+    const { request, response, options, address } = call;
+    const { dispatcher } = this;
+    const { timeout } = options;
+    const { configuration } = dispatcher;
+    let post = this.postOf(call, principal);
+    if (request.headers['idempotency-key'] !== undefined)
+      throw invalidOption('only queues deduplicate by Idempotency-Key: put an ID in the event instead');
+    const body = await this.readBody(call, MAX_PUBLISH_BODY);
+    // The token may have expired, and the configuration changed, while the client was sending.
+    const current = await dispatcher.authenticator.refresh(principal, address);
+    if (current instanceof TrunklineError) throw current;
+    if (current !== principal || configuration !== dispatcher.configuration) post = this.postOf(call, current);
+    const type = bodyTypeOf(request);
+    const isLines = type === 'application/x-ndjson';
+    if (isLines) await post.parseLines(body);
+    else post.parseEvent(body, type === 'application/json');
+    await post.deliver(timeout);
+    if (post.error === undefined) this.responder.json(response, JSON.stringify(post.reply(isLines)));
+    else this.refuse(response, post.error, undefined, post.reply(isLines));
+  }
+
+  private postOf({ route, address }: Call, principal: Principal): Post {
+    const subject = { session: 0, name: principal.name, role: principal.role.name, address };
+    return new Post(this.dispatcher, { core: this.dispatcher.core, principal, subject }, route);
   }
 
   /**

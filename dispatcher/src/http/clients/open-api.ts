@@ -106,6 +106,24 @@ function servicePaths(
   ];
 }
 
+function pushPath(segment: string, suffix: string, params: EmbeddedSchema, given: ApiObject[]): [string, ApiObject] {
+  const integer = { type: 'integer' };
+  const properties = { accepted: integer, subscribed: integer, sequence: integer, sequences: integers };
+  // The lines of NDJSON can have their own params.
+  const optional = queryParams(params).map((parameter) => ({ ...parameter, required: false }));
+  const post = {
+    operationId: `publishToService${suffix}`,
+    summary: 'Pushes one event, or one event for each line of NDJSON.',
+    parameters: [...given, ...optional, ...options('push')],
+    requestBody: { required: true, content: { ...json({}), 'application/x-ndjson': {}, ...binary } },
+    responses: {
+      200: { description: 'The events are accepted.', content: json({ type: 'object', properties }) },
+      default: failure,
+    },
+  };
+  return [`/services/${segment}/publish`, { post }];
+}
+
 function queuePath(segment: string, suffix: string, given: ApiObject[]): [string, ApiObject] {
   const stored = { type: 'object', properties: { sequence: { type: 'integer' }, sequences: integers } };
   const post = {
@@ -126,15 +144,22 @@ export function clientPaths(configuration: Configuration, role: AccessRole | und
   const services = configuration.services
     .filter(({ from, to }) => from === to && role?.allows('subscribe', from))
     .slice(0, MAX_NAMED);
+  const pushed = configuration.services
+    .filter(({ from, to, push }) => push && from === to && role?.allows('provide', from))
+    .slice(0, MAX_NAMED);
   const queues = configuration.queues.filter(({ code }) => role?.allows('publish', code));
   const paths = [
     ...servicePaths('{service}', '', ANY_PARAMS, [pathParameter('service')]),
+    pushPath('{service}', '', ANY_PARAMS, [pathParameter('service')]),
     queuePath('{queue}', '', [pathParameter('queue')]),
     ...services.flatMap((service) =>
       servicePaths(segmentOf('subscribe', service.name, service.from), `${service.from}`, schemaOf(service), []),
     ),
+    ...pushed.map((service) =>
+      pushPath(segmentOf('subscribe', service.name, service.from), `${service.from}`, schemaOf(service), []),
+    ),
     ...queues.slice(0, MAX_NAMED).map(({ name, code }) => queuePath(segmentOf('publish', name, code), `${code}`, [])),
   ];
-  const schemas = Object.fromEntries(services.flatMap((service) => schemaOf(service).components));
+  const schemas = Object.fromEntries([...services, ...pushed].flatMap((service) => schemaOf(service).components));
   return { paths: Object.fromEntries(paths), components: { ...components, schemas } };
 }

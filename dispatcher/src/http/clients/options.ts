@@ -29,13 +29,15 @@ export const optionSchemas = {
 export type OptionName = keyof typeof optionSchemas;
 type Choice = 'removals' | 'start' | 'overflow' | 'output';
 
-export type Verb = 'stream' | 'value' | 'request' | 'publish';
+/** `push` posts to a service, and `publish` to a queue. */
+export type Verb = 'stream' | 'value' | 'request' | 'push' | 'publish';
 
 /** The options of each path. All paths except `publish` also take params. */
 export const optionsOf: Readonly<Record<Verb, readonly OptionName[]>> = {
   stream: ['filter', 'removals', 'start', 'after', 'return', 'group', 'rate', 'overflow', 'output'],
   value: ['filter', 'output', 'timeout'],
   request: ['output', 'timeout'],
+  push: ['key', 'tag', 'timeout'],
   publish: ['key', 'tag', 'id', 'ttl', 'delay', 'timeout'],
 };
 

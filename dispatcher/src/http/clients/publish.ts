@@ -25,7 +25,7 @@ import { invalidOption, type Options } from './options.js';
 /** Maximum number of lines in one request. */
 const MAX_LINES = 10_000;
 /** Size at which a batch of messages is closed, and after which parsing yields to the event loop, in bytes. */
-const BATCH_BYTES = 64 * 1024;
+export const BATCH_BYTES = 64 * 1024;
 const LINE_FEED = 0x0a;
 
 export const BODY_TYPES = ['application/json', 'application/x-ndjson', 'application/octet-stream'] as const;
@@ -46,6 +46,28 @@ export function metaOf(options: Options, header = ''): Partial<Meta> {
   const [ttlMs, delayMs] = [options.duration('ttl'), options.duration('delay')];
   const named = { key: options.text('key'), tag: options.text('tag') };
   return { ...named, ...(id !== '' && { id }), ...(ttlMs ? { ttlMs } : {}), ...(delayMs ? { delayMs } : {}) };
+}
+
+/**
+ * Visits the lines of a body in time slices.
+ * @throws TrunklineError MESSAGE_TOO_LARGE, or the error of `visit` with the line's number.
+ */
+export async function eachLine(body: Buffer, visit: (line: Uint8Array, number: number) => void): Promise<void> {
+  for (let start = 0, number = 1, yielded = 0; start < body.length; number++) {
+    if (number > MAX_LINES) throw new TrunklineError('MESSAGE_TOO_LARGE', `the body has more than ${MAX_LINES} lines`);
+    const found = body.indexOf(LINE_FEED, start);
+    const end = found < 0 ? body.length : found;
+    try {
+      visit(body.subarray(start, end), number);
+    } catch (error) {
+      const code = error instanceof TrunklineError ? error.code : 'BODY_INVALID';
+      throw new TrunklineError(code, `line ${number}: ${(error as Error).message}`);
+    }
+    start = end + 1;
+    if (start - yielded < BATCH_BYTES) continue;
+    yielded = start;
+    await nextTurn();
+  }
 }
 
 /** Starts the hash of a request's or message's content. It omits the TTL and delay, which a retry may recompute. */
@@ -93,27 +115,14 @@ export class Publication implements SessionListener {
     // Lines with an ID derived from the request's share the fingerprint of the whole request.
     const hash = meta.id === undefined ? undefined : contentHash(meta);
     const derived: Uint8Array[] = [];
-    for (let start = 0, number = 1, yielded = 0; start < body.length; number++) {
-      if (number > MAX_LINES)
-        throw new TrunklineError('MESSAGE_TOO_LARGE', `the body has more than ${MAX_LINES} lines`);
-      const found = body.indexOf(LINE_FEED, start);
-      const end = found < 0 ? body.length : found;
-      try {
-        const line = publishedLine(body.subarray(start, end));
-        if (line !== undefined && hash !== undefined && line.id === undefined) {
-          derived.push(this.append({ ...meta, ...line, id: `${meta.id}:${number}` }));
-          this.leading ||= this.messages.length;
-        } else if (line !== undefined) this.add({ ...meta, ...line });
-      } catch (error) {
-        const code = error instanceof TrunklineError ? error.code : 'BODY_INVALID';
-        throw new TrunklineError(code, `line ${number}: ${(error as Error).message}`);
-      }
-      hash?.update(body.subarray(start, end)).update('\n');
-      start = end + 1;
-      if (start - yielded < BATCH_BYTES) continue;
-      yielded = start;
-      await nextTurn();
-    }
+    await eachLine(body, (bytes, number) => {
+      const line = publishedLine(bytes);
+      if (line !== undefined && hash !== undefined && line.id === undefined) {
+        derived.push(this.append({ ...meta, ...line, id: `${meta.id}:${number}` }));
+        this.leading ||= this.messages.length;
+      } else if (line !== undefined) this.add({ ...meta, ...line });
+      hash?.update(bytes).update('\n');
+    });
     if (hash === undefined) return;
     const fingerprint = fingerprintOf(hash);
     for (const message of derived) writeU32(message, OFFSET.generation, fingerprint);

@@ -4,6 +4,7 @@ export const CLIENT_PATHS = [
   '/services/{service}/stream',
   '/services/{service}/value',
   '/services/{service}/request',
+  '/services/{service}/publish',
   '/queues/{queue}',
 ] as const;
 
@@ -30,8 +31,9 @@ export class Route {
 
 /** Returns the route of a path for plain HTTP clients, or undefined for any other path. */
 export function routeOf(path: string, url: URL): Route | undefined {
-  const [, service, verb = 'publish', queue] =
-    /^\/(?:services\/([^/]+)\/(stream|value|request)|queues\/([^/]+))$/.exec(path) ?? [];
+  const [, service, action, queue] =
+    /^\/(?:services\/([^/]+)\/(stream|value|request|publish)|queues\/([^/]+))$/.exec(path) ?? [];
   const target = service ?? queue;
+  const verb = action === 'publish' ? 'push' : (action ?? 'publish');
   return target === undefined ? undefined : new Route(verb as Verb, target, url);
 }

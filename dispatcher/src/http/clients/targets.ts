@@ -8,8 +8,10 @@ const MAX_CODE = 0xffff_ffff;
 /** Stands for a name that belongs to several codes. */
 const AMBIGUOUS = 0;
 
-type Permission = 'subscribe' | 'publish';
+type Permission = 'subscribe' | 'provide' | 'publish';
 type Names = Readonly<Record<Permission, ReadonlyMap<string, number>>>;
+
+export type TargetUser = Pick<Peer, 'core' | 'principal' | 'subject'>;
 
 const indexes = new WeakMap<Configuration, Names>();
 
@@ -21,9 +23,13 @@ function indexOf(entries: Iterable<readonly [name: string, code: number]>): Map<
 
 /** Returns the codes of the configured services and queues by name. */
 export function namesOf(configuration: Configuration): Names {
+  const known = indexes.get(configuration);
+  if (known !== undefined) return known;
   const { services, queues } = configuration;
-  const names = indexes.get(configuration) ?? {
-    subscribe: indexOf(services.map(({ name, from, to }) => [name, from === to ? from : AMBIGUOUS] as const)),
+  const live = indexOf(services.map(({ name, from, to }) => [name, from === to ? from : AMBIGUOUS] as const));
+  const names = {
+    subscribe: live,
+    provide: live,
     publish: indexOf(queues.map(({ name, code }) => [name, code] as const)),
   };
   indexes.set(configuration, names);
@@ -50,7 +56,12 @@ function decoded(segment: string): string | undefined {
  * an unknown name as for a forbidden one, so it cannot find out which names exist.
  * @throws TrunklineError FORBIDDEN, UNKNOWN_SERVICE or OPTION_INVALID.
  */
-export function resolveTarget(configuration: Configuration, peer: Peer, verb: Permission, segment: string): number {
+export function resolveTarget(
+  configuration: Configuration,
+  peer: TargetUser,
+  verb: Permission,
+  segment: string,
+): number {
   const target = decoded(segment);
   if (target === undefined) throw invalidOption('the path has an invalid percent-encoding');
   const code = findTarget(configuration, verb, segment);

@@ -1,4 +1,5 @@
 import { type Meta, readJson } from '@trunkline/proto';
+import { checkPrecision } from '@trunkline/proto/internal/json';
 import { isObject } from '../../options/json.js';
 import { fieldText, isMarked } from './message-json.js';
 
@@ -13,6 +14,7 @@ export interface PublishedLine extends Partial<Meta> {
 
 const text = new TextDecoder('utf-8', { fatal: true });
 const known: readonly string[] = ['body', 'id', 'tag', 'key', 'attrs', 'contentType', 'ttlMs', 'delayMs', 'json'];
+const pushed: readonly string[] = ['params', 'body', 'tag', 'key', 'attrs', 'contentType', 'json'];
 /** Fields printed by `consume --json` and `peek --json` that are ignored when a message is republished. */
 const ignored: readonly string[] = [
   'code',
@@ -46,6 +48,28 @@ export function publishedLine(line: Uint8Array): PublishedLine | undefined {
       throw new Error(`peek truncated this body of ${fields.size} bytes: use consume to get the whole body`);
     throw new Error(`unknown field ${JSON.stringify(name)}: the valid fields are ${known.join(', ')}`);
   }
+  return messageOf(fields, json);
+}
+
+/**
+ * Parses one line of a post to a pushed service. Returns undefined for a blank line.
+ * @throws Error if the line is invalid.
+ * @internal
+ */
+export function pushedLine(line: Uint8Array): { params: unknown; event: PublishedLine } | undefined {
+  const json = decode(line);
+  if (json.trim() === '') return undefined;
+  const fields = objectOf(readJson(line, json));
+  for (const name of Object.keys(fields)) {
+    if (!pushed.includes(name))
+      throw new Error(`unknown field ${JSON.stringify(name)}: the valid fields are ${pushed.join(', ')}`);
+  }
+  if (fields.body === undefined) throw new Error('"body" is missing');
+  if (fields.params !== undefined) checkPrecision(fieldText(json, 'params')!);
+  return { params: fields.params, event: messageOf(fields, json) };
+}
+
+function messageOf(fields: LineFields, json: string): PublishedLine {
   const meta: Record<string, unknown> = {};
   for (const name of known)
     if (name !== 'body' && name !== 'json' && fields[name] !== undefined) meta[name] = fields[name];

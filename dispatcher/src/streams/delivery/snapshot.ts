@@ -48,7 +48,7 @@ export function sendSnapshot(member: StreamMember, request: number, start: paylo
   const joining = { member, request, start, resumption, source, isPartial: isPartial(member, resumption, source) };
   sendAccepted(joining, epoch, copy);
   if (resumption.kind === 'lost' && resumption.loss !== undefined) sendLoss(member, request, resumption.loss);
-  if (hasUnknownGap(joining)) sendHistoryGap(member, request, NOWHERE);
+  if (hasUnknownGap(joining) || mayHaveMissedPosts(joining)) sendHistoryGap(member, request, NOWHERE);
   if (source !== undefined) member.sendSnapshot(snapshotOf(joining, source, base));
 }
 
@@ -121,6 +121,16 @@ function hasUnknownGap({ member, resumption, source, isPartial }: Joining): bool
   if (resumption.kind === 'lost') return resumption.loss === undefined;
   // Where the snapshot is a complete state, a gap would make the subscriber fetch it again and again.
   return isPartial && formsAnswer(lane) && history?.isState !== true;
+}
+
+/**
+ * A subscriber takes another epoch for a gap only if it knows of a response in either. A pushed stream may have had
+ * events in its absence, of which nothing remains.
+ */
+function mayHaveMissedPosts({ member, start, resumption }: Joining): boolean {
+  const { service, sequence } = member.lane.stream;
+  if (!service.definition.push || resumption.kind !== 'fresh') return false;
+  return start.epoch.length > 0 && start.sequence + sequence === 0;
 }
 
 function snapshotOf(

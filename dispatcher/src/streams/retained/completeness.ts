@@ -220,7 +220,8 @@ export class Completeness implements InferenceEvents {
     this.settle();
   }
 
-  private settle(): void {
+  /** Completes the state unless a provider still owes a part of it. */
+  settle(): void {
     const { stream } = this;
     // With the send handler `all`, a provider that has yet to answer has a part of the state.
     const isAsking = ({ state }: Upstream) => state === 'queued' || state === 'requested';

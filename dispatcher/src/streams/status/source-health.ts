@@ -49,6 +49,7 @@ export class SourceHealth implements TimerOwner {
 
   /** The reason why the stream is stale although a provider answers, or undefined if there is none. */
   get problem(): string | undefined {
+    if (this.stream.isPushed) return this.isSilent ? this.silenceReason : undefined;
     let reported: string | undefined;
     for (const upstream of this.stream.upstreams) {
       if (upstream.state !== 'live') continue;

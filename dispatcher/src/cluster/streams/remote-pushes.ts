@@ -1,0 +1,111 @@
+import { joinBytes, keyBytes, knownCode, paramsKey, readU32, Timer, TrunklineError, writeU32 } from '@trunkline/proto';
+import { notPushed, type PushedEvent, type PushOutcome, type PushRouter, type Receipt } from '../../protocol/pushes.js';
+import type { ClusterHost } from '../cluster-node.js';
+import type { NodeCalls } from '../rpc/node-calls.js';
+import type { StreamRouter } from './stream-router.js';
+
+/** Interval at which events are offered again while their stream has no owner, in ms. */
+const RETRY_MS = 50;
+
+type Answer = Receipt | 'unowned' | { readonly code: string; readonly message: string; readonly retryable: boolean };
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+/** Forwards posted events to the owners of their streams, and takes those of other nodes. */
+export class RemotePushes implements PushRouter {
+  constructor(
+    private readonly host: Pick<ClusterHost, 'core' | 'registry' | 'pushes'>,
+    private readonly router: StreamRouter,
+    private readonly calls: NodeCalls,
+  ) {
+    calls.serve('push', async (request) => encoder.encode(JSON.stringify(this.receive(request))));
+  }
+
+  async push(code: number, events: readonly PushedEvent[], timeout: number): Promise<PushOutcome[]> {
+    const { core } = this.host;
+    const deadline = core.now() + timeout;
+    const outcomes = events.map((): PushOutcome => 'unowned');
+    const sendTo = async ([node, indexes]: [string, number[]]) => {
+      const own = indexes.map((index) => events[index]!);
+      const results = await this.send(node, code, own, deadline);
+      for (const [at, index] of indexes.entries()) outcomes[index] = results[at]!;
+    };
+    for (;;) {
+      const byOwner = new Map<string, number[]>();
+      for (const [index, { params }] of events.entries()) {
+        const owner = outcomes[index] === 'unowned' ? this.router.ownerOf(code, params) : undefined;
+        if (owner !== undefined && byOwner.get(owner)?.push(index) === undefined) byOwner.set(owner, [index]);
+      }
+      await Promise.all([...byOwner].map(sendTo));
+      if (!outcomes.includes('unowned') || core.stopping || core.now() + RETRY_MS >= deadline) return outcomes;
+      await new Promise((onTimer) => core.context.timers.start(new Timer({ onTimer }), RETRY_MS));
+    }
+  }
+
+  private async send(node: string, code: number, events: PushedEvent[], deadline: number): Promise<PushOutcome[]> {
+    if (node === this.router.self) return events.map((event) => this.host.pushes.accept(code, event));
+    if (this.router.routeTo(node) === undefined || this.host.core.now() >= deadline) return events.map(() => 'unowned');
+    try {
+      const answers: Answer[] = JSON.parse(decoder.decode(await this.call(node, encodeEvents(code, events), deadline)));
+      return answers.map((answer) =>
+        answer !== 'unowned' && 'code' in answer
+          ? new TrunklineError(knownCode(answer.code, 'REFUSED'), answer.message, { retryable: answer.retryable })
+          : answer,
+      );
+    } catch (error) {
+      if (!(error instanceof TrunklineError)) throw error;
+      const failure = explained(error, node);
+      return events.map(() => failure);
+    }
+  }
+
+  private call(node: string, request: Uint8Array, deadline: number): Promise<Uint8Array> {
+    const { core } = this.host;
+    return new Promise((resolve, reject) => {
+      const timer = new Timer({ onTimer: () => reject(new TrunklineError('TIMEOUT')) });
+      core.context.timers.start(timer, Math.max(0, deadline - core.now()));
+      const answered = this.calls.call(node, 'push', request).then(resolve, reject);
+      void answered.then(() => core.context.timers.stop(timer));
+    });
+  }
+
+  private receive(request: Uint8Array): Answer[] {
+    const { registry, pushes } = this.host;
+    const code = readU32(request, 0);
+    if (!registry.service(code)?.definition.push) {
+      const { message } = notPushed(code, ` on node ${this.router.self}, which owns the stream`);
+      throw new TrunklineError('NOT_PROVIDED', message, { retryable: true });
+    }
+    const answers: Answer[] = [];
+    for (let at = 4; at < request.length; ) {
+      const start = at + 4 + readU32(request, at);
+      const params = paramsKey(request.subarray(at + 4, start));
+      at = start + readU32(request, start);
+      const outcome = pushes.accept(code, { params, message: request.subarray(start, at) });
+      const isError = outcome instanceof TrunklineError;
+      answers.push(isError ? { code: outcome.code, message: outcome.message, retryable: outcome.retryable } : outcome);
+    }
+    return answers;
+  }
+}
+
+function encodeEvents(code: number, events: readonly PushedEvent[]): Uint8Array {
+  const parts = events.flatMap(({ params, message }) => [u32(params.length), keyBytes(params), message]);
+  return joinBytes([u32(code), ...parts]);
+}
+
+function u32(value: number): Uint8Array {
+  const bytes = new Uint8Array(4);
+  writeU32(bytes, 0, value);
+  return bytes;
+}
+
+function explained(error: TrunklineError, node: string): TrunklineError {
+  const owner = `node ${node}, which owns the stream,`;
+  if (error.code === 'UNKNOWN_SERVICE')
+    return new TrunklineError('NOT_PROVIDED', `${owner} does not support "push": upgrade it`, { retryable: true });
+  if (error.code !== 'TIMEOUT' && error.code !== 'DISCONNECTED') return error;
+  const message = `${owner} has not answered; the event may have been delivered`;
+  return new TrunklineError(error.code, message, { retryable: true });
+}

@@ -1,0 +1,148 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import {
+  decodeJson,
+  encodeMessage,
+  encodeParams,
+  Flag,
+  HEADER_BYTES,
+  paramsKey,
+  TrunklineError,
+  Type,
+} from '@trunkline/proto';
+import type { AdminContext } from '../../admin/context.js';
+import { streamParamsOf, unknownService } from '../../protocol/admission.js';
+import { notPushed, type PushedEvent, type PushOutcome } from '../../protocol/pushes.js';
+import type { Service } from '../../streams/services.js';
+import { type PublishedLine, pushedLine } from '../json-lines/published-line.js';
+import { withoutByteOrderMark } from '../query.js';
+import { invalidOption, type Options } from './options.js';
+import { BATCH_BYTES, eachLine } from './publish.js';
+import type { Route } from './routes.js';
+import { resolveTarget, type TargetUser } from './targets.js';
+
+/** Upper bound of what a call to another cluster node adds to an event and its params, in bytes. */
+const CALL_OVERHEAD = HEADER_BYTES + 8;
+
+const sizeOf = ({ params, message }: PushedEvent): number => params.length + message.length + CALL_OVERHEAD;
+
+/** The events of one post to a pushed service. Each is checked before any is delivered. */
+export class Post {
+  /** The reason why the first event that was not accepted has failed. */
+  error: TrunklineError | undefined = undefined;
+  private readonly code: number;
+  private readonly service: Service;
+  private readonly options: Options;
+  private readonly events: PushedEvent[] = [];
+  private readonly sequences: (number | null)[] = [];
+  private accepted = 0;
+  private subscribed = 0;
+  private urlParams: string | undefined = undefined;
+
+  /** @throws TrunklineError if the user cannot post to the route's service. */
+  constructor(
+    private readonly dispatcher: AdminContext,
+    private readonly user: TargetUser,
+    { target, options }: Route,
+  ) {
+    const code = resolveTarget(dispatcher.configuration, user, 'provide', target);
+    if (dispatcher.owners.find(code)?.kind === 'queue')
+      throw invalidOption(`${code} is a queue: post to /queues/${code}`);
+    const service = dispatcher.registry.service(code);
+    if (service === undefined) throw unknownService(code);
+    if (!service.definition.push) throw notPushed(code);
+    this.code = code;
+    this.service = service;
+    this.options = options;
+  }
+
+  /** @throws TrunklineError if the event is invalid or forbidden. */
+  parseEvent(bytes: Uint8Array, json: boolean): void {
+    const body = json ? withoutByteOrderMark(bytes) : bytes;
+    if (json && decodeJson(body) === undefined) throw new TrunklineError('BODY_INVALID', 'the body is empty, not JSON');
+    this.add(this.defaultParams, { body, json });
+  }
+
+  /** @throws TrunklineError if a line is invalid or forbidden. */
+  parseLines(body: Buffer): Promise<void> {
+    return eachLine(body, (bytes) => {
+      const line = pushedLine(bytes);
+      if (line === undefined) return;
+      this.add(line.params === undefined ? this.defaultParams : this.allowed(encodeParams(line.params)), line.event);
+    });
+  }
+
+  private get defaultParams(): string {
+    this.urlParams ??= this.allowed(this.options.params(this.service.paramsSchema?.rule));
+    return this.urlParams;
+  }
+
+  private allowed(given: Uint8Array): string {
+    const { code, user } = this;
+    const params = streamParamsOf(this.service, paramsKey(given));
+    if (user.principal.role.allowsPush(code, params)) return params;
+    user.core.audit.note(user.subject, 'provide', `${code}`, 'FORBIDDEN');
+    throw user.principal.role.refusal(`may not post to ${code} with these params`);
+  }
+
+  private add(params: string, { body, json, ...meta }: PublishedLine): void {
+    const { code, options } = this;
+    const header = { type: Type.RESPONSE, code, flags: json ? Flag.JSON : 0 };
+    const message = encodeMessage(header, body, { key: options.text('key'), tag: options.text('tag'), ...meta });
+    const event = { params, message };
+    const { maxMessage } = this.dispatcher.core.context.limits;
+    if (sizeOf(event) > maxMessage) {
+      const problem = `the event and its params take ${sizeOf(event)} bytes, but session.maxMessage is ${maxMessage}`;
+      throw new TrunklineError('MESSAGE_TOO_LARGE', problem);
+    }
+    this.events.push(event);
+  }
+
+  /** Delivers the events in order, in slices between which other work can run. */
+  async deliver(timeout: number): Promise<void> {
+    const { code, events, sequences } = this;
+    const { core, pushes } = this.dispatcher;
+    const deadline = core.now() + timeout;
+    while (sequences.length < events.length) {
+      if (sequences.length > 0) await nextTurn();
+      // A reload may not have reached the streams yet.
+      if (core.bulkTasks.behind) await core.bulkTasks.settled();
+      const slice = this.nextSlice();
+      if (pushes.router === undefined) for (const event of slice) this.count(pushes.accept(code, event));
+      else for (const outcome of await pushes.router.push(code, slice, deadline - core.now())) this.count(outcome);
+    }
+  }
+
+  private nextSlice(): PushedEvent[] {
+    const { events } = this;
+    const start = this.sequences.length;
+    let room = Math.min(BATCH_BYTES, this.dispatcher.core.context.limits.maxMessage) - sizeOf(events[start]!);
+    let end = start + 1;
+    while (end < events.length && sizeOf(events[end]!) <= room) room -= sizeOf(events[end++]!);
+    return events.slice(start, end);
+  }
+
+  private count(outcome: PushOutcome): void {
+    if (outcome === 'unowned' || outcome instanceof TrunklineError) {
+      this.error ??= outcome === 'unowned' ? noOwner() : outcome;
+      this.sequences.push(null);
+      return;
+    }
+    this.sequences.push(outcome.sequence);
+    this.accepted++;
+    if (outcome.hasSubscribers) this.subscribed++;
+  }
+
+  reply(isLines: boolean): object {
+    const { accepted, subscribed, sequences } = this;
+    return isLines ? { accepted, subscribed, sequences } : { accepted, subscribed, sequence: sequences[0] };
+  }
+}
+
+const noOwner = (): TrunklineError =>
+  new TrunklineError(
+    'NOT_PROVIDED',
+    'the owner of the stream was not available within the timeout, so the event was not delivered: retry later',
+    {
+      retryable: true,
+    },
+  );

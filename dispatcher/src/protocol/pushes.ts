@@ -1,0 +1,120 @@
+import { OFFSET, TrunklineError, writeU32 } from '@trunkline/proto';
+import type { Core } from '../core/core.js';
+import { MIB } from '../options/units.js';
+import { checkMemoryFor } from '../streams/memory-shortage.js';
+import { EVICT_TO } from '../streams/pushed.js';
+import type { Registry } from '../streams/registry.js';
+import type { Service } from '../streams/services.js';
+import type { Stream } from '../streams/stream.js';
+import type { ProviderMessages } from './provider-messages.js';
+
+/** Maximum size of a service's events that wait for a recording queue or a blocking subscriber, in bytes. */
+const MAX_HELD = 16 * MIB;
+
+export interface PushedEvent {
+  /** The params that identify the stream, with one character per byte. */
+  readonly params: string;
+  /** One RESPONSE, whose header is completed in place. */
+  readonly message: Uint8Array;
+}
+
+export interface Receipt {
+  readonly sequence: number;
+  readonly hasSubscribers: boolean;
+}
+
+/** `unowned` means that this node does not serve the stream at present, so that the event can safely be sent again. */
+export type PushOutcome = Receipt | TrunklineError | 'unowned';
+
+/** Takes events to the cluster nodes that own their streams. */
+export interface PushRouter {
+  /** Resolves with the outcome of each event after at most `timeout` ms. The events of one stream keep their order. */
+  push(code: number, events: readonly PushedEvent[], timeout: number): Promise<PushOutcome[]>;
+}
+
+export const notPushed = (code: number, where = ''): TrunklineError =>
+  new TrunklineError('REQUEST_INVALID', `service ${code} takes no posts${where}: set "push": true in its entry`);
+
+const overLimit = ({ definition }: Service, problem: string): TrunklineError =>
+  new TrunklineError('LIMIT_EXCEEDED', `service ${definition.name} ${problem}`, { retryable: true });
+
+/** Takes the place of a provider's flow-control credit. */
+class Backlog {
+  bytes = 0;
+
+  consume(bytes: number): void {
+    this.bytes -= bytes;
+  }
+}
+
+/** Passes posted events to the streams of this dispatcher, as if a provider had sent them. */
+export class Pushes {
+  /** Undefined in a standalone dispatcher. */
+  router: PushRouter | undefined = undefined;
+  private readonly backlogs = new WeakMap<Service, Backlog>();
+
+  constructor(
+    private readonly core: Core,
+    private readonly registry: Registry,
+    private readonly messages: ProviderMessages,
+  ) {}
+
+  accept(code: number, event: PushedEvent): PushOutcome {
+    const service = this.registry.service(code);
+    if (!service?.definition.push) return notPushed(code);
+    if (service.placement?.isHere(code, event.params) === false) return 'unowned';
+    if (this.core.stopping) return new TrunklineError('SHUTTING_DOWN', undefined, { retryable: true });
+    try {
+      const backlog = this.backlogOf(service);
+      const stream = this.registry.find(code, event.params) ?? this.open(service, code, event.params);
+      if (stream.isPushed) return this.deliver(stream, event.message, backlog);
+      stream.closeIfUnused();
+      return 'unowned';
+    } catch (error) {
+      if (!(error instanceof TrunklineError)) throw error;
+      this.core.failures.note('limit', error.message, code);
+      return error;
+    }
+  }
+
+  private backlogOf(service: Service): Backlog {
+    const backlog = this.backlogs.get(service) ?? this.backlogs.set(service, new Backlog()).get(service)!;
+    if (backlog.bytes < MAX_HELD) return backlog;
+    throw overLimit(service, 'waits for its recording queue or a subscriber with overflow "block": retry later');
+  }
+
+  private open(service: Service, code: number, params: string): Stream {
+    const { maxStreams } = service.definition.limits;
+    const { streams: before, leftovers } = service;
+    const canMakeRoom = before - leftovers.streams.size < maxStreams;
+    if (before >= maxStreams && canMakeRoom) leftovers.closeStreams(() => service.streams < maxStreams * EVICT_TO);
+    this.noteEvictions('limits.maxStreams', code, before - service.streams);
+    if (!canMakeRoom || !this.core.lines.makeRoom())
+      throw overLimit(service, 'has too many streams with subscribers: raise limits.maxStreams');
+    checkMemoryFor(service);
+    const stream = this.registry.open(service, code, params);
+    stream.assign();
+    return stream;
+  }
+
+  private deliver(stream: Stream, message: Uint8Array, backlog: Backlog): Receipt {
+    writeU32(message, OFFSET.line, stream.line);
+    writeU32(message, OFFSET.generation, stream.generation);
+    stream.source?.heard(this.core.now());
+    backlog.bytes += message.length;
+    this.messages.deliver(backlog, stream, message, 0, message.length, 1);
+    const linger = stream.ensureLinger();
+    const receipt = { sequence: stream.sequence, hasSubscribers: stream.members > 0 && !linger.isUnused };
+    linger.keepOpen(stream.service.definition.linger);
+    if (linger.isUnused) {
+      this.registry.unread.update(stream);
+      this.noteEvictions('memory.limit', stream.code, this.registry.unread.trim());
+    }
+    return receipt;
+  }
+
+  private noteEvictions(limit: string, code: number, count: number): void {
+    if (count > 0)
+      this.core.failures.note('limit', `closed pushed streams without subscribers at ${limit}`, code, count);
+  }
+}

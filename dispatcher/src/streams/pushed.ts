@@ -1,0 +1,75 @@
+// A stream of a service with the option `push` has no upstream subscription: its owner serves it from what is posted.
+import type { Core } from '../core/core.js';
+import { createHistory } from './retained/retention.js';
+import { watchSource } from './status/source-health.js';
+import { BOUNDARY, updateStatus } from './status/stream-status.js';
+import type { Stream } from './stream.js';
+
+/** Fractions of the memory limit for the pushed streams without subscribers: normally, and when memory is short. */
+const SHARE = 1 / 4;
+const SHORTAGE_SHARE = 1 / 16;
+/** Heap size of a stream without its params and responses, in bytes. */
+const STREAM_BYTES = 1536;
+/**
+ * Fraction of a limit that remains in use after an eviction. V8 skips the deleted entries of a collection one by one, so
+ * finding the oldest stream anew for every post would take quadratic time.
+ */
+export const EVICT_TO = 255 / 256;
+
+/** Makes a stream live, because this dispatcher takes its posts from now on. */
+export function beginPush(stream: Stream): void {
+  if (stream.isPushed) return;
+  if (stream.isDetached || stream.execution !== '') {
+    stream.end({ code: 'NOT_PROVIDED', message: `service ${stream.code} is now pushed`, retryable: true });
+    return;
+  }
+  stream.isPushed = true;
+  stream.generation = stream.core.nextGeneration();
+  stream.service.unserved.delete(stream);
+  stream.source?.cancelRetry();
+  stream.completeness?.settle();
+  watchSource(stream);
+  updateStatus(stream, BOUNDARY);
+}
+
+/** Drops a pushed last value after a newer one may have been lost. No provider would send the current one again. */
+export function dropPushedValue(stream: Stream): void {
+  const { history, service, core } = stream;
+  if (!service.definition.push || history?.keep.mode !== 'last' || !history.hasValues) return;
+  history.report(core.memory.retained, 0);
+  stream.history = createHistory(history.keep, history.maxBytes, stream.sequence);
+}
+
+/** The pushed streams of all services that have no subscribers, least recently used first. */
+export class UnreadStreams {
+  private readonly sizes = new Map<Stream, number>();
+  private bytes = 0;
+
+  constructor(private readonly core: Core) {}
+
+  /** Called when a stream has received a post, or has become used or unused. */
+  update(stream: Stream): void {
+    const before = this.sizes.get(stream);
+    if (before !== undefined) {
+      this.bytes -= before;
+      this.sizes.delete(stream);
+    }
+    if (!stream.isPushed || !stream.linger?.isUnused) return;
+    const size = STREAM_BYTES + stream.params.length + (stream.history?.memoryBytes ?? 0);
+    this.sizes.set(stream, size);
+    this.bytes += size;
+  }
+
+  /** Closes streams until the others fit into their share of the memory. Returns the number of closed streams. */
+  trim(): number {
+    const { memory } = this.core;
+    const max = memory.limit * (memory.refusesStreams ? SHORTAGE_SHARE : SHARE);
+    if (this.bytes <= max) return 0;
+    const { size } = this.sizes;
+    for (const stream of this.sizes.keys()) {
+      if (this.bytes <= max * EVICT_TO) break;
+      stream.linger!.reclaim();
+    }
+    return size - this.sizes.size;
+  }
+}
