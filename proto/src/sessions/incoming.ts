@@ -217,6 +217,8 @@ export class Incoming implements Resumable {
       this.bases ??= new DeltaBases();
       this.bases.announce(batch, at);
     } else if (type >= Type.HELLO && type < Type.ACCEPTED) this.session.receiveOwn(batch, at, type);
+    else if (type === Type.MARKED && this.session.transit !== undefined)
+      this.session.transit.endProbe(this.context.clock.now());
     else this.events.onControl(this.session, type, batch, at);
     return 1;
   }

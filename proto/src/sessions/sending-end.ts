@@ -14,6 +14,8 @@ const MAX_WAITING = 256 * 1024;
  * timing out during the transfer.
  */
 const LONG_BATCH = 1024 * 1024;
+/** Minimum interval at which batches that replace heartbeats carry the time, in milliseconds. */
+const TIME_INTERVAL = 2500;
 
 /** The sending half of a session. It batches outgoing messages and charges data messages against the peer's credit. */
 export abstract class SendingEnd implements Flushable {
@@ -39,6 +41,12 @@ export abstract class SendingEnd implements Flushable {
   batchesOut = 0;
   /** Whether the connecting side's heartbeats are paused (PROTOCOL.md §34.2). */
   protected isPaused = false;
+  /**
+   * Whether heartbeats carry this side's time, from which the peer measures their delay (PROTOCOL.md §36).
+   * @internal
+   */
+  sendsTime = false;
+  #timeSentAt = 0;
 
   constructor(
     readonly link: Link,
@@ -161,9 +169,12 @@ export abstract class SendingEnd implements Flushable {
   flush(): void {
     this.#dirty = false;
     if (this.state !== 'open' || this.outgoing.bytes === 0) return;
+    if (this.isPaused) {
+      this.sentInPause();
+      this.#appendTime();
+    }
     const { bytes } = this.outgoing;
     this.bytesOut += bytes;
-    if (this.isPaused) this.sentInPause();
     if (bytes >= LONG_BATCH) this.#announce();
     else this.batchesOut += this.outgoing.flush(this.link);
   }
@@ -178,6 +189,18 @@ export abstract class SendingEnd implements Flushable {
   }
 
   protected abstract sentInPause(): void;
+
+  /** An empty CREDIT can share a batch, whereas a heartbeat would cost another system call and a MARK an answer. */
+  #appendTime(): void {
+    if (!this.sendsTime || this.context.clock.now() - this.#timeSentAt < TIME_INTERVAL) return;
+    const message = singleMessage({ type: Type.CREDIT, generation: this.#timestamp() });
+    this.outgoing.append(message, 0, message.length);
+  }
+
+  #timestamp(): number {
+    if (this.sendsTime) this.#timeSentAt = Math.floor(this.context.clock.now());
+    return this.#timeSentAt >>> 0;
+  }
 
   /** Flushes, announcing each large batch in a heartbeat so that the peer does not time out while receiving it. */
   #announce(): void {
@@ -217,7 +240,7 @@ export abstract class SendingEnd implements Flushable {
   #sendHeartbeat(fields?: Partial<payload.Heartbeat>): void {
     const bytes = payload.heartbeat.encode({ batches: this.batchesOut, ...fields });
     this.batchesOut++;
-    this.link.send(singleMessage({ type: Type.HEARTBEAT }, bytes));
+    this.link.send(singleMessage({ type: Type.HEARTBEAT, generation: this.#timestamp() }, bytes));
   }
 
   /** Applies a new credit limit, in bytes since the session started. Returns true if `onCredit` should be called. */

@@ -28,6 +28,7 @@ import { Incoming } from './incoming.js';
 import { Liveness } from './liveness.js';
 import { SendingEnd } from './sending-end.js';
 import type { FaultCounters, Identity, SessionContext, SessionEvents, SessionState } from './session-types.js';
+import { Transit } from './transit.js';
 
 /** Allowed state transitions of a session (PROTOCOL.md §5). An accepted session opens immediately. */
 const transitions: Record<SessionState, readonly SessionState[]> = {
@@ -36,8 +37,6 @@ const transitions: Record<SessionState, readonly SessionState[]> = {
   leaving: ['closed'],
   closed: [],
 };
-
-import { Transit } from './transit.js';
 
 const NO_FEATURES: readonly ReleasedFeature[] = [];
 const NO_NONCE = new Uint8Array(0);
@@ -80,7 +79,8 @@ export class Session extends SendingEnd implements TimerOwner {
   private readonly incoming: Incoming;
   #helloWait: number;
   private beatAfter: number;
-  private transit: Transit | undefined = undefined;
+  /** @internal Exists once the peer has sent its time. */
+  transit: Transit | undefined = undefined;
   private readonly heartbeatTimer = new Timer(this);
   readonly liveness: Liveness;
   readonly #helloTimer = new Timer(this);
@@ -284,6 +284,8 @@ export class Session extends SendingEnd implements TimerOwner {
 
   /** @internal Handles a session-level message (types 16 to 31). */
   receiveOwn(batch: Uint8Array, at: number, type: number): void {
+    const sentAt = readU32(batch, at + OFFSET.generation);
+    const hasTime = type === Type.MARK || (sentAt !== 0 && this.transit !== undefined);
     if (type === Type.HEARTBEAT) {
       const beat = this.decode(payload.heartbeat, batch, at);
       if (beat !== undefined) this.#receiveHeartbeat(beat);
@@ -293,7 +295,6 @@ export class Session extends SendingEnd implements TimerOwner {
       if (credit !== undefined && this.state === 'open' && this.addCredit(credit.limit)) this.events.onCredit(this);
     } else if (type === Type.MARK) {
       this.send({ type: Type.MARKED, sequence: readU53(batch, at + OFFSET.sequence) });
-      if (this.isInitiator) this.#measureTransit(readU32(batch, at + OFFSET.generation));
     } else if (type === Type.BYE) {
       this.#receiveBye(batch, at);
     } else if (type === Type.RESET) {
@@ -301,6 +302,7 @@ export class Session extends SendingEnd implements TimerOwner {
     } else {
       this.countFault('unexpected');
     }
+    if (hasTime && this.isInitiator && this.state === 'open') this.#measureTransit(sentAt);
   }
 
   #measureTransit(sentAt: number): void {
@@ -308,6 +310,7 @@ export class Session extends SendingEnd implements TimerOwner {
     const wasLate = this.isLate;
     this.transit ??= new Transit(sentAt, now);
     this.transit.arrived(sentAt, now);
+    if (this.transit.startProbe(now)) this.send({ type: Type.MARK });
     if (this.isLate && !wasLate) this.delayed();
   }
 

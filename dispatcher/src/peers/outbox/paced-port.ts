@@ -76,6 +76,7 @@ export class PacedPort extends SessionPort implements Flushable, TimerOwner {
   ) {
     super(session);
     if (session.link.http !== undefined) return;
+    session.sendsTime = true;
     this.roundTrip = MAX_ROUND_TRIP;
     this.mark(true);
   }
@@ -213,6 +214,8 @@ export class PacedPort extends SessionPort implements Flushable, TimerOwner {
   /** Whether a large batch from the client has been arriving for a while, behind which its answers wait. */
   private get isUploading(): boolean {
     const { lastReceived, link } = this.session;
+    // The link of an event stream is in memory. It is never silent, and carries no uploads.
+    if (link.http !== undefined) return false;
     const silence = link.partSilence?.() ?? Number.POSITIVE_INFINITY;
     return silence < TARGET && this.core.now() - lastReceived - silence > TARGET / 2;
   }
