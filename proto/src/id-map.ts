@@ -68,10 +68,10 @@ export class IdMap<T extends object> {
 
   private drop(index: number): void {
     this.blocks.delete(index);
-    this.forgetLast();
+    this.#forgetLast();
   }
 
-  private forgetLast(): void {
+  #forgetLast(): void {
     this.last = undefined;
     this.lastIndex = -1;
   }
@@ -79,7 +79,7 @@ export class IdMap<T extends object> {
   clear(): void {
     this.blocks.clear();
     this.size = 0;
-    this.forgetLast();
+    this.#forgetLast();
   }
 
   *values(): Generator<T> {

@@ -58,7 +58,7 @@ export class WindowShare implements CreditSink {
    * Whether this subscription's unprocessed messages are left out of the session's total, because the subscription is
    * throttled or closed.
    */
-  private isExcluded = false;
+  #isExcluded = false;
   /** Whether the `slow` event has been emitted. */
   isReported = false;
   /** Whether the subscription had no unprocessed messages at some point since the last periodic check. */
@@ -84,7 +84,7 @@ export class WindowShare implements CreditSink {
       this.lent += bytes;
       this.window.lent += bytes;
     }
-    if (this.isExcluded) this.#lend();
+    if (this.#isExcluded) this.#lend();
     else this.window.grow(this, bytes);
   }
 
@@ -98,7 +98,7 @@ export class WindowShare implements CreditSink {
     this.held -= bytes;
     this.lent -= bytes - back;
     this.window.lent -= bytes - back;
-    if (!this.isExcluded) this.window.held -= bytes;
+    if (!this.#isExcluded) this.window.held -= bytes;
     if (heir !== undefined) heir.#inherit(back);
     else if (back > 0) this.window.session.consume(back);
     if (this.held === 0) this.wasIdle = true;
@@ -113,7 +113,7 @@ export class WindowShare implements CreditSink {
     this.lent -= taken;
     this.window.lent -= taken;
     if (bytes > taken) this.window.session.consume(bytes - taken);
-    if (this.isExcluded) this.#lend();
+    if (this.#isExcluded) this.#lend();
   }
 
   /**
@@ -163,8 +163,8 @@ export class WindowShare implements CreditSink {
   }
 
   #setExcluded(isExcluded: boolean): void {
-    if (this.isExcluded === isExcluded) return;
-    this.isExcluded = isExcluded;
+    if (this.#isExcluded === isExcluded) return;
+    this.#isExcluded = isExcluded;
     this.window.held += isExcluded ? -this.held : this.held;
   }
 

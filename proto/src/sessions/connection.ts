@@ -126,7 +126,7 @@ export class Connection implements TimerOwner {
   readonly #tokenTimer = new Timer(this);
   /** The token in the latest HELLO. */
   private token = '';
-  private renewal: TokenRenewal | undefined = undefined;
+  #renewal: TokenRenewal | undefined = undefined;
   /** Time of the latest rejected token since the last session. */
   #rejectedAt: number | undefined = undefined;
   /** The part of `REJECTION_PATIENCE` that has been used since the last session. */
@@ -140,14 +140,14 @@ export class Connection implements TimerOwner {
   /** Start time of the attempt on the current address. */
   #triedSince = 0;
   /** Number of consecutive failed attempts and short-lived sessions, which determines the backoff. */
-  private failures = 0;
-  private openedAt = 0;
+  #failures = 0;
+  #openedAt = 0;
   /** Addresses that refused the handshake since the last session. */
   readonly #refusedBy = new Map<string, string>();
   /** Reason for the failure of each address tried since the last session. */
-  private readonly problems = new Map<string, string>();
+  readonly #problems = new Map<string, string>();
   /** Reason with which the peer at the current address rejected HELLO. */
-  private refusal = '';
+  #refusal = '';
   /** Delays the `waiting` event while there is no session. */
   readonly #waitingTimer = new Timer(this);
   readonly #attemptTimer = new Timer(this);
@@ -229,7 +229,7 @@ export class Connection implements TimerOwner {
   /** Describes why there is no session, for example `no dispatcher at tcp://127.0.0.1:7400 (ECONNREFUSED)`. */
   get missing(): string {
     this.#recordProblem();
-    const places = [...this.problems].map(([address, trouble]) => `${address} (${trouble})`);
+    const places = [...this.#problems].map(([address, trouble]) => `${address} (${trouble})`);
     return `no ${this.options.seeks ?? 'dispatcher'} at ${places.join(', ')}`;
   }
 
@@ -237,13 +237,13 @@ export class Connection implements TimerOwner {
   #recordProblem(): void {
     const unanswered = this.#linkUp ? 'connected, but no reply' : '';
     const pending = this.#linkUp && this.#tokenTimer.active ? 'waiting for the token function to return' : '';
-    const trouble = this.refusal || pending || unanswered || this.link?.trouble || this.lastDown || 'no connection';
-    this.problems.set(this.address, trouble);
+    const trouble = this.#refusal || pending || unanswered || this.link?.trouble || this.lastDown || 'no connection';
+    this.#problems.set(this.address, trouble);
   }
 
   /** Emits the `waiting` event once per outage, or logs a warning if the application has no listener for the event. */
   #reportWaiting(): void {
-    const yet = this.openedAt === 0 ? ' yet' : '';
+    const yet = this.#openedAt === 0 ? ' yet' : '';
     const waiting = { code: 'DISCONNECTED', message: `${this.missing}${yet}; still trying` } as const;
     let notified = false;
     for (const role of [...this.roles]) if (role.onWaiting?.(waiting)) notified = true;
@@ -265,15 +265,15 @@ export class Connection implements TimerOwner {
    * that is down.
    */
   #startAttempt(): void {
-    if (this.single && !this.#linkUp) return;
+    if (this.#single && !this.#linkUp) return;
     const { clock, timers } = this.options.context;
     this.#triedSince = clock.now();
-    timers.start(this.#attemptTimer, this.attempt);
+    timers.start(this.#attemptTimer, this.#attempt);
   }
 
-  private get attempt(): number {
+  get #attempt(): number {
     const { attempt = 2000 } = this.options;
-    return attempt * (this.single ? MAX_ATTEMPT_FACTOR : (this.attemptFactors[this.index] ?? 1));
+    return attempt * (this.#single ? MAX_ATTEMPT_FACTOR : (this.attemptFactors[this.index] ?? 1));
   }
 
   /**
@@ -286,7 +286,7 @@ export class Connection implements TimerOwner {
     attemptFactors[index] = hasFailed ? 1 : Math.min(MAX_ATTEMPT_FACTOR, 2 * (attemptFactors[index] ?? 1));
   }
 
-  private get single(): boolean {
+  get #single(): boolean {
     return this.options.addresses.length === 1;
   }
 
@@ -294,7 +294,7 @@ export class Connection implements TimerOwner {
     if (link !== this.link || this.state === 'closed') return;
     this.#linkUp = true;
     this.context.timers.stop(this.#failoverTimer);
-    if (this.single && this.state === 'connecting') this.#startAttempt();
+    if (this.#single && this.state === 'connecting') this.#startAttempt();
     if (this.session === undefined) this.#scheduleHello();
     else this.session.ping();
   }
@@ -303,7 +303,7 @@ export class Connection implements TimerOwner {
     if (link !== this.link || this.state === 'closed') return;
     this.#linkUp = false;
     this.options.context.timers.stop(this.#helloTimer);
-    if (this.single) this.options.context.timers.stop(this.#attemptTimer);
+    if (this.#single) this.options.context.timers.stop(this.#attemptTimer);
     this.options.log.debug({ address: this.address, reason }, 'link down');
     this.lastDown = reason;
     this.session?.down(reason);
@@ -336,17 +336,17 @@ export class Connection implements TimerOwner {
   /** Sends HELLO immediately on the first attempt, and with jittered exponential backoff after failures. */
   #scheduleHello(): void {
     const { clock, timers, random } = this.options.context;
-    if (this.failures === 0) {
+    if (this.#failures === 0) {
       this.#begin();
       return;
     }
-    const max = (this.options.jitter ?? 100) * Math.min(32, 2 ** (this.failures - 1));
+    const max = (this.options.jitter ?? 100) * Math.min(32, 2 ** (this.#failures - 1));
     const wait = random.next() * max;
     timers.start(this.#helloTimer, wait);
     // Extend the timeout of this connection attempt by the backoff delay. Otherwise the timeout would often expire
     // before HELLO is sent. The extension does not accumulate if the link goes up and down repeatedly.
     if (!this.#attemptTimer.active) return;
-    timers.start(this.#attemptTimer, Math.max(0, this.#triedSince + this.attempt + wait - clock.now()));
+    timers.start(this.#attemptTimer, Math.max(0, this.#triedSince + this.#attempt + wait - clock.now()));
   }
 
   #begin(): void {
@@ -372,8 +372,8 @@ export class Connection implements TimerOwner {
       this.#sendHello(result);
       return;
     }
-    this.refusal = `cannot obtain a token: ${result.message}`;
-    this.failures++;
+    this.#refusal = `cannot obtain a token: ${result.message}`;
+    this.#failures++;
     this.#scheduleHello();
   }
 
@@ -410,7 +410,7 @@ export class Connection implements TimerOwner {
     this.session = undefined;
     this.link = undefined;
     this.#recordProblem();
-    this.refusal = '';
+    this.#refusal = '';
     session?.lost('no reply');
     link?.close();
     this.index = (this.index + 1) % addresses.length;
@@ -428,13 +428,13 @@ export class Connection implements TimerOwner {
     this.state = 'open';
     this.#fastFailovers = 0;
     this.previous = session.nonce;
-    this.openedAt = this.options.context.clock.now();
+    this.#openedAt = this.options.context.clock.now();
     this.#rejectedAt = undefined;
     this.#rejectedFor = 0;
     this.attemptFactors = [];
     this.#refusedBy.clear();
-    this.problems.clear();
-    this.refusal = '';
+    this.#problems.clear();
+    this.#refusal = '';
     this.options.context.timers.stop(this.#attemptTimer);
     this.options.context.timers.stop(this.#waitingTimer);
     this.options.log.info({ address: this.address, peer: session.peer.name }, 'connected');
@@ -454,8 +454,8 @@ export class Connection implements TimerOwner {
   #expires(session: Session, expiry: payload.Expiry | undefined): void {
     const { context, token, log } = this.options;
     if (expiry === undefined || typeof token !== 'function') return;
-    this.renewal ??= new TokenRenewal(session, this.token, { context, token, log });
-    this.renewal.receive(expiry);
+    this.#renewal ??= new TokenRenewal(session, this.token, { context, token, log });
+    this.#renewal.receive(expiry);
   }
 
   #data(session: Session, batch: Uint8Array, start: number, end: number, count: number): void {
@@ -466,8 +466,8 @@ export class Connection implements TimerOwner {
   #sessionClosed(session: Session, reason: TrunklineError): void {
     if (this.session !== session || this.state === 'closed') return;
     this.session = undefined;
-    this.renewal?.stop();
-    this.renewal = undefined;
+    this.#renewal?.stop();
+    this.#renewal = undefined;
     const wasOpen = this.state === 'open';
     // Reconnect after a lost session. A rejection by the peer is final unless the peer marks it as retryable.
     const final = !reason.retryable && (wasOpen || !(this.#triesAnotherToken(reason) || this.#isTolerated(reason)));
@@ -480,19 +480,19 @@ export class Connection implements TimerOwner {
     }
     this.state = 'connecting';
     this.#countFailure(wasOpen, reason);
-    this.refusal = wasOpen || reason.code === 'SESSION_LOST' ? '' : reason.message;
+    this.#refusal = wasOpen || reason.code === 'SESSION_LOST' ? '' : reason.message;
     if (wasOpen) {
       for (const role of [...this.roles]) role.onLost(reason, false);
       if (this.closedBy !== undefined) return;
       this.#startAttempt();
       this.options.context.timers.start(this.#waitingTimer, WAITING_DELAY);
       const { order, addresses } = this.options;
-      if (!this.single && (order === 'shuffled' || (order === undefined && session.peerFeatures.includes('node')))) {
+      if (!this.#single && (order === 'shuffled' || (order === undefined && session.peerFeatures.includes('node')))) {
         this.#fastFailovers = addresses.length - 2;
         this.#nextAddress();
         return;
       }
-    } else if (!this.single && this.#linkUp) {
+    } else if (!this.#single && this.#linkUp) {
       // This peer is reachable but rejected the session, so try the next address.
       this.#nextAddress();
       return;
@@ -524,9 +524,9 @@ export class Connection implements TimerOwner {
    * immediately. Repeated resets increase the delay, which prevents a reconnect loop.
    */
   #countFailure(wasOpen: boolean, reason: TrunklineError): void {
-    const steady = wasOpen && this.options.context.clock.now() - this.openedAt >= STABLE_AFTER;
-    if (steady) this.failures = 0;
-    if (!steady || !this.#linkUp || reason.code !== 'SESSION_LOST') this.failures++;
+    const steady = wasOpen && this.options.context.clock.now() - this.#openedAt >= STABLE_AFTER;
+    if (steady) this.#failures = 0;
+    if (!steady || !this.#linkUp || reason.code !== 'SESSION_LOST') this.#failures++;
   }
 
   #finish(reason: TrunklineError): void {
@@ -539,7 +539,7 @@ export class Connection implements TimerOwner {
     timers.stop(this.#failoverTimer);
     timers.stop(this.#waitingTimer);
     timers.stop(this.#tokenTimer);
-    this.renewal?.stop();
+    this.#renewal?.stop();
     this.link?.close();
     this.link = undefined;
     this.session = undefined;

@@ -14,7 +14,7 @@ const CREDIT_PAUSE = 20;
 export class Grants implements TimerOwner {
   #consumed = 0;
   #announced: number;
-  private stopped = false;
+  #stopped = false;
   /** Time at which the last CREDIT was sent. */
   #announcedAt = Number.NEGATIVE_INFINITY;
   /** Timer that delays a CREDIT message while the amount to grant is small. */
@@ -40,7 +40,7 @@ export class Grants implements TimerOwner {
     const unannounced = limit - this.#announced;
     const maxStep = limits.receiveWindow / 4;
     const little = unannounced < Math.min(FAST_CREDIT_STEP, maxStep);
-    if (unannounced < Math.min(CREDIT_STEP, maxStep) || (little && this.#timer.active) || this.stopped) return;
+    if (unannounced < Math.min(CREDIT_STEP, maxStep) || (little && this.#timer.active) || this.#stopped) return;
     const now = clock.now();
     const wait = this.#announcedAt + CREDIT_PAUSE - now;
     if (little && wait > 0) {
@@ -55,7 +55,7 @@ export class Grants implements TimerOwner {
 
   /** Stops sending CREDIT messages when the session ends. */
   stop(): void {
-    this.stopped = true;
+    this.#stopped = true;
     this.context.timers.stop(this.#timer);
   }
 }

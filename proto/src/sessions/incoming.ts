@@ -46,13 +46,13 @@ export class Incoming implements Resumable {
   receivedBye = false;
   /** Number of batches received in this session. */
   private received = 0;
-  private dispatching = false;
+  #dispatching = false;
   /** The batch being processed. `at` is the offset of its next message. */
   private batch: Uint8Array | undefined = undefined;
   private at = 0;
   private first: DeferredBatch | undefined = undefined;
   private last: DeferredBatch | undefined = undefined;
-  private waitingBytes = 0;
+  #waitingBytes = 0;
   /** Created by the first DELTA message. */
   private bases: DeltaBases | undefined = undefined;
   /**
@@ -86,7 +86,7 @@ export class Incoming implements Resumable {
 
   /** Whether received messages are waiting to be processed in a later event-loop iteration. */
   get behind(): boolean {
-    return this.batch !== undefined && !this.dispatching;
+    return this.batch !== undefined && !this.#dispatching;
   }
 
   /** Whether no batch has arrived after the current one. */
@@ -119,11 +119,11 @@ export class Incoming implements Resumable {
     if (this.last === undefined) this.first = entry;
     else this.last.next = entry;
     this.last = entry;
-    this.waitingBytes += entry.batch.length + ENTRY_BYTES;
+    this.#waitingBytes += entry.batch.length + ENTRY_BYTES;
     if (entry.batch[OFFSET.type] === Type.BYE) this.receivedBye = true;
     // If too many batches are waiting, process the excess immediately. No input is read in the meantime, which applies
     // backpressure to the peer.
-    if (this.waitingBytes > this.#maxWaitingBytes && !this.dispatching && !this.#dispatch(now, now))
+    if (this.#waitingBytes > this.#maxWaitingBytes && !this.#dispatching && !this.#dispatch(now, now))
       this.context.turns.remove(this);
   }
 
@@ -136,7 +136,7 @@ export class Incoming implements Resumable {
     this.batch = undefined;
     this.first = undefined;
     this.last = undefined;
-    this.waitingBytes = 0;
+    this.#waitingBytes = 0;
     this.bases = undefined;
     this.context.turns.remove(this);
   }
@@ -146,7 +146,7 @@ export class Incoming implements Resumable {
    * path.
    */
   #dispatch(now: number, until: number): boolean {
-    this.dispatching = true;
+    this.#dispatching = true;
     try {
       return this.#dispatchUntil(now, until);
     } catch (error) {
@@ -154,7 +154,7 @@ export class Incoming implements Resumable {
       this.session.failed(error);
       return false;
     } finally {
-      this.dispatching = false;
+      this.#dispatching = false;
     }
   }
 
@@ -172,7 +172,7 @@ export class Incoming implements Resumable {
       const then = now;
       now = this.context.clock.now();
       this.#adaptStretch(now - then, this.messages - before);
-      if (now >= until && this.waitingBytes <= this.#maxWaitingBytes) return this.batch !== undefined;
+      if (now >= until && this.#waitingBytes <= this.#maxWaitingBytes) return this.batch !== undefined;
     }
     return false;
   }
@@ -183,7 +183,7 @@ export class Incoming implements Resumable {
     this.at = 0;
     if (entry === undefined) return;
     this.number = entry.number;
-    this.waitingBytes -= entry.batch.length + ENTRY_BYTES;
+    this.#waitingBytes -= entry.batch.length + ENTRY_BYTES;
     this.first = entry.next;
     if (this.first === undefined) this.last = undefined;
   }

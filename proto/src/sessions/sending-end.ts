@@ -58,19 +58,19 @@ export abstract class SendingEnd implements Flushable {
   /** Queues a control message, which needs no credit. */
   send(header: Header, bytes?: Uint8Array): void {
     if (this.state !== 'open') return;
-    this.prepare(bytes?.length ?? 0);
+    this.#prepare(bytes?.length ?? 0);
     this.outgoing.message(header, bytes);
     this.messagesOut++;
-    this.touch();
+    this.#touch();
   }
 
   /** Queues a control message whose payload is in a scratch buffer. */
   sendWritten(header: Header, { bytes, length }: payload.Written): void {
     if (this.state !== 'open') return;
-    this.prepare(length);
+    this.#prepare(length);
     this.outgoing.message(header, bytes, length);
     this.messagesOut++;
-    this.touch();
+    this.#touch();
   }
 
   /** Queues an encoded message in order, without waiting for credit. */
@@ -84,7 +84,7 @@ export abstract class SendingEnd implements Flushable {
     }
     this.outgoing.append(message, 0, message.length);
     this.messagesOut++;
-    this.touch();
+    this.#touch();
   }
 
   /**
@@ -94,7 +94,7 @@ export abstract class SendingEnd implements Flushable {
   sendData(buffer: Uint8Array, start: number, end: number, count: number, size = end - start): void {
     if (this.state !== 'open') return;
     this.outgoing.append(buffer, start, end);
-    this.spend(size, count);
+    this.#spend(size, count);
   }
 
   /**
@@ -106,9 +106,9 @@ export abstract class SendingEnd implements Flushable {
       this.exhausted = this.credit <= 0;
       return -1;
     }
-    this.prepare(length);
+    this.#prepare(length);
     const at = this.outgoing.reserve(length);
-    this.spend(length, 1);
+    this.#spend(length, 1);
     return at;
   }
 
@@ -124,11 +124,11 @@ export abstract class SendingEnd implements Flushable {
     writeResponseHeader(this.outgoing.view, at, length, header);
   }
 
-  private spend(bytes: number, count: number): void {
+  #spend(bytes: number, count: number): void {
     this.credit -= bytes;
     if (this.credit <= 0) this.exhausted = true;
     this.messagesOut += count;
-    this.touch();
+    this.#touch();
   }
 
   /** Size of the peer's receive window, in bytes. */
@@ -154,13 +154,13 @@ export abstract class SendingEnd implements Flushable {
    * Prepares the send buffer for `length` more bytes. Flushes early when much data is buffered, so that the peer can
    * work in parallel.
    */
-  private prepare(length: number): void {
+  #prepare(length: number): void {
     const { outgoing } = this;
     if (outgoing.bytes + length > MAX_WAITING && outgoing.bytes > 0) this.flush();
     if (outgoing.bytes === 0 && this.link.isDrained === true) outgoing.rewind();
   }
 
-  private touch(): void {
+  #touch(): void {
     if (this.#dirty) return;
     this.#dirty = true;
     this.context.flusher.add(this);

@@ -78,13 +78,13 @@ export class Session extends SendingEnd implements TimerOwner {
 
   private readonly incoming: Incoming;
   #helloWait: number;
-  private beatAfter: number;
+  #beatAfter: number;
   /** @internal Exists once the peer has sent its time. */
   transit: Transit | undefined = undefined;
-  private readonly heartbeatTimer = new Timer(this);
+  readonly #heartbeatTimer = new Timer(this);
   readonly liveness: Liveness;
   readonly #helloTimer = new Timer(this);
-  private readonly grants: Grants;
+  readonly #grants: Grants;
   private readonly credentials: ShownCredentials;
 
   /** @param credentials The credentials to present in HELLO. A string is a token. */
@@ -101,9 +101,9 @@ export class Session extends SendingEnd implements TimerOwner {
     this.credentials = typeof credentials === 'string' ? { token: credentials } : credentials;
     this.incoming = new Incoming(this, context, events);
     this.liveness = new Liveness(this, context);
-    this.grants = new Grants(context, (limit) => this.send({ type: Type.CREDIT }, payload.credit.encode({ limit })));
+    this.#grants = new Grants(context, (limit) => this.send({ type: Type.CREDIT }, payload.credit.encode({ limit })));
     this.#helloWait = context.limits.helloAfter;
-    this.beatAfter = context.limits.heartbeat;
+    this.#beatAfter = context.limits.heartbeat;
     this.lastReceived = context.clock.now();
   }
 
@@ -351,15 +351,15 @@ export class Session extends SendingEnd implements TimerOwner {
 
   #takePause(ms: number): void {
     const { timers, clock } = this.context;
-    const remaining = Math.max(0, this.heartbeatTimer.deadline - clock.now());
-    timers.start(this.heartbeatTimer, Math.min(MAX_DELAY, remaining + ms));
+    const remaining = Math.max(0, this.#heartbeatTimer.deadline - clock.now());
+    timers.start(this.#heartbeatTimer, Math.min(MAX_DELAY, remaining + ms));
     this.isPaused = true;
   }
 
   /** A batch of the connecting side ends the pause, whereas one of the accepting side replaces a heartbeat. */
   protected sentInPause(): void {
     this.isPaused = !this.isInitiator;
-    this.context.timers.start(this.heartbeatTimer, this.beatAfter);
+    this.context.timers.start(this.#heartbeatTimer, this.#beatAfter);
   }
 
   #receiveBye(batch: Uint8Array, at: number): void {
@@ -394,7 +394,7 @@ export class Session extends SendingEnd implements TimerOwner {
    * sent in increments that are cheap but still small enough for the peer to measure a slow receiver.
    */
   consume(bytes: number): void {
-    this.grants.consume(bytes);
+    this.#grants.consume(bytes);
   }
 
   /**
@@ -403,8 +403,8 @@ export class Session extends SendingEnd implements TimerOwner {
    */
   beatOften(): void {
     if (this.state !== 'open') return;
-    this.beatAfter = this.context.limits.heartbeat / FAST_HEARTBEAT_FACTOR;
-    this.context.timers.start(this.heartbeatTimer, this.beatAfter);
+    this.#beatAfter = this.context.limits.heartbeat / FAST_HEARTBEAT_FACTOR;
+    this.context.timers.start(this.#heartbeatTimer, this.#beatAfter);
   }
 
   // ---- State transitions ----
@@ -434,7 +434,7 @@ export class Session extends SendingEnd implements TimerOwner {
     this.exhausted = peer.credit === 0;
     this.initialCredit = peer.credit;
     timers.stop(this.#helloTimer);
-    timers.start(this.heartbeatTimer, this.beatAfter);
+    timers.start(this.#heartbeatTimer, this.#beatAfter);
     this.liveness.begin(peer.heartbeatMs);
     this.events.onOpen(this);
   }
@@ -443,7 +443,7 @@ export class Session extends SendingEnd implements TimerOwner {
     if (timer === this.#helloTimer) {
       this.hello();
     } else {
-      this.context.timers.start(timer, this.beatAfter);
+      this.context.timers.start(timer, this.#beatAfter);
       this.beat();
       this.outgoing.rest();
     }
@@ -451,8 +451,8 @@ export class Session extends SendingEnd implements TimerOwner {
 
   /** A heartbeat that is due just after the peer's would otherwise wait for the peer's next one, a whole interval later. */
   #beatIfSoonDue(): void {
-    const { heartbeatTimer: timer, context, beatAfter } = this;
-    if (timer.active && timer.deadline - context.clock.now() < beatAfter / 2) this.onTimer(timer);
+    const timer = this.#heartbeatTimer;
+    if (timer.active && timer.deadline - this.context.clock.now() < this.#beatAfter / 2) this.onTimer(timer);
   }
 
   /** @internal */
@@ -505,7 +505,7 @@ export class Session extends SendingEnd implements TimerOwner {
     if (accepted) this.beat();
     this.move('leaving');
     this.#leaveReason = new TrunklineError(code, undefined, { retryable: true });
-    this.context.timers.stop(this.heartbeatTimer);
+    this.context.timers.stop(this.#heartbeatTimer);
   }
 
   #sendBye(code: ErrorCode, message: string, retryable: boolean): void {
@@ -525,9 +525,9 @@ export class Session extends SendingEnd implements TimerOwner {
     if (!this.move('closed')) return;
     const { timers } = this.context;
     timers.stop(this.#helloTimer);
-    timers.stop(this.heartbeatTimer);
+    timers.stop(this.#heartbeatTimer);
     this.liveness.end();
-    this.grants.stop();
+    this.#grants.stop();
     this.incoming.clear();
     this.outgoing.clear();
     this.events.onClosed(this, reason);

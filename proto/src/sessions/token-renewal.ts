@@ -76,10 +76,10 @@ export class TokenRenewal implements TimerOwner {
     // The next attempt is scheduled first, so that it also happens if the token function never returns.
     this.#schedule(TOKEN_TIMEOUT);
     const call = ++this.calls;
-    callTokenFunction(this.options.token, (result) => this.fetched(call, result));
+    callTokenFunction(this.options.token, (result) => this.#fetched(call, result));
   }
 
-  private fetched(call: number, result: string | Error): void {
+  #fetched(call: number, result: string | Error): void {
     if (this.session.state !== 'open' || call < this.answered || this.sent !== undefined) return;
     if (result instanceof Error) {
       this.failed(result.message);

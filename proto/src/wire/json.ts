@@ -185,7 +185,7 @@ export class JsonReader {
         this.next();
         if (this.mark === ',') {
           this.next();
-          if (parent.end === '}') this.readName(parent);
+          if (parent.end === '}') this.#readName(parent);
           break;
         }
         if (this.mark !== parent.end) throw this.fault('syntax');
@@ -205,11 +205,11 @@ export class JsonReader {
     this.next();
     if (this.mark === opened.end) return opened.content;
     open.push(opened);
-    if (opened.end === '}') this.readName(opened);
+    if (opened.end === '}') this.#readName(opened);
     return OPENED;
   }
 
-  private readName(object: Open): void {
+  #readName(object: Open): void {
     if (this.mark !== undefined || typeof this.value !== 'string') throw this.fault('syntax');
     object.name = this.value;
     this.next();
@@ -230,13 +230,13 @@ export class JsonReader {
     this.at = TOKEN.lastIndex;
     const [, mark, number, word] = found;
     this.mark = mark === '"' ? undefined : mark;
-    if (mark === '"') this.value = this.readString();
+    if (mark === '"') this.value = this.#readString();
     else if (number !== undefined) this.value = this.number(number);
     else if (word !== undefined) this.value = JSON.parse(word);
   }
 
   /** Reads a string whose opening quote has been consumed. */
-  private readString(): string {
+  #readString(): string {
     const start = this.at - 1;
     let quote = start;
     do {

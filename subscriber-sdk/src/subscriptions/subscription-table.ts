@@ -46,7 +46,7 @@ export class SubscriptionTable implements EntryOwner {
    * (PROTOCOL.md §18.4).
    */
   private exact = false;
-  private lastRequest = 0;
+  #lastRequest = 0;
   private wrapped = false;
   /** Runs while one large batch holds up the responses of all subscriptions. */
   private delay: Timer | undefined = undefined;
@@ -83,11 +83,11 @@ export class SubscriptionTable implements EntryOwner {
 
   #freeRequest(): number {
     // Until the 32-bit request ID counter wraps around, there is no need to check whether the next ID is in use.
-    if (!this.wrapped && this.lastRequest < 0xffffffff) return ++this.lastRequest;
+    if (!this.wrapped && this.#lastRequest < 0xffffffff) return ++this.#lastRequest;
     this.wrapped = true;
-    do this.lastRequest = (this.lastRequest % 0xffffffff) + 1;
-    while (this.entries.has(this.lastRequest) || this.reserved.has(this.lastRequest));
-    return this.lastRequest;
+    do this.#lastRequest = (this.#lastRequest % 0xffffffff) + 1;
+    while (this.entries.has(this.#lastRequest) || this.reserved.has(this.#lastRequest));
+    return this.#lastRequest;
   }
 
   /** Reserves a request ID for a queue consumer, until `release` is called. */
@@ -440,7 +440,7 @@ export class SubscriptionTable implements EntryOwner {
     const entry = this.entries.get(answer.request);
     // Handle a refusal that matches no subscription. If this client issued the request ID, the subscription has since
     // been cancelled, so ignore the refusal. Otherwise, leave the message to a provider that shares the connection.
-    if (entry === undefined) return answer.request > 0 && answer.request <= this.lastRequest;
+    if (entry === undefined) return answer.request > 0 && answer.request <= this.#lastRequest;
     this.remove(entry, false);
     const { message, retryable, position } = answer;
     const more = { retryable, position: position === 0 ? undefined : position };

@@ -35,7 +35,7 @@ class BrowserLink implements Link {
   private socket: BrowserSocket | undefined = undefined;
   private parts = new PartJoiner();
   /** Time at which the last part arrived, from `performance.now()`. */
-  private partAt = 0;
+  #partAt = 0;
   private up = false;
   private closed = false;
   /** Number of connection attempts since the link was last up. */
@@ -57,7 +57,7 @@ class BrowserLink implements Link {
   }
 
   partSilence(): number | undefined {
-    return this.parts.isJoining ? performance.now() - this.partAt : undefined;
+    return this.parts.isJoining ? performance.now() - this.#partAt : undefined;
   }
 
   close(): void {
@@ -92,18 +92,18 @@ class BrowserLink implements Link {
       const socket = new browser.WebSocket(this.label, SUBPROTOCOL);
       this.socket = socket;
       socket.binaryType = 'arraybuffer';
-      socket.onopen = () => this.opened();
+      socket.onopen = () => this.#opened();
       socket.onmessage = ({ data }) => this.receive(data);
       socket.onclose = ({ code }) => this.ended(code);
       this.timer = setTimeout(() => this.ended(NO_CONNECTION), HANDSHAKE_MS);
     } catch (error) {
       // Creating the WebSocket can throw, for example if the page's security policy forbids the connection.
       this.trouble = (error as Error).message;
-      this.scheduleReconnect();
+      this.#scheduleReconnect();
     }
   }
 
-  private opened(): void {
+  #opened(): void {
     clearTimeout(this.timer);
     this.attempts = 0;
     this.trouble = '';
@@ -118,7 +118,7 @@ class BrowserLink implements Link {
   private receive(data: unknown): void {
     this.receivedAt = Date.now();
     const batch = data instanceof ArrayBuffer ? this.parts.add(new Uint8Array(data)) : undefined;
-    if (batch === undefined) this.partAt = performance.now();
+    if (batch === undefined) this.#partAt = performance.now();
     else {
       this.events.onBatch(this, batch);
       this.events.onStepEnd?.();
@@ -131,7 +131,7 @@ class BrowserLink implements Link {
     this.drop();
     this.wake();
     this.trouble = code === NO_CONNECTION ? 'no connection' : `closed with code ${code}`;
-    this.scheduleReconnect();
+    this.#scheduleReconnect();
     if (this.up) this.down('connection lost');
   }
 
@@ -142,7 +142,7 @@ class BrowserLink implements Link {
   }
 
   /** Schedules a reconnect. The first retry is immediate, because a 100 ms timer can take a minute in a hidden page. */
-  private scheduleReconnect(): void {
+  #scheduleReconnect(): void {
     if (this.closed) return;
     const pause = this.attempts === 0 ? 0 : reconnectPause(this.attempts, pauses);
     this.attempts++;
