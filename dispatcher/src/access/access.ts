@@ -22,8 +22,10 @@ export interface KeyProviderDefinition {
 /** Trusted signing keys and required claims for JSON Web Tokens. */
 export interface JwtDefinition {
   readonly algorithms: readonly string[];
-  /** Contents of the public keys file, in JWKS or PEM format. Empty if the keys come from `provider`. */
+  /** Contents of the public keys file, in JWKS or PEM format. Empty if there is no such file. */
   readonly keys: string;
+  /** The shared secrets for HS256. */
+  readonly secret?: readonly string[];
   readonly provider?: KeyProviderDefinition;
   readonly issuer?: string | undefined;
   readonly audience?: string | undefined;

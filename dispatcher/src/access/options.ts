@@ -9,16 +9,27 @@ import {
 } from '../options/containers.js';
 import type { In, Out, Table } from '../options/option.js';
 import { maxCode } from '../options/units.js';
-import { choice, count, duration, durationOrZero, flag, matching, nonEmpty, string } from '../options/values.js';
+import {
+  choice,
+  count,
+  duration,
+  durationOrZero,
+  flag,
+  matching,
+  nonEmpty,
+  secret,
+  string,
+} from '../options/values.js';
 
 /** Administrative permissions on the dispatcher. */
 export const rights = ['view', 'kick', 'reload', 'queues', 'audit', 'metrics', 'backup'] as const;
 
-/** All are asymmetric, because a shared secret would also let the dispatcher issue tokens. */
-const JWT_ALGORITHMS: readonly string[] = [
+/** @internal */
+export const PUBLIC_KEY_ALGORITHMS: readonly string[] = [
   ...['EdDSA', 'Ed25519', 'ES256', 'ES384', 'ES512'],
   ...['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512'],
 ];
+const JWT_ALGORITHMS = [...PUBLIC_KEY_ALGORITHMS, 'HS256'];
 
 /** Allows any scope or group name, except for characters that could forge or reorder a line in a log or terminal. */
 const ROLE_NAME = '^[^\\u0000-\\u001f\\u007f-\\u009f\\u2028-\\u202e\\u2066-\\u2069]{1,256}$';
@@ -105,17 +116,25 @@ export const role = section('Permissions of the clients that have this role. Any
 
 const entries = <T extends Table>(text: string, fields: T) => list('a list', text, section('', fields)).default([]);
 
+const SECRETS = 'a secret, or a list of 1 to 8 secrets';
+
 const jwt = section(
   'Authentication with JSON Web Tokens. A session ends when its token expires, unless the client renews the token.',
   {
     issuer: short(
       'a string',
-      "Required value of the `iss` claim. Without `jwksUrl` and `keysFile`, the dispatcher finds the [identity provider's](authentication.md#identity-providers) keys at this URL.",
+      "Required value of the `iss` claim. Without `jwksUrl`, `keysFile` and `secret`, the dispatcher finds the [identity provider's](jwt.md#identity-providers) keys at this URL.",
     ),
     jwksUrl: long('a URL', 'URL of the signing keys (JWKS).'),
     keysFile: long('a path', 'File with the signing keys (JWKS or PEM), instead of `jwksUrl`.')
       .convert((path, files) => files.text(path))
       .storedAs('keys'),
+    secret: either(
+      SECRETS,
+      'The [shared secret](jwt.md#shared-secrets) for HS256 tokens, of at least 32 bytes, or a list of up to 8 during a rotation.',
+      secret('').convert((one): readonly string[] => [one]),
+      list(SECRETS, '', secret('')).with({ minItems: 1, maxItems: 8, writeOnly: true }),
+    ).with({ writeOnly: true }),
     jwksRefresh: duration('Interval at which the keys are fetched again.').default('1m'),
     jwksCooldown: duration(
       'Minimum interval between the fetches that unknown keys trigger, and the delay before a failed fetch is retried.',
@@ -137,8 +156,7 @@ const jwt = section(
       choice(JWT_ALGORITHMS),
     )
       .with(distinctAndNotEmpty)
-      .having({ defaultText: 'all' })
-      .orElse(JWT_ALGORITHMS),
+      .having({ defaultText: 'all' }),
     clockTolerance: durationOrZero('Allowed clock skew for the `exp` and `nbf` claims.').default('5s'),
     requireExpiry: flag('Whether tokens without `exp` are rejected.').having({
       defaultText: '`false` with `keysFile`, otherwise `true`',

@@ -6,6 +6,7 @@ const HIDDEN = '(hidden)';
 /** Matches the paths of values that are secrets, or that are passed on unread and may therefore contain secrets. */
 const SECRET_PATHS = [
   /^tokens\./,
+  /^access\.jwt\.secret(\.|$)/,
   /(^|\.)(token|sha256|passwordHash)$/,
   /^modules\..*\.options(\.|$)/,
   secretPaths('value'),

@@ -29,6 +29,11 @@ export const httpOptions = {
     .with(distinct)
     .default([])
     .restart('never'),
+  cookie: matching(
+    "^[\\w!#$%&'*+.^`|~-]{1,256}$",
+    'a cookie name such as "trunkline"',
+    'Name of a [cookie that carries the token](login.md#a-token-in-a-cookie) for `GET …/stream` and `GET …/value`.',
+  ).restart('never'),
   basePath: matching(
     patterns.basePath,
     'a path such as "/trunkline"',

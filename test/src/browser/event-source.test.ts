@@ -1,46 +1,28 @@
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { chmodSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import { namedToken } from '../dispatcher/access/secured-daemon.js';
 import { Site } from '../dispatcher/http/clients/site.js';
-import { read } from '../docs/repository.js';
+import { blocksOf } from '../docs/repository.js';
 import { Browser } from '../support/browser.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { FaultyProxy } from '../support/faulty-proxy.js';
+import { startNginx } from '../support/nginx.js';
 import { freePort } from '../support/process-system.js';
-import { findPrograms, requires, SERVER_PATH } from '../support/requirements.js';
+import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
 const LIMIT = 60_000;
-const manual = read('docs/http.md');
-const blockOf = (language: string) => new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, 's').exec(manual)![1]!;
-
-/** Serves the manual's page with the manual's nginx configuration, with gzip and the default buffering. */
-async function startNginx(t: TestContext, port: number, upstream: string): Promise<void> {
-  const root = temporaryFolder(t);
-  chmodSync(root, 0o755);
-  writeFileSync(join(root, 'index.html'), blockOf('html'));
-  const site = blockOf('nginx')
-    .replace('listen 8080', `listen 127.0.0.1:${port}`)
-    .replace('/var/www/prices', root)
-    .replace('127.0.0.1:7480', upstream);
-  const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
-  const http = `access_log off; gzip on; gzip_types *; ${temporary.join(' ')}\n${site}`;
-  writeFileSync(join(root, 'nginx.conf'), `daemon off; pid nginx.pid; error_log stderr; events {} http { ${http} }`);
-  const args = ['-p', root, '-e', 'stderr', '-c', 'nginx.conf'];
-  const child = spawn(findPrograms('nginx', SERVER_PATH)[0]!, args, { stdio: 'ignore' });
-  const closed = once(child, 'close');
-  t.after(() => child.kill('SIGTERM') && closed);
-  const answers = () =>
-    fetch(`http://127.0.0.1:${port}/`).then(
-      ({ ok }) => ok,
-      () => false,
-    );
-  await until(answers, 'nginx serves the page');
-}
+const RECORD_EVENTS = `globalThis.seen = []; globalThis.gaps = 0;
+  globalThis.EventSource = class extends EventSource {
+    constructor(url) {
+      super(url);
+      this.addEventListener('message', ({ data }) => seen.push(JSON.parse(data).price));
+      this.addEventListener('gap', () => gaps++);
+    }
+  }`;
+const blockOf = blocksOf('docs/http.md');
 
 test('EventSource in Chromium behind nginx', requires('linux', 'chromium', 'nginx'), async (t) => {
   const port = await freePort();
@@ -50,15 +32,17 @@ test('EventSource in Chromium behind nginx', requires('linux', 'chromium', 'ngin
   site.provider.provide(1001, (subscription) => void site.upstream.push(subscription));
   await using back = await FaultyProxy.start(site.url);
   await using front = await FaultyProxy.start(`:${port}`);
-  await startNginx(t, port, back.address.replace('tcp://', ''));
-  const page = await (await Browser.start(t)).open(front.address.replace('tcp', 'http'));
+  const root = temporaryFolder(t);
+  writeFileSync(join(root, 'index.html'), blockOf('html'));
+  const server = blockOf('nginx')
+    .replace('/var/www/prices', root)
+    .replace('127.0.0.1:7480', back.address.replace('tcp://', ''));
+  await startNginx(t, root, port, server);
+  const page = await (await Browser.start(t)).open(front.address.replace('tcp', 'http'), RECORD_EVENTS);
   const source = await site.source();
   const shown = (id: string) => page.run(`document.getElementById('${id}').textContent`);
 
   await t.test('five cut connections lose and repeat nothing, and the provider is asked once', async () => {
-    await page.run(`globalThis.seen = []; globalThis.gaps = 0;
-      prices.addEventListener('message', ({ data }) => seen.push(JSON.parse(data).price));
-      prices.addEventListener('gap', () => gaps++)`);
     let price = 0;
     const timer = setInterval(() => source.respond({ price: ++price }), 20);
     t.after(() => clearInterval(timer));
@@ -72,6 +56,16 @@ test('EventSource in Chromium behind nginx', requires('linux', 'chromium', 'ngin
     const expected = Array.from({ length: price }, (_, index) => index + 1);
     assert.deepEqual(await page.run('({ seen, gaps })'), { seen: expected, gaps: 0 });
     assert.deepEqual([site.upstream.length, back.connections], [1, 6]);
+  });
+
+  await t.test('the page recovers after status 502 from the proxy', async () => {
+    back.sever(true);
+    await until(() => back.connections > 6, 'nginx fails to reach the dispatcher', LIMIT);
+    assert.equal(await shown('status'), 'not connected');
+    source.respond({ price: -1 });
+    back.sever(false);
+    await until(async () => (await shown('price')) === '-1', 'the missed event arrives', LIMIT);
+    assert.equal(await shown('status'), '');
   });
 
   await t.test('the page shows why the stream is stale', async () => {

@@ -62,3 +62,9 @@ export function importsOf(path: string): string[] {
 export function withoutComments(text: string): string {
   return text.replaceAll(/\/\*[\s\S]*?\*\//g, '').replaceAll(/(^|\s)\/\/.*$/gm, '$1');
 }
+
+/** Returns a function that finds a page's code block by its language, and by its position among those blocks. */
+export function blocksOf(page: string): (language: string, index?: number) => string {
+  const blocks = [...read(page).matchAll(/^```(\w+)\n(.*?)^```/gms)];
+  return (language, index = 0) => blocks.filter(([, name]) => name === language)[index]![2]!;
+}

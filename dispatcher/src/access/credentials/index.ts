@@ -74,6 +74,7 @@ export class Credentials implements CredentialTools {
   }
 
   private keysOfFile(definition: JwtDefinition): readonly PublicKey[] {
+    if (definition.keys === '') return [];
     const keys = this.fileKeys.get(definition) ?? readPublicKeys(definition.keys);
     this.fileKeys.set(definition, keys);
     return keys;

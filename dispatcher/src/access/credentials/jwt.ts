@@ -11,6 +11,7 @@ import {
 import { parseJsonBody } from '../../filters/json-body.js';
 import type { Claims, JwtDefinition } from '../access.js';
 import { AuthenticationError, quoted } from '../authentication-error.js';
+import { PUBLIC_KEY_ALGORITHMS } from '../options.js';
 import type { PublicKey } from './public-keys.js';
 
 /** Default for the allowed clock skew between the token issuer and the dispatcher, in milliseconds. */
@@ -28,10 +29,9 @@ export class UnknownKeyError extends AuthenticationError {}
  */
 export async function verifyJwt(token: string, keys: readonly PublicKey[], definition: JwtDefinition): Promise<Claims> {
   const { header, payload } = decode(token);
-  if (!definition.algorithms.includes(header.alg ?? '')) {
-    throw new AuthenticationError(`the token's algorithm ${quoted(header.alg)} is not in "access.jwt.algorithms"`);
-  }
-  await checkSignature(token, header, keys);
+  checkAlgorithm(header, definition);
+  if (header.alg === 'HS256') await checkMac(token, definition);
+  else await checkSignature(token, header, keys);
   checkRecipient(payload, definition);
   const expires = checkValidity(payload, definition);
   const name = typeof payload.sub === 'string' ? payload.sub.slice(0, MAX_NAME) : '';
@@ -54,6 +54,32 @@ function decode(token: string): { header: JWSHeaderParameters; payload: JWTPaylo
   throw new AuthenticationError('the token is not a well-formed JWT');
 }
 
+function checkAlgorithm({ alg }: JWSHeaderParameters, { algorithms, keys, provider }: JwtDefinition): void {
+  if (algorithms.includes(alg ?? '')) return;
+  const rejected = (problem: string) => new AuthenticationError(`the token's algorithm ${quoted(alg)} ${problem}`);
+  if (alg === 'HS256') throw rejected('requires "access.jwt.secret"');
+  if (!PUBLIC_KEY_ALGORITHMS.includes(alg ?? '')) throw rejected('is not supported');
+  if (keys === '' && provider === undefined) throw rejected('requires "access.jwt.jwksUrl" or "access.jwt.keysFile"');
+  throw rejected('is not in "access.jwt.algorithms"');
+}
+
+/** Tries only the secrets, because anyone could sign a token if a public key served as one. */
+async function checkMac(token: string, { secret = [] }: JwtDefinition): Promise<void> {
+  let detail = '';
+  for (const text of secret) {
+    try {
+      await compactVerify(token, Buffer.from(text));
+      return;
+    } catch (error) {
+      detail ||= detailOf(error);
+    }
+  }
+  throw new AuthenticationError(`the token's signature does not match "access.jwt.secret"${detail}`);
+}
+
+const detailOf = (error: unknown): string =>
+  error instanceof errors.JWSSignatureVerificationFailed ? '' : `: ${quoted((error as Error).message)}`;
+
 async function checkSignature(token: string, header: JWSHeaderParameters, keys: readonly PublicKey[]): Promise<void> {
   const wanted = header.kid === undefined ? header.alg : `${header.alg} and the key ID ${quoted(header.kid)}`;
   const found = candidates(keys, header);
@@ -64,7 +90,7 @@ async function checkSignature(token: string, header: JWSHeaderParameters, keys: 
       await compactVerify(token, key);
       return;
     } catch (error) {
-      if (!(error instanceof errors.JWSSignatureVerificationFailed)) detail = `: ${quoted((error as Error).message)}`;
+      detail ||= detailOf(error);
     }
   }
   throw new UnknownKeyError(`the token's signature does not match the signing key for ${wanted}${detail}`);

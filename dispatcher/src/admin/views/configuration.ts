@@ -58,7 +58,10 @@ function sectionsOf({ access, amqp, curve, http, modules, ...rest }: Configurati
             roles: access.roles,
             tokens: access.tokens.map(({ name, role }) => ({ name, role })),
             users: (access.users ?? []).map(({ passwordHash: _, ...user }) => user),
-            jwt: access.jwt === undefined ? null : { ...access.jwt, keys: HIDDEN },
+            jwt:
+              access.jwt === undefined
+                ? null
+                : { ...access.jwt, keys: HIDDEN, ...(access.jwt.secret && { secret: HIDDEN }) },
             anonymous: access.anonymous ?? null,
           },
     auditFile: rest.auditFile ?? null,

@@ -18,6 +18,8 @@ export interface AnswerCall {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
   readonly isValue: boolean;
+  /** Whether the request has credentials, so that a shared cache must not store the response. */
+  readonly isPrivate: boolean;
   readonly asJson: boolean;
 }
 
@@ -47,8 +49,7 @@ class Representation {
     return this.hash;
   }
 
-  headers(responder: HttpResponder, { request, isValue }: AnswerCall, isStale: boolean): OutgoingHttpHeaders {
-    const isPrivate = request.headers.authorization !== undefined;
+  headers(responder: HttpResponder, { isValue, isPrivate }: AnswerCall, isStale: boolean): OutgoingHttpHeaders {
     const variant = Number(isValue) + 2 * Number(isStale) + 4 * Number(isPrivate);
     if (this.last?.variant === variant) return this.last.headers;
     const headers = {

@@ -10,10 +10,12 @@ import { StreamMember } from '../../streams/delivery/member.js';
 import type { Service } from '../../streams/services.js';
 import { HttpAuthentication } from '../authentication.js';
 import { PREFLIGHT_VARY, VARY } from '../cors.js';
+import { isRead } from '../guards.js';
 import { HTTP_LINGER } from '../options.js';
 import { canonicalParams } from '../query.js';
 import { bodyOf, type HttpLimits, HttpResponder, tokenOf } from '../responses.js';
 import { type AnswerCall, AnswerResponses } from './answer-response.js';
+import { cookieToken } from './cookie.js';
 import { DirectCalls, lingerAfterValue } from './direct-calls.js';
 import { clientStatus, errorFields, isInvalidRequest, SessionError } from './errors.js';
 import { EventCache, type EventFormat, NDJSON, SSE_BODY, SSE_JSON } from './event-formats.js';
@@ -50,6 +52,7 @@ interface Call {
   readonly response: ServerResponse;
   readonly options: Options;
   readonly address: string;
+  readonly token: string;
 }
 
 interface SingleCall extends AnswerCall {
@@ -113,7 +116,9 @@ export class HttpClients implements StreamServices {
     if (this.answerByHeaders(route, request, response)) return;
     const format = route.verb === 'stream' ? formatOf(request, route.query) : undefined;
     try {
-      const call = { route, request, response, options: route.options, address: this.gate.admit(request) };
+      const token =
+        tokenOf(request) || (isRead(request) ? cookieToken(request, this.dispatcher.configuration.http) : '');
+      const call = { route, request, response, options: route.options, address: this.gate.admit(request), token };
       if (format !== undefined) return await this.stream(call, format);
       const identified = this.identify(call);
       const principal = identified instanceof Promise ? await identified : identified;
@@ -135,8 +140,8 @@ export class HttpClients implements StreamServices {
     else if (isInvalidRequest(error)) failures.note(verb === 'publish' ? 'publish' : 'request', error.code);
   }
 
-  private identify({ request, address }: Call): Principal | Promise<Principal> {
-    return this.authentication.identify(tokenOf(request), { address, label: labelOf(address), quota: '' });
+  private identify({ token, address }: Call): Principal | Promise<Principal> {
+    return this.authentication.identify(token, { address, label: labelOf(address), quota: '' });
   }
 
   /** Answers a preflight or a wrong method or content type. Returns true if it answered. */
@@ -182,7 +187,7 @@ export class HttpClients implements StreamServices {
   }
 
   /** Opens the session of a call. The session ends with the response. */
-  private async open({ route, request, response, address }: Call, after?: EventId): Promise<OpenCall> {
+  private async open({ route, request, response, address, token }: Call, after?: EventId): Promise<OpenCall> {
     const { dispatcher } = this;
     const { verb, target } = route;
     // The client may have left while its token was verified or its body was read, and no `close` event would follow.
@@ -198,7 +203,7 @@ export class HttpClients implements StreamServices {
     // Naming an open session as the previous one would cancel its subscription, but the ID may come from another tab.
     const previous = after === undefined || this.streams.has(after.session) ? undefined : fromBase64(after.session);
     if (after !== undefined) session.resumes = { epoch: fromBase64(after.epoch), nonce: fromBase64(after.session) };
-    const peer = await session.open(tokenOf(request), previous);
+    const peer = await session.open(token, previous);
     const permission = verb === 'publish' ? 'publish' : 'subscribe';
     const code = resolveTarget(dispatcher.configuration, peer, permission, target);
     const isQueue = dispatcher.owners.find(code)?.kind === 'queue';
@@ -220,6 +225,7 @@ export class HttpClients implements StreamServices {
     }
     const after = lastId === '' ? undefined : parseEventId(lastId);
     options.choice('output');
+    const { heartbeat } = options;
     const { KEPT, LIVE, AFTER } = payload.StartFrom;
     const from = options.choice('start') === 'live' ? LIVE : KEPT;
     const isHead = request.method === 'HEAD';
@@ -253,6 +259,7 @@ export class HttpClients implements StreamServices {
       format,
       after,
       isFromStart,
+      heartbeat,
     });
     session.send(message);
   }
@@ -276,7 +283,8 @@ export class HttpClients implements StreamServices {
     const { route, request, response, options, address } = call;
     const { timeout } = options;
     const isValue = route.verb === 'value';
-    const single = { request, response, isValue, asJson: options.choice('output') === 'json', timeout };
+    const isPrivate = call.token !== '' || request.headers.authorization !== undefined;
+    const single = { request, response, isValue, isPrivate, asJson: options.choice('output') === 'json', timeout };
     const reader = { principal, address };
     const found = isValue ? this.direct.value(route, reader) : undefined;
     if (found !== undefined) return void this.answers.sendFound(single, found);
@@ -288,7 +296,7 @@ export class HttpClients implements StreamServices {
   private async requestCached(call: Call, single: SingleCall, service: Service): Promise<void> {
     const body = await this.readParams(call, service);
     // The token may have expired, and the configuration changed, while the client was sending.
-    const principal = this.dispatcher.authenticator.recall(tokenOf(call.request));
+    const principal = this.dispatcher.authenticator.recall(call.token);
     const reader = principal && { principal, address: this.gate.admit(call.request) };
     const found = reader && this.direct.answer(call.route, reader, (current) => paramsOf(call, body, current));
     if (found === undefined) await this.subscribe(call, single, body);

@@ -7,6 +7,8 @@ import { canonicalParams } from '../query.js';
 
 /** Default time for which a call waits for its answer, in ms. */
 const DEFAULT_TIMEOUT = 10_000;
+/** Range of a stream's heartbeat interval, in ms. Many proxies close a connection that has been idle for a minute. */
+const HEARTBEAT = { min: 1000, max: 30_000 };
 
 /** The query parameters of the client paths, as JSON Schemas for the OpenAPI document. */
 export const optionSchemas = {
@@ -19,6 +21,7 @@ export const optionSchemas = {
   rate: { type: 'integer', minimum: 1, description: 'Messages per second and key, with return=latest.' },
   overflow: { enum: ['dropOldest', 'latest', 'disconnect'], description: 'Policy for a client that falls behind.' },
   output: { enum: ['body', 'json'], description: 'With json, a message is an object with its metadata and body.' },
+  heartbeat: { type: 'string', description: 'Interval of heartbeat events, from 1s to 30s. Default: none.' },
   timeout: { type: 'string', description: 'Time to wait for the answer, such as 500ms. Default: 10s.' },
   key: { type: 'string', description: 'Key of the message.' },
   tag: { type: 'string', description: 'Tag of the message.' },
@@ -34,7 +37,7 @@ export type Verb = 'stream' | 'value' | 'request' | 'push' | 'publish';
 
 /** The options of each path. All paths except `publish` also take params. */
 export const optionsOf: Readonly<Record<Verb, readonly OptionName[]>> = {
-  stream: ['filter', 'removals', 'start', 'after', 'return', 'group', 'rate', 'overflow', 'output'],
+  stream: ['filter', 'removals', 'start', 'after', 'return', 'group', 'rate', 'overflow', 'output', 'heartbeat'],
   value: ['filter', 'output', 'timeout'],
   request: ['output', 'timeout'],
   push: ['key', 'tag', 'timeout'],
@@ -121,6 +124,15 @@ export class Options {
 
   get timeout(): number {
     return this.duration('timeout') ?? DEFAULT_TIMEOUT;
+  }
+
+  /** The interval of a stream's heartbeat events in ms, if the client wants any. */
+  get heartbeat(): number | undefined {
+    const text = this.text('heartbeat');
+    if (text === '') return undefined;
+    const ms = parseDuration(text) ?? 0;
+    if (ms >= HEARTBEAT.min && ms <= HEARTBEAT.max) return ms;
+    throw invalidOption('heartbeat must be a duration from 1s to 30s');
   }
 
   /** The ID after which a stream resumes. A polyfill keeps `after` in the URL when it appends a newer ID. */

@@ -43,6 +43,8 @@ export interface StreamRequest {
   readonly after: EventId | undefined;
   /** Whether the client wants every response: it does not resume, start with live responses or join a group. */
   readonly isFromStart: boolean;
+  /** Interval of the heartbeat events that replace the keep-alive bytes, in ms. */
+  readonly heartbeat: number | undefined;
 }
 
 interface Status {
@@ -123,13 +125,20 @@ export class StreamResponse implements SessionListener {
   private get body(): EventSocket {
     if (this.socket !== undefined) return this.socket;
     const { response, services } = this;
-    const { opening, keepAlive } = this.request.format;
-    beginStream(services.responder, response, this.request.format);
+    const { format, heartbeat } = this.request;
+    beginStream(services.responder, response, format);
     const socket = new EventSocket(response, services, this.session);
     this.socket = socket;
-    socket.write(opening);
+    socket.write(format.opening);
     clearTimeout(this.timer);
-    this.timer = setInterval(() => socket.write(keepAlive), services.limits.keepAliveMs).unref();
+    if (heartbeat === undefined) {
+      this.timer = setInterval(() => socket.write(format.keepAlive), services.limits.keepAliveMs).unref();
+    } else {
+      const beat = () => this.event('heartbeat', { time: Date.now() });
+      this.timer = setInterval(beat, heartbeat).unref();
+      // The first heartbeat precedes any backlog, so that the client can measure the later ones against it.
+      beat();
+    }
     return socket;
   }
 

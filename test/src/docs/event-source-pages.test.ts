@@ -1,0 +1,89 @@
+// Runs the scripts of the manual's pages on a virtual clock. The tests in `browser` run them in Chromium.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { runInNewContext } from 'node:vm';
+import { blocksOf } from './repository.js';
+
+const STEP = 100;
+const HOUR = 3_600_000;
+
+/** Loads a page whose streams are live, and send a heartbeat every 5 seconds over a link with a delay. */
+function load(file: string) {
+  const world = { delay: 0, pageClock: 0, dispatcherClock: 1e12, opened: 0, isWarned: false, advance };
+  const timers = new Set<{ at: number; every: number; run(): void }>();
+  let now = 0;
+  const schedule = (run: () => void, ms: number, every = Infinity) => {
+    const timer = { at: now + ms, every, run };
+    timers.add(timer);
+    return timer;
+  };
+  async function advance(ms: number): Promise<void> {
+    for (const end = now + ms; now < end; now += STEP) {
+      for (const timer of [...timers].filter(({ at }) => at <= now)) {
+        timer.at += timer.every;
+        timer.run();
+      }
+      await undefined;
+    }
+  }
+  class EventSource extends EventTarget {
+    private readonly timer = schedule(() => this.send('heartbeat', { time: now + world.dispatcherClock }), 0, 5000);
+
+    constructor() {
+      super();
+      world.opened++;
+      this.send('status', { state: 'live' });
+    }
+
+    private send(name: string, fields: object): void {
+      const event = Object.assign(new Event(name), { data: JSON.stringify(fields) });
+      schedule(() => timers.has(this.timer) && this.dispatchEvent(event), world.delay);
+    }
+
+    close(): void {
+      timers.delete(this.timer);
+    }
+  }
+  const element = {
+    set textContent(text: string) {
+      world.isWarned = text === 'not connected';
+    },
+  };
+  runInNewContext(/<script>(.*)<\/script>/s.exec(blocksOf(file)('html'))![1]!, {
+    EventSource,
+    document: { getElementById: () => element },
+    performance: { now: () => now + world.pageClock },
+    setTimeout: schedule,
+    setInterval: (run: () => void, ms: number) => schedule(run, ms, ms),
+    clearInterval: timers.delete.bind(timers),
+  });
+  return world;
+}
+
+for (const file of ['docs/http.md', 'docs/tutorial.md']) {
+  test(`the page of ${file} warns while its link is late, and recovers`, async () => {
+    const page = load(file);
+    for (; page.delay < 9000; page.delay += 1000) await page.advance(5000);
+    assert.deepEqual([page.opened, page.isWarned], [1, false]);
+    for (; page.delay < 20_000; page.delay += 1000) await page.advance(5000);
+    assert.equal(page.isWarned, true);
+    page.delay = 0;
+    await page.advance(20_000);
+    assert.equal(page.isWarned, false);
+  });
+
+  test(`the page of ${file} reopens at most once when a clock jumps, and still notices silence`, async () => {
+    for (const clock of ['pageClock', 'dispatcherClock'] as const) {
+      for (const jump of [HOUR, -HOUR, 12_000, -12_000]) {
+        const page = load(file);
+        await page.advance(12_000);
+        page[clock] += jump;
+        await page.advance(120_000);
+        assert.ok(page.opened <= 2 && !page.isWarned, `${clock} ${jump}`);
+        page.delay = Infinity;
+        await page.advance(16_500);
+        assert.equal(page.isWarned, true);
+      }
+    }
+  });
+}
