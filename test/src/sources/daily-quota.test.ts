@@ -7,7 +7,7 @@ import { temporaryFolder } from '../support/cli-daemon.js';
 import { freePort } from '../support/process-system.js';
 import { Dice } from '../support/simulated-runtime.js';
 import { until } from '../support/wait.js';
-import { observe, startSources, stringParams } from './harness.js';
+import { observe, startApi, startSources, stringParams } from './harness.js';
 import { DailyQuota } from './quota-scenario.js';
 import { PATIENCE } from './servers.js';
 
@@ -143,6 +143,23 @@ test('requests without a token or connection do not count toward the quota', asy
       `the ${start} start has tried`,
       PATIENCE,
     );
+    await client.close();
+    await local.daemon.stop();
+  }
+});
+
+test('a stream that waits for a spent quota says until when', async (t) => {
+  const api = await startApi(t, (_, response) => response.end('1'));
+  const source = { http: api.url, budget: '2/1d', burst: 2 };
+  const services = [{ code: 2, params: stringParams('id'), source: { name: 'api', path: '/{id}', every: '1h' } }];
+  const dataDirectory = temporaryFolder(t);
+  for (const id of 'abc') {
+    const sources = { api: { ...source, timeout: id === 'c' ? '100ms' : '1m' } };
+    const { local, client } = await startSources(t, sources, services, { dataDirectory });
+    const { texts, reasons } = observe(client, 2, { id });
+    const isDone = () =>
+      id === 'c' ? /budget of 2 requests is spent until \d{4}-/.test(reasons.join()) : texts.length > 0;
+    await until(isDone, `stream ${id} is answered`, PATIENCE);
     await client.close();
     await local.daemon.stop();
   }

@@ -101,6 +101,14 @@ export class Budget {
     return isSlow ? this.saved?.quota : undefined;
   }
 
+  /** Says until when the saved quota allows no request, or is undefined if it allows one. */
+  get exhaustion(): string | undefined {
+    const ms = this.quota?.spentFor(this.limit) ?? 0;
+    if (ms === 0) return undefined;
+    const end = new Date(Math.ceil((Date.now() + ms) / 1000) * 1000).toISOString().replace('.000', '');
+    return `the budget of ${this.limit.requests} requests is spent until ${end}`;
+  }
+
   /** The recent request rate, as a percentage of the rate that the budget allows. */
   get used(): number {
     this.refill();

@@ -65,13 +65,26 @@ export class SavedQuota {
     return Math.max(0, requests - spent);
   }
 
+  /** Returns the time until the quota allows a request again, in ms. */
+  spentFor(limit: Limit): number {
+    if (this.left(limit) > 0) return 0;
+    const start = this.clock.now() - limit.per;
+    // A lowered budget can need more than the oldest entry to expire.
+    let room = limit.requests;
+    const filling = this.spent().findLast(({ count }) => {
+      room -= count;
+      return room <= 0;
+    });
+    return Math.max(1, filling!.until - start);
+  }
+
   /** Counts one request and returns 0, or returns the time until the next attempt, in ms. */
   take(limit: Limit): number {
     const record = this.state.budget!;
     const now = this.clock.now();
     const isRecent = ({ until }: Entry) => until > now - limit.per;
     const left = this.left(limit);
-    if (left === 0) return Math.max(1, this.spent().find(isRecent)!.until + limit.per - now);
+    if (left === 0) return this.spentFor(limit);
     let { reservation } = this;
     if (reservation?.record !== record || reservation.spent.count === reservation.count || now > reservation.until) {
       this.entries = this.spent().filter(isRecent);

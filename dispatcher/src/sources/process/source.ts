@@ -118,6 +118,7 @@ export class SourceStatistics {
   private lastError = '';
   private readonly warnings: Throttle;
   private owesRecovery = false;
+  private readonly statuses = new Set<number>();
   private readonly advised = new Set<string>();
 
   constructor(
@@ -142,6 +143,14 @@ export class SourceStatistics {
     return this.reason(problem);
   }
 
+  /** Logs that a stream waits for a spent budget, and returns the problem. */
+  spent(problem: string): string {
+    const advice = 'restarts do not reset the count; rename the source if it now uses another account';
+    if (this.warnings.allows())
+      this.context.log.warn({ source: this.name, problem, advice }, 'source has spent its budget');
+    return problem;
+  }
+
   /** Logs once which option decides a case that only the user can judge. The text must not vary with the data. */
   advise(advice: string, code?: number): void {
     const key = `${code} ${advice}`;
@@ -149,6 +158,18 @@ export class SourceStatistics {
     this.advised.add(key);
     this.context.log.warn({ source: this.name, code, advice }, 'check the configuration of the source');
     this.context.trace?.('warning', advice);
+  }
+
+  /** Notes that the upstream was reached, with the HTTP status if there is one. */
+  answered(status = 0): void {
+    this.statuses.add(status);
+  }
+
+  /** Returns the statuses of the answers since the last call. */
+  takeStatuses(): number[] {
+    const statuses = [...this.statuses];
+    this.statuses.clear();
+    return statuses;
   }
 
   succeeded(): void {

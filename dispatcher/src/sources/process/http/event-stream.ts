@@ -143,7 +143,8 @@ export class EventStream implements FeedReader {
     const { budget, statistics, definition, queue, context } = this.client;
     if (budget.pause > 0) topics.setProblem(topics.problem ?? statistics.reason('rate limited'));
     const late = new Timeout(context.timers, () => {
-      const wait = 'the connection waits for the budget';
+      const { exhaustion } = budget;
+ const wait = `the connection waits for the budget${exhaustion === undefined ? '' : `: ${statistics.spent(exhaustion)}`}`;
       topics.setProblem(topics.problem === undefined ? statistics.reason(wait) : `${topics.problem}; ${wait}`);
     });
     late.start(budget.pause + definition.timeout);
