@@ -32,6 +32,8 @@ export interface RecordEvents {
 export interface RecordBucket {
   watch(events: RecordEvents): void;
   put(record: SavedRecord): Promise<void>;
+  /** Whether the bucket may soon drop the record to make room. */
+  isOld?(id: string): boolean;
 }
 
 /** Returns the version that follows another. The date orders the versions of writers that did not know of each other. */

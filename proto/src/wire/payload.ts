@@ -95,7 +95,9 @@ export interface SourceFigures extends generated.SourceFigures {}
  */
 export const MAX_REPORTED_SOURCES = 512;
 /** @internal */
-export interface SavedRecord extends generated.SavedRecord {}
+export interface SavedRecord extends Omit<generated.SavedRecord, 'shared'> {
+  shared?: number;
+}
 /** The fields of a claim that require the feature `saved`. */
 type SavedFields = 'saved' | 'failing' | 'resumed' | 'credentials';
 /** @internal */

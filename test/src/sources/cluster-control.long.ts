@@ -48,6 +48,17 @@ test('a runner that the API rejects yields, and the source stays put if it rejec
   assert.deepEqual([...new Set(runners)], ['b']);
 });
 
+for (const status of [500, 503]) {
+  test(`a source that answers ${status} stays with its runner`, nats, async (t) => {
+    const api = await startApi(t, (_, response) => response.writeHead(status).end());
+    await using cluster = await startCluster(t, api.url, { every: '200ms' });
+    observe(await connectClient(t, cluster.node('a').address), 2);
+    // With its backoff, the runner needs more than twice its patience for these requests.
+    await until(() => api.requests.length >= 8, 'the source keeps failing', PATIENCE);
+    assert.deepEqual([...new Set(api.requests.map(({ headers }) => headers['x-runner']))], ['a']);
+  });
+}
+
 test('a pause that was lifted while a node was down does not come back with that node', nats, async (t) => {
   let isLimited = true;
   const api = await startApi(t, (_, response) =>

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Claim, ClaimIndex, OTHER_PROVIDERS, Rank, yielding } from '../../../dispatcher/dist/sources/election.js';
-import { Health } from '../../../dispatcher/dist/sources/process/health.js';
+import { Health, provesRoute } from '../../../dispatcher/dist/sources/process/health.js';
 import { LIMIT, ProcessCluster } from '../support/process-cluster.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
@@ -32,6 +32,12 @@ test('a source fails after ten seconds of repeated failures, but not after one, 
     verdict((second) => [second, Math.floor(second / 5)]),
   ];
   assert.deepEqual(verdicts, [11, -1, -1, -1]);
+});
+
+test('an error proves the route, unless it bars the client and no stream is live', () => {
+  const doubted = (hasLiveStream: boolean) =>
+    [200, 403, 404, 500, 502, 503].filter((status) => !provesRoute(status, hasLiveStream));
+  assert.deepEqual([doubted(false), doubted(true)], [[403, 502], []]);
 });
 
 test('a source that is down for all runners moves less and less often', () => {

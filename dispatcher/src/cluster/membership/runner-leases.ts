@@ -30,6 +30,10 @@ export class RunnerLeases implements RunnerCluster {
     return membership.mayOwn && (membership.nodes.get(cluster.node)?.lease.share ?? 0) > 0;
   }
 
+  get isAlone(): boolean {
+    return this.membership.isAlone;
+  }
+
   get maxGrant(): number {
     return this.cluster.lease / 2;
   }

@@ -8,10 +8,10 @@ import type { ClusterDefinition } from '../../table/configuration.js';
  */
 const HISTORY = 64;
 /**
- * Size limit of the bucket, in bytes. Some NATS accounts require a limit. The oldest entries are discarded first, and
- * those belong to nodes that have left.
+ * Size limit of the bucket, in bytes. Some NATS accounts require a limit. The oldest entries are discarded first, so
+ * the records that are in use are written again in time.
  */
-const MAX_BYTES = 4 * 1024 * 1024;
+export const MAX_BYTES = 4 * 1024 * 1024;
 /** Minimum interval between attempts to increase the bucket's replica count, in ms. */
 const REPLICATE_INTERVAL_MS = 30_000;
 /** JetStream error codes: no suitable peers, insufficient resources, and replicas on a server without a cluster. */

@@ -8,6 +8,7 @@ import { BucketWatch, parseMetadata } from './bucket-watch.js';
 import type { NatsConnection } from './connection.js';
 import { type BucketReplicas, LeaseBucket } from './lease-bucket.js';
 import { Presence } from './presence.js';
+import { RecordAges } from './record-ages.js';
 
 /**
  * Timeout for a JetStream request, and for a write to show up in the watch, as a fraction of the lease. A renewal that
@@ -40,7 +41,9 @@ export class NatsLeaseStore implements LeaseStore {
       this.recordEvents = events;
     },
     put: (record) => this.putRecord(record),
+    isOld: (id) => this.ages.isOld(id),
   };
+  private readonly ages = new RecordAges();
   private events: LeaseEvents | undefined = undefined;
   private recordEvents: RecordEvents | undefined = undefined;
   private client: NatsClient | undefined = undefined;
@@ -232,10 +235,13 @@ export class NatsLeaseStore implements LeaseStore {
       // An operator has deleted the key.
       return;
     }
-    if (isRecord(record)) this.recordEvents?.onRecord(record);
+    if (!isRecord(record)) return;
+    if (this.watch.complete) this.ages.add(message.data.length, record);
+    this.recordEvents?.onRecord(record);
   }
 
   private receivedLease(node: string, revision: number, message: Msg): void {
+    this.ages.add(message.data.length);
     const isRemoved = message.headers?.has(OPERATION) || message.headers?.has('Nats-Marker-Reason');
     const lease = isRemoved ? undefined : readLease(node, message.data);
     if (lease === undefined && !isRemoved)
@@ -262,6 +268,7 @@ export class NatsLeaseStore implements LeaseStore {
     clearTimeout(this.echoTimer);
     this.echoTimer = undefined;
     this.watch.forget();
+    this.ages.clear();
     this.removals.clear();
     this.presence.nodes.clear();
     this.recordEvents?.onReset();

@@ -111,7 +111,10 @@ export class Runner {
   }
 
   /** Answers the latest report. A grant is valid from the time of that report, so no delay can prolong it. */
-  answer(maxGrant: number, detailsOf: (candidacy: Candidacy) => Omit<payload.SourceGrant, 'id' | 'granted'>): void {
+  answer(
+    { maxGrant, ...standing }: { maxGrant: number } & Pick<payload.SourceGrants, 'clustered' | 'alone'>,
+    detailsOf: (candidacy: Candidacy) => Omit<payload.SourceGrant, 'id' | 'granted'>,
+  ): void {
     const { session } = this.peer;
     this.owesAnswer = false;
     this.answers++;
@@ -121,6 +124,9 @@ export class Runner {
       ...detailsOf(candidacy),
     }));
     const validMs = Math.floor(Math.min(maxGrant, GRANT_FRACTION * session.liveness.allowed));
-    session.send({ type: Type.STATUS }, payload.sourceGrants.encode({ time: this.report.time, validMs, grants }));
+    session.send(
+      { type: Type.STATUS },
+      payload.sourceGrants.encode({ time: this.report.time, validMs, grants, ...standing }),
+    );
   }
 }

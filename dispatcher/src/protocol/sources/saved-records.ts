@@ -25,6 +25,8 @@ class Entry {
   /** The version in the bucket, and the highest version that this node has tried to put there. */
   shared = 0;
   offered = 0;
+  /** The version that the watch has reported last. The node has then seen every earlier change of the cluster. */
+  seen = 0;
   askedAt = Number.NEGATIVE_INFINITY;
 
   constructor(public record: SavedRecord) {}
@@ -61,6 +63,10 @@ export class SavedRecords implements RecordEvents {
     bucket.watch(this);
   }
 
+  get isShared(): boolean {
+    return this.bucket !== undefined;
+  }
+
   get(id: string): SavedRecord | undefined {
     return this.entries.get(id)?.record;
   }
@@ -95,7 +101,13 @@ export class SavedRecords implements RecordEvents {
       const { version, data } = entry.record;
       const isSent = version > given.version && room.bytes > 0;
       if (isSent) room.bytes -= data.length;
-      return { id, version, data: isSent ? data : '', stored: this.storedOf(entry) };
+      return {
+        id,
+        version,
+        data: isSent ? data : '',
+        stored: this.storedOf(entry),
+        ...(entry.seen > 0 && { shared: entry.seen }),
+      };
     });
   }
 
@@ -128,8 +140,18 @@ export class SavedRecords implements RecordEvents {
     if (now - (this.entries.get(id)?.askedAt ?? Number.NEGATIVE_INFINITY) > USED_FOR)
       this.merge(this.file?.readTrial(id) ?? { id, version: 0, data: '' });
     const entry = this.entries.get(id);
-    if (entry !== undefined) entry.askedAt = now;
+    if (entry === undefined) return undefined;
+    entry.askedAt = now;
+    this.keepInBucket(entry);
     return entry;
+  }
+
+  /** Writes a record again before the bucket can drop it. */
+  private keepInBucket(entry: Entry): void {
+    if (entry.shared === 0 || this.bucket?.isOld?.(entry.record.id) !== true) return;
+    entry.offered = Math.max(entry.offered, entry.shared);
+    entry.shared = 0;
+    void this.share();
   }
 
   private makeRoom(): boolean {
@@ -182,7 +204,10 @@ export class SavedRecords implements RecordEvents {
     this.isSharing = isSharing;
     const entry = this.entries.get(record.id);
     // A version below the highest is the late write of another node, which this node corrects.
-    if (entry !== undefined) entry.shared = record.version;
+    if (entry !== undefined) {
+      entry.shared = entry.seen = record.version;
+      this.onChange(record.id);
+    }
     void this.share();
   }
 
@@ -193,7 +218,7 @@ export class SavedRecords implements RecordEvents {
 
   onReset(): void {
     this.isComplete = false;
-    for (const entry of this.entries.values()) entry.shared = 0;
+    for (const entry of this.entries.values()) entry.shared = entry.seen = 0;
     this.progressed([]);
   }
 

@@ -25,6 +25,8 @@ const RECALL_WITHIN = 4000;
 export interface RunnerCluster {
   /** Whether this node may activate runners. */
   readonly mayRun: boolean;
+  /** Whether this node's lease may have expired. */
+  readonly isAlone: boolean;
   /** Longest validity of a grant, in ms. It ends before the other nodes can evict this one. */
   readonly maxGrant: number;
   /** @param sources The configured sources, which older nodes serve without a claim. */
@@ -264,7 +266,8 @@ export class SourceRunners implements TimerOwner {
 
   private answer(runner: Runner, now: number): void {
     const room = { bytes: runner.peer.session.peerMaxMessage / 4 };
-    runner.answer(this.cluster?.maxGrant ?? Number.POSITIVE_INFINITY, ({ codes, reported }) => {
+    const { maxGrant = Number.POSITIVE_INFINITY, isAlone: alone = false } = this.cluster ?? {};
+    runner.answer({ maxGrant, alone, clustered: this.records.isShared }, ({ codes, reported }) => {
       const legacy = this.ledger.legacyFor(runner.id, codes, now);
       // Only a provider that may serve a source can read and write records.
       if (!runner.savesState || codes.length === 0) return { legacy };

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { OFFSET, payload, readU32, type Session, Type } from '@trunkline/proto';
 import type { Subscription } from '@trunkline/publisher';
 import type { Grants } from './permit.js';
+import type { Sharing } from './rotation-guard.js';
 import type { SavedBudget } from './saved-budget.js';
 import type { SealedRecord } from './sealed-record.js';
 import { type SourceContext, Timeout } from './source.js';
@@ -42,12 +43,17 @@ class Link {
   readonly unconfirmed = new Set<number>();
   /** Its versions of the records, as of the last answer. */
   records = new Map<string, Pick<payload.SavedRecord, 'version' | 'stored'>>();
+  /** The records of the sources that it has granted. */
+  granted: readonly payload.SavedRecord[] = [];
+  membership: Sharing['membership'] = 'none';
 }
 
 const savesState = ({ peerFeatures }: Session) => peerFeatures.includes('saved');
 
 /** Reports a runner's sources and their state to its dispatchers, and receives their grants (PROTOCOL.md §30). */
-export class Dispatchers {
+export class Dispatchers implements Sharing {
+  /** As of the last answer, so it still applies while no dispatcher is connected. */
+  membership: Sharing['membership'] = 'none';
   private readonly runner = randomBytes(8).toString('hex');
   private readonly links = new Map<Session, Link>();
   private readonly nextReport: Timeout;
@@ -139,12 +145,22 @@ export class Dispatchers {
   /** Resolves when a dispatcher has stored the current values of the records, or when none does. */
   store(records: readonly SealedRecord[]): Promise<void> {
     const wanted = records.map((record) => record.seal());
-    const isDone = () => {
+    return this.answeredUntil(() => {
       const links = [...this.links].flatMap(([session, link]) => (savesState(session) ? link : []));
       const isStoredAt = ({ records }: Link) =>
         wanted.every(({ id, version }) => (records.get(id)?.stored ?? 0) >= version);
       return links.length === 0 || links.some(isStoredAt);
-    };
+    });
+  }
+
+  async share({ current: { id, version } }: SealedRecord): Promise<boolean> {
+    const isShared = () =>
+      [...this.links.values()].some(({ granted }) => granted.some((each) => each.id === id && each.shared === version));
+    await this.answeredUntil(isShared);
+    return isShared();
+  }
+
+  private answeredUntil(isDone: () => boolean): Promise<void> {
     if (isDone()) return Promise.resolve();
     this.reportSoon();
     return this.inTime((done) => {
@@ -197,6 +213,10 @@ export class Dispatchers {
     const link = this.links.get(session)!;
     const records = answer.grants.flatMap(({ saved = [] }) => saved);
     link.records = new Map(records.map(({ id, version, stored }) => [id, { version, stored }]));
+    link.granted = answer.grants.flatMap(({ granted, saved = [] }) => (granted ? saved : []));
+    if (answer.clustered) link.membership = answer.alone ? 'alone' : 'member';
+    const all = [...this.links.values()].map(({ membership }) => membership);
+    this.membership = all.find((each) => each === 'member') ?? all.find((each) => each === 'alone') ?? 'none';
     if (this.state === 'running') this.apply(session, link, answer);
     for (const check of [...this.waiting]) check();
   }

@@ -10,10 +10,17 @@ const MAX_REST = 3_600_000;
 /** Time for which a tenure must work to reset that backoff, in ms. Failures that far apart are also unrelated. */
 const PROVEN_AFTER = 600_000;
 
+/** The statuses by which a server or proxy says that this client cannot get through (RFC 9110, section 15). */
+const BARRED = [401, 403, 407, 502, 504];
+
+/** Whether an answer shows that the runner reaches its upstream. Beside a live stream, every answer does. */
+export const provesRoute = (status: number, hasLiveStream: boolean): boolean =>
+  hasLiveStream || !BARRED.includes(status);
+
 /** The state of a source at one moment. */
 export interface Signs {
   readonly active: boolean;
-  /** Whether failures can be due to the runner. They are not during a pause, or while most streams are live. */
+  /** Whether failures can be due to the runner. They are not during a pause, after an answer, or while most streams are live. */
   readonly isSuspect: boolean;
   readonly counts: Pick<SourceStatistics, 'errors' | 'successes'>;
 }

@@ -6,12 +6,13 @@ import type { SourceDefinition, SourceServiceDefinition, SourcesDefinition } fro
 import { createContext } from './context.js';
 import { fingerprintOf } from './credentials.js';
 import { Dispatchers, type Reporter, type Stake } from './dispatchers.js';
-import { Health } from './health.js';
+import { Health, provesRoute } from './health.js';
 import { type AnySource, openSource, type SharedSource } from './kinds.js';
 import { RefreshTokens } from './network/refresh-token.js';
 import { Outlet } from './outlet.js';
 import { Grants, type Standing } from './permit.js';
 import { canMove, rejoin } from './reload.js';
+import { RotationGuard } from './rotation-guard.js';
 import { SavedBudget } from './saved-budget.js';
 import { type Leave, type Source, type SourceContext, SourceStatistics } from './source.js';
 import { StoredState } from './stored-state.js';
@@ -179,7 +180,7 @@ export class SourceRunner implements Reporter {
         this.shared.get(id)?.source.inherit?.(legacy);
       },
     });
-    const saved = new StoredState((record) => this.dispatchers.store([record]));
+    const saved = new StoredState((record) => this.dispatchers.store([record]), new RotationGuard(this.dispatchers));
     const savedBudget = new SavedBudget(saved, this.dispatchers, this.context.clock);
     const tenure = { grants, saved, savedBudget, health: new Health(), resumed: 0, credentials: 0 };
     this.stakes.set(id, tenure);
@@ -190,6 +191,7 @@ export class SourceRunner implements Reporter {
     const tenure = this.stakes.get(id)!;
     if (resumed <= tenure.resumed) return;
     tenure.resumed = resumed;
+    tenure.saved.guard!.resumed = resumed;
     tenure.grants.resume();
     this.dispatchers.reportSoon();
     const source = this.shared.get(id)?.source;
@@ -293,7 +295,8 @@ export class SourceRunner implements Reporter {
         const active = grants.isValid;
         // A stream that an API refuses is the subscriber's mistake, but a command that cannot start is the runner's.
         const isSuspect = streams > 0 ? 2 * stale >= streams : !this.shared.has(id);
-        const signs = { active, isSuspect: isSuspect && standing.pauseMs === 0, counts: statistics };
+        const isReached = statistics.takeStatuses().some((status) => provesRoute(status, stale < streams));
+        const signs = { active, isSuspect: isSuspect && !isReached && standing.pauseMs === 0, counts: statistics };
         const failing = health.assess(signs, this.context.clock.now());
         return { id, codes, active, ...standing, failing, resumed, credentials };
       }),

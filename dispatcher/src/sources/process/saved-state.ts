@@ -13,6 +13,8 @@ export interface SavedState {
   save(name: string, value: string, date?: number): Promise<void>;
   /** Delays an orderly stop or handover for a few seconds, until a task that may call `save` has ended. */
   hold?(task: Promise<unknown>): void;
+  /** Sends a request with the refresh token unless another node could use the same one. See `RotationGuard`. */
+  spend?<T>(rotations: () => number, request: () => Promise<T>): Promise<T>;
 }
 
 /** Keeps the values for the lifetime of the process. */

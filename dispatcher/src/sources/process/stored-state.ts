@@ -1,4 +1,5 @@
 import type { SourceDefinition } from '../definitions.js';
+import type { RotationGuard } from './rotation-guard.js';
 import { MemoryState, type SavedState } from './saved-state.js';
 import { SealedRecord } from './sealed-record.js';
 
@@ -13,15 +14,20 @@ export class StoredState implements SavedState {
   private positions: SealedRecord | undefined = undefined;
   /** The record of `SavedBudget`, for an HTTP source. It is small, because requests wait for it. */
   budget: SealedRecord | undefined = undefined;
+  /** The record of `RotationGuard`. It is apart from `tokens`, so that an announcement never replaces a newer token. */
+  private rotations: SealedRecord | undefined = undefined;
   /** The values that have no record. A token is never stored under a key that could be guessed. */
   private readonly unstored = new MemoryState();
   private readonly tasks = new Set<Promise<unknown>>();
 
   /** @param store Resolves when a record is stored or cannot be. Never rejects. */
-  constructor(private readonly store: (record: SealedRecord) => Promise<void>) {}
+  constructor(
+    private readonly store: (record: SealedRecord) => Promise<void>,
+    readonly guard?: RotationGuard,
+  ) {}
 
   get records(): SealedRecord[] {
-    return [this.tokens, this.positions, this.budget].filter((record) => record !== undefined);
+    return [this.tokens, this.positions, this.budget, this.rotations].filter((record) => record !== undefined);
   }
 
   /**
@@ -36,6 +42,7 @@ export class StoredState implements SavedState {
     };
     const token = oauth?.form.refresh_token;
     this.tokens = token ? recordOf('tokens', token) : undefined;
+    this.rotations = token && this.guard ? recordOf('rotations', token) : undefined;
     this.positions = recordOf('positions', JSON.stringify([name, url.split('?')[0]]));
     this.budget = kind === 'http' ? recordOf('budget', JSON.stringify([name, new URL(url).origin])) : undefined;
     return this.tokens !== tokens || this.positions !== positions;
@@ -55,6 +62,10 @@ export class StoredState implements SavedState {
     (tokens ?? this.unstored).set(name, value);
     tokens?.seal(date);
     if (tokens !== undefined) await this.store(tokens);
+  }
+
+  spend<T>(rotations: () => number, request: () => Promise<T>): Promise<T> {
+    return this.rotations === undefined ? request() : this.guard!.spend(this.rotations, rotations, request);
   }
 
   hold(task: Promise<unknown>): void {

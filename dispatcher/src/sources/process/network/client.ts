@@ -230,6 +230,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   /** Decides whether the response to a prepared request is an error, and applies its pause or its rejection of a token. */
   judge({ headers }: SourceRequest, { status, header }: Omit<Response, 'body'>, document?: Document): Verdict {
     const verdict = this.errors.ofResponse(status, header, document);
+    this.statistics.answered(status);
     this.queue.obey(verdict, status);
     const token = this.tokens.get(headers);
     return { ...verdict, status, hasNewToken: token !== undefined && this.judgeToken(token, status, verdict) };
@@ -248,6 +249,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   judgeMessage({ headers }: SourceRequest, document: Document): Verdict | undefined {
     const verdict = this.errors.ofMessage(document);
     if (verdict === undefined) return undefined;
+    this.statistics.answered();
     this.queue.obey(verdict);
     const token = verdict.rejectsToken ? this.tokens.get(headers) : undefined;
     return token === undefined ? verdict : { ...verdict, hasNewToken: this.oauth!.rejected(token, 'message') };
@@ -276,6 +278,8 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   async read({ status, header, chunks }: OpenResponse): Promise<Response> {
     const { maxBody } = this.definition;
     const isSuccess = status < 300;
+    // A body that is too large or incomplete is never judged.
+    this.statistics.answered(status);
     const body = await readBody(chunks, isSuccess ? maxBody : MAX_ERROR_BODY).catch((error) => {
       if (isSuccess) throw networkError(error);
     });

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { OAuthDefinition } from '../../kinds/oauth.js';
 import { requestedPause } from '../rate-limit.js';
+import { Withheld } from '../rotation-guard.js';
 import { backoff, type SourceContext, SourceError, type SourceStatistics } from '../source.js';
 import { assertionFields, lacksSubject } from './assertion.js';
 import type { AccessToken, Holder, RefreshToken } from './refresh-token.js';
@@ -80,6 +81,9 @@ export class OAuth {
     await this.pending;
     const { token, failure } = this;
     if (token !== undefined && (failure === undefined || this.context.clock.now() < token.expiresAt)) return token;
+    // No other runner would get a token either.
+    if (failure?.cause instanceof Refusal) this.statistics.answered(failure.cause.status);
+    else if (failure?.cause instanceof Withheld) this.statistics.answered();
     throw failure;
   }
 
@@ -119,12 +123,14 @@ export class OAuth {
       this.notBefore = this.token.issuedAt + MIN_INTERVAL;
     } catch (error) {
       this.failure = new SourceError(`no access token: ${(error as Error).message}`, true);
+      this.failure.cause = error;
       if (error instanceof Refusal && lacksSubject(this.definition))
         this.statistics.advise(
           'the assertion has no "sub"; if the token endpoint requires it, set it in "oauth.jwt.claims"',
         );
       const pause = error instanceof Refusal ? Math.min(error.pause, 3_600_000) : 0;
-      this.notBefore = clock.now() + Math.max(pause, backoff(MIN_INTERVAL, ++this.failures));
+      const delay = error instanceof Withheld ? MIN_INTERVAL : backoff(MIN_INTERVAL, ++this.failures);
+      this.notBefore = clock.now() + Math.max(pause, delay);
     }
   }
 
@@ -132,11 +138,13 @@ export class OAuth {
     const { definition, context } = this;
     const form = { ...definition.form, ...(await assertionFields(definition)) };
     if (refreshToken === undefined) return this.tokenOf(context.clock.now(), await endpoint.post(form));
-    return refreshToken.use(holder, async (text, rotate) => {
-      const began = context.clock.now();
+    const reuse = () => {
       const other = refreshToken.lastIssued;
-      const isUsable = other !== undefined && other.token !== this.token && began < other.token.renewAt;
-      if (isUsable && isDeepStrictEqual(other.definition, definition)) return other.token;
+      const isUsable = other !== undefined && other.token !== this.token && context.clock.now() < other.token.renewAt;
+      return isUsable && isDeepStrictEqual(other.definition, definition) ? other.token : undefined;
+    };
+    const request = async (text: string, rotate: (text: string) => Promise<void>) => {
+      const began = context.clock.now();
       context.hide?.(text);
       const usedAt = Date.now();
       const answer = await endpoint.post({ ...form, refresh_token: text });
@@ -151,7 +159,8 @@ export class OAuth {
       if (stated ?? definition.refreshTokenLifetime ?? refreshToken.termOf(holder))
         await refreshToken.saveTerm(holder, { usedAt, stated });
       return token;
-    });
+    };
+    return refreshToken.use(holder, request, reuse);
   }
 
   /** @throws Refusal */
@@ -174,10 +183,12 @@ export class OAuth {
 class Refusal extends SourceError {
   /** The pause that the endpoint asks for, in ms. */
   readonly pause: number;
+  readonly status: number;
 
   constructor({ status, header, fields: { error } }: TokenAnswer) {
     const code = typeof error === 'string' && /^[a-z_]{1,40}$/.test(error) ? ` (${error})` : '';
     super(`the token endpoint answered ${status}${code}${status < 300 ? ' without "access_token"' : ''}`);
+    this.status = status;
     this.pause = Number(requestedPause(status, header)) || 0;
   }
 }

@@ -88,22 +88,32 @@ export class RefreshToken {
   /**
    * Runs a token request with the newest token, after all earlier requests. The request must await `rotate` if its
    * answer has a refresh token.
+   * @param reuse Returns a result that makes the request unnecessary.
    */
-  async use<T>(user: Holder, request: (text: string, rotate: (text: string) => Promise<void>) => Promise<T>) {
+  async use<T>(
+    user: Holder,
+    request: (text: string, rotate: (text: string) => Promise<void>) => Promise<T>,
+    reuse?: () => T | undefined,
+  ) {
     this.pending++;
     try {
       const result = this.requests.run(async () => {
         if (this.owner.isClosed() || !this.holders.has(user)) throw new SourceError('the source was closed');
-        for (const holder of this.holders) this.read(holder);
+        this.update();
         // A source that a reload has added or renamed has saved nothing yet.
         await this.save([user]);
-        // A runner that was frozen must not replace the token that its successor has requested meanwhile.
-        const requestedAt = Date.now();
-        return request(this.newest.text, async (text) => {
-          if (text === this.newest.text) return;
-          this.newest = { rotations: this.newest.rotations + 1, text };
-          await this.save([user, ...this.holders], requestedAt);
-        });
+        const reused = reuse?.();
+        if (reused !== undefined) return reused;
+        const send = () => {
+          // A runner that was frozen must not replace the token that its successor has requested meanwhile.
+          const requestedAt = Date.now();
+          return request(this.newest.text, async (text) => {
+            if (text === this.newest.text) return;
+            this.newest = { rotations: this.newest.rotations + 1, text };
+            await this.save([user, ...this.holders], requestedAt);
+          });
+        };
+        return user.saved.spend?.(() => this.update().rotations, send) ?? send();
       });
       user.saved.hold?.(result);
       return await result;
@@ -130,6 +140,11 @@ export class RefreshToken {
   private savedIn(saved: SavedState): Version {
     const [, rotations = 0, text = ''] = /^(\d+) (.*)$/s.exec(saved.get(this.name) ?? '') ?? [];
     return { rotations: Number(rotations), text };
+  }
+
+  private update(): Version {
+    for (const holder of this.holders) this.read(holder);
+    return this.newest;
   }
 
   /** Another runner, or an earlier process, may have rotated the token. */

@@ -166,6 +166,7 @@ export class FeedConnection {
 
   private opened(): void {
     const { ready, timeout, sendEvery } = this.definition;
+    this.client.statistics.answered();
     if (ready === undefined) this.loginTimeout.stop();
     else this.loginTimeout.start(timeout + this.outgoing.length * sendEvery);
     this.heard();
