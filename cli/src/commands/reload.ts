@@ -2,10 +2,13 @@ import { printable } from '@trunkline/proto';
 import type { ViewRow } from '../columns.js';
 import type { Command } from '../command.js';
 import { effectLines } from '../effects.js';
-import { Exit } from '../exit.js';
+import { Exit, Failure } from '../exit.js';
 import { toJson } from '../json.js';
 import { stdout } from '../output.js';
 import { adminOptions, adminRequest, withClient } from './admin.js';
+
+/** The dispatcher waits 20 seconds for the other nodes, and as long for itself. */
+const CLUSTER_TIMEOUT = 45_000;
 
 export const reload: Command = {
   name: 'reload',
@@ -13,6 +16,7 @@ export const reload: Command = {
   count: { min: 0, max: 0 },
   options: {
     'dry-run': { help: 'check the file and print the changes and their effects, without applying them' },
+    all: { help: 'reload every node of the cluster, each from its own file (default timeout: 45s)' },
     discard: { help: 'apply stricter queue limits even if they delete stored messages' },
     ...adminOptions,
     json: { help: 'print the changes as JSON' },
@@ -21,13 +25,46 @@ export const reload: Command = {
     'Equivalent to SIGHUP. An invalid file changes nothing; some settings need a restart. Exit codes: 3 invalid configuration, 4 timeout.',
   run: (input) =>
     withClient(input, 'reload', async (client) => {
-      const terms = { ...(input.flag('dry-run') && { dryRun: true }), ...(input.flag('discard') && { discard: true }) };
-      const report = await adminRequest(client, input, { do: 'reload', ...terms });
+      const [isDryRun, all] = [input.flag('dry-run'), input.flag('all')];
+      const terms = {
+        ...(isDryRun && { dryRun: true }),
+        ...(input.flag('discard') && { discard: true }),
+        ...(all && { all }),
+      };
+      const report = await adminRequest(client, input, { do: 'reload', ...terms }, all ? CLUSTER_TIMEOUT : undefined);
+      const results = (report.nodes ?? [report]) as Result[];
       if (input.flag('json')) stdout.line(toJson(report));
-      else for (const line of [...changes(report, input.flag('dry-run')), ...effectLines(report)]) stdout.line(line);
-      return Exit.OK;
+      else for (const result of results) for (const line of linesOf(result, isDryRun)) stdout.line(line);
+      if (all && report.nodes === undefined)
+        throw new Failure(
+          Exit.FAILED,
+          'this dispatcher is older than --all, and has reached no other node; use --node for each',
+        );
+      const failed = results.filter(({ error }) => error !== undefined);
+      if (failed.length === 0) return Exit.OK;
+      const exit = failed.every(({ error }) => error!.code === 'TIMEOUT') ? Exit.TIMEOUT : Exit.REFUSED;
+      const names = printable(failed.map(({ node }) => node).join(', '));
+      throw new Failure(
+        exit,
+        `the ${isDryRun ? 'dry run' : 'reload'} failed at ${failed.length} of ${results.length} nodes: ${names}`,
+      );
     }),
 };
+
+/** The outcome of a reload at one dispatcher. */
+type Result = ViewRow & { node?: string; error?: { code: string; message: string }; differing?: string[] };
+
+function linesOf(result: Result, isDryRun: boolean): string[] {
+  const { node, error, differing = [] } = result;
+  const lines = error
+    ? `${error.code}: ${error.message}`.split('\n').map((line) => printable(line))
+    : [...changes(result, isDryRun), ...effectLines(result)];
+  for (const other of differing)
+    lines.push(
+      `warning: node ${printable(other)} has a different configuration; update its file, and run "trunkline reload --all"`,
+    );
+  return node ? [`node ${printable(node)}:`, ...lines.map((line) => `  ${line}`)] : lines;
+}
 
 function entryChanges({ added = [], removed = [], changed = [] }: ViewRow, prefix = ''): Record<string, unknown> {
   const entries = (changed as { name: string; fields: string[] }[]).map(

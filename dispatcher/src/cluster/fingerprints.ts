@@ -10,7 +10,7 @@ import type { Lease } from './ports.js';
 
 type OptionTable = Readonly<Record<string, AnyOption>>;
 
-export type Fingerprints = Required<Pick<Lease, 'table' | 'access' | 'queues'>>;
+export type Fingerprints = Required<Pick<Lease, 'table' | 'access' | 'queues' | 'sources'>>;
 
 /** The options that release 1.0.0 hashes even at their defaults. Never add to these lists. */
 const RELEASED_SERVICE_OPTIONS = [
@@ -33,7 +33,10 @@ function withoutLaterDefaults(table: OptionTable, released: readonly string[]): 
 }
 
 /** @param homes The assignment of queues to nodes, as a canonical string. */
-export function fingerprintsOf({ services, queues, access, tokens }: Configuration, homes: string): Fingerprints {
+export function fingerprintsOf(
+  { services, queues, access, tokens }: Configuration,
+  homes: string,
+): Omit<Fingerprints, 'sources'> {
   const ofService = withoutLaterDefaults(serviceOptions, RELEASED_SERVICE_OPTIONS);
   const ofLimits = withoutLaterDefaults(serviceOptions.limits.traits.fields!, RELEASED_LIMITS);
   const ofQueue = withoutLaterDefaults(queueOptions, RELEASED_QUEUE_OPTIONS);

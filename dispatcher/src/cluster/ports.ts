@@ -48,6 +48,8 @@ export interface Lease {
   readonly replica?: ReplicaStatus | undefined;
   /** Fingerprint of the configured queues, which should be the same on all nodes with a copy. Older nodes omit it. */
   readonly queues?: string;
+  /** Fingerprint of the sources that the nodes run, or empty if there are none. Older nodes omit it. */
+  readonly sources?: string;
   /** Whether the node accepts AMQP clients. Older nodes omit it. */
   readonly amqp?: boolean;
   /** Revision of the protocol between nodes that the node implements. Nodes of revision 1 omit it. */

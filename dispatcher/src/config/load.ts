@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { buildSources, configuredSources } from '../sources/build.js';
+import { sourcesFingerprint } from '../sources/fingerprint.js';
 import type { Configuration } from '../table/configuration.js';
 import { checkAccess } from './access.js';
 import { buildConfiguration } from './build.js';
@@ -57,10 +58,12 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
   checkRefreshTokens(document);
   const sourceServices = configuredSources(input.services);
   const sources = buildSources(input.sources ?? {}, served, files, placeholders);
+  const sourcesHash = input.cluster && sourcesFingerprint(input.sources ?? {}, input.services, placeholders);
   const configuration = {
     ...buildConfiguration(input, files),
     ...(sources && { sources }),
     ...(sourceServices.length > 0 && { sourceServices }),
+    ...(sourcesHash && { sourcesHash }),
   };
   return {
     configuration: hidden.size === 0 ? configuration : { ...configuration, placeholders: hidden },

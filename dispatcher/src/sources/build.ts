@@ -15,7 +15,7 @@ import type { ServiceSourceInput, SourceInput } from './schema.js';
 import { escapeFields } from './template-fields.js';
 
 /** The keys of a service that its source depends on. */
-interface ServiceWithSource {
+export interface ServiceWithSource {
   readonly code: number | string;
   readonly name?: string;
   readonly keep?: unknown;
@@ -27,12 +27,12 @@ interface ServiceWithSource {
 }
 
 /** What has come from the environment or from files. */
-interface Substitutions {
+export interface Substitutions {
   readonly hidden: ReadonlyMap<string, string>;
   literalOf<T>(value: T, path: Path): T;
 }
 
-const kindOf = (given: Dictionary) => kinds.find(({ name }) => given[name] !== undefined)!;
+export const kindOf = (given: Dictionary) => kinds.find(({ name }) => given[name] !== undefined)!;
 const read = (options: Table, given: Dictionary, files?: Files) => section('', options).required().read(given, files);
 
 /** The default `keep` of a service with a source. A source sends only changes, so late subscribers need a snapshot. */

@@ -109,7 +109,7 @@ export function diffConfigurations(before: Configuration, after: Configuration):
   changes.ofTable(plainSettings, before, after);
   if (before.auditFile !== after.auditFile) live.add('access.audit');
   if (!sameValue(byCode(before), byCode(after))) live.add('queues');
-  if (!sameValue(before.sources, after.sources) || !sameValue(before.sourceServices, after.sourceServices))
+  if ((['sources', 'sourceServices', 'sourcesHash'] as const).some((key) => !sameValue(before[key], after[key])))
     live.add('sources');
   if (!sameValue(before.relayTokens ?? {}, after.relayTokens ?? {})) live.add('token');
   if (!sameValue(before.serverKeys, after.serverKeys)) live.add('serverKey');

@@ -49,6 +49,11 @@ export interface Configuration extends Omit<Settings, 'access' | 'http' | 'sessi
   readonly sources?: SourcesDefinition;
   /** All sources that services name, including those that are left to `trunkline sources`. */
   readonly sourceServices?: readonly ConfiguredSource[];
+  /**
+   * What the nodes of a cluster compare of their sources.
+   * @internal
+   */
+  readonly sourcesHash?: string;
   readonly http?: HttpDefinition | undefined;
   readonly session: SessionDefinition;
   /** Roles and permissions. If undefined, every authenticated client has full access. */

@@ -15,6 +15,7 @@ import { askNodes, memberNames } from './ask-nodes.js';
 import { mergedPage } from './merged-list.js';
 import { NodeAnswers, type NodeQuery } from './node-answers.js';
 import { backupSource, queueNodes, unavailableText } from './queue-nodes.js';
+import { reloadNodes } from './reload-nodes.js';
 
 const INVALID_QUERY: readonly string[] = ['PARAMS_INVALID', 'FILTER_INVALID'];
 
@@ -73,6 +74,11 @@ export class ClusterAdmin {
       invalid('node is required: session IDs are only unique within a node');
     if (action.at === 'all' && node === undefined)
       return this.runOnAll({ kind: 'do', name, fields, actor: sentActor(actor) });
+    if (name === 'reload' && fields.all === true) {
+      if (node !== undefined) invalid('all and node cannot be combined');
+      const query = { kind: 'do', name, fields: { ...fields, all: false }, actor: sentActor(actor) } as const;
+      return reloadNodes(this.dispatcher, (each) => this.ask(each, query)).then((nodes) => JSON.stringify({ nodes }));
+    }
     const home = this.homeOf(action, fields);
     if (
       (name === 'declareQueue' || name === 'planQueue') &&

@@ -24,7 +24,7 @@ const byState: Partial<Record<NodeState['state'], Description>> = {
 const SILENT: Description = ['is not responding', 'All totals and lists exclude this node.'];
 const DIFFERS: Description = [
   'has different services, access rules or queue home nodes',
-  'Configure the same services, access rules and home nodes on all nodes, then reload each node.',
+  'Configure the same services, sources, access rules and home nodes on all nodes, then run "trunkline reload --all".',
 ];
 const HOME_DOWN: Description = [
   'is down, and its queues are unavailable',

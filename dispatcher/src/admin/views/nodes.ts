@@ -30,7 +30,7 @@ export const nodes = {
     ),
     behind: flag('Whether the node still serves streams that now belong to another node.', ({ behind }) => behind),
     differs: flag(
-      'Whether the services configured on the node differ from those of the local node.',
+      'Whether the services, sources, access rules or replicated queues of the node differ from those of the local node.',
       ({ differs }) => differs,
     ),
     queues: text(

@@ -21,6 +21,7 @@ const fields: Readonly<Record<keyof Lease, (value: unknown) => boolean>> = {
   commit: optional(isText),
   replica: optional(isReplicaStatus),
   queues: optional(isText),
+  sources: optional(isText),
   amqp: optional((value) => typeof value === 'boolean'),
   protocol: optional(isCount),
   finishing: optional(isRanges),

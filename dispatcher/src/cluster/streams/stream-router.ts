@@ -56,7 +56,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   /** Periodically refreshes the served codes and the node links. */
   private readonly pollTimer = new Timer(this);
   private readonly served: ServedCodes;
-  fingerprints: Fingerprints = { table: '', access: '', queues: '' };
+  fingerprints: Fingerprints = { table: '', access: '', queues: '', sources: '' };
   /** Returns the state of this node's copy of the replicated queues. */
   replicaStatus: () => Lease['replica'] = () => undefined;
 
@@ -147,7 +147,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
 
   /** Publishes the fingerprint of a new forwarding table. `homes` describes the assignment of queues to nodes. */
   tableChanged(homes: string): void {
-    this.fingerprints = fingerprintsOf(this.configuration, homes);
+    this.fingerprints = { ...fingerprintsOf(this.configuration, homes), sources: this.configuration.sourcesHash ?? '' };
     this.updateServedCodes();
     this.membership.rewriteLease();
   }
@@ -400,7 +400,16 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
 
   private stateOf({ lease, since }: KnownNode): NodeState {
     const own = this.fingerprints;
-    const { node, version, commit, share, table, access = own.access, queues = own.queues } = lease;
+    const {
+      node,
+      version,
+      commit,
+      share,
+      table,
+      access = own.access,
+      queues = own.queues,
+      sources = own.sources,
+    } = lease;
     // Queue options matter only on the nodes that may serve the queues.
     const hasOtherQueues = queues !== own.queues && lease.replica !== undefined && this.cluster.replica !== undefined;
     const link = this.links.get(node);
@@ -416,7 +425,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
       address: link?.route?.address ?? '',
       upstreams: link?.provider.upstreams.size ?? 0,
       behind: this.membership.isBehind(lease),
-      differs: table !== own.table || access !== own.access || hasOtherQueues,
+      differs: table !== own.table || access !== own.access || sources !== own.sources || hasOtherQueues,
       replica: lease.replica,
     };
   }

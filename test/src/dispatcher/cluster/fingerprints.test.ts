@@ -74,3 +74,28 @@ test('a node that has reloaded a file has the fingerprint of one that has starte
   await system.wait(SETTLED);
   assert.equal(system.log.newest('a')!.lease!.table, system.log.newest('b')!.lease!.table);
 });
+
+test('the fingerprint of the sources covers their requests, but neither credentials nor notation', (t) => {
+  const hashOf = (api: object = {}, source: object = {}) =>
+    parse({
+      ...file,
+      sources: { api: { ...file.sources.api, ...api } },
+      services: [{ code: 3, source: { name: 'api', path: '/x', every: '1m', ...source } }],
+      access: undefined,
+    }).sourcesHash;
+  assert.equal(hashOf(), '1bfb0c22');
+  assert.equal(hashOf({ timeout: '10s', headers: { 'x-api-key': 'secret' } }, { every: '60s' }), hashOf());
+  const changed = [
+    hashOf(),
+    hashOf({ http: 'https://other.example' }),
+    hashOf({ query: { units: 'metric' } }),
+    hashOf({}, { path: '/y' }),
+  ];
+  assert.equal(new Set(changed).size, changed.length);
+  t.after(() => delete process.env.SOURCE_KEY);
+  const [one, two] = ['one', 'two'].map((key) => {
+    process.env.SOURCE_KEY = key;
+    return hashOf({ http: `https://api.example/\${SOURCE_KEY}`, query: { key: `\${SOURCE_KEY}` } });
+  });
+  assert.equal(one, two);
+});
