@@ -80,7 +80,10 @@ export class OAuth {
   async renewed(): Promise<AccessToken> {
     await this.pending;
     const { token, failure } = this;
-    if (token !== undefined && (failure === undefined || this.context.clock.now() < token.expiresAt)) return token;
+    // Another 401 would hide why there is no new token.
+    const isSpent = this.isRejected && failure?.cause instanceof Withheld;
+    if (token !== undefined && !isSpent && (failure === undefined || this.context.clock.now() < token.expiresAt))
+      return token;
     // No other runner would get a token either.
     if (failure?.cause instanceof Refusal) this.statistics.answered(failure.cause.status);
     else if (failure?.cause instanceof Withheld) this.statistics.answered();
