@@ -67,6 +67,11 @@ export class Consumer implements MemberPort, QueueReader, Contender {
     return this.peer.session.peerMaxMessage;
   }
 
+  get respondedAt(): number | undefined {
+    const { session } = this.peer;
+    return session.peerFeatures.includes('handback') ? session.lastReceived : undefined;
+  }
+
   get inFlightCount(): number {
     return this.member.inFlight.size;
   }

@@ -61,3 +61,69 @@ for (const isLongJobFirst of [true, false]) {
     assert.deepEqual(attempts, isLongJobFirst ? [1, 3] : [3, 1]);
   });
 }
+
+const SHARED = { concurrency: 1, window: 256, workers: 1, fatalLimit: 3, mailLimit: 3, mailTime: 300, retry: {} };
+for (const variant of [
+  {},
+  { concurrency: 4 },
+  { concurrency: 4, workers: 2 },
+  { fatalLimit: 8 },
+  { fatalLimit: 2, mailLimit: 2, concurrency: 4 },
+  { mailLimit: 5, mailTime: 5000 },
+  { window: 1, retry: 'immediate' as const },
+]) {
+  test(`a job that crashes its process dead-letters no job of another queue: ${JSON.stringify(variant)}`, async () => {
+    const { concurrency, window, workers, fatalLimit, mailLimit, mailTime, retry } = { ...SHARED, ...variant };
+    const mail = { code: 4003, kind: 'queue', maxDeliveries: mailLimit, deadLetter: DEAD, retry } as const;
+    const system = await startQueueSystem({ maxDeliveries: fatalLimit, deadLetter: DEAD, retry }, [mail]);
+    const provider = system.provider();
+    for (let job = 0; job < 8; job++) void provider.publish(4003, 'mail');
+    await items(system, provider, 8);
+    const done: [code: number, sequence: number][] = [];
+    let crashes = 0;
+    const supervise = () => {
+      const client = system.client();
+      let isAlive = true;
+      for (const code of [QUEUE, 4003]) {
+        client.consume(code, { group: 'g', concurrency, window }, async (message) => {
+          const isFatal = message.text() === '1';
+          await system.sleep(isFatal ? 50 : code === QUEUE ? 300 : mailTime);
+          if (!isAlive) return;
+          if (!isFatal) return void done.push([code, message.sequence]);
+          isAlive = false;
+          crashes++;
+          system.kill(client.connection);
+          await system.sleep(1000);
+          supervise();
+        });
+      }
+    };
+    for (let count = 0; count < workers; count++) supervise();
+    await system.advance(60_000);
+    assert.deepEqual([done.length, system.server.owner.queues.find(DEAD)!.depth], [15, 1]);
+    assert.ok(crashes <= fatalLimit + 1, `${crashes} crashes`);
+    const mails = done.filter(([code]) => code === 4003).map(([, sequence]) => sequence);
+    if (window === 1) assert.deepEqual(mails, [1, 2, 3, 4, 5, 6, 7, 8]);
+  });
+}
+
+for (const maxDeliveries of [1, 3]) {
+  test(`later jobs do not wait for a long job after shared crashes (${maxDeliveries} deliveries)`, async () => {
+    const system = await startQueueSystem({ maxDeliveries, deadLetter: DEAD }, [{ code: 4003, kind: 'queue' }]);
+    const provider = system.provider();
+    void provider.publish(4003, 'report');
+    await items(system, provider, 1);
+    const started: number[] = [];
+    for (let run = 0; run <= maxDeliveries; run++) {
+      const client = system.client();
+      client.consume(4003, { group: 'g' }, () => system.sleep(10_000));
+      client.consume(QUEUE, { group: 'g' }, ({ sequence }) => system.sleep(1000 + started.push(sequence)));
+      await system.advance(500);
+      if (run < maxDeliveries) system.kill(client.connection);
+      await system.advance(2000);
+    }
+    await items(system, provider, 2);
+    await system.advance(15_000);
+    assert.deepEqual(started, maxDeliveries === 1 ? [1, 2, 3] : [1, 1, 1, 2, 3, 1]);
+  });
+}

@@ -107,18 +107,50 @@ test('a worker whose jobs all time out dead-letters nothing beside a healthy one
   assert.equal(done, 30);
 });
 
-test('a hung consumer that reports no idleness gets no job while another has room', async () => {
-  const system = await startQueueSystem({ ackTimeout: '2s' });
-  system.client().consume(QUEUE, { group: 'g' }, () => new Promise(() => {}));
+/** Starts a consumer that reports no idleness, like SDKs up to 1.1.0, and lets its first job time out beside a healthy one. */
+async function afterTimeoutOfOlderSdk(duration: (sequence: number) => number, window = 256) {
+  const system = await startQueueSystem({ ackTimeout: '2s', maxDeliveries: 2 });
+  const older: number[] = [];
+  const healthy: { sequence: number; deliveries: number }[] = [];
+  system.client().consume(QUEUE, { group: 'g' }, ({ sequence }) => {
+    older.push(sequence);
+    return system.sleep(duration(sequence));
+  });
   await system.advance(100);
-  const hung = system.server.owner.queues.find(QUEUE)!.groups.get('g')!.members[0]!;
-  const progress = hung.progress.bind(hung);
-  hung.progress = (report) => progress({ ...report!, reportsIdle: false, idle: 0 });
+  const first = system.server.owner.queues.find(QUEUE)!.groups.get('g')!.members[0]!;
+  const progress = first.progress.bind(first);
+  first.progress = (report) => progress({ ...report!, reportsIdle: false, idle: 0 });
   await items(system, system.provider(), 1);
-  let done = 0;
-  system.client().consume(QUEUE, { group: 'g' }, () => system.sleep(300).then(() => done++));
+  system.client().consume(QUEUE, { group: 'g', window }, (job) => system.sleep(300).then(() => healthy.push(job)));
   await system.advance(10_000);
-  await items(system, system.provider(), 8);
-  await system.advance(5000);
-  assert.deepEqual([hung.delivered, done], [1, 9]);
+  healthy.length = 0;
+  await items(system, system.provider(), 100);
+  await system.advance(40_000);
+  return { older, healthy };
+}
+
+for (const [when, duration, share] of [
+  ['before', 3000, 48],
+  ['during', 15_000, 20],
+] as const) {
+  test(`a consumer of an older SDK gets its share again if its job ends ${when} a backlog`, async () => {
+    const { older, healthy } = await afterTimeoutOfOlderSdk((sequence) => (sequence === 1 ? duration : 300));
+    assert.equal(older.length + healthy.length, 101);
+    assert.ok(older.length > share, `${older.length} jobs`);
+  });
+}
+
+for (const window of [1, 8, 256]) {
+  test(`a hung consumer of an older SDK costs no job its place or an attempt (window ${window})`, async () => {
+    const { healthy } = await afterTimeoutOfOlderSdk(() => 1e6, window);
+    assert.equal(healthy.length, 100);
+    for (const [index, { sequence, deliveries }] of healthy.entries()) {
+      assert.equal(deliveries, 1);
+      assert.ok(index <= sequence, `job ${sequence} ran at position ${index}`);
+    }
+  });
+}
+
+test('a consumer of an older SDK whose jobs all time out gets no last attempt', async () => {
+  assert.equal((await afterTimeoutOfOlderSdk(() => 2500)).healthy.length, 100);
 });

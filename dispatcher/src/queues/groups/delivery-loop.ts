@@ -22,6 +22,8 @@ const TOO_LARGE_RETRY = 1000;
 const TOO_LARGE_LIMIT = 60_000;
 /** Delay before deliveries resume after an internal error, in ms. */
 const FAULT_RETRY = 1000;
+/** Delay before retrying a message that must not run beside another suspect of a crash, in ms. */
+const SUSPECT_RETRY = 1000;
 const UNTIMED = { due: 0, expires: Number.POSITIVE_INFINITY };
 
 /** A consumer's pending request for a single message, as with AMQP `basic.get`. */
@@ -383,6 +385,7 @@ export class DeliveryLoop {
       this.deliverLarge(chunk, start, run);
       return true;
     }
+    if (group.mustWait(member, first)) return this.postpone(member, first);
     const isAlone = group.runsAlone(first) && this.takes.length === 0;
     if (isAlone && member.inFlight.size > 0) {
       member.isolated = { sequence: first, isHeld: false };
@@ -391,6 +394,7 @@ export class DeliveryLoop {
     let at = start + length;
     let sequence = first + 1;
     while (!isAlone && sequence <= Math.min(last, chunk.last) && !group.runsAlone(sequence)) {
+      if (group.mustWait(member, sequence)) break;
       if (messageTtl > 0 || isTimed(bytes, at) || !this.isWanted(bytes, at, sequence)) break;
       if (!member.selects(bytes, at) || group.interruptionsOf(sequence) !== group.interruptionsOf(first)) break;
       if (at + readU32(bytes, at) - start > Math.min(RUN_BYTES, member.port.maxMessage)) break;
@@ -401,6 +405,16 @@ export class DeliveryLoop {
     if (!fresh) group.countRedeliveries(sequence - first);
     this.deliver(member, chunk, start, at, first, sequence - 1, count, !fresh);
     return true;
+  }
+
+  /** Tries a message again later, with the next consumer. Others pass it, unless the consumer relies on strict order. */
+  private postpone(member: Member, sequence: number): boolean {
+    const { queue } = this.group;
+    const isOrdered = member.window === 1 && queue.options.retry === 'immediate';
+    this.choice.served();
+    if (isOrdered) queue.timers.start(this.later, SUSPECT_RETRY);
+    else this.group.delay(sequence, queue.time() + SUSPECT_RETRY, false);
+    return !isOrdered;
   }
 
   private deliver(
@@ -419,6 +433,7 @@ export class DeliveryLoop {
     if (!member.noAck) member.inFlight.add(first, last, deadline);
     if (this.firstExpiry !== Number.POSITIVE_INFINITY) member.expiresAt(this.firstExpiry);
     member.delivered += count;
+    member.probe?.delivered();
     member.isolated = before > 0 && group.runsAlone(first) ? { sequence: first, isHeld: true } : undefined;
     if (redelivered) member.lastRedelivery = member.inFlight.lastNumber;
     group.queue.counters.delivered += count;

@@ -81,6 +81,11 @@ export class Group implements TimerOwner {
     return this.letterer;
   }
 
+  get crashSuspects(): CrashSuspects {
+    this.suspects ??= new CrashSuspects(this);
+    return this.suspects;
+  }
+
   /** Closes the helper immediately if the consumer group has already stopped, so that the helper starts no timer. */
   private adopt<Helper extends { close(): void }>(helper: Helper): Helper {
     if (this.isStopped) helper.close();
@@ -311,16 +316,19 @@ export class Group implements TimerOwner {
     if (at < 0) return;
     this.members.splice(at, 1);
     this.loop?.forget(member);
+    if (lost && !isInterrupted) member.process?.lost(member);
+    member.process?.remove(member);
     if (this.name === '' && !(lost && this.queue.groupSet.detach(this, member.consumer))) {
       this.queue.groupSet.close(this);
       return;
     }
     const taken = member.inFlight.takeAll(lost);
     if (isInterrupted) this.requeueInterrupted(taken);
-    else this.requeueReclaimed(taken, member.retryDelay, 'the consumer left');
-    if (lost && !isInterrupted && this.queue.options.maxDeliveries > 0) {
-      this.suspects ??= new CrashSuspects(this);
-      this.suspects.crashed(taken.begun);
+    else {
+      const suspects = lost && this.queue.options.maxDeliveries > 0 ? this.crashSuspects : undefined;
+      const begun = suspects?.requeueExcused(taken.begun) ?? taken.begun;
+      this.requeueReclaimed({ ...taken, begun }, member.retryDelay, 'the consumer left');
+      suspects?.crashed(taken.begun);
     }
     this.changed(false);
     this.pump();
@@ -328,7 +336,12 @@ export class Group implements TimerOwner {
 
   /** Whether a message must be the only one of its consumer. See `CrashSuspects`. */
   runsAlone(sequence: number): boolean {
-    return this.suspects?.has(sequence) === true && this.rules.deal === 'share';
+    return this.suspects?.runsAlone(sequence) === true && this.rules.deal === 'share';
+  }
+
+  /** Whether a message must wait for a job of another group in the consumer's process. See `CrashSuspects`. */
+  mustWait(member: Member, sequence: number): boolean {
+    return this.suspects !== undefined && member.process?.excludes(member, sequence) === true;
   }
 
   pump(): void {
@@ -592,6 +605,7 @@ export class Group implements TimerOwner {
         port.recall([...taken.begun, ...taken.buffered]);
       }
       next = Math.min(next, Math.max(inFlight.earliestDeadline, this.grace.until), member.recallExpired(now));
+      next = Math.min(next, member.probe?.onTimer(now) ?? next);
     }
     if (this.states.endDelays(this.queue.time(), MAX_DUE_AT_ONCE) > 0) this.changed(false);
     this.arm(Math.min(next, this.nextDue()));
@@ -620,6 +634,7 @@ export class Group implements TimerOwner {
     this.isClosed = true;
     this.stopTimers();
     this.storage.close();
+    for (const member of this.members) member.process?.remove(member);
   }
 
   // ---- Names of earlier releases ----

@@ -93,6 +93,11 @@ export class InFlight {
     return this.buffered[0]?.number ?? Number.POSITIVE_INFINITY;
   }
 
+  /** The messages that a handler has started or is about to start. */
+  get running(): Iterable<Range> {
+    return this.begun;
+  }
+
   /** The messages that wait for a free handler, in delivery order. */
   get bufferedRanges(): readonly Range[] {
     return this.buffered;

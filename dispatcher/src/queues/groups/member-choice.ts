@@ -50,7 +50,7 @@ export class MemberChoice {
     if (failures > 0) {
       member = this.leastLoaded((each) => isHealthiest(each) && each.inFlight.hasFreeHandler);
       if (!isReserved(group, failures))
-        member ??= this.leastLoaded((each) => each.inFlight.hasFreeHandler && isAvailable(each));
+        member ??= this.leastLoaded((each) => each.mayBeFree && isAvailable(each));
       member ??= this.leastLoaded(isHealthiest);
     }
     member ??= this.leastLoaded(isAvailable);
@@ -69,7 +69,7 @@ export class MemberChoice {
 
   /**
    * Returns the available consumer with the fewest unacknowledged messages. A consumer whose handlers have all timed
-   * out is the last resort.
+   * out is the last resort, unless its `RecoveryProbe` is due.
    */
   private leastLoaded(isEligible?: (member: Member) => boolean): Member | undefined {
     const { members } = this.group;
@@ -173,6 +173,8 @@ function isHealthier(one: Member, other: Member): boolean {
   return one.health.trouble < other.health.trouble && one.window > 0 && !one.inFlight.isStuck && one.covers(other);
 }
 
-function isBefore({ inFlight: one }: Member, { inFlight: other }: Member): boolean {
-  return one.isStuck === other.isStuck ? one.size < other.size : other.isStuck;
+function isBefore(one: Member, other: Member): boolean {
+  return isLastResort(one) === isLastResort(other) ? one.inFlight.size < other.inFlight.size : isLastResort(other);
 }
+
+const isLastResort = (member: Member): boolean => member.inFlight.isStuck && member.probe?.isDue !== true;

@@ -5,8 +5,10 @@ import { InFlight } from './in-flight.js';
 import { MemberHealth } from './member-health.js';
 import { State } from './message-page.js';
 import { PrefetchExpiry } from './prefetch-expiry.js';
+import { RecoveryProbe } from './recovery-probe.js';
 import { RetryBypass } from './retry-bypass.js';
 import { Selection } from './selection.js';
+import type { WorkerProcess } from './worker-process.js';
 
 /**
  * Properties shared by all messages in one delivery batch.
@@ -38,6 +40,8 @@ export interface MemberPort {
    * it rejects, leaves or lets time out has not failed.
    */
   readonly isShuttingDown?: boolean;
+  /** Time of the last sign of life, on the monotonic clock. Undefined if the consumer cannot hand messages back. */
+  readonly respondedAt?: number | undefined;
   /** Delivers consecutive stored messages. The receiver must not modify `bytes`. */
   deliver(bytes: Uint8Array, start: number, end: number, terms: DeliveryTerms): void;
   /** Reports that messages were taken back from the consumer for redelivery, for example after a timeout. */
@@ -84,6 +88,8 @@ export interface MemberTerms {
   readonly selector?: MessageFilter | undefined;
   /** Whether the queue's `retry` policy delays the messages that this consumer fails to process. Default: false. */
   readonly backoff?: boolean;
+  /** Returns the process in which the consumer runs, if that is known. */
+  readonly process?: () => WorkerProcess;
 }
 
 /** A redelivery delay in ms, or `backoff` for the delay of the queue's `retry` policy. */
@@ -124,11 +130,10 @@ export class Member {
   overdue: Range | undefined = undefined;
   /** A message that must run alone. The consumer holds it, or is finishing its other messages to receive it. */
   isolated: { readonly sequence: number; readonly isHeld: boolean } | undefined = undefined;
-  /**
-   * Whether the consumer reports that a handler has ended after its timeout. If not, it gets a single test message when
-   * no other consumer has room.
-   */
+  readonly process: WorkerProcess | undefined;
+  /** Whether the consumer reports that a handler has ended after its timeout. If not, it gets single test messages. */
   reportsIdle = false;
+  private lastProbe: RecoveryProbe | undefined = undefined;
   /** Delivery number of the consumer's most recent redelivery. */
   lastRedelivery = 0;
   acked = 0;
@@ -155,13 +160,24 @@ export class Member {
     this.selection = selector && new Selection(group, selector);
     this.retryDelay = backoff ? 'backoff' : 0;
     this.inFlight = new InFlight(concurrency, infersProgress);
+    this.process = terms.process?.();
+    this.process?.add(this);
+  }
+
+  /** Schedules the test messages while all handlers have timed out, if the consumer can hand them back. */
+  get probe(): RecoveryProbe | undefined {
+    return this.inFlight.isStuck && !this.reportsIdle ? this.lastProbe : undefined;
+  }
+
+  get mayBeFree(): boolean {
+    return this.inFlight.hasFreeHandler || this.probe?.isDue === true;
   }
 
   /** Number of messages that the consumer can accept now. */
   get room(): number {
     const { size, bufferedCount, isStuck } = this.inFlight;
     const free = this.window - size;
-    const room = isStuck ? Math.min(free, this.reportsIdle ? 0 : 1 - bufferedCount) : free;
+    const room = isStuck ? Math.min(free, this.reportsIdle || this.probe?.withholds ? 0 : 1 - bufferedCount) : free;
     if (room <= 0 || this.selection?.isExhausted || this.isHandingBack || this.isIsolating) return 0;
     return Math.min(room, this.port.room);
   }
@@ -229,7 +245,9 @@ export class Member {
     const { queue } = this.group;
     const newest = begun.at(-1);
     if (newest === undefined) return;
-    if (this.reportsIdle) this.failed(begun);
+    const isProbed = !this.reportsIdle && this.port.respondedAt !== undefined && this.group.rules.deal === 'share';
+    if (this.reportsIdle || isProbed) this.failed(begun);
+    this.lastProbe = isProbed ? new RecoveryProbe(this) : undefined;
     if (!this.inFlight.isStuck || queue.options.retry === 'immediate') return;
     this.overdue = { first: newest.last + 1, last: queue.last };
   }
@@ -360,6 +378,7 @@ export class Member {
     // A node that proxies the consumer counts its unacknowledged messages.
     this.port.recall([...fresh, ...others]);
     this.reportDeleted([...fresh, ...others]);
+    this.probe?.handedBack();
     group.changed(false);
     group.arm(group.queue.deadline());
     group.pump();
