@@ -125,7 +125,10 @@ export class Queue {
   }
 
   get sizeMeter(): SizeMeter {
-    this.lazyMeter ??= new SizeMeter(this, () => this.retention.enforceBounds());
+    this.lazyMeter ??= new SizeMeter(this, () => {
+      this.retention.measured();
+      this.publishBuffer.resume();
+    });
     if (this.isStopped) this.lazyMeter.stop();
     return this.lazyMeter;
   }
@@ -197,7 +200,7 @@ export class Queue {
     this.groupsChanged();
     this.retention.enforceBounds();
     const limit = sizeLimitOf(this.options);
-    if (limit.messages < before.messages || limit.bytes < before.bytes) this.makeRoom(limit);
+    if (limit.messages < before.messages || limit.bytes < before.bytes) this.retention.shrink();
     for (const group of this.allGroups()) {
       group.arm(this.deadline());
       group.pump();
@@ -283,9 +286,9 @@ export class Queue {
     if (consumed > this.floor) this.raiseFloor(consumed);
   }
 
-  /** Deletes the oldest settled messages, even if `retain` covers them, until the queue is no larger than `size`. */
-  makeRoom(size: QueueSize): void {
-    this.retention.makeRoom(size);
+  /** Deletes the oldest settled messages, even if `retain` covers them. See `Retention.makeRoom`. */
+  makeRoom(size: QueueSize): boolean {
+    return this.retention.makeRoom(size);
   }
 
   /** Whether deliveries must wait for the first check of `maxAge` after a restart. */
@@ -396,6 +399,7 @@ export class Queue {
     this.lazyCompactor?.stop();
     this.lazyMeter?.stop();
     this.groupSet.stopTimers();
+    this.publishBuffer.resume();
   }
 
   /** Closes the queue, ends its consumers and rejects the messages that have not been stored yet. */
@@ -410,6 +414,7 @@ export class Queue {
     this.groupSet.end(reason);
     this.chunks.cache.clear();
     this.publishBuffer.refuse({ code: 'UNKNOWN_SERVICE', message: reason, retryable: false });
+    this.publishBuffer.resume();
   }
 
   // ---- Names of earlier releases ----

@@ -55,6 +55,8 @@ export class PublishBuffer {
    * for.
    */
   private readonly waiting = new Fifo<{ readonly taken: number; readonly done: () => void }>();
+  /** The calls that wait, in order, until a measurement shows whether the queue is full. */
+  private undecided: (() => void)[] | undefined = undefined;
 
   constructor(private readonly queue: Queue) {}
 
@@ -141,7 +143,8 @@ export class PublishBuffer {
 
   /** Calls `done` once all messages accepted so far have been stored or rejected, or the store has failed. */
   whenSettled(done: () => void): void {
-    if (this.answered === this.taken) done();
+    if (this.undecided !== undefined) this.undecided.push(() => this.whenSettled(done));
+    else if (this.answered === this.taken) done();
     else this.waiting.push({ taken: this.taken, done });
   }
 
@@ -166,8 +169,8 @@ export class PublishBuffer {
     confirm: Confirm,
     shared?: SharedMessages,
   ): void {
-    const refusal = this.refusal(end - start, count, confirm);
-    if (refusal !== undefined) {
+    const refusal = this.undecided === undefined ? this.refusal(end - start, count, confirm) : 'undecided';
+    if (refusal !== undefined && refusal !== 'undecided') {
       if (count === 1) this.reject(confirm, number, refusal);
       else this.acceptEach(publisher, buffer, start, end, number, confirm);
       return;
@@ -176,11 +179,42 @@ export class PublishBuffer {
     shared?.retain();
     this.queue.host.memory.publishing.add(costOf(run));
     publisher?.added(run);
+    if (refusal === 'undecided') {
+      this.postpone(run);
+      return;
+    }
     this.pending.push(run);
     this.taken += count;
     this.pendingCount += count;
     this.pendingBytes += end - start;
     this.queue.host.queueChanged(this.queue, true);
+  }
+
+  private postpone(run: Run): void {
+    this.undecided ??= [];
+    this.undecided.push(() => {
+      const { publisher, buffer, start, end, count, number, confirm, shared } = run;
+      publisher?.settled(run);
+      this.queue.host.memory.publishing.add(-costOf(run));
+      this.accept(publisher, buffer, start, end, count, number, confirm, shared);
+      shared?.release();
+    });
+  }
+
+  /** Accepts or rejects the messages that were waiting for a measurement, unless they need another. */
+  resume(): void {
+    const calls = this.undecided ?? [];
+    this.undecided = undefined;
+    for (const call of calls) this.runInTurn(call);
+  }
+
+  private runInTurn(call: () => void): void {
+    try {
+      if (this.undecided === undefined) call();
+      else this.undecided.push(call);
+    } catch (error) {
+      this.queue.host.fault(error);
+    }
   }
 
   /** Rejects one message. */
@@ -212,7 +246,7 @@ export class PublishBuffer {
     }
   }
 
-  private refusal(bytes: number, count: number, confirm: Confirm): PublishRefusal | undefined {
+  private refusal(bytes: number, count: number, confirm: Confirm): PublishRefusal | 'undecided' | undefined {
     const { queue } = this;
     if (queue.closed) return { code: 'UNKNOWN_SERVICE', message: 'the queue was deleted', retryable: false };
     const { maxMessage, maxMessages, maxBytes, full } = queue.options;
@@ -233,7 +267,8 @@ export class PublishBuffer {
     const limit = sizeLimitOf(queue.options);
     const room = { messages: limit.messages - this.count - count, bytes: limit.bytes - this.bytes - bytes };
     // Messages that would not even fit into an empty queue must not displace the retained ones.
-    if (room.messages >= 0 && room.bytes >= 0) queue.makeRoom(room);
+    if (room.messages < 0 || room.bytes < 0) return QUEUE_FULL;
+    if (!queue.makeRoom(room) && !queue.sizeMeter.isStopped) return 'undecided';
     return this.fits(bytes, count, maxMessages, maxBytes) ? undefined : QUEUE_FULL;
   }
 

@@ -152,6 +152,11 @@ export class ChunkSizes {
   inDoubt(floor: number, maxBytes: number): Range | undefined {
     const oldest = this.parts[0];
     if (oldest?.coarse && oldest.accuracy !== 'unreadable') return oldest;
+    return this.mayFit(floor, maxBytes);
+  }
+
+  /** Returns a range that must be measured because the queue may be within a size limit. */
+  mayFit(floor: number, maxBytes: number): Range | undefined {
     let certain = 0;
     for (const part of this.parts) if (!needsMeasuring(part, floor)) certain += part.bytes;
     return certain > maxBytes ? undefined : this.unmeasured(floor);

@@ -30,6 +30,8 @@ export class Retention {
 
   /** Whether the queue was restored with messages whose age has not been checked since. */
   private isUnchecked = false;
+  /** Whether a lowered size limit is waiting for a measurement. */
+  private isShrinking = false;
 
   constructor(private readonly queue: Queue) {}
 
@@ -71,25 +73,50 @@ export class Retention {
       // Settled messages must not push an unfinished one out.
       if (hasMadeRoom || end <= queue.groupSet.consumedUpTo()) this.drop(end, 'queue_overflow');
       else {
-        this.makeRoom(sizeLimitOf(queue.options));
+        if (!this.makeRoom(sizeLimitOf(queue.options))) return;
         hasMadeRoom = true;
       }
     }
   }
 
-  /** Deletes settled messages, the oldest first, until the queue is no larger than `size`. */
-  makeRoom(size: QueueSize): void {
+  /** Applies a lowered size limit to the settled messages. */
+  shrink(): void {
+    this.isShrinking = !this.makeRoom(sizeLimitOf(this.queue.options));
+  }
+
+  /** Continues the deletions that were waiting for a measurement. */
+  measured(): void {
+    if (this.isShrinking) this.shrink();
+    this.enforceBounds();
+  }
+
+  /**
+   * Deletes settled messages, the oldest first, until the queue is no larger than `size` or has none left. Returns false
+   * if the `SizeMeter` must read from the store first.
+   */
+  makeRoom(size: QueueSize): boolean {
     const { queue } = this;
+    const { chunkSizes } = queue;
     while (queue.depth > size.messages || queue.bytes > size.bytes) {
-      const count = Math.max(1, queue.depth - size.messages);
+      const { floor } = queue;
+      const excess = queue.depth - size.messages;
+      const count = Math.max(1, excess);
       const consumed = queue.groupSet.consumedUpTo();
-      if (consumed > queue.floor) {
-        const end = Math.max(this.endOfOldest(count), queue.chunkSizes.endToFit(size.bytes));
-        queue.raiseFloor(Math.min(consumed, end));
-      } else if (queue.groups.size === 0 || !queue.reclaimer.deleteOldest(count)) return;
+      if (excess <= 0) {
+        const doubt = consumed > floor ? chunkSizes.inDoubt(floor, size.bytes) : chunkSizes.mayFit(floor, size.bytes);
+        if (doubt !== undefined) {
+          if (queue.sizeMeter.measure(doubt, queue.bytes - size.bytes)) continue;
+          return false;
+        }
+      }
+      if (consumed > floor) {
+        const end = excess > 0 ? 0 : Math.min(chunkSizes.endToFit(size.bytes), chunkSizes.oldestEnd ?? queue.last);
+        queue.raiseFloor(Math.min(consumed, Math.max(this.endOfOldest(count), end)));
+      } else if (queue.groups.size === 0 || !queue.reclaimer.deleteOldest(count)) break;
       // Otherwise the deleted messages of a restored queue would count until many more have followed.
       if (queue.bytes > size.bytes) queue.trimChunks();
     }
+    return true;
   }
 
   /** Returns the sequence number of the last of the `count` oldest messages. */

@@ -2,6 +2,7 @@ import { Timer } from '@trunkline/proto';
 import { MIB } from '../../options/units.js';
 import type { Queue } from '../queue.js';
 import type { Range } from '../ranges.js';
+import type { CachedChunk } from './cached-chunk.js';
 
 /** Time from a deletion to the measurement, in ms. Most chunks are deleted whole meanwhile. */
 const MEASURE_AFTER = 500;
@@ -17,6 +18,8 @@ export class SizeMeter {
   private state: 'idle' | 'reading' | 'stopped' = 'idle';
   /** Where the measurement continues. It passes over the queue once, however often the head changes meanwhile. */
   private next = 0;
+  /** Kept until the next step, because a full queue measures the same chunk again after each deletion. */
+  private lastRead: CachedChunk | undefined = undefined;
 
   /** @param onMeasured Called when sizes may have changed in the background. */
   constructor(
@@ -36,11 +39,21 @@ export class SizeMeter {
     const { queue } = this;
     const { chunkSizes, floor, removed } = queue;
     const first = queue.firstFrom(Math.max(range.first, floor + 1));
-    const chunk = first > range.last ? undefined : queue.chunks.find(first);
+    const chunk = first > range.last ? undefined : this.find(first);
     if (chunk !== undefined) chunkSizes.measured([chunk], floor, removed);
     else if (first > range.last) chunkSizes.emptied(range.last);
     else if (this.state === 'idle') void this.read(first, range.last, Math.min(MAX_READ, MIB + wanted));
     return chunk !== undefined || first > range.last;
+  }
+
+  private find(sequence: number): CachedChunk | undefined {
+    const { lastRead } = this;
+    const isRead = lastRead !== undefined && lastRead.first <= sequence && sequence <= lastRead.last;
+    return isRead ? lastRead : this.queue.chunks.find(sequence);
+  }
+
+  get isStopped(): boolean {
+    return this.state === 'stopped';
   }
 
   stop(): void {
@@ -50,6 +63,7 @@ export class SizeMeter {
 
   private step(): void {
     const { chunkSizes, floor } = this.queue;
+    this.lastRead = undefined;
     const until = this.queue.clock.now() + STEP_EVERY / 2;
     let range = chunkSizes.unmeasured(floor, this.next);
     for (let count = 0; range !== undefined && count < STEP_CHUNKS && this.queue.clock.now() < until; count++) {
@@ -72,6 +86,8 @@ export class SizeMeter {
     this.state = 'reading';
     try {
       const chunks = await queue.chunks.read(first, bytes);
+      [this.lastRead] = chunks;
+      this.schedule();
       isUnreadable = (chunks[0]?.first ?? last + 1) > first;
       this.next = Math.max(this.next, (chunks.at(-1)?.last ?? 0) + 1);
     } catch {

@@ -279,3 +279,33 @@ test('dropOldest drops no more than it must after a restart', async () => {
   await world.advance(100);
   assert.deepEqual([world.queue.depth, world.queue.counters.dropped], [9, 1]);
 });
+
+for (const isRestored of [false, true]) {
+  test(`a queue refuses only what does not fit, right after large jobs have finished (restored: ${isRestored})`, async () => {
+    const world = await MemoryQueueEngine.start({ maxBytes: 1_000_000 });
+    await publish(world, [...jobs(500), ...jobs(9, 100_000)]);
+    if (isRestored) await world.crash();
+    await work(world, world.consume('g', 1000), (sequence) => sequence > 500);
+    const [confirms, resent] = [new Confirms(), new Confirms()];
+    world.publish(jobs(10, 100_000), 1, confirms, 'large');
+    world.publish(jobs(10, 100_000), 1, resent, 'large');
+    const later = await publish(world, jobs(1));
+    assert.deepEqual([confirms.sequences.size, [...confirms.refusals.keys()]], [9, [10]]);
+    assert.deepEqual(resent, confirms);
+    assert.deepEqual([later.sequences.get(1), world.queue.host.memory.publishing.bytes], [519, 0]);
+  });
+}
+
+for (const cause of ['a publish', 'a lower limit']) {
+  test(`${cause} displaces no more retained messages than it must after a restart`, async () => {
+    const world = await MemoryQueueEngine.start({ maxBytes: 1_000_000, retain: HOUR });
+    for (let count = 0; count < 9; count++) await publish(world, jobs(1, 100_000));
+    await publish(world, jobs(500));
+    await work(world, world.consume('g'));
+    await world.crash();
+    if (cause === 'a publish') assert.equal((await publish(world, jobs(1, 200_000))).sequences.size, 1);
+    else world.queue.reconfigure({ ...world.queue.options, maxBytes: 800_000 });
+    await world.advance(100);
+    assert.equal(world.queue.floor, 2);
+  });
+}
