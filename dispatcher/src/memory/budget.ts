@@ -55,6 +55,8 @@ const URGENT_AT = 0.95;
 const MIN_RELEASE = 32 * MIB;
 /** Estimated garbage, as a fraction of the memory limit, that is worth collecting when resident size is high. */
 const MIN_GARBAGE = 1 / 16;
+/** Pressure also ends after this time below the high watermark, because normal use may be above `CLEAR_AT`, in ms. */
+const PRESSURE_HOLD = 20_000;
 const TICK_MS = 1000;
 /** Minimum time between two logged alarms, in milliseconds. */
 const LOG_INTERVAL = 10_000;
@@ -164,6 +166,7 @@ export class MemoryBudget implements Flushable {
   alarmSince = 0;
   /** Whether memory use is close to the limit even without the read cache. */
   underPressure = false;
+  private lastHighAt = 0;
   /** Whether memory use has kept growing under pressure. */
   isAtLimit = false;
   /** Whether streams that retain responses must not be opened. */
@@ -358,14 +361,17 @@ export class MemoryBudget implements Flushable {
       high - this.other - this.sources.bytes - Math.min(this.reserved, limit * MAX_UNSTORED),
     );
     const alarm = this.backlog > this.allowance * (this.alarm ? CLEAR_AT : 1);
-    const underPressure = this.exact + this.other > high * (this.underPressure ? CLEAR_AT : 1) + cache.bytes;
+    const load = this.exact + this.other - cache.bytes;
+    const now = this.ports.clock.now();
+    if (alarm || load > high) this.lastHighAt = now;
+    const isHeld = this.underPressure && now < this.lastHighAt + PRESSURE_HOLD;
+    const underPressure = load > high * (isHeld ? CLEAR_AT : 1);
     const hasChanged = alarm !== this.alarm || underPressure !== this.underPressure;
     if (alarm !== this.alarm) this.recordAlarm(alarm);
     if (!alarm || !this.alarm) this.ceiling = Math.max(this.allowance, this.backlog) + limit * ALARM_RESERVE;
     this.alarm = alarm;
     this.underPressure = underPressure;
-    this.isAtLimit =
-      this.exact + this.other - cache.bytes > limit * (this.isAtLimit ? THAW_RETAINED_AT : FREEZE_RETAINED_AT);
+    this.isAtLimit = load > limit * (this.isAtLimit ? THAW_RETAINED_AT : FREEZE_RETAINED_AT);
     this.refusesStreams =
       this.streamLoad > limit * (this.refusesStreams ? ADMIT_STREAMS_AT : REFUSE_STREAMS_AT) &&
       this.retained.bytes + this.sources.bytes > limit * FAIR_SHARE;

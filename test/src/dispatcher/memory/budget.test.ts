@@ -147,3 +147,14 @@ test("a slow subscriber's outbox stops growing under memory pressure, and the lo
   await system.advance(10_000);
   assert.deepEqual([accounted, memory.outboxes.bytes], [300, 0]);
 });
+
+test('memory pressure ends after a peak, even if normal use is just below the watermark', async () => {
+  const { system, memory } = await systemWith(100 * MIB, { code: 1 });
+  const states: boolean[] = [];
+  for (const change of [85, -10, 1, -1]) {
+    memory.retained.add(change * MIB);
+    await system.advance(15_000);
+    states.push(memory.underPressure);
+  }
+  assert.deepEqual(states, [true, true, false, false]);
+});
