@@ -1,5 +1,6 @@
 import type { SourcesDefinition } from '../sources/definitions.js';
 import { SourceModules } from '../sources/modules/source-modules.js';
+import { checkHandlerModules } from './check-handlers.js';
 import { JsonDocument } from './document.js';
 import { readKeyFile } from './key-files.js';
 import { parseFile, readBytes } from './load.js';
@@ -39,7 +40,8 @@ async function checkFile(file: string, withoutSecrets: boolean): Promise<Checked
         ? undefined
         : await (await import('./check-store.js')).checkStore(loaded.configuration, dataDirectory);
     const modules = await checkModules(bytes, loaded.configuration.sources);
-    const warnings = [...loaded.warnings, ...modules.warnings, ...(stored?.warnings ?? [])];
+    const handlers = await checkHandlerModules(loaded.configuration);
+    const warnings = [...loaded.warnings, ...handlers, ...modules.warnings, ...(stored?.warnings ?? [])];
     const problems = [...modules.problems, ...(stored?.problems ?? [])];
     return { file, problems, ...(warnings.length === 0 ? {} : { warnings }) };
   } catch (error) {

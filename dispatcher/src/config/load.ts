@@ -5,6 +5,7 @@ import { buildSources, configuredSources } from '../sources/build.js';
 import { sourcesFingerprint } from '../sources/fingerprint.js';
 import type { Configuration } from '../table/configuration.js';
 import { checkAccess } from './access.js';
+import { availableMemory, checkMemoryLimit } from './available-memory.js';
 import { buildConfiguration } from './build.js';
 import { checkSchema } from './check-schema.js';
 import { JsonDocument } from './document.js';
@@ -65,6 +66,7 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
     ...(sourceServices.length > 0 && { sourceServices }),
     ...(sourcesHash && { sourcesHash }),
   };
+  checkMemoryLimit(document, configuration.memoryLimit, options.availableMemory);
   return {
     configuration: hidden.size === 0 ? configuration : { ...configuration, placeholders: hidden },
     warnings: placeholders.redact(document.warnings),
@@ -98,6 +100,7 @@ export function parseFile(
     return parseConfiguration(bytes, {
       baseDirectory: dirname(resolve(file)),
       moduleExists: existsSync,
+      availableMemory: availableMemory(),
       readKeyFile,
       ...more,
     });

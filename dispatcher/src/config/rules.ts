@@ -23,6 +23,8 @@ import { configurationFile, kindOptions } from './schema.js';
 export interface RuleOptions {
   /** Directory against which relative paths are resolved. */
   readonly baseDirectory: string;
+  /** The memory of the machine or container, in bytes. */
+  readonly availableMemory?: number;
   /** Checks whether a module file exists. If omitted, module paths are not checked. */
   readonly moduleExists?: (path: string) => boolean;
   /**

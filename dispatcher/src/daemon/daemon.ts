@@ -1,5 +1,6 @@
 import { TrunklineError } from '@trunkline/proto';
 import type { LogOutput } from '@trunkline/proto/connect';
+import { checkHandlerModules } from '../config/check-handlers.js';
 import { FileWatcher } from '../config/file-watcher.js';
 import { type ConfigurationOrigin, type EmbeddedConfiguration, fileOrigin, objectOrigin } from '../config/origin.js';
 import type { ConfigurationSnapshot } from '../config/snapshot.js';
@@ -135,7 +136,9 @@ export class Daemon {
   async planReload(options: ReloadOptions = {}): Promise<ReloadReport> {
     const snapshot = await this.origin.read();
     await this.prepare(snapshot.loaded.configuration, options);
-    return withWarnings(this.dispatcher.reloader.plan(snapshot.loaded.configuration, options), snapshot);
+    const { configuration, warnings } = snapshot.loaded;
+    const loaded = { configuration, warnings: [...warnings, ...(await checkHandlerModules(configuration))] };
+    return withWarnings(this.dispatcher.reloader.plan(configuration, options), { loaded });
   }
 
   /** Does the slow work of a reload. Rejects with all reasons to refuse it. */
@@ -260,7 +263,7 @@ function originOf(options: DaemonOptions | EmbeddedOptions): ConfigurationOrigin
   throw new TrunklineError('OPTION_INVALID', 'pass either the option file or the option configuration');
 }
 
-function withWarnings(report: ReloadReport, { loaded }: ConfigurationSnapshot): ReloadReport {
+function withWarnings(report: ReloadReport, { loaded }: Pick<ConfigurationSnapshot, 'loaded'>): ReloadReport {
   const warnings = loaded.warnings.map(
     ({ path, message }): Effect => ({ kind: 'warning', text: `${path}: ${message}` }),
   );

@@ -1,6 +1,6 @@
-import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 import { collectAll } from '@trunkline/proto/transport';
+import { availableMemory } from '../config/available-memory.js';
 import type { MemoryProbe } from '../memory/budget.js';
 
 /** The default limit, as a fraction of the container's or the machine's memory. Peaks can exceed the limit by 25%. */
@@ -12,10 +12,8 @@ const EXTERNAL_INCLUDES_PAGES = Number.parseInt(process.versions.node, 10) >= 24
 
 /** Measures this process. Resident size is unsuitable, because the allocator keeps freed memory for reuse. */
 export function processMemory(): MemoryProbe {
-  // Without a container limit, `constrainedMemory` returns 0, undefined or 2^64, depending on the Node.js version.
-  const available = Math.min(process.constrainedMemory() || Number.POSITIVE_INFINITY, totalmem());
   return {
-    defaultLimit: Math.floor(available * DEFAULT_SHARE),
+    defaultLimit: Math.floor(availableMemory() * DEFAULT_SHARE),
     used(limit, { capacity, releasable }) {
       const statistics = getHeapStatistics();
       const { total_physical_size: heap, external_memory: external } = statistics;

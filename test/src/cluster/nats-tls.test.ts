@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect as connectTls, createServer } from 'node:tls';
 import { silentLog } from '@trunkline/proto';
 import { NatsConnection } from '../../../dispatcher/dist/cluster/nats/connection.js';
+import { temporaryFolder } from '../support/cli-daemon.js';
 import { repository } from '../support/command.js';
 import { NATS_RELEASES, NatsServer } from '../support/nats-server.js';
 import { requires } from '../support/requirements.js';
@@ -15,7 +16,7 @@ import { until } from '../support/wait.js';
 const fileOf = (certificate: string) => join(repository, 'test/fixtures/tls', certificate);
 
 /** Connects to a server with a certificate from the fixtures. Returns `connected`, or the reason for the failure. */
-async function outcome(certificate: string, ip: string): Promise<string> {
+async function outcome(certificate: string, ip: string, caFile = `${fileOf(certificate)}.pem`): Promise<string> {
   const file = fileOf(certificate);
   const settings = `tls { cert_file: "${file}.pem", key_file: "${file}.key", timeout: 30 }`;
   await using server = await NatsServer.start(settings, undefined, { ...NATS_RELEASES[0].host, ip });
@@ -23,7 +24,7 @@ async function outcome(certificate: string, ip: string): Promise<string> {
   const warn = (fields: object) => {
     failure = (fields as { reason: string }).reason;
   };
-  const options = { servers: [`tls://${ip}:${server.port}`], tls: { caFile: `${file}.pem` }, lease: 100_000 };
+  const options = { servers: [`tls://${ip}:${server.port}`], tls: { caFile }, lease: 100_000 };
   const connection = new NatsConnection(options, 'test', 'a', { ...silentLog, warn });
   try {
     await until(() => connection.client !== undefined || failure !== '', 'the handshake ends');
@@ -68,3 +69,9 @@ test(
     assert.equal(await outcome('one', '127.0.0.2'), await defaultOutcome('one', '127.0.0.2'));
   },
 );
+
+test('the CA file may have a byte order mark and CRLF', requires('nats-server', 'linux'), async (t) => {
+  const file = join(temporaryFolder(t), 'ca.pem');
+  writeFileSync(file, `\ufeff${readFileSync(fileOf('address.pem'), 'utf8').replaceAll('\n', '\r\n')}`);
+  assert.equal(await outcome('address', '127.0.0.1', file), 'connected');
+});

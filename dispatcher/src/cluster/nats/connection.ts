@@ -1,8 +1,8 @@
-import { readFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { JetStreamManager } from '@nats-io/jetstream';
 import type { ConnectionOptions, Msg, NatsConnection as NatsClient, Subscription } from '@nats-io/transport-node';
 import type { Log } from '@trunkline/proto';
+import { readCredentials } from './credentials.js';
 import { type NatsTls, tlsOf } from './tls.js';
 
 /** Server addresses and credentials for the NATS connection. */
@@ -240,7 +240,7 @@ export class NatsConnection {
       // Otherwise every request captures two stack traces in advance.
       noAsyncTraces: true,
       // The credentials file is reread on every connection, because credentials are rotated before they expire.
-      ...(credentialsFile && { authenticator: credsAuthenticator(() => readFileSync(credentialsFile)) }),
+      ...(credentialsFile && { authenticator: credsAuthenticator(() => readCredentials(credentialsFile)) }),
       ...(user === undefined ? {} : { user, pass: pass ?? '' }),
       ...(token === undefined ? {} : { token }),
       ...((tls !== undefined || urls.some(({ secure }) => secure)) && { tls: tlsOf(tls) }),
