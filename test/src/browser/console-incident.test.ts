@@ -8,6 +8,7 @@ import { connect } from '@trunkline/subscriber';
 import { Browser } from '../support/browser.js';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { requires } from '../support/requirements.js';
+import { startStalledWorkers } from '../support/stalled-workers.js';
 import { until } from '../support/wait.js';
 import { ConsolePage } from './console-page.js';
 
@@ -218,3 +219,19 @@ test('the console during an incident', requires('chromium', 'axe-core', 'curl'),
 
   await page.checkFaults();
 });
+
+test(
+  'the console says why a consumer is idle, and counts prefetched jobs as backlog',
+  requires('chromium'),
+  async (t) => {
+    const local = await startStalledWorkers(t);
+    const page = await ConsolePage.open(await Browser.start(t), local.dispatcher.httpAddress!);
+    await page.size(1400, 1000);
+    await page.go('#/queues');
+    await page.shows(/slow 6 \+ 1 in flight/);
+    await page.go('#/queue?code=4001');
+    await page.shows(/slow\D+1\s+6\s+7\s/);
+    await page.go('#/queue?code=4002');
+    await page.shows(/1 idle consumer: still running a job that timed out/);
+  },
+);
