@@ -316,8 +316,8 @@ export class Group implements TimerOwner {
     if (at < 0) return;
     this.members.splice(at, 1);
     this.loop?.forget(member);
-    if (lost && !isInterrupted) member.process?.lost(member);
-    member.process?.remove(member);
+    if (lost && !isInterrupted) member.worker?.lost(member);
+    member.worker?.remove(member);
     if (this.name === '' && !(lost && this.queue.groupSet.detach(this, member.consumer))) {
       this.queue.groupSet.close(this);
       return;
@@ -341,7 +341,7 @@ export class Group implements TimerOwner {
 
   /** Whether a message must wait for a job of another group in the consumer's process. See `CrashSuspects`. */
   mustWait(member: Member, sequence: number): boolean {
-    return this.suspects !== undefined && member.process?.excludes(member, sequence) === true;
+    return this.suspects !== undefined && member.worker?.excludes(member, sequence) === true;
   }
 
   pump(): void {
@@ -634,7 +634,7 @@ export class Group implements TimerOwner {
     this.isClosed = true;
     this.stopTimers();
     this.storage.close();
-    for (const member of this.members) member.process?.remove(member);
+    for (const member of this.members) member.worker?.remove(member);
   }
 
   // ---- Names of earlier releases ----

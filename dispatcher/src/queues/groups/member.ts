@@ -8,7 +8,7 @@ import { PrefetchExpiry } from './prefetch-expiry.js';
 import { RecoveryProbe } from './recovery-probe.js';
 import { RetryBypass } from './retry-bypass.js';
 import { Selection } from './selection.js';
-import type { WorkerProcess } from './worker-process.js';
+import type { WorkerProcess } from './worker.js';
 
 /**
  * Properties shared by all messages in one delivery batch.
@@ -89,7 +89,7 @@ export interface MemberTerms {
   /** Whether the queue's `retry` policy delays the messages that this consumer fails to process. Default: false. */
   readonly backoff?: boolean;
   /** Returns the process in which the consumer runs, if that is known. */
-  readonly process?: () => WorkerProcess;
+  readonly worker?: () => WorkerProcess;
 }
 
 /** A redelivery delay in ms, or `backoff` for the delay of the queue's `retry` policy. */
@@ -130,7 +130,7 @@ export class Member {
   overdue: Range | undefined = undefined;
   /** A message that must run alone. The consumer holds it, or is finishing its other messages to receive it. */
   isolated: { readonly sequence: number; readonly isHeld: boolean } | undefined = undefined;
-  readonly process: WorkerProcess | undefined;
+  readonly worker: WorkerProcess | undefined;
   /** Whether the consumer reports that a handler has ended after its timeout. If not, it gets single test messages. */
   reportsIdle = false;
   private lastProbe: RecoveryProbe | undefined = undefined;
@@ -160,8 +160,8 @@ export class Member {
     this.selection = selector && new Selection(group, selector);
     this.retryDelay = backoff ? 'backoff' : 0;
     this.inFlight = new InFlight(concurrency, infersProgress);
-    this.process = terms.process?.();
-    this.process?.add(this);
+    this.worker = terms.worker?.();
+    this.worker?.add(this);
   }
 
   /** Schedules the test messages while all handlers have timed out, if the consumer can hand them back. */
