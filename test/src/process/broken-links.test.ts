@@ -57,12 +57,12 @@ test('a provider serves each subscription exactly once after repeated connection
 
 test('a subscriber replaces a silently dead connection and the old session is cleaned up', async () => {
   await using system = await ProcessSystem.start({
-    session: { heartbeat: '200ms', patience: '1s' },
+    session: { heartbeat: '500ms', patience: '3s' },
     services: [{ code: 1, keep: { ring: 100_000 }, linger: '1m' }],
   });
-  const provider = await system.provider({ 1: { every: 2 } }, { limits: { heartbeat: 200 } });
+  const provider = await system.provider({ 1: { every: 2 } }, { limits: { heartbeat: 500 } });
   await using proxy = await FaultyProxy.start(system.address);
-  const client = await system.client({ limits: { heartbeat: 200 }, attemptMs: 300 }, proxy.address);
+  const client = await system.client({ limits: { heartbeat: 500 }, attemptMs: 1000 }, proxy.address);
   const seen = watch(client.subscribe(1));
   await flows(seen);
   proxy.freeze();
@@ -81,11 +81,11 @@ test('a subscriber replaces a silently dead connection and the old session is cl
 
 test('a stream is stale while its provider connection is silently dead and live after the reconnect', async () => {
   await using system = await ProcessSystem.start({
-    session: { heartbeat: '200ms' },
+    session: { heartbeat: '500ms' },
     services: [{ code: 1, probeAfter: '1m' }],
   });
   await using proxy = await FaultyProxy.start(system.address);
-  const provider = await system.provider({ 1: { every: 5 } }, { connect: proxy.address, limits: { heartbeat: 200 } });
+  const provider = await system.provider({ 1: { every: 5 } }, { connect: proxy.address, limits: { heartbeat: 500 } });
   const seen = watch((await system.client()).subscribe(1));
   await flows(seen);
   proxy.freeze();

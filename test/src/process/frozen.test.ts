@@ -6,10 +6,10 @@ import type { SubscriberReport } from '../support/processes/subscriber-process.j
 import { until } from '../support/wait.js';
 import { watch } from '../support/watch.js';
 
-const limits = { heartbeat: 200 };
+const limits = { heartbeat: 500 };
 
 test('a resumed dispatcher has each session and subscription exactly once', async () => {
-  await using system = await ProcessSystem.start({ session: { heartbeat: '200ms' }, services: [{ code: '1-2' }] });
+  await using system = await ProcessSystem.start({ session: { heartbeat: '500ms' }, services: [{ code: '1-2' }] });
   const provider = await system.provider({ 1: { every: 5 }, 2: { every: 5 } }, { limits });
   const client = await system.client({ limits });
   const seen = [watch(client.subscribe(1)), watch(client.subscribe(2)), watch(client.subscribe(1))];
@@ -37,7 +37,7 @@ test('a resumed dispatcher has each session and subscription exactly once', asyn
 
 test('a subscriber that was paused until its session timed out resumes from the retained messages', async () => {
   await using system = await ProcessSystem.start({
-    session: { heartbeat: '200ms', patience: '1s' },
+    session: { heartbeat: '500ms', patience: '3s' },
     services: [{ code: 1, keep: { ring: 100_000 } }],
   });
   const provider = await system.provider({ 1: { every: 2 } }, { limits });

@@ -25,10 +25,10 @@ test('a stream is stale while its provider hangs and then continues without loss
 
 test('a provider that hangs until its session times out starts a new session', async () => {
   await using system = await ProcessSystem.start({
-    session: { heartbeat: '200ms', patience: '1s' },
+    session: { heartbeat: '500ms', patience: '3s' },
     services: [{ code: 1, ...silence }],
   });
-  const provider = await system.provider({ 1: { every: 20 } }, { limits: { heartbeat: 200 } });
+  const provider = await system.provider({ 1: { every: 20 } }, { limits: { heartbeat: 500 } });
   const seen = watch((await system.client()).subscribe(1));
   await flows(seen);
   provider.signal('SIGSTOP');

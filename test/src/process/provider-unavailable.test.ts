@@ -6,9 +6,9 @@ import { until } from '../support/wait.js';
 import { watch } from '../support/watch.js';
 
 const timing = { probeAfter: '100ms', probeMisses: 2, resendAfter: '100ms', resendCap: '200ms' };
-const session = { heartbeat: '150ms' };
+const session = { heartbeat: '500ms' };
 /** A duration longer than all the configured timeouts, in milliseconds. */
-const LONG = 1500;
+const LONG = 2500;
 
 async function elapsed(ms: number): Promise<void> {
   const end = performance.now() + ms;

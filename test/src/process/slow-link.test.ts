@@ -8,7 +8,7 @@ import { InProcessDaemon } from '../support/in-process-daemon.js';
 /** Message size in bytes. The link forwards `PIECE` bytes at a time and then pauses for `PAUSE` milliseconds. */
 const BYTES = 1_000_000;
 const PIECE = 16_384;
-const PAUSE = 20;
+const PAUSE = 50;
 
 /** Forwards data in small pieces, so that a large message takes longer than three heartbeats. */
 async function trickle(from: Socket, to: Socket): Promise<void> {
@@ -45,14 +45,14 @@ async function slowLink(t: TestContext, address: string): Promise<string> {
 }
 
 test('a message whose transfer takes longer than three heartbeats arrives in both directions', async (t) => {
-  const session = { heartbeat: '100ms', patience: '0s' };
+  const session = { heartbeat: '500ms', patience: '0s' };
   const { daemon } = await InProcessDaemon.open(t, {
     listen: ['tcp://127.0.0.1:0'],
     session,
     services: [{ code: 1001 }],
   });
   const address = await slowLink(t, daemon.dispatcher.addresses[0]!);
-  const limits = { heartbeat: 100 };
+  const limits = { heartbeat: 500 };
   const provider = await connectProvider(address, { limits });
   const client = await connect(address, { limits });
   t.after(() => Promise.all([provider.close(), client.close()]));

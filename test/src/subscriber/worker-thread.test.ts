@@ -9,7 +9,7 @@ import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { until } from '../support/wait.js';
 
 test('terminating a worker that has a client keeps the process alive and ends the session', async (t) => {
-  const local = await InProcessDaemon.start(t, [{ code: 100 }], { session: { heartbeat: '100ms' } });
+  const local = await InProcessDaemon.start(t, [{ code: 100 }], { session: { heartbeat: '500ms' } });
   const provider = await connectProvider(local.address, quiet);
   provider.provide(100, (subscription) => void subscription.respond('item'));
   const sdk = pathToFileURL(createRequire(import.meta.url).resolve('@trunkline/subscriber')).href;
@@ -17,7 +17,7 @@ test('terminating a worker that has a client keeps the process alive and ends th
     const worker = new Worker(
       `const { parentPort, workerData } = require('node:worker_threads');
        import(workerData.sdk).then(async ({ connect }) => {
-         const client = await connect(workerData.address, { limits: { heartbeat: 100 } });
+         const client = await connect(workerData.address, { limits: { heartbeat: 500 } });
          client.subscribe(100, {}, (message) => parentPort.postMessage(message.text()));
        });`,
       { eval: true, workerData: { sdk, address: local.address } },

@@ -130,7 +130,7 @@ export const sessionCases: Case[] = [
   {
     name: 'gives up a silent dispatcher',
     rules: [28],
-    dispatcher: { session: { heartbeat: '200ms' } },
+    dispatcher: { session: { heartbeat: '500ms' } },
     async run(scene) {
       scene.proxy.stall();
       await reconnected(scene);

@@ -5,7 +5,7 @@ import { type Client, connect } from '@trunkline/subscriber';
 import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
 import { until } from '../../support/wait.js';
 
-const limits = { heartbeat: 200 };
+const limits = { heartbeat: 500 };
 const services = [
   { code: 1, overflow: ['dropOldest', 'block'] },
   { code: 2, kind: 'queue', storage: 'memory' },

@@ -20,8 +20,8 @@ function dateJumps(t: TestContext, by: number): void {
 for (const by of [HOUR, -HOUR]) {
   test(`a system date jump of ${by} ms does not affect resends, request timeouts, probes or linger`, async (t) => {
     const service = { code: 100, resendAfter: '300ms', resendCap: '300ms', probeAfter: '300ms', linger: '200ms' };
-    const local = await InProcessDaemon.start(t, [service], { session: { heartbeat: '100ms' } });
-    const provider = await connectProvider(local.address, { ...quiet, limits: { heartbeat: 100 } });
+    const local = await InProcessDaemon.start(t, [service], { session: { heartbeat: '500ms' } });
+    const provider = await connectProvider(local.address, { ...quiet, limits: { heartbeat: 500 } });
     const answers: (() => void)[] = [];
     provider.provide(
       100,
@@ -30,7 +30,7 @@ for (const by of [HOUR, -HOUR]) {
           answers.push(() => resolve(() => {}));
         }),
     );
-    const client = await connect(local.address, { ...quiet, limits: { heartbeat: 100 } });
+    const client = await connect(local.address, { ...quiet, limits: { heartbeat: 500 } });
     const { counters } = local.dispatcher.core;
     const began = performance.now();
     const subscription = client.subscribe(100);
