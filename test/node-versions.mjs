@@ -36,7 +36,10 @@ for (const version of versions) {
   console.log(`\n== ${spawnSync(program, ['--version'], { encoding: 'utf8' }).stdout.trim()}`);
   // Put the version first on the PATH, so that scripts that run `node` use it too.
   const env = { ...process.env, PATH: `${dirname(program)}${delimiter}${process.env.PATH}` };
-  const { status } = spawnSync(program, [join(here, 'run.mjs'), ...words], { stdio: 'inherit', env });
+  const { status } = spawnSync(program, [join(here, 'run.mjs'), ...(words.length > 0 ? words : ['--all'])], {
+    stdio: 'inherit',
+    env,
+  });
   if (status !== 0) failed.push(version);
 }
 if (failed.length > 0) console.error(`failed on Node ${failed.join(', ')}`);

@@ -3,8 +3,10 @@ import { parseArgs } from 'node:util';
 
 export const usage = `Usage: npm test -- [options] [WORD…]
 
-Runs the test files whose path contains one of the words, or all test files.
+Runs the test files whose path contains one of the words, or else the basic tests of every area.
 
+  --extended       Run the short tests that are not among the basic ones
+  --all            Run the basic and the extended tests
   --unit           Run only the in-memory tests
   --long           Run the long tests (*.long.ts) instead of the regular ones
   --released       Run the tests of the last release against the current build
@@ -16,6 +18,8 @@ Runs the test files whose path contains one of the words, or all test files.
 
 export interface RunOptions {
   readonly suite: 'regular' | 'unit' | 'long';
+  /** Restricts the regular suite. */
+  readonly part?: 'basic' | 'extended';
   readonly released: boolean;
   readonly words: readonly string[];
   readonly title: string | undefined;
@@ -33,6 +37,8 @@ export function parseOptions(args: string[]): RunOptions {
     args,
     allowPositionals: true,
     options: {
+      extended: flag,
+      all: flag,
       unit: flag,
       long: flag,
       released: flag,
@@ -44,7 +50,9 @@ export function parseOptions(args: string[]): RunOptions {
       title: { type: 'string' },
     },
   });
-  if (values.unit && values.long) throw new Error('--unit and --long cannot be combined');
+  const suites = (['unit', 'long', 'extended', 'all'] as const).filter((name) => values[name]);
+  if (suites.length > 1) throw new Error(`--${suites[0]} and --${suites[1]} cannot be combined`);
+  const isBasic = suites.length + positionals.length === 0 && !values.released && values.title === undefined;
   // The extra process uses the time in which tests wait for leases, timers and the disk.
   const concurrency = Number(values.concurrency ?? availableParallelism() + 1);
   if (!Number.isInteger(concurrency) || concurrency < 1) {
@@ -52,6 +60,7 @@ export function parseOptions(args: string[]): RunOptions {
   }
   return {
     suite: values.unit ? 'unit' : values.long ? 'long' : 'regular',
+    ...((isBasic || values.extended) && { part: isBasic ? 'basic' : 'extended' }),
     released: values.released === true,
     words: positionals,
     title: values.title,

@@ -48,7 +48,7 @@ test('uses nothing', () => {});
 
 test('skips only the tests with missing requirements, and lists them before the summary', async (t) => {
   const root = createRepository(t, { 'cli/shells.test': needsShells, 'dispatcher/streams/plain.test': passing });
-  const { exit, output } = await runRunner(t, root);
+  const { exit, output } = await runRunner(t, root, '--all');
   assert.equal(exit, 0, output);
   assert.match(output, /^ +\d+\.\d s {2}dispatcher\/streams$/m);
   assert.match(output, /^ {2}cli\/shells\.test: 2 skipped, requires zsh, fish, git-history$/m);
@@ -77,7 +77,7 @@ test('refuses to run tests while the bundles are older than the compiled code', 
 
 test('--require-all fails when a requirement is missing', async (t) => {
   const root = createRepository(t, { 'cli/shells.test': needsShells, 'proto/plain.test': passing });
-  const { exit, output } = await runRunner(t, root, '--require-all');
+  const { exit, output } = await runRunner(t, root, '--all', '--require-all');
   assert.equal(exit, 1, output);
   assert.match(output, /Missing test requirements: zsh/);
   assert.equal((await runRunner(t, root, '--require-all', 'proto')).exit, 0);
@@ -100,7 +100,12 @@ test('runs every file exactly once for any number of processes', async (t) => {
     'proto/heap.test': `${passing}process.memoryUsage();\n`,
     'cli/c.test': passing,
   });
-  for (const args of [['1'], ['5'], ['1', '--unit'], ['5', '--unit']]) {
+  for (const args of [
+    ['1', '--all'],
+    ['5', '--all'],
+    ['1', '--unit'],
+    ['5', '--unit'],
+  ]) {
     const { exit, output } = await runRunner(t, root, '--concurrency', ...args);
     assert.equal(exit, 0, output);
     assert.match(output, /ℹ tests 4\n/);
@@ -119,7 +124,7 @@ test('selects files by suite and word, and ignores files without a source', (t) 
   writeFiles(root, { 'test/dist/proto/deleted.test.js': '' });
   const select = (...args: string[]) =>
     selectFiles(join(root, 'test'), parseOptions(args)).map((file) => relative(join(root, 'test/dist'), file));
-  assert.deepEqual(select(), ['proto/memory.test.js', 'proto/sockets.test.js', 'sim/seeds.test.js']);
+  assert.deepEqual(select('--all'), ['proto/memory.test.js', 'proto/sockets.test.js', 'sim/seeds.test.js']);
   assert.deepEqual(select('sim', 'sock'), ['proto/sockets.test.js', 'sim/seeds.test.js']);
   assert.deepEqual(select('--long'), ['proto/soak.long.js']);
   assert.deepEqual(select('--unit'), ['proto/memory.test.js']);

@@ -1,5 +1,6 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, sep } from 'node:path';
+import { isExtended } from './extended.js';
 import type { RunOptions } from './options.js';
 
 /** Modules that an in-memory test may import. None of them opens a socket, starts a process or waits in real time. */
@@ -29,7 +30,10 @@ function runsInMemory(file: string, visited = new Set<string>()): boolean {
 }
 
 /** Returns the compiled test files to run, sorted by path. Compiled files whose source was deleted are ignored. */
-export function selectFiles(testFolder: string, { suite, words }: Pick<RunOptions, 'suite' | 'words'>): string[] {
+export function selectFiles(
+  testFolder: string,
+  { suite, part, words }: Pick<RunOptions, 'suite' | 'part' | 'words'>,
+): string[] {
   const compiled = (name: string) => join(testFolder, 'dist', name);
   const isUnitTest = (name: string) =>
     !SLOW_FOLDERS.some((folder) => name.startsWith(folder)) && runsInMemory(compiled(name));
@@ -43,6 +47,7 @@ export function selectFiles(testFolder: string, { suite, words }: Pick<RunOption
     .filter((name) => words.length === 0 || words.some((word) => name.includes(word)))
     .filter((name) => existsSync(join(testFolder, 'src', name.replace(/\.js$/, '.ts'))))
     .filter((name) => suite !== 'unit' || isUnitTest(name))
+    .filter((name) => part === undefined || isExtended(name.replace(/\.test\.js$/, '')) === (part === 'extended'))
     .sort()
     .map(compiled);
 }

@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { repository } from '../support/command.js';
+import { SAMPLES, SLOW_FILES } from './extended.js';
+import { parseOptions } from './options.js';
+import { folderOf } from './report.js';
+import { selectFiles } from './selection.js';
+
+const select = (...args: string[]) => selectFiles(join(repository, 'test'), parseOptions(args));
+
+test('npm test and test:extended together run every short test once', () => {
+  assert.deepEqual([...select(), ...select('--extended')].sort(), select('--all'));
+  assert.deepEqual(select('sim/'), select('--all', 'sim/'));
+  assert.deepEqual(select('--released'), select('--all'));
+});
+
+test('npm test covers every area of the product', () => {
+  const covered = new Set(select().map(folderOf));
+  assert.deepEqual(
+    [...new Set(select('--all').map(folderOf))].filter((folder) => !covered.has(folder)),
+    ['bench'],
+  );
+  assert.deepEqual(
+    [...SAMPLES, ...SLOW_FILES].filter((name) => !existsSync(join(repository, `test/src/${name}.test.ts`))),
+    [],
+  );
+});
