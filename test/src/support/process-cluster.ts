@@ -36,7 +36,7 @@ interface ProcessClusterOptions {
 /** Timeout for cluster tests, in milliseconds. Several dispatchers on a busy machine are slow. */
 export const LIMIT = 60_000;
 /** Value of a lease's `share` once the node has fully joined. */
-const FULL_SHARE = 8;
+export const FULL_SHARE = 8;
 
 /** Dispatcher processes that form a cluster, with one NATS server and one static provider that all nodes use. */
 export class ProcessCluster implements AsyncDisposable {

@@ -170,6 +170,7 @@ export const requirements = {
     isMet: () => succeeds('cc', ['-E', '-include', 'nats/nats.h', '-x', 'c', '/dev/null']),
     packages: ['gcc', 'libc6-dev', 'libnats-dev'],
   }),
+  php: forLongTests(programs(['php'], ['php-cli'])),
   tinyproxy: forLongTests(programs(['tinyproxy'], ['tinyproxy-bin'])),
   gitea: forLongTests(condaPrograms(['gitea'], GITEA_PACKAGES)),
   haproxy: programs(['haproxy'], ['haproxy'], SERVER_PATH),

@@ -69,7 +69,7 @@ test('the configured cookie carries a token', async (t) => {
   await t.test('on no other path', async () => {
     const feed = { cookie: 'trunkline=feed' };
     for (const path of ['/api/status', '/metrics']) assert.equal(await status(feed, path), 401);
-    for (const path of ['/services/inbox/request', '/queues/2', '/api/do']) {
+    for (const path of ['/services/inbox/request', '/services/inbox/publish', '/queues/2', '/api/do']) {
       assert.equal(failure(await site.post(path, '{}', undefined, feed)), '401 UNAUTHENTICATED');
     }
   });
