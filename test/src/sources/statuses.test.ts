@@ -34,6 +34,28 @@ test('the Retry-After of a 202 that is retried does not pause other requests', a
   assert.equal(api.timesOf(2).length, 1);
 });
 
+test('a Retry-After that repeats the reset of a quota with room pauses only with status 429', async () => {
+  for (const action of [undefined, 'retry', 'refuse', 'accept']) {
+    for (const [status, after, isPaused] of [
+      [404, 600, false],
+      [403, 599, false],
+      [503, 600, false],
+      [403, 60, true],
+      [429, 600, true],
+    ] as const) {
+      const rules = action && { errors: JSON.parse(`[{"status":${status},"then":"${action}"}]`) };
+      const api = new SimulatedApi({ budget, ...rules }, { every: '1h' });
+      const headers = { 'retry-after': `${after}`, 'x-ratelimit-remaining': '90', 'x-ratelimit-reset': '600' };
+      api.answer = ({ path }) => ({ status: path === '/1' ? status : 200, headers, body: '1' });
+      for (const id of [1, 2]) {
+        api.subscribe(id);
+        await api.run(5);
+      }
+      assert.equal(api.timesOf(2).length === 0, isPaused, `${action} for ${status}`);
+    }
+  }
+});
+
 test('a redirect is followed only after its Retry-After', async () => {
   const api = new SimulatedApi({ budget }, { every: '1h' });
   api.answer = ({ path }) =>

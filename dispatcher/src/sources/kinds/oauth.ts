@@ -25,12 +25,16 @@ const jwt = section('Sends a signed [JWT assertion](source-reference.md#signed-a
   ).having({ defaultText: 'by the type of the key' }),
 });
 
+/** Ten years, in ms. No timer runs for a token's lifetime. */
+const MAX_LIFETIME = 3650 * 86_400_000;
+
 export const oauth = section('Obtains and renews an OAuth 2.0 access token.', {
   url: address('URL of the token endpoint.'),
   form: secretStrings('The fields of the token request, such as `grant_type` and `client_secret`.', 'The value.'),
   headers: secretStrings('Headers of the token request.', 'The value of the header.'),
   refreshTokenLifetime: duration(
     'Time after which an unused refresh token lapses. It is renewed after half of this time, also without subscribers.',
+    MAX_LIFETIME,
   ).having({ defaultText: 'as the server states' }),
   jwt,
 })

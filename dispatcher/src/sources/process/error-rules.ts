@@ -106,7 +106,7 @@ export class ErrorRules {
     const seconds = secondsFrom?.startsWith('/')
       ? textAt(secondsFrom)
       : secondsFrom && header(secondsFrom.toLowerCase());
-    const pause = waitOf(seconds, header) ?? requestedPause(pausingStatus(rule, status), header);
+    const pause = waitOf(seconds, header) ?? requestedPause(pausingStatus(rule, status), header, status);
     const verdict = { problem, pause, topic: textAt(rule.topic), isByRule: true };
     if (action === 'retry' && pause !== undefined && (status ?? 0) >= 400) return { ...verdict, action: 'pause' };
     return action === 'renew' ? { ...verdict, action: 'retry', rejectsToken: true } : { ...verdict, action };

@@ -19,6 +19,11 @@ const RETRY_HEADERS = ['retry-after', 'x-retry-after', 'x-ratelimit-retry-after'
 
 export const REDIRECTS = [301, 302, 303, 307, 308];
 
+/** Difference between two statements of the same time, each in whole seconds, in ms. */
+const ROUNDING = 3000;
+
+const isRejection = (status: number) => status === 429 || status === 418;
+
 const NUMBER = /^\d+(\.\d+)?$/;
 const UNITS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 const WITH_UNITS = /(\d+(?:\.\d+)?)(ms|s|m|h)/g;
@@ -46,21 +51,38 @@ export function waitOf(given: string | null | undefined, header: Header): number
   return Number.isNaN(wait) ? undefined : Math.max(0, wait);
 }
 
-/** Returns the time until each quota that is used up is renewed. Undefined stands for a time that is not stated. */
-function exhaustedQuotas(header: Header): (number | undefined)[] {
-  const isZero = (text: string | null | undefined) => NUMBER.test(text?.trim() ?? '') && Number(text) < 1;
-  const resets = QUOTA_HEADERS.filter(([left]) => isZero(header(left))).map(([, reset]) => header(reset));
-  // Either `limit=100, remaining=0, reset=5`, or one `"name";r=0;t=5` per policy.
-  const field = header('ratelimit')?.replaceAll(/"(?:[^"\\]|\\.)*"/g, '') ?? '';
-  for (const policy of /\bremaining=/.test(field) ? [field] : field.split(',')) {
-    const [left, reset] = [/\b(?:r|remaining)=(\d+)/, /\b(?:t|reset)=(\d+)/].map((name) => name.exec(policy)?.[1]);
-    if (isZero(left)) resets.push(reset ?? null);
-  }
-  return resets.map((reset) => waitOf(reset, header));
+/** A quota that a response reports. `reset` is the time until it is renewed, if that is stated. */
+interface Quota {
+  readonly left: number;
+  readonly reset: number | undefined;
 }
 
-/** Returns how long a response asks the client to send no requests, or undefined if it asks for no pause. */
-export function requestedPause(status: number, header: Header): Pause | undefined {
+function quotasOf(header: Header): Quota[] {
+  const pairs: (string | null | undefined)[][] = QUOTA_HEADERS.map((names) => names.map(header));
+  // Either `limit=100, remaining=0, reset=5`, or one `"name";r=0;t=5` per policy.
+  const field = header('ratelimit')?.replaceAll(/"(?:[^"\\]|\\.)*"/g, '') ?? '';
+  for (const policy of /\bremaining=/.test(field) ? [field] : field.split(','))
+    pairs.push([/\b(?:r|remaining)=(\d+)/, /\b(?:t|reset)=(\d+)/].map((name) => name.exec(policy)?.[1]));
+  return pairs.flatMap(([left, reset]) =>
+    NUMBER.test(left?.trim() ?? '') ? { left: Number(left), reset: waitOf(reset, header) } : [],
+  );
+}
+
+/** Hides a Retry-After that only repeats the reset of a quota with requests left. Flask-Limiter adds one to every response. */
+function withoutRepeatedReset(header: Header): Header {
+  const wait = waitOf(header('retry-after'), header);
+  const repeats = ({ left, reset }: Quota) => left >= 1 && reset !== undefined && Math.abs(reset - wait!) <= ROUNDING;
+  return wait !== undefined && wait > ROUNDING && quotasOf(header).some(repeats)
+    ? (name) => (name === 'retry-after' ? null : header(name))
+    : header;
+}
+
+/**
+ * Returns how long a response asks the client to send no requests, or undefined if it asks for no pause.
+ * @param sent The real status, if an error rule has replaced it.
+ */
+export function requestedPause(status: number, given: Header, sent = status): Pause | undefined {
+  const header = isRejection(status) || isRejection(sent) ? given : withoutRepeatedReset(given);
   const isError = status >= 400;
   const inMs = header('retry-after-ms');
   if (isError && NUMBER.test(inMs ?? '')) return Number(inMs);
@@ -69,10 +91,10 @@ export function requestedPause(status: number, header: Header): Pause | undefine
   if (stated !== undefined) return stated;
   const beforeRedirect = REDIRECTS.includes(status) && waitOf(header('retry-after'), header);
   if (beforeRedirect) return beforeRedirect;
-  const quotas = exhaustedQuotas(header);
-  const resets = quotas.filter((wait) => wait !== undefined);
+  const quotas = quotasOf(header).filter(({ left }) => left < 1);
+  const resets = quotas.flatMap(({ reset }) => reset ?? []);
   if (resets.length > 0) return Math.max(...resets);
   // A token bucket reports an empty quota on every success, and its errors have other causes too.
-  const isLimited = status === 429 || status === 418 || (status === 403 && quotas.length > 0);
+  const isLimited = isRejection(status) || (status === 403 && quotas.length > 0);
   return isLimited || after !== undefined ? 'unknown' : undefined;
 }

@@ -21,7 +21,7 @@ const KNOWN_ENDLESS_TAIL = 3;
 const UNCONDITIONAL_EVERY = 10;
 
 const ADVICE_202 =
-  'a response with status 202 is delivered as data; if it means "not ready", add {"status": 202, "then": "retry"} to "errors"';
+  'a response with status 202 is delivered as data, but not cached; if it means "not ready", add {"status": 202, "then": "retry"} to "errors", and if it is the answer, the same rule with "accept"';
 const ADVICE_206 =
   'a response with status 206 has only a part of the data; set "next", or add {"status": 206, "then": "retry"} to "errors"';
 
