@@ -52,6 +52,16 @@ with trunkline.sync.connect(${JSON.stringify(socketOf(root))}${needsToken ? ', t
             print(message.text())`;
 }
 
+/** Returns a command that posts an event to the stream of a pushed service. */
+export function postCommand({ code, params, root, needsToken }: Attempt): string {
+  const query = params === '' ? '' : `?${new URLSearchParams({ params })}`;
+  return [
+    `curl ${quoted(`${root}services/${code}/publish${query}`)}`,
+    ...(needsToken ? ['-H "Authorization: Bearer $TRUNKLINE_TOKEN"'] : []),
+    `-H 'Content-Type: application/json' -d '{"text": "Hello"}'`,
+  ].join(' \\\n  ');
+}
+
 /** Programs that make the same subscription, by the label of their tab. */
 export const snippets: Readonly<Record<string, (attempt: Attempt) => string>> = {
   curl,

@@ -5,7 +5,7 @@ import type { GridAnswer } from '../grid.js';
 import { Copy } from '../parts.js';
 import { adjust, type Route } from '../route.js';
 import type { ParamsField, ServiceDescription, ServiceRow } from '../rows.js';
-import { type Attempt, snippets } from '../snippets.js';
+import { type Attempt, postCommand, snippets } from '../snippets.js';
 import { useView } from '../view.js';
 import { type Entered, enteredParams, ParamsForm } from './params-form.js';
 import { LiveOutput } from './watch.js';
@@ -55,12 +55,25 @@ export function TryPage({ route }: { readonly route: Route }) {
           {error}
         </p>
       )}
-      {service !== undefined && <Trial key={`${code} ${service.from}`} code={code} fields={service.fields ?? []} />}
+      {service !== undefined && (
+        <Trial
+          key={`${code} ${service.from}`}
+          code={code}
+          fields={service.fields ?? []}
+          isPushed={service.push === true}
+        />
+      )}
     </section>
   );
 }
 
-function Trial({ code, fields }: { readonly code: number; readonly fields: readonly ParamsField[] }) {
+interface TrialProps {
+  readonly code: number;
+  readonly fields: readonly ParamsField[];
+  readonly isPushed: boolean;
+}
+
+function Trial({ code, fields, isPushed }: TrialProps) {
   const [entered, setEntered] = useState<Entered>(new Map());
   const [filter, setFilter] = useState('');
   const [started, setStarted] = useState({ params: '', filter: '', on: false });
@@ -74,6 +87,7 @@ function Trial({ code, fields }: { readonly code: number; readonly fields: reado
     event.preventDefault();
     setStarted({ params, filter, on: true });
   };
+  const attempt = { code, params, filter: filter.trim(), root: root.href, needsToken: hasToken() };
   const stop = () => setStarted((before) => ({ ...before, on: false }));
   return (
     <>
@@ -102,14 +116,14 @@ function Trial({ code, fields }: { readonly code: number; readonly fields: reado
             <output class="alarm">{error}</output>
           </div>
         </form>
-        <Snippets attempt={{ code, params, filter: filter.trim(), root: root.href, needsToken: hasToken() }} />
+        <Snippets attempt={attempt} isPushed={isPushed} />
       </div>
       <LiveOutput code={code} {...started} onEnd={stop} />
     </>
   );
 }
 
-function Snippets({ attempt }: { readonly attempt: Attempt }) {
+function Snippets({ attempt, isPushed }: { readonly attempt: Attempt; readonly isPushed: boolean }) {
   const [shown, setShown] = useState('curl');
   const text = snippets[shown]!(attempt);
   return (
@@ -125,6 +139,15 @@ function Snippets({ attempt }: { readonly attempt: Attempt }) {
         <Copy text={text} />
       </div>
       <pre>{text}</pre>
+      {isPushed && (
+        <>
+          <div class="bar">
+            <b>Push an event</b>
+            <Copy text={postCommand(attempt)} />
+          </div>
+          <pre>{postCommand(attempt)}</pre>
+        </>
+      )}
     </div>
   );
 }

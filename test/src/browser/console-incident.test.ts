@@ -21,6 +21,7 @@ const properties = {
 const services = [
   { code: 1001, name: 'quotes', keep: 'last', params: { properties, required: ['symbol', 'side'] } },
   { code: 1002, name: 'rates', source: { name: 'api', path: '/', every: '1s' } },
+  { code: 1003, name: 'inbox', push: true, params: { properties: { user: { type: 'string' } } } },
   { code: 4001, name: 'jobs', kind: 'queue', storage: 'memory', maxDeliveries: 1, deadLetter: 4002 },
   { code: 4002, name: 'failed', kind: 'queue', storage: 'memory' },
   { code: 4003, name: 'orders', kind: 'queue', storage: 'memory', maxMessages: 2 },
@@ -111,6 +112,17 @@ test('the console during an incident', requires('chromium', 'axe-core', 'curl'),
       await page.shows(/npx trunkline sub 1001/);
     },
   );
+
+  await t.test('shows a command that pushes an event to the subscribed stream', async () => {
+    await page.go('#/try?code=1003');
+    await page.shows(/Push an event/);
+    await page.type('[name="params.user"]', hostile);
+    await page.shows(/publish\?params=.*img/);
+    await page.press('Subscribe');
+    await page.checkLayouts('push');
+    execFile('sh', ['-c', String(await page.run(`document.querySelectorAll('pre')[1].textContent`))], () => {});
+    await page.shows(/live[\s\S]*1 message[\s\S]*Hello/);
+  });
 
   await t.test("a service's charts mark its own events and those of the whole dispatcher", async () => {
     const { core, history } = local.dispatcher;

@@ -24,6 +24,7 @@ export type ServiceDescription =
       readonly name: string;
       readonly from: number;
       readonly to: number;
+      readonly push?: true | undefined;
       readonly params?: object | undefined;
       readonly fields?: readonly ParamsField[] | undefined;
     }
@@ -55,12 +56,13 @@ export const service: View = {
       return writeJson({ kind: 'queue', name: entry.declaration.name, holdsDeadLetters })!;
     }
     const { definition, paramsSchema } = registry.service(code) ?? invalid(`no service has the code ${code}`);
-    const { name, from, to, params } = definition;
+    const { name, from, to, push, params } = definition;
     return writeJson({
       kind: 'live',
       name,
       from,
       to,
+      push,
       params,
       fields: paramsSchema && describeFields(paramsSchema.rule),
     })!;

@@ -24,8 +24,12 @@ export const streams = {
       'Number of lanes (groups of subscribers with the same filter and delivery options).',
       ({ laneCount }) => laneCount,
     ),
-    upstreams: array('Upstream subscriptions of the stream, each with its provider and state.', ({ upstreams: all }) =>
-      all.map(({ provider, state }) => ({ provider: provider.label, state })),
+    upstreams: array(
+      'Upstream subscriptions of the stream, each with its provider and state.',
+      ({ upstreams: all, isPushed }) =>
+        isPushed
+          ? [{ provider: 'HTTP posts', state: 'live' as const }]
+          : all.map(({ provider, state }) => ({ provider: provider.label, state })),
     ),
     messagesIn: counter('Responses received from providers.', ({ messagesIn }) => messagesIn),
     messagesOut: counter(
