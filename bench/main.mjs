@@ -16,6 +16,7 @@ const files = [
   'feed',
   ...live,
   'pages',
+  'push',
   'documents',
   'scale',
   'startup',

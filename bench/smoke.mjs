@@ -5,6 +5,7 @@ import { amqpSystemNames, loadAmqpSystem } from './lib/amqp-system.mjs';
 import { PageSetup } from './lib/page-setup.mjs';
 import { ProcessGroup } from './lib/process-group.mjs';
 import { NotInstalledError, runCleanly } from './lib/processes.mjs';
+import { PushSetup } from './lib/push-setup.mjs';
 import { QueueSetup } from './lib/queue-setup.mjs';
 import { loadQueueSystem, queueSystemNames } from './lib/queue-system.mjs';
 import { StreamSetup } from './lib/stream-setup.mjs';
@@ -12,6 +13,7 @@ import { loadSystem, systemNames } from './lib/system.mjs';
 import http, { openHttp, requestText, VALUE } from './scenarios/http.mjs';
 import idle from './scenarios/idle.mjs';
 import pages from './scenarios/pages.mjs';
+import push from './scenarios/push.mjs';
 import sse from './scenarios/sse.mjs';
 import { IDLE } from './systems/trunkline.mjs';
 
@@ -46,6 +48,7 @@ async function checkLive(system) {
   if (isMeasuredIn(idle, system)) await checkIdle(system);
   if (isMeasuredIn(sse, system)) await checkPages(system, 'sse', 'Server-Sent Events');
   if (isMeasuredIn(pages, system)) await checkPages(system, 'ws', 'WebSocket clients');
+  if (isMeasuredIn(push, system)) await checkPush(system);
   if (isMeasuredIn(http, system)) await checkHttp(system);
 }
 
@@ -73,6 +76,13 @@ function checkPages(system, protocol, title) {
     await setup.connect(3);
     await setup.deliver({ count: 5, size: SIZE, everyMs: 1 });
     console.log(`ok: ${title}`);
+  });
+}
+
+function checkPush(system) {
+  return withSetup(PushSetup.open(system, 3), async (setup) => {
+    for (const mode of ['single', 'batch']) await setup.deliver(mode, 2);
+    console.log('ok: pushed events');
   });
 }
 

@@ -11,9 +11,9 @@ const TIMEOUT_MS = 120_000;
 let events = 0;
 let closed = 0;
 
-async function openOne({ port, path, greeting }) {
+async function openOne({ port, path, greeting }, user) {
   const socket = connect(port, '127.0.0.1');
-  socket.write(`GET ${path} HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n`);
+  socket.write(`GET ${path.replace('USER', user)} HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n`);
   for (let text = ''; !text.includes(greeting); ) {
     text += (await once(socket, 'data', { signal: AbortSignal.timeout(TIMEOUT_MS) }))[0];
     if (/^HTTP\/1\.1 [^2]|disconnected/.test(text)) throw new Error(`the stream was refused: ${text}`);
@@ -26,7 +26,9 @@ async function openOne({ port, path, greeting }) {
 
 export async function open({ count, ...stream }) {
   for (let first = 0; first < count; first += BATCH_SIZE) {
-    await Promise.all(Array.from({ length: Math.min(BATCH_SIZE, count - first) }, () => openOne(stream)));
+    await Promise.all(
+      Array.from({ length: Math.min(BATCH_SIZE, count - first) }, (_, index) => openOne(stream, first + index)),
+    );
   }
 }
 

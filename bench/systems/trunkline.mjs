@@ -19,7 +19,7 @@ export const IDLE = 1001;
 /** Service code for many streams that lose no message. */
 export const SCALE = 1002;
 
-const services = [
+const SERVICES = [
   // Overflow `block` is lossless, so every sent message is delivered. A subscriber may request `dropOldest` instead.
   { code: `1-${LAST_CHANNEL}`, overflow: ['block', 'dropOldest'] },
   { code: STORM, limits: { maxStreams: 2_000_000 } },
@@ -41,9 +41,10 @@ const trunkline = {
    * @param cluster The `cluster` section of the configuration.
    * @param http The `http` section of the configuration.
    * @param defaults The `defaults` section of the configuration.
+   * @param services The `services` section of the configuration.
    * @param pollMs Interval at which the port is tried until the dispatcher listens.
    */
-  async start({ port, webSocket = false, cluster, http, defaults, pollMs } = {}) {
+  async start({ port, webSocket = false, cluster, http, defaults, services = SERVICES, pollMs } = {}) {
     const at = port ?? (await freePort());
     const tcp = `tcp://127.0.0.1:${at}`;
     const listen = webSocket ? [tcp, `ws://127.0.0.1:${await freePort()}`] : [tcp];
@@ -76,6 +77,13 @@ const trunkline = {
       answer: (handler) => link.answer(handler),
       requester: () => link.requester(),
     };
+  },
+
+  push: {
+    stream: '/services/inbox/stream?params.user=USER',
+    single: '/services/inbox/publish?params.user=USER',
+    batch: '/services/inbox/publish',
+    start: (port) => trunkline.start({ http: `127.0.0.1:${port}`, services: [{ code: 1, name: 'inbox', push: true }] }),
   },
 
   pages: {

@@ -77,6 +77,7 @@ export const statusOf = (code: ErrorCode): number => statuses[code] ?? 400;
 /** Sends HTTP responses and enforces the limits on unsent bytes and stalled clients. */
 export class HttpResponder {
   private unsent = 0;
+  private readonly jsonHeaders: OutgoingHttpHeaders;
 
   /** The headers of every response. */
   readonly headers: Readonly<Record<string, string>>;
@@ -87,6 +88,7 @@ export class HttpResponder {
     headers: Readonly<Record<string, string>> = {},
   ) {
     this.headers = { ...common, ...headers };
+    this.jsonHeaders = { ...this.headers, 'content-type': 'application/json' };
   }
 
   send(
@@ -139,6 +141,12 @@ export class HttpResponder {
 
   json(response: ServerResponse, text: string): void {
     this.send(response, 200, 'application/json', `${text}\n`);
+  }
+
+  /** Like `json`, for a short ASCII text on a hot path. Node.js sends a string in one piece with the headers. */
+  shortJson(response: ServerResponse, text: string): void {
+    this.jsonHeaders['content-length'] = text.length + 1;
+    this.write(response, 200, this.jsonHeaders, `${text}\n`);
   }
 
   /** Sends an error as JSON. The message may contain client input, so the response is never HTML. */

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { paramsKey, payload, singleMessage, TrunklineError, Type, writeJson } from '@trunkline/proto';
 import type { Principal } from '../../access/access.js';
 import type { AdminContext } from '../../admin/context.js';
@@ -95,6 +96,7 @@ export class HttpClients implements StreamServices {
   private readonly direct: DirectCalls;
   private readonly answers: AnswerResponses;
   private bodyBytes = 0;
+  private turn: Promise<void> | undefined = undefined;
 
   constructor(
     private readonly dispatcher: AdminContext,
@@ -365,7 +367,10 @@ export class HttpClients implements StreamServices {
     let post = this.postOf(call, principal);
     if (request.headers['idempotency-key'] !== undefined)
       throw invalidOption('only queues deduplicate by Idempotency-Key: put an ID in the event instead');
-    const body = await this.readBody(call, MAX_PUBLISH_BODY);
+    await this.allRequestsRead();
+    // A short body has usually arrived with the headers, and then needs no listeners or accounting.
+    const isBuffered = request.complete && request.readableLength > 0 && request.readableLength <= MAX_DIRECT_BODY;
+    const body: Buffer = (isBuffered && request.read()) || (await this.readBody(call, MAX_PUBLISH_BODY));
     // The token may have expired, and the configuration changed, while the client was sending.
     const current = await dispatcher.authenticator.refresh(principal, address);
     if (current instanceof TrunklineError) throw current;
@@ -375,8 +380,21 @@ export class HttpClients implements StreamServices {
     if (isLines) await post.parseLines(body);
     else post.parseEvent(body, type === 'application/json');
     await post.deliver(timeout);
-    if (post.error === undefined) this.responder.json(response, JSON.stringify(post.reply(isLines)));
-    else this.refuse(response, post.error, undefined, post.reply(isLines));
+    const reply = post.reply(isLines);
+    if (post.error !== undefined) this.refuse(response, post.error, undefined, reply);
+    else if (isLines) this.responder.json(response, JSON.stringify(reply));
+    else this.responder.shortJson(response, JSON.stringify(reply));
+  }
+
+  /**
+   * Resolves once per event-loop iteration, so that the posts of all connections pass each step together.
+   * This saves about a fifth of the CPU time of a post.
+   */
+  private allRequestsRead(): Promise<void> {
+    this.turn ??= nextTurn().then(() => {
+      this.turn = undefined;
+    });
+    return this.turn;
   }
 
   private postOf({ route, address }: Call, principal: Principal): Post {
@@ -444,8 +462,10 @@ function formatOf({ headers }: IncomingMessage, query: URLSearchParams): EventFo
   return query.get('output') === 'json' ? SSE_JSON : SSE_BODY;
 }
 
-const bodyTypeOf = ({ headers }: IncomingMessage) =>
-  (headers['content-type'] ?? '').split(';')[0]!.trim().toLowerCase() as BodyType;
+function bodyTypeOf({ headers }: IncomingMessage): BodyType {
+  const type = headers['content-type'] ?? '';
+  return type === 'application/json' ? type : (type.split(';')[0]!.trim().toLowerCase() as BodyType);
+}
 
 /** Returns the service's first overflow policy other than `block`, with which one page could stall a provider. */
 function defaultOverflow(service: Service | undefined, returnHandler: string): string {

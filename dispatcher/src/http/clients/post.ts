@@ -1,15 +1,17 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import {
   decodeJson,
-  encodeMessage,
-  encodeParams,
   Flag,
   HEADER_BYTES,
+  MessageEncoder,
+  type Meta,
   paramsKey,
   TrunklineError,
   Type,
+  writeHeader,
 } from '@trunkline/proto';
 import type { AdminContext } from '../../admin/context.js';
+import { keyOf } from '../../params/rule.js';
 import { streamParamsOf, unknownService } from '../../protocol/admission.js';
 import { notPushed, type PushedEvent, type PushOutcome } from '../../protocol/pushes.js';
 import type { Service } from '../../streams/services.js';
@@ -25,6 +27,34 @@ const CALL_OVERHEAD = HEADER_BYTES + 8;
 
 const sizeOf = ({ params, message }: PushedEvent): number => params.length + message.length + CALL_OVERHEAD;
 
+/** What a URL gives to its events under one definition of the service. */
+interface UrlValues {
+  readonly definition: Service['definition'];
+  readonly meta: Partial<Meta> | undefined;
+  /** Parsed on first use, because a batch may not need them. */
+  params: string | undefined;
+}
+
+/** Kept for repeated URLs, because parsing the params takes as long as delivering the event. */
+const urlValues = new WeakMap<Options, UrlValues>();
+
+function valuesOf(options: Options, { definition }: Service): UrlValues {
+  const known = urlValues.get(options);
+  if (known?.definition === definition) return known;
+  const [key, tag] = [options.text('key'), options.text('tag')];
+  const values = { definition, meta: key + tag === '' ? undefined : { key, tag }, params: undefined };
+  urlValues.set(options, values);
+  return values;
+}
+
+const encoder = new MessageEncoder();
+
+/** Small messages share Node's buffer pool. The result is not a Buffer, whose `slice` would make no copy. */
+function allocate(length: number): Uint8Array {
+  const { buffer, byteOffset } = Buffer.allocUnsafe(length);
+  return new Uint8Array(buffer, byteOffset, length);
+}
+
 /** The events of one post to a pushed service. Each is checked before any is delivered. */
 export class Post {
   /** The reason why the first event that was not accepted has failed. */
@@ -36,7 +66,7 @@ export class Post {
   private readonly sequences: (number | null)[] = [];
   private accepted = 0;
   private subscribed = 0;
-  private urlParams: string | undefined = undefined;
+  private readonly url: UrlValues;
 
   /** @throws TrunklineError if the user cannot post to the route's service. */
   constructor(
@@ -53,6 +83,7 @@ export class Post {
     this.code = code;
     this.service = service;
     this.options = options;
+    this.url = valuesOf(options, service);
   }
 
   /** @throws TrunklineError if the event is invalid or forbidden. */
@@ -67,27 +98,32 @@ export class Post {
     return eachLine(body, (bytes) => {
       const line = pushedLine(bytes);
       if (line === undefined) return;
-      this.add(line.params === undefined ? this.defaultParams : this.allowed(encodeParams(line.params)), line.event);
+      this.add(
+        line.params === undefined ? this.defaultParams : streamParamsOf(this.service, keyOf(line.params)),
+        line.content,
+        line.meta,
+      );
     });
   }
 
   private get defaultParams(): string {
-    this.urlParams ??= this.allowed(this.options.params(this.service.paramsSchema?.rule));
-    return this.urlParams;
+    const { url, service, options } = this;
+    url.params ??= streamParamsOf(service, paramsKey(options.params(service.paramsSchema?.rule)));
+    return url.params;
   }
 
-  private allowed(given: Uint8Array): string {
-    const { code, user } = this;
-    const params = streamParamsOf(this.service, paramsKey(given));
-    if (user.principal.role.allowsPush(code, params)) return params;
-    user.core.audit.note(user.subject, 'provide', `${code}`, 'FORBIDDEN');
-    throw user.principal.role.refusal(`may not post to ${code} with these params`);
-  }
-
-  private add(params: string, { body, json, ...meta }: PublishedLine): void {
-    const { code, options } = this;
-    const header = { type: Type.RESPONSE, code, flags: json ? Flag.JSON : 0 };
-    const message = encodeMessage(header, body, { key: options.text('key'), tag: options.text('tag'), ...meta });
+  private add(params: string, { body, json }: PublishedLine, meta?: Partial<Meta>): void {
+    const { code, user, url } = this;
+    if (!user.principal.role.allowsPush(code, params)) {
+      user.core.audit.note(user.subject, 'provide', `${code}`, 'FORBIDDEN');
+      throw user.principal.role.refusal(`may not post to ${code} with these params`);
+    }
+    const message = allocate(
+      HEADER_BYTES + encoder.encode(body, meta && url.meta ? { ...url.meta, ...meta } : (meta ?? url.meta)),
+    );
+    const { metaLength } = encoder;
+    writeHeader(message, 0, message.length, { type: Type.RESPONSE, code, flags: json ? Flag.JSON : 0, metaLength });
+    encoder.write(message, HEADER_BYTES);
     const event = { params, message };
     const { maxMessage } = this.dispatcher.core.context.limits;
     if (sizeOf(event) > maxMessage) {

@@ -45,7 +45,7 @@ export function findTarget(configuration: Configuration, verb: Permission, segme
 
 function decoded(segment: string): string | undefined {
   try {
-    return decodeURIComponent(segment);
+    return segment.includes('%') ? decodeURIComponent(segment) : segment;
   } catch {
     return undefined;
   }

@@ -104,7 +104,7 @@ export function fieldText(object: string, name: string): string | undefined {
     if (char === '"') {
       const end = endOfString(object, at);
       // In a JSON object, the first string of each top-level field is the field's name.
-      if (depth === 1 && member === undefined) member = JSON.parse(object.slice(at, end + 1));
+      if (depth === 1 && member === undefined) member = unescaped(object.slice(at + 1, end));
       at = end;
     } else if (char === '{' || char === '[') depth++;
     else if (depth === 1 && char === ':') start = at + 1;
@@ -116,6 +116,8 @@ export function fieldText(object: string, name: string): string | undefined {
   }
   return found;
 }
+
+const unescaped = (text: string): string => (text.includes('\\') ? JSON.parse(`"${text}"`) : text);
 
 /** Returns the index of the closing quote of the JSON string that starts at `start`. */
 function endOfString(json: string, start: number): number {

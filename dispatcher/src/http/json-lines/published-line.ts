@@ -12,6 +12,12 @@ export interface PublishedLine extends Partial<Meta> {
   readonly json?: boolean;
 }
 
+interface PushedLine {
+  readonly params: unknown;
+  readonly meta: Partial<Meta>;
+  readonly content: PublishedLine;
+}
+
 const text = new TextDecoder('utf-8', { fatal: true });
 const known: readonly string[] = ['body', 'id', 'tag', 'key', 'attrs', 'contentType', 'ttlMs', 'delayMs', 'json'];
 const pushed: readonly string[] = ['params', 'body', 'tag', 'key', 'attrs', 'contentType', 'json'];
@@ -48,7 +54,7 @@ export function publishedLine(line: Uint8Array): PublishedLine | undefined {
       throw new Error(`peek truncated this body of ${fields.size} bytes: use consume to get the whole body`);
     throw new Error(`unknown field ${JSON.stringify(name)}: the valid fields are ${known.join(', ')}`);
   }
-  return messageOf(fields, json);
+  return { ...metaOf(fields), ...bodyOf(fields, json) };
 }
 
 /**
@@ -56,7 +62,7 @@ export function publishedLine(line: Uint8Array): PublishedLine | undefined {
  * @throws Error if the line is invalid.
  * @internal
  */
-export function pushedLine(line: Uint8Array): { params: unknown; event: PublishedLine } | undefined {
+export function pushedLine(line: Uint8Array): PushedLine | undefined {
   const json = decode(line);
   if (json.trim() === '') return undefined;
   const fields = objectOf(readJson(line, json));
@@ -65,16 +71,20 @@ export function pushedLine(line: Uint8Array): { params: unknown; event: Publishe
       throw new Error(`unknown field ${JSON.stringify(name)}: the valid fields are ${pushed.join(', ')}`);
   }
   if (fields.body === undefined) throw new Error('"body" is missing');
-  if (fields.params !== undefined) checkPrecision(fieldText(json, 'params')!);
-  return { params: fields.params, event: messageOf(fields, json) };
+  if (hasNumber(fields.params)) checkPrecision(fieldText(json, 'params')!);
+  return { params: fields.params, meta: metaOf(fields), content: bodyOf(fields, json) };
 }
 
-function messageOf(fields: LineFields, json: string): PublishedLine {
+/** Whether params may contain a number. Most have only strings, and need no second pass over their text. */
+const hasNumber = (params: unknown): boolean =>
+  isObject(params) ? Object.values(params).some((value) => typeof value !== 'string') : params !== undefined;
+
+function metaOf(fields: LineFields): Partial<Meta> {
   const meta: Record<string, unknown> = {};
   for (const name of known)
     if (name !== 'body' && name !== 'json' && fields[name] !== undefined) meta[name] = fields[name];
   if (meta.attrs !== undefined) meta.attrs = attributes(meta.attrs);
-  return { ...(meta as Partial<Meta>), ...bodyOf(fields, json) };
+  return meta;
 }
 
 /** Decodes UTF-8 and strips a byte order mark. */
