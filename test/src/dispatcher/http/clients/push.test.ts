@@ -100,7 +100,11 @@ for (const [name, options, lose] of losses) {
 test('an SDK subscription that has had no event gets one gap after a restart', async (t) => {
   const { local, send, client } = await start(t, {}, { listen: [`tcp://127.0.0.1:${await freePort()}`] });
   const seen: string[] = [];
-  const subscription = (await client()).subscribe(1, { params: { user: 'ada' } }, (event) => void seen.push(event.text()));
+  const subscription = (await client()).subscribe(
+    1,
+    { params: { user: 'ada' } },
+    (event) => void seen.push(event.text()),
+  );
   subscription.on('gap', () => seen.push('gap'));
   await until(() => subscription.state === 'live', 'the stream is live');
   await local.daemon.stop();
@@ -194,6 +198,30 @@ test('posts evict only streams without subscribers at maxStreams', async (t) => 
   const { status, accepted, sequences } = await postLines(url('publish'), [eventFor('eve', 1), eventFor('ada', 2)]);
   assert.deepEqual([status, accepted, sequences], [429, 1, [null, 1]]);
   assert.deepEqual((await ada.received('data: 2')).named('gap'), []);
+});
+
+test('streams without subscribers take at most a quarter of the memory limit, and the newest stay', async (t) => {
+  const { local, url, read } = await start(t);
+  const { memory } = local.dispatcher.core;
+  // The budget would measure the whole test process.
+  memory.close();
+  memory.limit = 4_000_000;
+  const ada = await read('ada');
+  const many = Array.from({ length: 300 }, (_, user) => eventFor(`${user}`, 'x'.repeat(10_000)));
+  assert.equal((await postLines(url('publish'), [...many, eventFor('ada', 1)])).accepted, 301);
+  assert.ok(memory.retained.bytes > 500_000 && memory.retained.bytes < 1_000_000, `${memory.retained.bytes}`);
+  assert.deepEqual([(await read('0')).messages.length, (await read('299')).messages.length], [0, 1]);
+  assert.deepEqual((await ada.received('data: 1')).named('gap'), []);
+});
+
+test('posts are refused while a blocking subscriber is far behind, which loses nothing', async (t) => {
+  const { send, client } = await start(t, { keep: 'none', overflow: ['block'] });
+  const subscription = (await client()).subscribe(1, { params: { user: 'ada' } });
+  await until(() => subscription.state === 'live', 'the stream is live');
+  let unread = 0;
+  while ((await send('ada', 'x'.repeat(900_000))).status !== 429) assert.ok(++unread < 100);
+  for await (const _ of subscription) if (--unread === 0) break;
+  assert.equal((await send('ada', 1)).status, 200);
 });
 
 test('a reload adds and removes push under a subscriber', async (t) => {
