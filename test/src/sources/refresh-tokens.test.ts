@@ -117,6 +117,7 @@ test('a refresh token with a known lifetime is renewed without requests, also af
     [{ refresh_token_expires_in: 200 }, {}, 5],
     [{}, { refreshTokenLifetime: '200s' }, 5],
     [{ refresh_expires_in: 0 }, {}, 0],
+    [{}, { refreshTokenLifetime: '30d' }, 0],
   ] as const) {
     runner.answer = () => ({ access_token: 'access', refresh_token: `refresh-${runner.forms.length}`, ...stated });
     const [saved, options] = [new MemoryState(), { oauth: { ...grant().oauth, ...configured } }];
