@@ -41,6 +41,8 @@ export interface OutgoingPeer {
   readonly seeks: string;
   /** Overrides the dispatcher's identity and limits for this connection. */
   readonly context?: ConnectionOptions['context'];
+  /** An open connection to use instead of dialing. */
+  readonly opened?: Connection | undefined;
   /** Called when the provider is connected and the upstream subscriptions of its previous session have been closed. */
   onUp(): void;
   /** Called when the session is lost. If `final` is true, there will be no reconnect. */
@@ -87,12 +89,12 @@ export class ProviderSessions {
     });
   }
 
-  connect(provider: Provider, { relay, onUp, onLost, ...how }: OutgoingPeer): Connection {
+  connect(provider: Provider, { relay, onUp, onLost, opened, ...how }: OutgoingPeer): Connection {
     const { log } = this.core;
     const context = { ...this.core.context, isRelay: relay !== undefined };
     const { transport, events } = this.connectContext;
     let current: Session | undefined;
-    const connection = new Connection({ context, transport, log, hasFixedToken: true, ...how });
+    const connection = opened ?? new Connection({ context, transport, log, hasFixedToken: true, ...how });
     connection.addRole({
       onOpen: (session) => {
         current = session;

@@ -30,6 +30,8 @@ export class NodeLink {
   private connection: Connection;
   /** Test connection to the node's direct address, used while the link is routed through NATS. */
   private trial: Connection | undefined = undefined;
+  /** The last trial that has become the link's connection. */
+  private adopted: Connection | undefined = undefined;
   /** Remaining ticks during which the node's direct address is avoided. */
   private avoidsFor = 0;
 
@@ -64,7 +66,8 @@ export class NodeLink {
     return this.provider.up && this.provider.upstreams.size > 0;
   }
 
-  private connect(): Connection {
+  /** @param opened A successful trial. Dialing again could fail, because a list of addresses has a shorter timeout. */
+  private connect(opened?: Connection): Connection {
     const { lease, provider, relay, context, linking } = this;
     return linking.sessions.connect(provider, {
       addresses: this.avoidsFor > 0 ? lease.addresses.slice(1) : lease.addresses,
@@ -73,6 +76,7 @@ export class NodeLink {
       relay,
       seeks: 'node',
       context,
+      opened,
       onUp: () => (this.isMisdirected(this.connection) ? this.tick() : linking.onUp()),
       onLost: () => relay.lost(),
     });
@@ -93,9 +97,18 @@ export class NodeLink {
       this.avoidsFor = WRONG_ADDRESS_TICKS;
     } else if (this.avoidsFor > 0) this.avoidsFor--;
     const isDetour = route !== undefined && route.address !== best && this.avoidsFor === 0;
-    if (isWrong || this.connection.state === 'closed' || (isDetour && this.trial?.state === 'open')) {
+    // A former trial knows only the direct address, so it cannot fall back to NATS.
+    const isLost =
+      this.connection === this.adopted ? this.adopted.state !== 'open' : this.connection.state === 'closed';
+    if (isWrong || isLost) {
       this.close();
       this.connection = this.connect();
+    } else if (isDetour && this.trial?.state === 'open') {
+      void this.connection.close();
+      this.connection = this.trial;
+      this.adopted = this.trial;
+      this.trial = undefined;
+      this.connect(this.adopted);
     } else if (isDetour) {
       this.trial ??= new Connection({
         context,
