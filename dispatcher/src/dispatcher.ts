@@ -164,6 +164,11 @@ export class Dispatcher implements AdminContext {
     return this.modules.clustering.isMember;
   }
 
+  /** @internal Whether the dispatcher is standalone, or has renewed its lease recently. */
+  get isInContact(): boolean {
+    return this.modules.clustering.isInContact;
+  }
+
   /** Whether another process has taken this node's name in the cluster. */
   get isDisplaced(): boolean {
     return this.modules.clustering.isDisplaced;

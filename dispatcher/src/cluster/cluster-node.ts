@@ -21,6 +21,7 @@ import type { QueuesHost } from './queues/hosted-queues.js';
 import { MovingHome } from './queues/moving-home.js';
 import type { RemoteQueues } from './queues/remote-queues.js';
 import { RemoteRecorder } from './queues/remote-recorder.js';
+import { StrandedClients } from './stranded-clients.js';
 import { nodeAdmission, receivePosition, receiveShare } from './streams/node-subscriptions.js';
 import { RemotePushes } from './streams/remote-pushes.js';
 import { StreamRouter } from './streams/stream-router.js';
@@ -54,6 +55,7 @@ export class ClusterNode implements Cluster {
   readonly queues: RemoteQueues;
   readonly listen: readonly string[];
   private readonly credentials: NodeCredentials;
+  private readonly stranded: StrandedClients;
   /** Undefined unless `cluster.home` is a list. */
   private readonly movingHome: MovingHome | undefined = undefined;
 
@@ -68,6 +70,7 @@ export class ClusterNode implements Cluster {
     const routeTo = (node: string) => this.router.routeTo(host.homes().resolve(node));
     this.services = new NodeServices({ core, transport, self: options.node, routeTo }, host.homeOf, host.homes);
     this.queues = this.services.queues;
+    this.stranded = new StrandedClients(host, this.router.membership, this.queues, options.lease);
     const parts = { cluster: options, membership: this.router.membership, remote: this.queues, homes: host.homes };
     const hasAmqp = () => host.providerSessions.connectContext.configuration().amqp !== undefined;
     const ownQueues = () => this.router.fingerprints.queues;
@@ -84,6 +87,14 @@ export class ClusterNode implements Cluster {
   get isMember(): boolean {
     const { state, mayOwn } = this.router.membership;
     return state === 'member' && mayOwn;
+  }
+
+  get isInContact(): boolean {
+    return this.router.membership.isInContact;
+  }
+
+  get isRefuge(): boolean {
+    return this.stranded.isRefuge;
   }
 
   get isDisplaced(): boolean {
@@ -107,6 +118,7 @@ export class ClusterNode implements Cluster {
   open(): void {
     this.router.open(this.host.homes().text);
     this.movingHome?.onTimer();
+    this.stranded.onTimer();
   }
 
   leave(): Promise<void> {
@@ -116,6 +128,7 @@ export class ClusterNode implements Cluster {
 
   close(): Promise<void> {
     this.movingHome?.stop();
+    this.stranded.stop();
     this.services.calls.close();
     return this.router.close();
   }

@@ -46,6 +46,8 @@ export interface HttpContext extends AdminContext {
   readonly isReady: boolean;
   /** False while a cluster node is joining, fenced or leaving. */
   readonly isMember?: boolean;
+  /** False while a cluster node cannot renew its lease. */
+  readonly isInContact?: boolean;
 }
 
 type HttpHandler = (request: IncomingMessage, response: ServerResponse, url: URL) => Promise<void> | void;
@@ -272,7 +274,12 @@ export class HttpServer {
     '/': (request: IncomingMessage, response: ServerResponse) => this.root(request, response),
     // The liveness check always returns 200, because being able to respond shows that the event loop is running.
     '/healthz': (_: IncomingMessage, response: ServerResponse) => this.state(response, 200, 'ok'),
-    '/readyz': (_: IncomingMessage, response: ServerResponse) => {
+    '/readyz': (_: IncomingMessage, response: ServerResponse, { searchParams }: URL) => {
+      // This fails on all nodes while NATS is down, so a load balancer has to ask for it.
+      if (searchParams.has('cluster') && this.subject.isInContact === false) {
+        this.state(response, 503, 'not in contact with the cluster');
+        return;
+      }
       // A rollout must not stop the next node while this one could not take over the replicated queues.
       const copy = this.subject.cluster?.nodes().find(({ self }) => self)?.replica?.state;
       const isReady = this.isReady && this.subject.isMember !== false && copy !== 'loading' && copy !== 'failed';

@@ -1,5 +1,8 @@
 import type { Configuration } from './configuration.js';
 
+/** Names a node in a message. `node` may be `QueueHomes.anyHome`. */
+export const describeNode = (node: string): string => (node.includes('|') ? 'the home node' : `node ${node}`);
+
 /**
  * Assigns queues to cluster nodes. A queue with a single home node is unavailable while that node is down. If
  * `cluster.home` is a list, the queues without a home of their own are replicated, and move among the listed nodes.

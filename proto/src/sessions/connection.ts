@@ -1,8 +1,8 @@
 import { TrunklineError } from '../errors.js';
-import { HANDSHAKE_REFUSED, type Link, type LinkEvents, type Log, type Transport } from '../ports.js';
+import { HANDSHAKE_REFUSED, type Link, type LinkEvents, type Log, silentLog, type Transport } from '../ports.js';
 import { Timer, type TimerOwner } from '../timers.js';
 import { Waiters } from '../waiters.js';
-import { Type } from '../wire/header.js';
+import { OFFSET, readU32, Type } from '../wire/header.js';
 import * as payload from '../wire/payload.js';
 import type { ShownCredentials } from './greeting.js';
 import { Session } from './session.js';
@@ -69,7 +69,7 @@ export interface ConnectionOptions {
   /** @internal Whether the token function only reads a setting, so that calling it again yields no fresher token. */
   readonly hasFixedToken?: boolean;
   /** Called on close to release resources that only this connection uses, such as its transport. */
-  readonly dispose?: () => Promise<void>;
+  readonly dispose?: (() => Promise<void>) | undefined;
   /**
    * Maximum random delay before HELLO after a reconnect, in milliseconds, so that peers do not all return at once.
    */
@@ -101,6 +101,9 @@ const REJECTION_PATIENCE = 30_000;
  */
 const MAX_REJECTION_INTERVAL = 5000;
 
+/** Time that another node has to answer when the current one is cut off, in milliseconds. */
+const SCOUT_TIMEOUT = 10_000;
+
 /** @internal */
 export type ConnectionState = 'connecting' | 'open' | 'closed';
 
@@ -112,28 +115,28 @@ export type ConnectionState = 'connecting' | 'open' | 'closed';
 export class Connection implements TimerOwner {
   state: ConnectionState = 'connecting';
   /** Nonce of the most recent open session. */
-  private previous: Uint8Array | undefined = undefined;
+  #previous: Uint8Array | undefined = undefined;
   session: Session | undefined = undefined;
   /** Reason why the connection closed. Undefined until then. */
   closedBy: TrunklineError | undefined = undefined;
 
-  private readonly roles: Role[] = [];
-  private readonly waiting = new Waiters();
+  readonly #roles: Role[] = [];
+  readonly #waiting = new Waiters();
   #disposed: Promise<void> = Promise.resolve();
   private link: Link | undefined = undefined;
   #linkUp = false;
   /** Runs while a call to the token function is pending. */
   readonly #tokenTimer = new Timer(this);
   /** The token in the latest HELLO. */
-  private token = '';
+  #token = '';
   #renewal: TokenRenewal | undefined = undefined;
   /** Time of the latest rejected token since the last session. */
   #rejectedAt: number | undefined = undefined;
   /** The part of `REJECTION_PATIENCE` that has been used since the last session. */
   #rejectedFor = 0;
-  private index = 0;
+  #index = 0;
   /** The length of the next attempt as a multiple of the option `attempt`, by address index. The default is 1. */
-  private attemptFactors: number[] = [];
+  #attemptFactors: number[] = [];
   /** Number of remaining connection attempts that use the short failover timeout instead of the normal timeout. */
   #fastFailovers = 0;
   readonly #failoverTimer = new Timer(this);
@@ -152,23 +155,27 @@ export class Connection implements TimerOwner {
   readonly #waitingTimer = new Timer(this);
   readonly #attemptTimer = new Timer(this);
   readonly #helloTimer = new Timer(this);
-  private readonly events: SessionEvents;
+  readonly #events: SessionEvents;
   readonly #linkEvents: LinkEvents;
+  /** The connections that look for a node in contact with its cluster, by address index. */
+  readonly #scouts: Connection[] = [];
+  /** Index of the address at which one has been found, until it is dialed. */
+  #refuge: number | undefined = undefined;
 
   constructor(private readonly options: ConnectionOptions) {
     if (options.addresses.length === 0) throw new TrunklineError('ADDRESS_INVALID', 'no address given');
-    this.events = {
+    this.#events = {
       onOpen: (session) => this.#opened(session),
       onControl: (session, type, batch, at) => this.#control(session, type, batch, at),
       onData: (session, batch, start, end, count) => this.#data(session, batch, start, end, count),
       onCredit: (session) => {
-        for (const role of [...this.roles]) role.onCredit(session);
+        for (const role of [...this.#roles]) role.onCredit(session);
       },
       onDelay: (session) => {
-        for (const role of [...this.roles]) role.onDelay?.(session);
+        for (const role of [...this.#roles]) role.onDelay?.(session);
       },
       onBusy: (session) => {
-        for (const role of [...this.roles]) role.onBusy?.(session);
+        for (const role of [...this.#roles]) role.onBusy?.(session);
       },
       onClosed: (session, reason) => this.#sessionClosed(session, reason),
     };
@@ -184,7 +191,7 @@ export class Connection implements TimerOwner {
   }
 
   get address(): string {
-    return this.options.addresses[this.index]!;
+    return this.options.addresses[this.#index]!;
   }
 
   get context(): SessionContext {
@@ -192,7 +199,7 @@ export class Connection implements TimerOwner {
   }
 
   addRole(role: Role): void {
-    this.roles.push(role);
+    this.#roles.push(role);
     if (this.session?.state === 'open') role.onOpen(this.session);
   }
 
@@ -201,9 +208,9 @@ export class Connection implements TimerOwner {
    * released.
    */
   removeRole(role: Role): Promise<void> {
-    const at = this.roles.indexOf(role);
-    if (at >= 0) this.roles.splice(at, 1);
-    return this.roles.length === 0 ? this.close() : Promise.resolve();
+    const at = this.#roles.indexOf(role);
+    if (at >= 0) this.#roles.splice(at, 1);
+    return this.#roles.length === 0 ? this.close() : Promise.resolve();
   }
 
   /**
@@ -214,7 +221,7 @@ export class Connection implements TimerOwner {
   ready(signal?: AbortSignal, timeoutMs?: number): Promise<void> {
     if (this.state === 'open') return Promise.resolve();
     if (this.state === 'closed') return Promise.reject(this.closedBy!);
-    return this.waiting.wait(
+    return this.#waiting.wait(
       signal,
       timeoutMs === undefined
         ? undefined
@@ -246,7 +253,7 @@ export class Connection implements TimerOwner {
     const yet = this.#openedAt === 0 ? ' yet' : '';
     const waiting = { code: 'DISCONNECTED', message: `${this.missing}${yet}; still trying` } as const;
     let notified = false;
-    for (const role of [...this.roles]) if (role.onWaiting?.(waiting)) notified = true;
+    for (const role of [...this.#roles]) if (role.onWaiting?.(waiting)) notified = true;
     if (!notified) this.options.log.warn({ code: waiting.code }, waiting.message);
   }
 
@@ -273,7 +280,7 @@ export class Connection implements TimerOwner {
 
   get #attempt(): number {
     const { attempt = 2000 } = this.options;
-    return attempt * (this.#single ? MAX_ATTEMPT_FACTOR : (this.attemptFactors[this.index] ?? 1));
+    return attempt * (this.#single ? MAX_ATTEMPT_FACTOR : (this.#attemptFactors[this.#index] ?? 1));
   }
 
   /**
@@ -281,7 +288,8 @@ export class Connection implements TimerOwner {
    * round. One that has failed does not, because waiting for it would only delay the others.
    */
   #adjustAttempt(): void {
-    const { attemptFactors, index } = this;
+    const attemptFactors = this.#attemptFactors;
+    const index = this.#index;
     const hasFailed = !this.#linkUp && this.link?.trouble;
     attemptFactors[index] = hasFailed ? 1 : Math.min(MAX_ATTEMPT_FACTOR, 2 * (attemptFactors[index] ?? 1));
   }
@@ -325,9 +333,9 @@ export class Connection implements TimerOwner {
     }
     const places = [...this.#refusedBy].map(([address, cause]) => (cause === '' ? address : `${address} (${cause})`));
     const error = new TrunklineError('HANDSHAKE_REFUSED', `the handshake was refused by ${places.join(', ')}`);
-    const awaited = this.waiting.size > 0;
-    this.waiting.reject(error);
-    if (!awaited) for (const role of [...this.roles]) role.onRefused?.(error);
+    const awaited = this.#waiting.size > 0;
+    this.#waiting.reject(error);
+    if (!awaited) for (const role of [...this.#roles]) role.onRefused?.(error);
   }
 
   /** Human-readable reason that the transport last gave for a link going down. */
@@ -381,10 +389,10 @@ export class Connection implements TimerOwner {
     if (this.link === undefined) return;
     const { context, prove } = this.options;
     const nonce = context.random.bytes(8);
-    this.token = token;
+    this.#token = token;
     const credentials = { token, ...prove?.(this.address, nonce) };
     // Assign the session before sending HELLO, because a simulated link can reply synchronously.
-    this.session = new Session(this.link, context, this.events, nonce, credentials, this.previous);
+    this.session = new Session(this.link, context, this.#events, nonce, credentials, this.#previous);
     this.session.hello();
   }
 
@@ -413,7 +421,8 @@ export class Connection implements TimerOwner {
     this.#refusal = '';
     session?.lost('no reply');
     link?.close();
-    this.index = (this.index + 1) % addresses.length;
+    this.#index = this.#refuge ?? (this.#index + 1) % addresses.length;
+    this.#refuge = undefined;
     this.#dial();
   }
 
@@ -427,19 +436,19 @@ export class Connection implements TimerOwner {
     if (this.session !== session) return;
     this.state = 'open';
     this.#fastFailovers = 0;
-    this.previous = session.nonce;
+    this.#previous = session.nonce;
     this.#openedAt = this.options.context.clock.now();
     this.#rejectedAt = undefined;
     this.#rejectedFor = 0;
-    this.attemptFactors = [];
+    this.#attemptFactors = [];
     this.#refusedBy.clear();
     this.#problems.clear();
     this.#refusal = '';
     this.options.context.timers.stop(this.#attemptTimer);
     this.options.context.timers.stop(this.#waitingTimer);
     this.options.log.info({ address: this.address, peer: session.peer.name }, 'connected');
-    for (const role of [...this.roles]) if (session.state === 'open') role.onOpen(session);
-    this.waiting.resolve();
+    for (const role of [...this.#roles]) if (session.state === 'open') role.onOpen(session);
+    this.#waiting.resolve();
   }
 
   #control(session: Session, type: number, batch: Uint8Array, at: number): void {
@@ -447,19 +456,41 @@ export class Connection implements TimerOwner {
       this.#expires(session, session.decode(payload.expiry, batch, at));
       return;
     }
-    for (const role of this.roles) if (role.onControl(session, type, batch, at)) return;
+    if (type === Type.AGAIN && readU32(batch, at + OFFSET.code) === 0) {
+      for (const index of this.options.addresses.keys()) void this.#scout(session, index);
+      return;
+    }
+    for (const role of this.#roles) if (role.onControl(session, type, batch, at)) return;
     if (type !== Type.RESET) session.countFault('unexpected');
+  }
+
+  /**
+   * Leaves a node that is cut off if the node at an address is not (PROTOCOL.md §23.3). The current address counts too,
+   * because it may be a load balancer.
+   */
+  async #scout(session: Session, index: number): Promise<void> {
+    const { options } = this;
+    if (this.#scouts[index]?.state === 'connecting') return;
+    const addresses = [options.addresses[index]!];
+    const scout = new Connection({ ...options, addresses, log: silentLog, dispose: undefined });
+    this.#scouts[index] = scout;
+    await scout.ready(undefined, SCOUT_TIMEOUT).catch(() => {});
+    const isRefuge = scout.session?.peerHas('move');
+    void scout.close();
+    if (!isRefuge || session.state !== 'open') return;
+    this.#refuge = index;
+    session.close('SESSION_LOST', 'the node is cut off from its cluster', true);
   }
 
   #expires(session: Session, expiry: payload.Expiry | undefined): void {
     const { context, token, log } = this.options;
     if (expiry === undefined || typeof token !== 'function') return;
-    this.#renewal ??= new TokenRenewal(session, this.token, { context, token, log });
+    this.#renewal ??= new TokenRenewal(session, this.#token, { context, token, log });
     this.#renewal.receive(expiry);
   }
 
   #data(session: Session, batch: Uint8Array, start: number, end: number, count: number): void {
-    for (const role of this.roles) if (role.onData(session, batch, start, end, count)) return;
+    for (const role of this.#roles) if (role.onData(session, batch, start, end, count)) return;
     session.consume(end - start);
   }
 
@@ -473,7 +504,7 @@ export class Connection implements TimerOwner {
     const final = !reason.retryable && (wasOpen || !(this.#triesAnotherToken(reason) || this.#isTolerated(reason)));
     if (wasOpen || final) this.options.log.info({ address: this.address, reason: reason.message }, 'disconnected');
     if (final) {
-      const unaware = this.previous !== undefined || this.waiting.size === 0 ? [...this.roles] : [];
+      const unaware = this.#previous !== undefined || this.#waiting.size === 0 ? [...this.#roles] : [];
       this.#finish(reason);
       for (const role of unaware) role.onFailed?.(reason);
       return;
@@ -482,11 +513,15 @@ export class Connection implements TimerOwner {
     this.#countFailure(wasOpen, reason);
     this.#refusal = wasOpen || reason.code === 'SESSION_LOST' ? '' : reason.message;
     if (wasOpen) {
-      for (const role of [...this.roles]) role.onLost(reason, false);
+      for (const role of [...this.#roles]) role.onLost(reason, false);
       if (this.closedBy !== undefined) return;
       this.#startAttempt();
       this.options.context.timers.start(this.#waitingTimer, WAITING_DELAY);
       const { order, addresses } = this.options;
+      if (this.#refuge !== undefined) {
+        this.#nextAddress();
+        return;
+      }
       if (!this.#single && (order === 'shuffled' || (order === undefined && session.peerFeatures.includes('node')))) {
         this.#fastFailovers = addresses.length - 2;
         this.#nextAddress();
@@ -511,12 +546,12 @@ export class Connection implements TimerOwner {
     const isFirstRejection = this.#rejectedAt === undefined;
     this.#rejectedFor += Math.min(MAX_REJECTION_INTERVAL, now - (this.#rejectedAt ?? now));
     this.#rejectedAt = now;
-    if (this.previous === undefined) return isFirstRejection && !hasFixedToken && this.waiting.size === 0;
+    if (this.#previous === undefined) return isFirstRejection && !hasFixedToken && this.#waiting.size === 0;
     return this.#rejectedFor < REJECTION_PATIENCE;
   }
 
   #isTolerated(reason: TrunklineError): boolean {
-    return reason.code === 'UNAUTHENTICATED' && this.roles.some((role) => role.onUnauthenticated?.(reason));
+    return reason.code === 'UNAUTHENTICATED' && this.#roles.some((role) => role.onUnauthenticated?.(reason));
   }
 
   /**
@@ -540,14 +575,15 @@ export class Connection implements TimerOwner {
     timers.stop(this.#waitingTimer);
     timers.stop(this.#tokenTimer);
     this.#renewal?.stop();
+    for (const scout of this.#scouts) void scout.close();
     this.link?.close();
     this.link = undefined;
     this.session = undefined;
     // Start closing the transport before notifying clients and providers. If their `onLost` callback calls `close`,
     // that call then waits until the transport has closed.
     this.#disposed = this.options.dispose?.() ?? Promise.resolve();
-    for (const role of [...this.roles]) role.onLost(reason, true);
-    this.waiting.reject(reason);
+    for (const role of [...this.#roles]) role.onLost(reason, true);
+    this.#waiting.reject(reason);
   }
 
   /**

@@ -30,7 +30,7 @@ from ._zmtp import open_zmtp
 
 FEATURES = (
     "notice known verbs recall handback position keys source flow ids timestamp renew sync again answers tables calls"
-    " load detach"
+    " load detach move"
 )
 
 # Times in seconds.
@@ -40,6 +40,9 @@ STABLE_AFTER = 1
 REJECTION_PATIENCE = 30
 # The most that the time between two rejections counts. A longer interval means that the client was offline.
 MAX_REJECTION_INTERVAL = 5
+
+# How long another node has to answer when the current one is cut off.
+SCOUT_TIMEOUT = 10
 
 # The longest attempt at one of several addresses, as a multiple of `attempt_timeout`.
 MAX_ATTEMPT_FACTOR = 5
@@ -83,6 +86,17 @@ class Roles(Protocol):
     def on_waiting(self, code: int, reason: str) -> None: ...
 
 
+class NoRoles:
+    """The roles of a session that only asks for the features of a node."""
+
+    def on_open(self, session: Session) -> None: ...
+    def on_message(self, item: Frame | Run) -> None: ...
+    def on_credit(self) -> None: ...
+    def on_lost(self, reason: TrunklineError) -> None: ...
+    def on_failed(self, reason: TrunklineError) -> None: ...
+    def on_waiting(self, code: int, reason: str) -> None: ...
+
+
 class Attempt:
     """One link and the session on it."""
 
@@ -92,6 +106,11 @@ class Attempt:
         self.opened_at: float | None = None
         self.answered = asyncio.Event()
         self.ended = asyncio.Event()
+        self.on_cut_off: Callable[[Attempt], None] = lambda _: None
+        self.scouts: dict[int, asyncio.Task[None]] = {}
+        """The tasks that look for a node in contact with its cluster, by address index."""
+        self.refuge: int | None = None
+        """The index of the address at which one has been found."""
         self._roles = roles
         self._token = token
         self._loop = asyncio.get_running_loop()
@@ -127,7 +146,9 @@ class Attempt:
         self.session.tick()
 
     def on_message(self, item: Frame | Run) -> None:
-        if isinstance(item, Run) or item.type != Type.EXPIRY:
+        if isinstance(item, Frame) and item.type == Type.AGAIN and item.route.code == 0:
+            self.on_cut_off(self)
+        elif isinstance(item, Run) or item.type != Type.EXPIRY:
             self._roles.on_message(item)
         elif self._renewal is not None and (expiry := decode(payloads.Expiry, item)):
             self._renewal.on_expiry(expiry)
@@ -138,6 +159,8 @@ class Attempt:
     def on_end(self, reason: TrunklineError) -> None:
         self.answered.set()
         self.ended.set()
+        for scout in self.scouts.values():
+            scout.cancel()
         if self._renewal is not None:
             self._renewal.stop()
         if self._ticker is not None:
@@ -254,6 +277,7 @@ class Connection:
         while True:
             address = self._addresses[index % count]
             attempt = Attempt(self._roles, self._hello(), self._token)
+            attempt.on_cut_off = self._send_scouts
             self._current = (address, attempt.session)
             try:
                 reason = await self._use(attempt, address)
@@ -267,13 +291,37 @@ class Connection:
                 log.info("disconnected from %s: %s", address.text, reason)
                 self._start_warning()
                 # Another node of a cluster is as good as the lost one. Otherwise the same address is tried first.
-                index += attempt.session.supports("node")
+                index = index + attempt.session.supports("node") if attempt.refuge is None else attempt.refuge
                 if time.monotonic() - attempt.opened_at >= STABLE_AFTER:
                     failures = 0
             failures += 1
             # The backoff grows with each round through the addresses (M-22).
             if attempt.opened_at is not None or failures % count == 0:
                 await asyncio.sleep(random.random() * 0.1 * 2 ** min(5, (failures - 1) // count))
+
+    def _send_scouts(self, current: Attempt) -> None:
+        # The current address counts too, because it may be a load balancer.
+        for index in range(len(self._addresses)):
+            if index not in current.scouts or current.scouts[index].done():
+                current.scouts[index] = asyncio.create_task(self._scout(current, index), name="trunkline-scout")
+
+    async def _scout(self, current: Attempt, index: int) -> None:
+        """Leaves a node that is cut off if the node at an address is not (PROTOCOL.md §23.3)."""
+        hello = self._hello()
+        hello.previous = b""
+        scout = Attempt(NoRoles(), hello, "")
+        try:
+            async with asyncio.timeout(SCOUT_TIMEOUT):
+                scout.link = await self._dial(self._addresses[index], scout)
+                hello.token = await fetch_token(self._token) if callable(self._token) else self._token
+                await scout.greet()
+        except (TrunklineError, OSError):
+            return
+        finally:
+            await scout.release()
+        if scout.opened_at is not None and scout.session.supports("move"):
+            current.refuge = index
+            current.session.close(session_lost("the node is cut off from its cluster"))
 
     def _hello(self) -> payloads.Hello:
         return payloads.Hello(

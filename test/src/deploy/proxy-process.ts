@@ -43,12 +43,14 @@ function nginxArguments(folder: string, port: number, upstreams: readonly string
   return ['-p', folder, '-e', 'stderr', '-c', 'nginx.conf'];
 }
 
-function haproxyArguments(folder: string, port: number, upstreams: readonly string[]): string[] {
+export function haproxyArguments(folder: string, port: number, upstreams: readonly string[]): string[] {
+  const servers = upstreams.map((upstream, index) => `server node${index + 1} ${upstream}`).join('\n');
   const certificate = join(folder, 'haproxy.pem');
   writeFileSync(certificate, [CERTIFICATE, KEY].map((file) => readFileSync(file, 'utf8')).join(''));
   const text = replaced(shippedFile('haproxy'), {
     'bind :443': `bind 127.0.0.1:${port}`,
-    'server node1 127.0.0.1:7480': upstreams.map((upstream, index) => `server node${index + 1} ${upstream}`).join('\n'),
+    'server node1 127.0.0.1:7480': servers,
+    '# server node1 127.0.0.1:7480': upstreams.length > 1 ? servers : '',
     '/etc/trunkline/tls/haproxy.pem': certificate,
     // Only root can change its user.
     ...(process.getuid?.() === 0 ? {} : { 'user haproxy': '', 'group haproxy': '' }),

@@ -79,6 +79,14 @@ export class Fence {
   }
 
   /**
+   * Whether at most one renewal is overdue. When NATS fails for all nodes, this ends on every node before the lease of
+   * any has expired.
+   */
+  isFresh(now: number): boolean {
+    return now - this.renewedAt <= this.cluster.lease / 2;
+  }
+
+  /**
    * Whether this node must stop serving streams. The result is never cached, so it is correct immediately after the
    * process resumes from a suspension.
    */

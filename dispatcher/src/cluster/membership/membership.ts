@@ -148,6 +148,11 @@ export class Membership implements LeaseEvents, TimerOwner {
     return this.fence.mayBeEvicted(this.now());
   }
 
+  /** Whether this node is a member that has renewed its lease recently. */
+  get isInContact(): boolean {
+    return this.state === 'member' && this.mayOwn && this.fence.isFresh(this.now());
+  }
+
   /** Whether the stream's previous owner node may still be subscribed at a provider. */
   mayBeHeld(code: number, params: string): boolean {
     return (this.past.waiting && this.past.mayBeHeld(code, params)) || this.nodes.isFinishing(code, params);

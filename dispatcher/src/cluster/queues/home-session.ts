@@ -26,7 +26,7 @@ const MIN_WINDOW = 1024;
  */
 export class HomeSession implements NodeSessionEvents {
   readonly publishers: RemotePublishers;
-  private readonly home: NodeSession;
+  readonly home: NodeSession;
   /**
    * Consumers of remote queues, keyed by the request ID used at the node that stores the queue. `lines` holds the same
    * consumers, keyed by the ID in that node's message headers.

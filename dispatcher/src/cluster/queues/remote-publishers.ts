@@ -1,5 +1,6 @@
 import { OFFSET, payload, readU32, Type } from '@trunkline/proto';
 import type { Peer } from '../../peers/peer.js';
+import { describeNode } from '../../table/queue-homes.js';
 import type { NodeSession } from '../rpc/node-session.js';
 
 /**
@@ -100,7 +101,7 @@ export class RemotePublishers {
 }
 
 export const unavailableMessage = (node: string, code: number): string =>
-  `node ${node}, which stores queue ${code}, is unavailable`;
+  `${describeNode(node)}, which stores queue ${code}, is unavailable`;
 
 /**
  * Sends AGAIN, which makes a consumer resubscribe or a publisher resend. Disconnects clients that do not support AGAIN.

@@ -12,6 +12,7 @@ import {
   TrunklineError,
 } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
+import { describeNode } from '../../table/queue-homes.js';
 import type { NodeRoute } from '../ports.js';
 import { type QueuedRun, SendQueue } from './send-queue.js';
 
@@ -49,7 +50,7 @@ export interface NodeSessionEvents {
 export type NodeGreeting = Partial<Identity> & { readonly limits?: Partial<SessionLimits> };
 
 export const unavailableError = (node: string): TrunklineError =>
-  new TrunklineError('DISCONNECTED', `node ${node} is unavailable`, { retryable: true });
+  new TrunklineError('DISCONNECTED', `${describeNode(node)} is unavailable`, { retryable: true });
 
 /**
  * An additional session with another node, with separate credit from the session for live streams. Connects over the
