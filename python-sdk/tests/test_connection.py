@@ -13,6 +13,8 @@ from support import KEYED, LOSSLESS, PLAIN, QUEUE, REPOSITORY, in_loop, until
 import trunkline
 from trunkline import Gap, TrunklineError
 from trunkline._connection import Connection
+from trunkline._session import Session
+from trunkline._wire import Frame, Route, Type
 
 TLS = REPOSITORY / "test/fixtures/tls"
 
@@ -239,3 +241,24 @@ async def test_listeners_receive_the_events_of_the_connection_in_order(start_dis
         dispatcher.start()
         await until(lambda: client.state == "connected")
     assert states == [("connected", None), ("disconnected", "SESSION_LOST"), ("connected", None), ("closed", None)]
+
+
+@in_loop
+async def test_a_client_leaves_a_node_that_is_cut_off_only_for_one_that_is_not(
+    address, refusing_address, start_dispatcher, monkeypatch
+):
+    other = start_dispatcher().address
+    async with await trunkline.connect([address, refusing_address, other]) as client:
+        connection = client._connection
+        session = connection._current[1]
+        attempt = session._host
+        attempt.on_message(Frame(Type.AGAIN, Route(), b"", 0))
+        await asyncio.wait(attempt.scouts.values())
+        assert session.is_open
+
+        supports, here = Session.supports, session.peer.instance
+        monkeypatch.setattr(
+            Session, "supports", lambda each, name: supports(each, name) or (name == "move" and each.peer.instance != here)
+        )
+        attempt.on_message(Frame(Type.AGAIN, Route(), b"", 0))
+        await until(lambda: connection.address == other)

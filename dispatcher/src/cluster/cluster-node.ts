@@ -22,6 +22,7 @@ import { MovingHome } from './queues/moving-home.js';
 import type { RemoteQueues } from './queues/remote-queues.js';
 import { RemoteRecorder } from './queues/remote-recorder.js';
 import { StrandedClients } from './stranded-clients.js';
+import { InheritedRows } from './streams/inherited-rows.js';
 import { nodeAdmission, receivePosition, receiveShare } from './streams/node-subscriptions.js';
 import { RemotePushes } from './streams/remote-pushes.js';
 import { StreamRouter } from './streams/stream-router.js';
@@ -55,6 +56,7 @@ export class ClusterNode implements Cluster {
   readonly queues: RemoteQueues;
   readonly listen: readonly string[];
   private readonly credentials: NodeCredentials;
+  private readonly recordings: RemoteRecorder;
   private readonly stranded: StrandedClients;
   /** Undefined unless `cluster.home` is a list. */
   private readonly movingHome: MovingHome | undefined = undefined;
@@ -81,7 +83,10 @@ export class ClusterNode implements Cluster {
     this.router.replicaStatus = () => this.movingHome?.status;
     host.authenticator.extension = (token) => this.credentials.identify(token);
     host.pushes.router = new RemotePushes(host, this.router, this.services.calls);
-    recorder.remote = new RemoteRecorder(recorder, registry, this.services.calls, host.homes);
+    this.recordings = new RemoteRecorder(host, this.router, this.services.calls, options.lease);
+    recorder.remote = this.recordings;
+    const rows = new InheritedRows(registry, this.services.calls);
+    this.router.stateAssumed = (stream) => void rows.offer(stream);
   }
 
   get isMember(): boolean {
@@ -119,16 +124,24 @@ export class ClusterNode implements Cluster {
     this.router.open(this.host.homes().text);
     this.movingHome?.onTimer();
     this.stranded.onTimer();
+    this.recordings.onTimer();
   }
 
-  leave(): Promise<void> {
+  async leave(): Promise<void> {
     // Hand over the queues first, because the other nodes reach them only while this node has a lease.
-    return this.movingHome?.leave().then(() => this.router.leave()) ?? this.router.leave();
+    if (this.movingHome !== undefined) {
+      await this.movingHome.leave();
+      // A node that has left would not learn which one is the next home.
+      await this.recordings.flush();
+    }
+    await this.router.leave();
+    await this.recordings.flush();
   }
 
   close(): Promise<void> {
     this.movingHome?.stop();
     this.stranded.stop();
+    this.recordings.close();
     this.services.calls.close();
     return this.router.close();
   }

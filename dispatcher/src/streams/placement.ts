@@ -22,6 +22,8 @@ export interface Placement {
   remoteProviders(stream: Stream): readonly Provider[] | undefined;
   /** Moves the stream's upstream subscription to its current owner. This may close the stream. */
   follow(stream: Stream): void;
+  /** Called when a stream's state counts as complete although its provider has not said so. */
+  stateAssumed(stream: Stream): void;
   /** Creates the cluster state of a stream. */
   createState(stream: Stream): StreamClusterState;
   readonly history: SharedHistory;
@@ -42,6 +44,8 @@ export interface StreamClusterState {
   accepted(member: StreamMember, start: payload.Start): void;
   /** Notifies the other nodes that the retained keys up to a sequence number are outdated. */
   keysForgotten(upTo: number): void;
+  /** Returns the keys that other nodes have contributed during this run, and that the provider has not sent since. */
+  inheritedKeys(): string[];
   /** Ends the subscriptions of the other nodes, so that they look for another owner. */
   dismissNodes(): void;
   /** Records that a subscriber joined (1) or left (-1). Returns true if the subscriber is another cluster node. */

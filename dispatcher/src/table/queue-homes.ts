@@ -93,6 +93,11 @@ export class QueueHomes {
     return [...this.configured.keys()].some((code) => before.has(code) && before.of(code) !== this.of(code));
   }
 
+  /** Returns the home that the configuration gives a queue, or else the default one. It may be `anyHome`. */
+  assigned(code = 0): string | undefined {
+    return this.configured.get(code) ?? this.defaultHome;
+  }
+
   /** Returns the other node that would store the queue with this code, or undefined if the queue would be local. */
   of(code: number): string | undefined {
     const home = this.configured.get(code);

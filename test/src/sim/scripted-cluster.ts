@@ -21,6 +21,8 @@ export class ScriptedCluster {
   readonly log: LeaseLog;
   readonly network: Network;
   readonly nodes = new Map<string, { readonly process: SimProcess; readonly dispatcher: Dispatcher }>();
+  /** The option of the nodes that start from now on. */
+  alone: 'stop' | 'keep' = 'stop';
   private processes = 0;
 
   /** @param isStandalone True to run a dispatcher without clustering. */
@@ -41,12 +43,22 @@ export class ScriptedCluster {
     return configure(services, { ...more, ...settings });
   }
 
-  /** @param settings Further keys of this node's configuration. */
-  start(node: string, settings: object = {}): Promise<void> {
+  /**
+   * @param settings Further keys of this node's configuration.
+   * @param detours Further addresses for other nodes, which stand in for NATS.
+   */
+  start(node: string, settings: object = {}, detours: string[] = []): Promise<void> {
     const process = new SimProcess(this.world, node, limits);
     const members = this.log.members(node, process);
-    const times = { lease: 6000, grace: 1000, alone: 'stop' } as const;
-    const cluster = { node, version: '1', members, listen: [], addresses: [addressOf(node)], ...times };
+    const times = { lease: 6000, grace: 1000, alone: this.alone };
+    const cluster = {
+      node,
+      version: '1',
+      members,
+      listen: detours,
+      addresses: [addressOf(node), ...detours],
+      ...times,
+    };
     const dispatcher = new Dispatcher({
       context: process.context,
       transport: this.network.transport(process),
@@ -94,6 +106,20 @@ export class ScriptedCluster {
   client(...nodes: string[]): { readonly client: Client; readonly process: SimProcess } {
     const process = new SimProcess(this.world, `client ${++this.processes}`, limits);
     return { client: new Client(this.connect(process, nodes)), process };
+  }
+
+  /** Connects a publisher or provider that fails over between the nodes. */
+  publisher(...nodes: string[]): { readonly publisher: Provider; readonly connection: Connection } {
+    const connection = this.connect(new SimProcess(this.world, `publisher ${++this.processes}`, limits), nodes);
+    const publisher = new Provider();
+    publisher.attach(connection);
+    return { publisher, connection };
+  }
+
+  /** Separates a node from the lease store and from the other nodes. Clients still reach it. */
+  cutOff(node: string): void {
+    this.log.cut(node);
+    for (const other of this.nodes.keys()) if (other !== node) this.network.block(node, other);
   }
 
   /** Resolves after `ms` of simulated time. For use in a provider's handler. */

@@ -1,4 +1,14 @@
-import { Flag, OFFSET, type payload, readU32, readU53, singleMessage, Type } from '@trunkline/proto';
+import {
+  Flag,
+  messageKey,
+  OFFSET,
+  type payload,
+  readU32,
+  readU53,
+  singleMessage,
+  Type,
+  writeU53,
+} from '@trunkline/proto';
 import type { Ending, Upstream } from '../../providers/upstream.js';
 import { endOne } from '../../streams/delivery/announcements.js';
 import type { SpecialLane } from '../../streams/delivery/lane.js';
@@ -42,7 +52,9 @@ export class ClusteredStream implements StreamClusterState {
   /** Number of local subscribers with the overflow policy `block`. */
   blocking = 0;
   /** Sequence number up to which the retained keys were deleted after a provider restart, or 0. */
-  private forgottenUpTo = 0;
+  forgottenUpTo = 0;
+  /** The sequence numbers of the rows that other nodes have contributed, by key. */
+  private inherited: Map<string, number> | undefined = undefined;
   private groupShares: GroupShares | undefined = undefined;
 
   constructor(
@@ -63,6 +75,7 @@ export class ClusteredStream implements StreamClusterState {
     }
     this.nodes = change === 1 ? [...this.nodes, member] : this.nodes.filter((node) => node !== member);
     this.groupShares?.nodesChanged();
+    if (change === 1) this.recorder.owned(this.stream);
     return true;
   }
 
@@ -84,7 +97,25 @@ export class ClusteredStream implements StreamClusterState {
     if (sequence > 0 && this.forgottenUpTo > 0 && isNode(member.peer)) this.sendForgotten(member);
   }
 
+  /** Numbers and delivers a row of an earlier owner, which has already counted and recorded it. */
+  inherit(row: Uint8Array): void {
+    const { stream } = this;
+    writeU53(row, OFFSET.sequence, ++stream.sequence);
+    this.inherited ??= new Map();
+    this.inherited.set(messageKey(row, 0), stream.sequence);
+    stream.deliver(row, 0, row.length, 1);
+  }
+
+  inheritedKeys(): string[] {
+    const { history } = this.stream;
+    return [...(this.inherited ?? [])].flatMap(([key, sequence]) => {
+      const row = history?.find(key);
+      return row?.sequence === sequence && sequence > history!.restartedAt && !row.isRemoval ? key : [];
+    });
+  }
+
   keysForgotten(upTo: number): void {
+    this.inherited = undefined;
     this.forgottenUpTo = upTo;
     for (const node of this.nodes) if (node.answered) this.sendForgotten(node);
   }
@@ -121,6 +152,7 @@ export class ClusteredStream implements StreamClusterState {
   restartAt(sequence: number): void {
     this.stream.completeness?.invalidate();
     this.interrupt(sequence);
+    this.recorder.owned(this.stream);
     if (this.stream.history !== undefined) this.stream.history.dropped = sequence;
   }
 
@@ -132,6 +164,7 @@ export class ClusteredStream implements StreamClusterState {
       markBoundary(stream);
       this.recorder.interrupted(stream);
     }
+    this.inherited = undefined;
     this.skipped += sequence - stream.sequence;
     stream.sequence = sequence;
     dropPushedValue(stream);

@@ -47,7 +47,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   /** The finishing requests as published in the lease. */
   private finishingHashes: readonly number[] = [];
   /** Number of the latest reassignment of streams. */
-  private change = 0;
+  change = 0;
   /** Live streams that their new owner has not accepted yet, with the time of the owner change, oldest first. */
   private readonly unanswered = new Map<Stream, number>();
   /** Timer that marks streams as stale if their new owner node has not accepted them in time. */
@@ -59,6 +59,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   fingerprints: Fingerprints = { table: '', access: '', queues: '', sources: '' };
   /** Returns the state of this node's copy of the replicated queues. */
   replicaStatus: () => Lease['replica'] = () => undefined;
+  stateAssumed: (stream: Stream) => void = () => {};
 
   /** @param key The token that other nodes present to this node. */
   constructor(

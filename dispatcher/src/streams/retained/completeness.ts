@@ -251,6 +251,7 @@ export class Completeness implements InferenceEvents {
       this.hasLoss = false;
     }
     announceLoad(stream, phase);
+    if (phase === LoadPhase.ASSUMED) stream.service.placement?.stateAssumed(stream);
   }
 
   close(): void {

@@ -222,6 +222,11 @@ export abstract class History implements ResponseSource {
     return this.firstRetained;
   }
 
+  /** Returns the value or tombstone of a key. Undefined if keys are not retained. */
+  find(_key: string): RetainedResponse | undefined {
+    return undefined;
+  }
+
   /** Returns the keys whose current value has a sequence number up to `last`. Empty if keys are not retained. */
   keysUpTo(_last: number): string[] {
     return [];

@@ -67,7 +67,8 @@ export function lastStateLoaded(stream: Stream): void {
   if (keys.length > 0) deleteOutdated(stream, keys);
 }
 
-const outdatedKeys = ({ history }: Stream): string[] => history?.keysUpTo(history.restartedAt) ?? [];
+const outdatedKeys = ({ history, cluster }: Stream): string[] =>
+  history?.keysUpTo(history.restartedAt).concat(cluster?.inheritedKeys() ?? []) ?? [];
 
 /** Deletes the outdated keys, and notifies other dispatchers that the provider's initial state is complete. */
 function deleteOutdated(stream: Stream, keys: readonly string[]): void {

@@ -158,6 +158,10 @@ class LastPerKeyHistory extends History {
     return new ListReader(wanted.sort((one, other) => one.sequence - other.sequence));
   }
 
+  override find(key: string): RetainedResponse | undefined {
+    return this.byKey.get(key);
+  }
+
   override keysUpTo(last: number): string[] {
     const keys: string[] = [];
     for (let each = this.oldestRetained; each !== undefined && each.sequence <= last; each = each.newer) {

@@ -1,0 +1,114 @@
+// Three nodes, NATS and the clients with their HAProxy, each in a network namespace. All timeouts have their defaults.
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { Hosts } from '../cluster/hosts.js';
+import { CERTIFICATE, haproxyArguments } from '../deploy/proxy-process.js';
+import { NatsServer } from '../support/nats-server.js';
+import { ProcessSystem } from '../support/process-system.js';
+import { requires } from '../support/requirements.js';
+import { until } from '../support/wait.js';
+import { type CopyRow, queue } from './replicated-cluster.js';
+
+const NODES = ['a', 'b', 'c'];
+const TOKEN = 'the-token-of-the-clients';
+const LIMIT = 90_000;
+const CLIENTS = fileURLToPath(new URL('./cut-off-clients.js', import.meta.url));
+
+async function startNode(hosts: Hosts, node: string, nats: string): Promise<ProcessSystem> {
+  const address = `tcp://${hosts.ip(node)}:7400`;
+  const configuration = {
+    listen: [`ipc://${join(hosts.folder, `${node}.socket`)}`, address],
+    session: {},
+    cluster: { name: 'test', node, nats: [nats], address, home: NODES, replicas: 1, maxLogBytes: '64MiB' },
+    http: { address: `${hosts.ip(node)}:7480`, hosts: ['localhost'], basePath: '/bus' },
+    trustedProxies: [hosts.ip('clients')],
+    tokens: [TOKEN],
+    access: { roles: { viewer: { admin: ['view' as const] } }, anonymous: 'viewer' },
+    dataDirectory: 'data',
+    services: [41, 42, 43, 44].map((code) => queue(code)),
+  };
+  const system = await ProcessSystem.start(configuration, { running: false });
+  await system.startDispatcher({ execPath: hosts.program(node, process.execPath) });
+  return system;
+}
+
+for (const role of ['standby', 'home']) {
+  test(
+    `publishers and workers leave a ${role} that is cut off, directly and behind HAProxy`,
+    requires('network-namespaces', 'nats-server', 'haproxy'),
+    async (t) => {
+      using hosts = new Hosts([...NODES, 'nats', 'clients']);
+      await using nats = await NatsServer.start('', 4222, {
+        ip: hosts.ip('nats'),
+        program: hosts.program('nats', 'nats-server'),
+      });
+      await using a = await startNode(hosts, 'a', nats.url);
+      await using _b = await startNode(hosts, 'b', nats.url);
+      await using _c = await startNode(hosts, 'c', nats.url);
+      const roles = async () =>
+        (await a.list<CopyRow>('nodes'))
+          .map(({ queues }) => queues)
+          .sort()
+          .join();
+      await until(async () => (await roles()) === 'home,standby,standby', 'the queues are replicated', LIMIT);
+      const victim = (await a.list<CopyRow>('nodes')).find(({ queues }) => queues === role)!.node;
+      const others = NODES.filter((node) => node !== victim);
+
+      const launcher = hosts.program('clients', 'env');
+      const run = (...args: string[]) => {
+        const child = spawn(launcher, [`NODE_EXTRA_CA_CERTS=${CERTIFICATE}`, ...args], {
+          stdio: ['ignore', 'pipe', 'inherit'],
+        });
+        t.after(() => child.kill('SIGKILL'));
+        const lines: string[] = [];
+        createInterface(child.stdout).on('line', (line) => lines.push(line));
+        return lines;
+      };
+      const proxy = run(
+        'haproxy',
+        ...haproxyArguments(
+          hosts.folder,
+          8443,
+          NODES.map((node) => `${hosts.ip(node)}:7480`),
+        ),
+      );
+      const direct = [victim, ...others].map((node) => `tcp://${hosts.ip(node)}:7400`);
+      const pairs = [];
+      // HAProxy gives each node one publisher and one worker of three pairs that connect in turn.
+      for (const code of [41, 42, 43, 44]) {
+        const addresses = code === 41 ? direct : ['wss://localhost:8443/bus/trunkline'];
+        const lines = run(process.execPath, CLIENTS, TOKEN, String(code), ...addresses);
+        await until(() => lines.length > 0, `queue ${code} has jobs`, LIMIT);
+        pairs.push({ code, jobs: () => lines.map((line) => JSON.parse(line) as { index: number; at: number }) });
+      }
+      const stranded = (await a.list<{ node: string; name: string }>('sessions'))
+        .filter(({ node, name }) => node === victim && /^(publisher|worker) 4/.test(name))
+        .map(({ name }) => name)
+        .sort();
+      assert.match(stranded.join(), /^publisher 41,publisher 4.*,worker 41,worker 4/);
+
+      hosts.drop([victim], [...others, 'nats']);
+      hosts.drop([...others, 'nats'], [victim]);
+      const cutAt = Date.now();
+      t.diagnostic(`at the ${role}: ${stranded.join(', ')}`);
+      const continuing = pairs.map(async ({ code, jobs }) => {
+        await until(() => jobs().at(-1)!.at > cutAt, `queue ${code} continues`, LIMIT);
+        t.diagnostic(`queue ${code} (${code === 41 ? 'direct' : 'HAProxy'}) continued after ${Date.now() - cutAt} ms`);
+        const indexes = () => new Set(jobs().map(({ index }) => index));
+        await until(() => indexes().size === Math.max(...indexes()) + 1, `queue ${code} has lost no job`, LIMIT);
+      });
+      await Promise.all(continuing);
+
+      hosts.drop(['nats'], others);
+      await until(() => proxy.some((line) => /in_contact has no server/.test(line)), 'no node has NATS', LIMIT);
+      const script = "console.log((await fetch('https://localhost:8443/bus/readyz')).status)";
+      const status = run(process.execPath, '--input-type=module', '-e', script);
+      await until(() => status.length > 0, 'HAProxy answers', LIMIT);
+      assert.deepEqual(status, ['200']);
+    },
+  );
+}

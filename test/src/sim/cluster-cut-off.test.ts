@@ -1,0 +1,89 @@
+// Clients leave a node that is cut off, and stay while NATS is down for all nodes.
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { Session } from '@trunkline/proto';
+import { record, ScriptedCluster, SETTLED } from './scripted-cluster.js';
+
+const NODES = ['a', 'b', 'c'];
+
+async function started(alone: 'keep' | 'stop'): Promise<ScriptedCluster> {
+  const system = new ScriptedCluster([{ code: 1 }, { code: 2, kind: 'queue', storage: 'memory' }]);
+  system.alone = alone;
+  for (const node of NODES) await system.start(node);
+  await system.wait(SETTLED);
+  return system;
+}
+
+/** Makes the nodes treat every client like one of release 1.1.0. */
+function withOlderClients({ mock }: TestContext): void {
+  const { peerHas } = Session.prototype;
+  mock.method(Session.prototype, 'peerHas', function (this: Session, feature: Parameters<typeof peerHas>[0]) {
+    return feature !== 'move' && peerHas.call(this, feature);
+  });
+}
+
+for (const age of ['current', 'older']) {
+  for (const alone of ['keep', 'stop'] as const) {
+    test(`${age} publishers, workers and subscribers leave a node that is cut off, with alone: ${alone}`, async (t) => {
+      if (age === 'older') withOlderClients(t);
+      const system = await started(alone);
+      system.provide(['a'], 1, (subscription) => void subscription.respond('x'));
+      const { publisher } = system.publisher('b', 'c', 'a');
+      const jobs: string[] = [];
+      system.client('b', 'c', 'a').client.consume(2, { group: 'g' }, (job) => void jobs.push(job.text()));
+      const subscription = system.client('b', 'c', 'a').client.subscribe(1, {}, () => {});
+      await system.wait(1000);
+      system.cutOff('b');
+      void publisher.publish(2, 'first');
+      await system.wait(9000);
+      assert.deepEqual([jobs, subscription.state], [['first'], 'live']);
+      assert.deepEqual(
+        [...system.nodes.values()].map(({ dispatcher }) => dispatcher.isInContact),
+        [true, false, true],
+      );
+      void system.publisher('b', 'c').publisher.publish(2, 'newcomer');
+      await system.wait(5000);
+      assert.deepEqual(jobs, ['first', 'newcomer']);
+    });
+  }
+
+  test(`live streams of ${age} clients that wait for a queue run on while NATS is down for all nodes`, async (t) => {
+    if (age === 'older') withOlderClients(t);
+    const system = await started('keep');
+    let runs = 0;
+    system.publisher('b', 'c').publisher.provide(1, (subscription) => void subscription.respond(`run ${++runs}`));
+    await system.wait(1000);
+    const { client } = system.client('b', 'c');
+    client.consume(2, { group: 'g' }, () => {});
+    const events = record(client.subscribe(1));
+    await system.wait(1000);
+    for (const node of NODES) system.cutOff(node);
+    await system.wait(30_000);
+    assert.deepEqual(events, ['accepted', 'live', 'run 1']);
+  });
+}
+
+test('a provider that is connected to one node moves to the rest of the cluster', async () => {
+  const system = await started('keep');
+  system.publisher('b', 'c').publisher.provide(1, (subscription) => void subscription.respond('x'));
+  const subscriptions = ['a', 'b'].map((node) => system.client(node, 'c').client.subscribe(1, {}, () => {}));
+  await system.wait(1000);
+  system.cutOff('b');
+  await system.wait(10_000);
+  assert.deepEqual(
+    subscriptions.map(({ state }) => state),
+    ['live', 'live'],
+  );
+});
+
+test('a client stays at a node that is cut off if only that node has its queue', async () => {
+  const system = await started('keep');
+  const { publisher, connection } = system.publisher('a', 'b');
+  publisher.provide(1, () => {});
+  void publisher.publish(2, 'job');
+  await system.wait(1000);
+  const { session } = connection;
+  system.cutOff('a');
+  await system.wait(20_000);
+  assert.equal(session?.state, 'open');
+});
