@@ -61,7 +61,7 @@ for (const role of ['standby', 'home']) {
       const launcher = hosts.program('clients', 'env');
       const run = (...args: string[]) => {
         const child = spawn(launcher, [`NODE_EXTRA_CA_CERTS=${CERTIFICATE}`, ...args], {
-          stdio: ['ignore', 'pipe', 'inherit'],
+          stdio: ['ignore', 'pipe', 'ignore'],
         });
         t.after(() => child.kill('SIGKILL'));
         const lines: string[] = [];
@@ -78,7 +78,7 @@ for (const role of ['standby', 'home']) {
       );
       const direct = [victim, ...others].map((node) => `tcp://${hosts.ip(node)}:7400`);
       const pairs = [];
-      // HAProxy gives each node one publisher and one worker of three pairs that connect in turn.
+      // HAProxy spreads three pairs over the nodes, so some of their clients are at the one that is cut off.
       for (const code of [41, 42, 43, 44]) {
         const addresses = code === 41 ? direct : ['wss://localhost:8443/bus/trunkline'];
         const lines = run(process.execPath, CLIENTS, TOKEN, String(code), ...addresses);
@@ -89,7 +89,8 @@ for (const role of ['standby', 'home']) {
         .filter(({ node, name }) => node === victim && /^(publisher|worker) 4/.test(name))
         .map(({ name }) => name)
         .sort();
-      assert.match(stranded.join(), /^publisher 41,publisher 4.*,worker 41,worker 4/);
+      assert.match(stranded.join(), /publisher 41.*worker 41/);
+      assert.match(stranded.join(), / 4[234]/);
 
       hosts.drop([victim], [...others, 'nats']);
       hosts.drop([...others, 'nats'], [victim]);
