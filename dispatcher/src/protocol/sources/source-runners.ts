@@ -323,7 +323,6 @@ export class SourceRunners implements TimerOwner {
       for (const candidacy of runner.candidacies.values()) {
         const claim = yielding(this.claimOf(runner, candidacy, now), all);
         const hasLost = winners.contests(claim);
-        if (hasLost) candidacy.isServing = false;
         if (hasLost || claim.rank === Rank.UNAVAILABLE) {
           // A withdrawn claim can be what another runner waits for.
           if (candidacy.state === 'claimed') this.core.bulkTasks.after(() => this.changed());
@@ -332,6 +331,8 @@ export class SourceRunners implements TimerOwner {
             this.core.log.warn(fields, 'the source fails at this runner, which yields to a standby');
           }
           runner.revoke(candidacy);
+          // The runner's saved event IDs cover the responses that it sends until it has confirmed the revocation.
+          if (hasLost && candidacy.state === 'standby') candidacy.isServing = false;
         } else if (!holders.contests(claim) && candidacy.state !== 'granted') {
           if (candidacy.state === 'standby') candidacy.state = 'claimed';
           if (cluster?.isStored(claim) !== false) runner.grant(candidacy);

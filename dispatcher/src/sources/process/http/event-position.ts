@@ -70,6 +70,11 @@ export class EventPosition {
     return true;
   }
 
+  /** Whether another process could continue from here. */
+  get isShared(): boolean {
+    return this.saved !== undefined && this.id !== '';
+  }
+
   /** The ID for the next request. A rejected ID is kept until a request without it succeeds. */
   get next(): string {
     return this.rejections >= MAX_REJECTIONS ? '' : this.id;

@@ -11,6 +11,7 @@ import type { Hooks } from '../hooks.js';
 import type { Client } from '../network/client.js';
 import type { OpenResponse, SourceRequest } from '../network/transport.js';
 import { maxKeysOf, TEXT } from '../outlet.js';
+import { PERMIT_POLL } from '../permit.js';
 import type { Target } from '../poll/poll.js';
 import { type Item, type Misfit, Selector, traceItems, unreadable } from '../selector.js';
 import { backoff, SourceError, Timeout } from '../source.js';
@@ -95,7 +96,9 @@ export class EventStream implements FeedReader {
     this.hasEvents = false;
     const opened = await this.open(hooks, signal);
     const id = position.next;
-    const verdict = await ('action' in opened ? opened : this.receive(opened, id).finally(() => this.valueWait.stop()));
+    const verdict = await ('action' in opened
+      ? opened
+      : this.receive(opened, id, signal).finally(() => this.valueWait.stop()));
     if (verdict !== undefined && !this.hasEvents) position.failed(id, verdict);
     // The server may have rejected only the ID, which a stream without data has when it was saved for an earlier one.
     return verdict?.action === 'doubt' && id !== '' ? { ...verdict, action: 'retry' } : verdict;
@@ -151,6 +154,15 @@ export class EventStream implements FeedReader {
     await queue.turn(signal).finally(() => late.stop());
   }
 
+  /** The next runner continues from the saved ID, so an event that is handled without a permit is lost or repeated. */
+  private async awaitPermit(signal: AbortSignal): Promise<void> {
+    const { permit, context } = this.client;
+    while (!permit.isValid) {
+      await new Promise<void>((resolve) => new Timeout(context.timers, resolve).start(PERMIT_POLL));
+      signal.throwIfAborted();
+    }
+  }
+
   private restore(): void {
     const { outlets } = this.topics;
     const isReplaced = outlets.some(({ isOutdated, isTable }) => isOutdated || isTable);
@@ -164,7 +176,7 @@ export class EventStream implements FeedReader {
     this.feed.abort(new SourceError('reconnecting to fetch the current values'));
   }
 
-  private async receive(connection: Connection, id: string): Promise<Verdict | undefined> {
+  private async receive(connection: Connection, id: string, signal: AbortSignal): Promise<Verdict | undefined> {
     const { client, service, feed, position } = this;
     const { clock, trace } = client.context;
     const openedAt = clock.now();
@@ -177,6 +189,7 @@ export class EventStream implements FeedReader {
     }
     feed.opened(id !== '');
     for await (const message of this.messagesOf(connection.chunks)) {
+      if (position.isShared && !client.permit.isValid) await feed.waitFor(this.awaitPermit(signal));
       const { data } = message;
       if (service.resumes === undefined && message.id !== undefined && position.startsOver(message.id, !data?.length)) {
         client.statistics.advise(NOT_RESUMED, service.code);

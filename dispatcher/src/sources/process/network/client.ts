@@ -65,6 +65,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   agents: Agents;
   readonly queue: BudgetQueue;
   readonly saved: SavedState;
+  readonly permit: Permit;
   private readonly transport: Transport;
   private oauth: OAuth | undefined = undefined;
   private requester: Requester | undefined = undefined;
@@ -99,6 +100,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     this.simulated = transport;
     this.queue = new BudgetQueue(budget, context);
     this.saved = saved;
+    this.permit = permit;
     setMaxListeners(0, this.closing.signal);
     this.oauth = previous?.oauth;
     this.tokenCheck = new Timeout(context.timers, () => {
