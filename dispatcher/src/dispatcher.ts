@@ -166,7 +166,7 @@ export class Dispatcher implements AdminContext {
 
   /** @internal Whether the dispatcher is standalone, or has renewed its lease recently. */
   get isInContact(): boolean {
-    return this.modules.clustering.isInContact;
+    return this.modules.clustering.router?.membership.isInContact ?? true;
   }
 
   /** Whether another process has taken this node's name in the cluster. */

@@ -8,8 +8,6 @@ export const standalone: Cluster = {
   queues: undefined,
   listen: [],
   isMember: true,
-  isInContact: true,
-  isRefuge: false,
   isDisplaced: false,
   open() {},
   leave: () => undefined,

@@ -73,6 +73,7 @@ export class ClusterNode implements Cluster {
     this.services = new NodeServices({ core, transport, self: options.node, routeTo }, host.homeOf, host.homes);
     this.queues = this.services.queues;
     this.stranded = new StrandedClients(host, this.router.membership, this.queues, options.lease);
+    this.router.isRefuge = () => this.stranded.isRefuge;
     const parts = { cluster: options, membership: this.router.membership, remote: this.queues, homes: host.homes };
     const hasAmqp = () => host.providerSessions.connectContext.configuration().amqp !== undefined;
     const ownQueues = () => this.router.fingerprints.queues;
@@ -92,14 +93,6 @@ export class ClusterNode implements Cluster {
   get isMember(): boolean {
     const { state, mayOwn } = this.router.membership;
     return state === 'member' && mayOwn;
-  }
-
-  get isInContact(): boolean {
-    return this.router.membership.isInContact;
-  }
-
-  get isRefuge(): boolean {
-    return this.stranded.isRefuge;
   }
 
   get isDisplaced(): boolean {

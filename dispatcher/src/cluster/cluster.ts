@@ -23,10 +23,6 @@ export interface Cluster {
   readonly listen: readonly string[];
   /** Whether the dispatcher is a cluster member that may own streams and is not leaving. True when standalone. */
   readonly isMember: boolean;
-  /** Whether the dispatcher has renewed its lease recently. True when standalone. */
-  readonly isInContact: boolean;
-  /** Whether the clients of nodes that are cut off may move here. False when standalone. */
-  readonly isRefuge: boolean;
   /** Whether another process has taken this node's name. A displaced node serves only the admin views. */
   readonly isDisplaced: boolean;
 

@@ -69,7 +69,7 @@ export interface ConnectionOptions {
   /** @internal Whether the token function only reads a setting, so that calling it again yields no fresher token. */
   readonly hasFixedToken?: boolean;
   /** Called on close to release resources that only this connection uses, such as its transport. */
-  readonly dispose?: (() => Promise<void>) | undefined;
+  readonly dispose?: () => Promise<void>;
   /**
    * Maximum random delay before HELLO after a reconnect, in milliseconds, so that peers do not all return at once.
    */
@@ -469,10 +469,10 @@ export class Connection implements TimerOwner {
    * because it may be a load balancer.
    */
   async #scout(session: Session, index: number): Promise<void> {
-    const { options } = this;
+    const { dispose: _, ...options } = this.options;
     if (this.#scouts[index]?.state === 'connecting') return;
     const addresses = [options.addresses[index]!];
-    const scout = new Connection({ ...options, addresses, log: silentLog, dispose: undefined });
+    const scout = new Connection({ ...options, addresses, log: silentLog });
     this.#scouts[index] = scout;
     await scout.ready(undefined, SCOUT_TIMEOUT).catch(() => {});
     const isRefuge = scout.session?.peerHas('move');

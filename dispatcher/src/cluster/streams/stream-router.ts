@@ -59,6 +59,8 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   fingerprints: Fingerprints = { table: '', access: '', queues: '', sources: '' };
   /** Returns the state of this node's copy of the replicated queues. */
   replicaStatus: () => Lease['replica'] = () => undefined;
+  /** Returns whether the clients of nodes that are cut off may move here. */
+  isRefuge: () => boolean = () => false;
   stateAssumed: (stream: Stream) => void = () => {};
 
   /** @param key The token that other nodes present to this node. */
