@@ -14,7 +14,7 @@ class Block<T extends object> {
  * @internal
  */
 export class IdMap<T extends object> {
-  private readonly blocks = new Map<number, Block<T>>();
+  readonly #blocks = new Map<number, Block<T>>();
   size = 0;
   /** Caches the most recently used block, because consecutive IDs are usually accessed together. */
   private last: Block<T> | undefined = undefined;
@@ -30,7 +30,7 @@ export class IdMap<T extends object> {
 
   private block(index: number): Block<T> | undefined {
     if (index === this.lastIndex) return this.last;
-    const block = this.blocks.get(index);
+    const block = this.#blocks.get(index);
     if (block !== undefined) {
       this.last = block;
       this.lastIndex = index;
@@ -43,7 +43,7 @@ export class IdMap<T extends object> {
     let block = this.block(index);
     if (block === undefined) {
       block = new Block();
-      this.blocks.set(index, block);
+      this.#blocks.set(index, block);
       this.last = block;
       this.lastIndex = index;
     }
@@ -67,7 +67,7 @@ export class IdMap<T extends object> {
   }
 
   private drop(index: number): void {
-    this.blocks.delete(index);
+    this.#blocks.delete(index);
     this.#forgetLast();
   }
 
@@ -77,12 +77,12 @@ export class IdMap<T extends object> {
   }
 
   clear(): void {
-    this.blocks.clear();
+    this.#blocks.clear();
     this.size = 0;
     this.#forgetLast();
   }
 
   *values(): Generator<T> {
-    for (const { items } of this.blocks.values()) for (const item of items) if (item !== undefined) yield item;
+    for (const { items } of this.#blocks.values()) for (const item of items) if (item !== undefined) yield item;
   }
 }

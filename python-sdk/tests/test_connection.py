@@ -258,7 +258,9 @@ async def test_a_client_leaves_a_node_that_is_cut_off_only_for_one_that_is_not(
 
         supports, here = Session.supports, session.peer.instance
         monkeypatch.setattr(
-            Session, "supports", lambda each, name: supports(each, name) or (name == "move" and each.peer.instance != here)
+            Session,
+            "supports",
+            lambda each, name: supports(each, name) or (name == "move" and each.peer.instance != here),
         )
         attempt.on_message(Frame(Type.AGAIN, Route(), b"", 0))
         await until(lambda: connection.address == other)

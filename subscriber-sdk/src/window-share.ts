@@ -214,19 +214,19 @@ export class WindowShare implements CreditSink {
  * subscriptions have processed it.
  */
 export class SharedResponse {
-  private readonly holders = new Set<WindowShare>();
+  readonly #holders = new Set<WindowShare>();
 
   /**
    * Records that one more subscription is processing the response. Returns an object whose `consume` method must be
    * called when that subscription has finished.
    */
   hold(share: WindowShare, bytes: number): CreditSink {
-    share.hold(bytes, this.holders.size > 0);
-    this.holders.add(share);
+    share.hold(bytes, this.#holders.size > 0);
+    this.#holders.add(share);
     return {
       consume: () => {
-        this.holders.delete(share);
-        const [heir] = this.holders;
+        this.#holders.delete(share);
+        const [heir] = this.#holders;
         share.consume(bytes, heir);
       },
     };
@@ -241,7 +241,7 @@ export class SharedWindow implements TimerOwner {
   lent = 0;
   slowCount = 0;
   readonly maxLent: number;
-  private readonly shares = new Set<WindowShare>();
+  readonly #shares = new Set<WindowShare>();
   readonly #timer = new Timer(this);
 
   constructor(
@@ -272,11 +272,11 @@ export class SharedWindow implements TimerOwner {
   grow(share: WindowShare, bytes: number): void {
     // If these are the subscription's only unprocessed bytes, add it to the subscriptions that are checked for
     // slowness.
-    if (share.held === bytes) this.shares.add(share);
+    if (share.held === bytes) this.#shares.add(share);
     this.held += bytes;
     if (!this.#isMoreThan(SOFT_LIMIT)) return;
     this.watch();
-    if (this.#isMoreThan(HARD_LIMIT)) this.#throttle([...this.shares].filter(({ isSlow }) => !isSlow));
+    if (this.#isMoreThan(HARD_LIMIT)) this.#throttle([...this.#shares].filter(({ isSlow }) => !isSlow));
   }
 
   watch(): void {
@@ -284,7 +284,7 @@ export class SharedWindow implements TimerOwner {
   }
 
   forget(share: WindowShare): void {
-    this.shares.delete(share);
+    this.#shares.delete(share);
   }
 
   /**
@@ -294,11 +294,11 @@ export class SharedWindow implements TimerOwner {
   onTimer(): void {
     let isOpen = false;
     const busy: WindowShare[] = [];
-    for (const share of this.shares) {
+    for (const share of this.#shares) {
       const isIdle = share.held === 0;
       if (share.isSlow) {
         if (this.#reviewSlow(share, isIdle)) isOpen = true;
-      } else if (isIdle) this.shares.delete(share);
+      } else if (isIdle) this.#shares.delete(share);
       else if (!share.wasIdle) busy.push(share);
       share.wasIdle = isIdle;
     }
@@ -339,6 +339,6 @@ export class SharedWindow implements TimerOwner {
   /** Stops checking for slow subscriptions when the session ends. */
   close(): void {
     this.context.timers.stop(this.#timer);
-    this.shares.clear();
+    this.#shares.clear();
   }
 }

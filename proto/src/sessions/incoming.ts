@@ -54,7 +54,7 @@ export class Incoming implements Resumable {
   private last: DeferredBatch | undefined = undefined;
   #waitingBytes = 0;
   /** Created by the first DELTA message. */
-  private bases: DeltaBases | undefined = undefined;
+  #bases: DeltaBases | undefined = undefined;
   /**
    * Maximum size of the received batches that wait to be processed, in bytes. It is the most that flow control lets the
    * peer send: one receive window plus one message.
@@ -74,7 +74,7 @@ export class Incoming implements Resumable {
    * Whether messages of several subscriptions were processed since the elapsed time was last checked. If so, that time
    * cannot be attributed to one subscription.
    */
-  private mixed = false;
+  #mixed = false;
 
   constructor(
     private readonly session: Session,
@@ -137,7 +137,7 @@ export class Incoming implements Resumable {
     this.first = undefined;
     this.last = undefined;
     this.#waitingBytes = 0;
-    this.bases = undefined;
+    this.#bases = undefined;
     this.context.turns.remove(this);
   }
 
@@ -189,9 +189,9 @@ export class Incoming implements Resumable {
   }
 
   #dispatchStretch(batch: Uint8Array): void {
-    let left = this.mixed && this.#stretch > this.unknown ? this.unknown : this.#stretch;
+    let left = this.#mixed && this.#stretch > this.unknown ? this.unknown : this.#stretch;
     const begin = this.at;
-    this.mixed = false;
+    this.#mixed = false;
     while (this.at < batch.length && left > 0 && this.batch === batch) {
       const { at } = this;
       const type = batch[at + OFFSET.type]!;
@@ -202,7 +202,7 @@ export class Incoming implements Resumable {
           if (at > begin) return;
           left = this.unknown;
         }
-        if (at > begin || line === CONTROL) this.mixed = true;
+        if (at > begin || line === CONTROL) this.#mixed = true;
         this.line = line;
       }
       left -=
@@ -214,8 +214,8 @@ export class Incoming implements Resumable {
     this.messages++;
     this.at = at + readU32(batch, at);
     if (type === Type.DELTA && this.session.isInitiator) {
-      this.bases ??= new DeltaBases();
-      this.bases.announce(batch, at);
+      this.#bases ??= new DeltaBases();
+      this.#bases.announce(batch, at);
     } else if (type >= Type.HELLO && type < Type.ACCEPTED) this.session.receiveOwn(batch, at, type);
     else if (type === Type.MARKED && this.session.transit !== undefined)
       this.session.transit.endProbe(this.context.clock.now());
@@ -229,8 +229,8 @@ export class Incoming implements Resumable {
    */
   #dispatchRun(batch: Uint8Array, start: number, type: number, line: number, max: number): number {
     let end = start + readU32(batch, start);
-    if (this.bases !== undefined && this.bases.step !== 0)
-      return this.#dispatchRebuilt(this.bases, batch.subarray(start, end));
+    if (this.#bases !== undefined && this.#bases.step !== 0)
+      return this.#dispatchRebuilt(this.#bases, batch.subarray(start, end));
     let count = 1;
     if ((batch[start + OFFSET.flags]! & BOUNDARY_FLAGS) === 0) {
       const generation = readU32(batch, start + OFFSET.generation);

@@ -25,14 +25,14 @@ export class Outgoing {
   /** The lists keep their size until `rest`, because growing them for every flush of many sessions is expensive. */
   #buffers: Uint8Array[] = [NOTHING];
   #starts: number[] = [0];
-  private ends: number[] = [0];
+  #ends: number[] = [0];
   private count = 0;
   private slab = NOTHING;
   #slabView: DataView | undefined = undefined;
   #slabUsed = 0;
   #nextSlab = MIN_SLAB;
   /** Whether the current encoding buffer was allocated after the last flush. */
-  private fresh = false;
+  #fresh = false;
   /** Number of bytes waiting to be flushed. */
   bytes = 0;
 
@@ -40,13 +40,13 @@ export class Outgoing {
 
   append(buffer: Uint8Array, start: number, end: number): void {
     const last = this.count - 1;
-    if (last >= 0 && this.#buffers[last] === buffer && this.ends[last] === start) {
-      this.ends[last] = end;
+    if (last >= 0 && this.#buffers[last] === buffer && this.#ends[last] === start) {
+      this.#ends[last] = end;
     } else {
       const next = this.count++;
       this.#buffers[next] = buffer;
       this.#starts[next] = start;
-      this.ends[next] = end;
+      this.#ends[next] = end;
     }
     this.bytes += end - start;
   }
@@ -58,11 +58,11 @@ export class Outgoing {
   reserve(length: number): number {
     if (this.#slabUsed + length > this.slab.length) {
       // The encoding buffer filled up between two flushes, so make the next buffer larger.
-      if (this.fresh) this.#nextSlab = Math.min(MAX_SLAB, this.#nextSlab * 4);
+      if (this.#fresh) this.#nextSlab = Math.min(MAX_SLAB, this.#nextSlab * 4);
       this.slab = this.allocate(Math.max(this.#nextSlab, length));
       this.#slabView = undefined;
       this.#slabUsed = 0;
-      this.fresh = true;
+      this.#fresh = true;
     }
     const at = this.#slabUsed;
     this.#slabUsed += length;
@@ -101,9 +101,9 @@ export class Outgoing {
     let first = 0;
     while (first < count) {
       let last = first;
-      let size = this.ends[first]! - this.#starts[first]!;
+      let size = this.#ends[first]! - this.#starts[first]!;
       while (last + 1 < count && size < BATCH_BYTES) {
-        const next = this.ends[last + 1]! - this.#starts[last + 1]!;
+        const next = this.#ends[last + 1]! - this.#starts[last + 1]!;
         if (size + next > BATCH_BYTES || next >= REFERENCE_BYTES || size >= REFERENCE_BYTES) break;
         size += next;
         last++;
@@ -130,22 +130,22 @@ export class Outgoing {
     // Setting `length` would keep spare capacity, about 200 bytes per session.
     this.#buffers = this.#buffers.slice(0, size);
     this.#starts = this.#starts.slice(0, size);
-    this.ends = this.ends.slice(0, size);
+    this.#ends = this.#ends.slice(0, size);
   }
 
   clear(): void {
     while (this.count > 0) this.#buffers[--this.count] = NOTHING;
     this.bytes = 0;
-    this.fresh = false;
+    this.#fresh = false;
   }
 
   private join(first: number, last: number, size: number): Uint8Array {
     const buffer = this.#buffers[first]!;
-    if (first === last) return buffer.subarray(this.#starts[first]!, this.ends[first]!);
+    if (first === last) return buffer.subarray(this.#starts[first]!, this.#ends[first]!);
     const batch = this.allocate(size);
     let at = 0;
     for (let index = first; index <= last; index++) {
-      const part = this.#buffers[index]!.subarray(this.#starts[index]!, this.ends[index]!);
+      const part = this.#buffers[index]!.subarray(this.#starts[index]!, this.#ends[index]!);
       batch.set(part, at);
       at += part.length;
     }

@@ -85,7 +85,7 @@ export class Session extends SendingEnd implements TimerOwner {
   readonly liveness: Liveness;
   readonly #helloTimer = new Timer(this);
   readonly #grants: Grants;
-  private readonly credentials: ShownCredentials;
+  readonly #credentials: ShownCredentials;
 
   /** @param credentials The credentials to present in HELLO. A string is a token. */
   constructor(
@@ -98,7 +98,7 @@ export class Session extends SendingEnd implements TimerOwner {
     readonly previous: Uint8Array = NO_NONCE,
   ) {
     super(link, context);
-    this.credentials = typeof credentials === 'string' ? { token: credentials } : credentials;
+    this.#credentials = typeof credentials === 'string' ? { token: credentials } : credentials;
     this.incoming = new Incoming(this, context, events);
     this.liveness = new Liveness(this, context);
     this.#grants = new Grants(context, (limit) => this.send({ type: Type.CREDIT }, payload.credit.encode({ limit })));
@@ -138,7 +138,7 @@ export class Session extends SendingEnd implements TimerOwner {
     if (this.state !== 'connecting') return;
     const { limits, random, timers } = this.context;
     this.isInitiator = true;
-    this.link.send(helloBatch(this.context, this, this.credentials));
+    this.link.send(helloBatch(this.context, this, this.#credentials));
     timers.start(this.#helloTimer, Math.min(MAX_DELAY, this.#helloWait * (0.75 + random.next() / 2)));
     this.#helloWait = Math.min(limits.helloCap, this.#helloWait * 2);
   }

@@ -88,7 +88,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   /** Messages whose processing has started and that are not yet acknowledged or rejected. */
   readonly #unsettled = new Set<QueueMessage>();
   private readonly progress: ConsumerProgress = { begun: 0, received: 0 };
-  private readonly settlements: Settlements;
+  readonly #settlements: Settlements;
   /** Pending `accepted` calls. */
   readonly #acceptance = new Waiters();
   private readonly private: boolean;
@@ -118,7 +118,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   /** Up to this sequence number, `inFlight` had all outstanding scheduled messages at the last reconnect. */
   #trackedUpTo = 0;
   #wasAccepted = false;
-  private running = 0;
+  #running = 0;
   /** Whether the dispatcher may still count a handler as occupied by a message that it has taken back. */
   #owesIdleReport = false;
   /** Created only for the messages whose `signal` is read. */
@@ -127,15 +127,15 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * The message that the body of the `for await` loop is processing. Like a handler, the body keeps running when the
    * message times out or its session ends.
    */
-  private iterated: QueueMessage | undefined = undefined;
+  #iterated: QueueMessage | undefined = undefined;
   private readonly slice: TimeSlice;
   private life = 0;
   private loop: MessageIterator<QueueMessage> | undefined = undefined;
   /** Reason why the consumer ended. */
-  private endedBy: TrunklineError | undefined = undefined;
+  #endedBy: TrunklineError | undefined = undefined;
   /** The error that a `for await` loop throws. Undefined if the application closed the consumer. */
   private failure: TrunklineError | undefined = undefined;
-  private stopping: Promise<void> | undefined = undefined;
+  #stopping: Promise<void> | undefined = undefined;
   /** Set while `stop` waits for the messages in progress. */
   #onFinished: (() => void) | undefined = undefined;
 
@@ -151,7 +151,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     this.slice = new TimeSlice(side.context, () => this.resume());
     const { flusher } = side.context;
     const report = (error: TrunklineError) => this.report(error);
-    this.settlements = new Settlements(flusher, fields.code, () => this.target, this.progress, report);
+    this.#settlements = new Settlements(flusher, fields.code, () => this.target, this.progress, report);
   }
 
   /** Service code of the queue. */
@@ -173,7 +173,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
 
   #untilAccepted(signal?: AbortSignal): Promise<void> {
     if (this.#wasAccepted) return Promise.resolve();
-    if (this.endedBy !== undefined) return Promise.reject(this.endedBy);
+    if (this.#endedBy !== undefined) return Promise.reject(this.#endedBy);
     return this.#acceptance.wait(signal);
   }
 
@@ -190,7 +190,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     if (!this.holds(message)) return Promise.reject(this.#notHeldError(message));
     this.inFlight.delete(message.sequence);
     this.release(message);
-    return this.settlements.ack(message.sequence);
+    return this.#settlements.ack(message.sequence);
   }
 
   /** @internal */
@@ -198,13 +198,13 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     this.#finishIteration(message);
     if (!this.holds(message)) throw this.#notHeldError(message);
     this.release(message);
-    await this.settlements.nack(message.sequence, delayMs, reason);
+    await this.#settlements.nack(message.sequence, delayMs, reason);
   }
 
   /** @internal Extends the acknowledgement timeout. A `timeMs` of 0 selects the queue's `ackTimeout`. */
   async extend(message: QueueMessage, timeMs: number): Promise<void> {
     if (!this.holds(message)) throw this.#notHeldError(message);
-    const extended = this.settlements.extend(message.sequence, timeMs);
+    const extended = this.#settlements.extend(message.sequence, timeMs);
     this.#sendProgress(message);
     await extended;
   }
@@ -225,10 +225,10 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   private reportIdle(): void {
     if (!this.#owesIdleReport || this.waiting.size > 0) return;
     const { concurrency } = this.fields;
-    const idle = this.handler === undefined ? (this.loop?.pending ?? 0) : concurrency - this.running;
+    const idle = this.handler === undefined ? (this.loop?.pending ?? 0) : concurrency - this.#running;
     if (idle === 0) return;
     this.#owesIdleReport = idle + this.#unsettled.size < concurrency;
-    this.settlements.reportIdle(idle);
+    this.#settlements.reportIdle(idle);
   }
 
   private holds(message: QueueMessage): boolean {
@@ -246,7 +246,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   private begin(message: QueueMessage): void {
     if (message.settled || !this.holds(message)) return;
     this.#unsettled.add(message);
-    this.settlements.report();
+    this.#settlements.report();
   }
 
   /**
@@ -266,14 +266,14 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   }
 
   #finishIteration(message: QueueMessage): void {
-    if (this.iterated !== message) return;
-    this.iterated = undefined;
+    if (this.#iterated !== message) return;
+    this.#iterated = undefined;
     this.#checkFinished();
   }
 
   #checkFinished(): void {
-    if (this.#onFinished === undefined || this.iterated !== undefined) return;
-    if (this.running + this.#unsettled.size === 0) this.#onFinished();
+    if (this.#onFinished === undefined || this.#iterated !== undefined) return;
+    if (this.#running + this.#unsettled.size === 0) this.#onFinished();
   }
 
   #settleFor(message: QueueMessage, failure: TrunklineError | undefined): void {
@@ -286,9 +286,9 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     if (this.#unsettled.size > 0) this.release(message);
     if (failure === undefined) {
       this.inFlight.delete(message.sequence);
-      this.settlements.ackSilently(message.sequence);
+      this.#settlements.ackSilently(message.sequence);
     } else {
-      this.settlements.nackSilently(message.sequence, failure.message.slice(0, MAX_REASON));
+      this.#settlements.nackSilently(message.sequence, failure.message.slice(0, MAX_REASON));
     }
   }
 
@@ -309,7 +309,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     }
     const share = this.target?.share;
     let bytes = 0;
-    while (this.running < this.fields.concurrency && this.waiting.size > 0 && this.slice.admit()) {
+    while (this.#running < this.fields.concurrency && this.waiting.size > 0 && this.slice.admit()) {
       const message = this.waiting.shift()!;
       bytes += message.length;
       this.call(handler, message);
@@ -342,7 +342,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
       return;
     }
     this.begin(message);
-    this.running++;
+    this.#running++;
     pending.then(
       () => {
         if (auto) this.#settleFor(message, undefined);
@@ -356,7 +356,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   }
 
   #handlerEnded(): void {
-    this.running--;
+    this.#running--;
     this.#checkFinished();
     this.drain();
   }
@@ -378,7 +378,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
       throw new TrunklineError('STATE_INVALID', 'the consumer already has a handler or a for-await loop');
     }
     this.loop = new MessageIterator<QueueMessage>(this.source, this.waiting);
-    if (this.state === 'ended' || this.stopping !== undefined) this.loop.end(this.failure);
+    if (this.state === 'ended' || this.#stopping !== undefined) this.loop.end(this.failure);
     return this.loop;
   }
 
@@ -395,7 +395,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
         // Reading `meta` decodes the metadata and throws if it is malformed.
         const readable = message.meta !== undefined;
         this.begin(message);
-        if (readable) this.iterated = message;
+        if (readable) this.#iterated = message;
         return readable;
       } catch (error) {
         this.#handlerFailed(message, error);
@@ -437,7 +437,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     if (this.private && !this.#isNew(message)) {
       this.target?.share.consume(message.length);
       message.settled = true;
-      this.settlements.ackSilently(message.sequence);
+      this.#settlements.ackSilently(message.sequence);
       return;
     }
     this.waiting.push(message);
@@ -487,7 +487,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     const messages = this.waiting.take();
     for (const { length } of messages) share.consume(length);
     if (!session.peerFeatures.includes('recall') || (stop && !session.peerFeatures.includes('flow'))) return;
-    this.settlements.handBack(
+    this.#settlements.handBack(
       messages.map(({ sequence }) => sequence),
       stop,
     );
@@ -512,7 +512,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * @internal
    */
   received(): void {
-    if (this.stopping !== undefined) this.handBack(true);
+    if (this.#stopping !== undefined) this.handBack(true);
     else this.drain();
   }
 
@@ -550,7 +550,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   /** @internal */
   settledBy(settled: payload.Settled): void {
     if (this.private) this.reopen(settled.failed);
-    this.settlements.settled(settled);
+    this.#settlements.settled(settled);
   }
 
   /**
@@ -616,7 +616,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   /** @internal Called when the session is lost. The dispatcher redelivers the unacknowledged messages. */
   lost(): void {
     if (this.state === 'ended') return;
-    if (this.stopping !== undefined) {
+    if (this.#stopping !== undefined) {
       this.end();
       return;
     }
@@ -634,7 +634,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     for (const message of this.#unsettled) void Promise.resolve().then(() => this.abort(message));
     this.#unsettled.clear();
     this.#owesIdleReport = false;
-    this.settlements.lost();
+    this.#settlements.lost();
     this.#checkFinished();
   }
 
@@ -642,7 +642,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   ended(error: TrunklineError): void {
     if (this.state === 'ended') return;
     this.#resetSession();
-    this.endedBy = error;
+    this.#endedBy = error;
     this.failure = error;
     this.move('ended');
     this.#acceptance.reject(error);
@@ -664,14 +664,14 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * Do not await the result in the consumer's own handler or loop, which would wait for itself.
    */
   stop(): Promise<void> {
-    this.stopping ??= Promise.resolve().then(() => this.#closeWhenFinished());
+    this.#stopping ??= Promise.resolve().then(() => this.#closeWhenFinished());
     if (this.target === undefined) void this.close();
     else {
       this.target.share.stop();
       this.handBack(true);
       this.loop?.end(undefined);
     }
-    return this.stopping;
+    return this.#stopping;
   }
 
   async #closeWhenFinished(): Promise<void> {
@@ -679,7 +679,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
       this.#onFinished = resolve;
       this.#checkFinished();
     });
-    await this.settlements.confirmed();
+    await this.#settlements.confirmed();
     await this.close();
   }
 
@@ -696,15 +696,15 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   private end(): void {
     this.side.leave(this);
     this.#resetSession();
-    this.endedBy = new TrunklineError('CLOSED', 'the consumer was closed');
+    this.#endedBy = new TrunklineError('CLOSED', 'the consumer was closed');
     this.move('ended');
-    this.#acceptance.reject(this.endedBy);
+    this.#acceptance.reject(this.#endedBy);
     this.loop?.end(undefined);
   }
 
   /** @internal Sends the pending acknowledgements. */
   flush(): void {
-    if (this.target !== undefined) this.settlements.flush();
+    if (this.target !== undefined) this.#settlements.flush();
   }
 
   /** Closes the consumer at the end of an `await using` block. */

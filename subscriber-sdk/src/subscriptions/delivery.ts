@@ -28,7 +28,7 @@ export abstract class Delivery implements LoopSource<Message> {
    * Whether the next message must wait, because a handler is running or, in ordered mode, its promise is still pending.
    */
   private busy = false;
-  private stopped = false;
+  #stopped = false;
   /** Whether a `message` listener was ever added. While false, the hot path skips the listener lookup. */
   #hadListener = false;
   private end: { readonly error: TrunklineError | undefined } | undefined = undefined;
@@ -82,7 +82,7 @@ export abstract class Delivery implements LoopSource<Message> {
   }
 
   protected deliver(message: Message): void {
-    if (this.stopped) return;
+    if (this.#stopped) return;
     if (this.busy || this.waits || !this.hasConsumer) {
       hold(message);
       this.push(message);
@@ -114,7 +114,7 @@ export abstract class Delivery implements LoopSource<Message> {
 
   /** Whether an event can be emitted now without overtaking a message. */
   get immediate(): boolean {
-    if (this.stopped) return true;
+    if (this.#stopped) return true;
     return !this.busy && (!this.hasConsumer || !(this.waits || this.hasLoopBehind));
   }
 
@@ -134,7 +134,7 @@ export abstract class Delivery implements LoopSource<Message> {
   #emitEvents(): void {
     const items = this.queue?.take() ?? [];
     for (const item of items) if (item instanceof Message) this.push(item);
-    for (const item of items) if (!(item instanceof Message) && !this.stopped) item();
+    for (const item of items) if (!(item instanceof Message) && !this.#stopped) item();
   }
 
   private call(message: Message): void {
@@ -268,8 +268,8 @@ export abstract class Delivery implements LoopSource<Message> {
 
   /** Stops delivery immediately and drops the buffered messages. */
   stop(error: TrunklineError | undefined): void {
-    if (this.stopped) return;
-    this.stopped = true;
+    if (this.#stopped) return;
+    this.#stopped = true;
     this.#stopWaiting();
     for (const item of this.queue?.take() ?? []) if (item instanceof Message) release(item);
     for (const iterator of this.iterators) for (const message of iterator.drop()) release(message);

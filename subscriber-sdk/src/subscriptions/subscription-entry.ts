@@ -29,18 +29,16 @@ export const JOINED_LATE: GapEvent = Object.freeze({ ...HISTORY_LOST, reason: 'l
  * State flags of a subscription, packed into one number to save memory, because an application may have a million
  * subscriptions.
  */
-const EntryFlag = {
-  OVER: 1,
-  LATE: 2,
-  RESUMING: 4,
-  GAP_DUE: 8,
-  NODE_BEHIND: 16,
-  CALL: 32,
-  ANSWER: 64,
-  LOSS: 128,
-  OVERFLOW: 256,
-  PARTIAL: 512,
-} as const;
+const FLAG_OVER = 1;
+const FLAG_LATE = 2;
+const FLAG_RESUMING = 4;
+const FLAG_GAP_DUE = 8;
+const FLAG_NODE_BEHIND = 16;
+const FLAG_CALL = 32;
+const FLAG_ANSWER = 64;
+const FLAG_LOSS = 128;
+const FLAG_OVERFLOW = 256;
+const FLAG_PARTIAL = 512;
 
 /** The part of the client's subscription table that an individual subscription uses. */
 export interface EntryOwner {
@@ -70,7 +68,7 @@ export class Line {
    * The subscriptions, if several share this line ID. Removing one creates a new array, so that a loop over the old
    * array is not disturbed.
    */
-  private many: SubscriptionEntry[] | undefined = undefined;
+  #many: SubscriptionEntry[] | undefined = undefined;
 
   constructor(
     readonly id: number,
@@ -85,11 +83,11 @@ export class Line {
   }
 
   get entries(): readonly SubscriptionEntry[] {
-    return this.many ?? (this.only === undefined ? [] : [this.only]);
+    return this.#many ?? (this.only === undefined ? [] : [this.only]);
   }
 
   get empty(): boolean {
-    return this.many === undefined && this.only === undefined;
+    return this.#many === undefined && this.only === undefined;
   }
 
   /**
@@ -103,19 +101,19 @@ export class Line {
   }
 
   add(entry: SubscriptionEntry): void {
-    if (this.many === undefined) this.many = [...this.entries, entry];
-    else this.many.push(entry);
+    if (this.#many === undefined) this.#many = [...this.entries, entry];
+    else this.#many.push(entry);
     this.only = undefined;
   }
 
   remove(entry: SubscriptionEntry): void {
     if (this.joining === entry) this.joining = undefined;
     if (this.only === entry) this.only = undefined;
-    if (this.many === undefined) return;
-    this.many = this.many.filter((other) => other !== entry);
-    if (this.many.length > 1) return;
-    this.only = this.many[0];
-    this.many = undefined;
+    if (this.#many === undefined) return;
+    this.#many = this.#many.filter((other) => other !== entry);
+    if (this.#many.length > 1) return;
+    this.only = this.#many[0];
+    this.#many = undefined;
   }
 }
 
@@ -139,7 +137,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
    * Sequence numbers of the responses received ahead of the resume position. They are used to detect duplicates when
    * responses can arrive out of order.
    */
-  private ahead: Set<number> | undefined = undefined;
+  #ahead: Set<number> | undefined = undefined;
   /**
    * Number of responses counted up to the loss of the session, or 0 if unknown. After the reconnect, the dispatcher
    * uses this number to compute how many responses the subscription missed.
@@ -159,7 +157,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
   private rows: { copy: string; base: number } | undefined = undefined;
   /** Removes the abort listener. Undefined if the subscription has no signal. */
   private unlisten: (() => void) | undefined = undefined;
-  private inside: SubscriptionInput | undefined = undefined;
+  #inside: SubscriptionInput | undefined = undefined;
 
   readonly code: number;
   readonly params: Uint8Array | string;
@@ -191,7 +189,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
   }
 
   get over(): boolean {
-    return (this.flags & EntryFlag.OVER) !== 0;
+    return (this.flags & FLAG_OVER) !== 0;
   }
 
   /**
@@ -199,12 +197,12 @@ export class SubscriptionEntry implements SubscriptionOwner {
    * and relies on the dispatcher for its resume position.
    */
   private get late(): boolean {
-    return (this.flags & EntryFlag.LATE) !== 0;
+    return (this.flags & FLAG_LATE) !== 0;
   }
 
   /** Whether the last REQUEST carried a resume position. */
-  private get resuming(): boolean {
-    return (this.flags & EntryFlag.RESUMING) !== 0;
+  get #resuming(): boolean {
+    return (this.flags & FLAG_RESUMING) !== 0;
   }
 
   /**
@@ -212,7 +210,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
    * because the dispatcher may still report the number of lost responses.
    */
   get gapDue(): boolean {
-    return (this.flags & EntryFlag.GAP_DUE) !== 0;
+    return (this.flags & FLAG_GAP_DUE) !== 0;
   }
 
   /**
@@ -221,7 +219,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
    * previous session.
    */
   private get floor(): number {
-    return this.resuming && this.late && (this.flags & EntryFlag.NODE_BEHIND) === 0 ? 0 : this.joined;
+    return this.#resuming && this.late && (this.flags & FLAG_NODE_BEHIND) === 0 ? 0 : this.joined;
   }
 
   private set(bit: number, on: boolean): void {
@@ -230,7 +228,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
 
   /** Marks the subscription as a call of `client.request`, which needs only the last response. */
   makeCall(): void {
-    this.set(EntryFlag.CALL, true);
+    this.set(FLAG_CALL, true);
   }
 
   /** Marks the subscription as that of a table, which needs a snapshot with the last response per key. */
@@ -240,7 +238,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
 
   /** Whether the stream's responses form an answer, which an operator can invalidate. */
   get isAnswer(): boolean {
-    return (this.flags & EntryFlag.ANSWER) !== 0;
+    return (this.flags & FLAG_ANSWER) !== 0;
   }
 
   get isTable(): boolean {
@@ -249,46 +247,49 @@ export class SubscriptionEntry implements SubscriptionOwner {
 
   /** Handles the report that the provider's handler starts over, which outdates the response that a call has so far. */
   restarted(): void {
-    if ((this.flags & EntryFlag.CALL) !== 0) this.input.gap(HISTORY_LOST);
+    if ((this.flags & FLAG_CALL) !== 0) this.input.gap(HISTORY_LOST);
   }
 
   gap(gap: GapEvent): void {
-    this.set(gap.reason === 'overflow' ? EntryFlag.OVERFLOW : EntryFlag.LOSS, true);
+    this.set(gap.reason === 'overflow' ? FLAG_OVERFLOW : FLAG_LOSS, true);
     this.input.gap(gap);
   }
 
   /** Reports the responses that an answer had before the subscription joined, unless another gap has been reported. */
   reportPartialAnswer(): void {
-    const { ANSWER, CALL, PARTIAL, LOSS, OVERFLOW } = EntryFlag;
-    if ((this.flags & (ANSWER | CALL | PARTIAL | LOSS | OVERFLOW)) === (ANSWER | PARTIAL)) this.gap(HISTORY_LOST);
+    if (
+      (this.flags & (FLAG_ANSWER | FLAG_CALL | FLAG_PARTIAL | FLAG_LOSS | FLAG_OVERFLOW)) ===
+      (FLAG_ANSWER | FLAG_PARTIAL)
+    )
+      this.gap(HISTORY_LOST);
   }
 
   /** Returns the error that replaces a successful end, if responses of an answer are missing (PROTOCOL.md §28.1). */
   get incompleteness(): TrunklineError | undefined {
     const { flags } = this;
-    if ((flags & (EntryFlag.ANSWER | EntryFlag.CALL)) !== EntryFlag.ANSWER) return undefined;
-    if ((flags & EntryFlag.OVERFLOW) !== 0) return incompleteAnswer('overflow');
-    return (flags & EntryFlag.LOSS) === 0 ? undefined : incompleteAnswer('history');
+    if ((flags & (FLAG_ANSWER | FLAG_CALL)) !== FLAG_ANSWER) return undefined;
+    if ((flags & FLAG_OVERFLOW) !== 0) return incompleteAnswer('overflow');
+    return (flags & FLAG_LOSS) === 0 ? undefined : incompleteAnswer('history');
   }
 
   end(): void {
-    this.set(EntryFlag.OVER, true);
+    this.set(FLAG_OVER, true);
   }
 
   /** Records that the application has been told about the responses lost during a reconnect. */
   gapNotified(): void {
-    this.set(EntryFlag.GAP_DUE, false);
+    this.set(FLAG_GAP_DUE, false);
   }
 
   /** @param signal Aborting this signal ends the subscription. */
   attach(input: SubscriptionInput, signal: AbortSignal | undefined): void {
-    this.inside = input;
+    this.#inside = input;
     if (signal === undefined) return;
     this.unlisten = onAbort(signal, () => input.dropped(aborted(signal), true));
   }
 
   get input(): SubscriptionInput {
-    return this.inside!;
+    return this.#inside!;
   }
 
   get subscription(): Subscription {
@@ -318,7 +319,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
     }
     const { LIVE, AFTER } = payload.StartFrom;
     const again = sequence !== NO_POSITION && (start.from !== LIVE || exact);
-    this.set(EntryFlag.RESUMING, again || start.from === AFTER);
+    this.set(FLAG_RESUMING, again || start.from === AFTER);
     return again ? { from: start.from === LIVE ? LIVE : AFTER, sequence, epoch: keyBytes(this.epoch), count } : start;
   }
 
@@ -338,24 +339,24 @@ export class SubscriptionEntry implements SubscriptionOwner {
    */
   begin({ epoch, late, snapshot, resumed, answer, partial, copy = '' }: payload.KeyedAccepted): boolean {
     if (this.rows !== undefined) {
-      this.flags = resumed ? EntryFlag.RESUMING : 0;
+      this.flags = resumed ? FLAG_RESUMING : 0;
       // A table that was not resumed receives a whole snapshot, like a new subscription.
       if (!resumed) {
         this.rows = { copy, base: this.joined };
         this.epoch = '';
         this.resume = NO_POSITION;
-        this.ahead = undefined;
+        this.#ahead = undefined;
       }
     }
-    if (answer) this.set(EntryFlag.ANSWER, true);
-    if (partial) this.set(EntryFlag.PARTIAL, true);
-    if (partial && this.epoch === '' && (this.flags & EntryFlag.CALL) !== 0) this.input.gap(JOINED_LATE);
+    if (answer) this.set(FLAG_ANSWER, true);
+    if (partial) this.set(FLAG_PARTIAL, true);
+    if (partial && this.epoch === '' && (this.flags & FLAG_CALL) !== 0) this.input.gap(JOINED_LATE);
     const epochChanged = this.epoch !== '' && this.epoch !== epoch;
     // Report no gap if the stream was empty before the reconnect and is still empty, because nothing is known to be
     // lost.
     const empty = this.resume !== NO_POSITION && !this.hasBegun && this.joined === 0;
     if (epochChanged) {
-      this.ahead = undefined;
+      this.#ahead = undefined;
       this.resume = NO_POSITION;
     }
     let known = true;
@@ -367,13 +368,13 @@ export class SubscriptionEntry implements SubscriptionOwner {
       this.since = resumes ? sequence : this.joined;
     }
     // After a failover, the new node may lag behind the previous one and send responses that were already received.
-    const isBehind = this.resuming && !epochChanged && this.resume > this.joined;
-    this.set(EntryFlag.NODE_BEHIND, isBehind);
+    const isBehind = this.#resuming && !epochChanged && this.resume > this.joined;
+    this.set(FLAG_NODE_BEHIND, isBehind);
     if (isBehind) this.joined = this.resume;
     if (!snapshot) this.resume = this.joined;
     this.epoch = epoch;
-    this.set(EntryFlag.LATE, late);
-    this.set(EntryFlag.GAP_DUE, !empty && (epochChanged || (this.resuming && !resumed)));
+    this.set(FLAG_LATE, late);
+    this.set(FLAG_GAP_DUE, !empty && (epochChanged || (this.#resuming && !resumed)));
     return this.gapDue && (epochChanged || !known);
   }
 
@@ -390,7 +391,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
   /** Records a snapshot response, and returns false for a duplicate. Snapshot responses arrive in sequence order. */
   takeSnapshot(sequence: number): boolean {
     this.since = Math.min(this.since, sequence);
-    const awaitsDelayed = this.late && this.resuming;
+    const awaitsDelayed = this.late && this.#resuming;
     const isNew = !awaitsDelayed || this.takeAhead(sequence);
     // `moveTo` would scan `ahead` for each response. The POSITION after the snapshot cleans it up.
     if (awaitsDelayed) this.resume = Math.max(this.resume, Math.min(sequence, this.line!.snapshotLimit));
@@ -400,9 +401,9 @@ export class SubscriptionEntry implements SubscriptionOwner {
   }
 
   private takeAhead(sequence: number): boolean {
-    this.ahead ??= new Set();
-    if (this.ahead.has(sequence)) return false;
-    if (this.ahead.size < MAX_AHEAD) this.ahead.add(sequence);
+    this.#ahead ??= new Set();
+    if (this.#ahead.has(sequence)) return false;
+    if (this.#ahead.size < MAX_AHEAD) this.#ahead.add(sequence);
     return true;
   }
 
@@ -411,21 +412,21 @@ export class SubscriptionEntry implements SubscriptionOwner {
    * still arrive.
    */
   complete(): void {
-    if (!this.late || !this.resuming) this.moveTo(this.joined);
+    if (!this.late || !this.#resuming) this.moveTo(this.joined);
   }
 
   /** Whether the stream is known to have produced at least one response. */
   private get hasBegun(): boolean {
-    return this.resume > 0 || this.ahead !== undefined;
+    return this.resume > 0 || this.#ahead !== undefined;
   }
 
   /** Advances the resume position. Every response up to `sequence` has been received or reported as a gap. */
   moveTo(sequence: number): void {
     if (sequence < this.resume) return;
     this.resume = sequence;
-    if (this.ahead === undefined) return;
-    for (const each of this.ahead) if (each <= sequence) this.ahead.delete(each);
-    if (this.ahead.size === 0) this.ahead = undefined;
+    if (this.#ahead === undefined) return;
+    for (const each of this.#ahead) if (each <= sequence) this.#ahead.delete(each);
+    if (this.#ahead.size === 0) this.#ahead = undefined;
   }
 
   /**
@@ -451,7 +452,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
   private lacks({ count, first, last, reason }: payload.Gap): GapEvent | undefined {
     const from = Math.max(first, this.since + 1);
     let had = 0;
-    for (const each of this.ahead ?? []) if (each >= from && each <= last) had++;
+    for (const each of this.#ahead ?? []) if (each >= from && each <= last) had++;
     this.moveTo(last);
     if (had > last - from) return undefined;
     // The gap may include responses from before this subscription started. In that case, the subscription's own loss is

@@ -153,7 +153,7 @@ class BrowserLink implements Link {
 
 /** Transport for outgoing connections over the browser's WebSocket. */
 export class BrowserTransport implements Transport {
-  private readonly links = new Set<BrowserLink>();
+  readonly #links = new Set<BrowserLink>();
 
   /** @param wake Called on every socket event to run due timers, because a hidden page can delay timers by a minute. */
   constructor(private readonly wake: () => void) {}
@@ -170,27 +170,27 @@ export class BrowserTransport implements Transport {
         `a browser can connect only to ws:// and wss:// addresses, not "${address}"`,
       );
     }
-    const link = new BrowserLink(formatAddress(target), events, this.wake, (closed) => this.links.delete(closed));
-    this.links.add(link);
+    const link = new BrowserLink(formatAddress(target), events, this.wake, (closed) => this.#links.delete(closed));
+    this.#links.add(link);
     return link;
   }
 
   /** Runs all scheduled reconnects immediately. */
   reconnectNow(): void {
-    for (const link of this.links) link.dial();
+    for (const link of this.#links) link.dial();
   }
 
   /** Time of the last data received on any link, from `Date.now()`. */
   get receivedAt(): number {
-    return Math.max(0, ...[...this.links].map((link) => link.receivedAt));
+    return Math.max(0, ...[...this.#links].map((link) => link.receivedAt));
   }
 
   /** Drops the current connections and reconnects. */
   renew(): void {
-    for (const link of this.links) link.abandon();
+    for (const link of this.#links) link.abandon();
   }
 
   async close(): Promise<void> {
-    for (const link of this.links) link.close();
+    for (const link of this.#links) link.close();
   }
 }
