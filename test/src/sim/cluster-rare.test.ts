@@ -2,8 +2,9 @@
 // seed passes without the bug.
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { Type } from '@trunkline/proto';
+import { StrandedClients } from '../../../dispatcher/dist/cluster/stranded-clients.js';
 import { ClusterHistory } from '../../../dispatcher/dist/cluster/streams/cluster-history.js';
 import { StreamRouter } from '../../../dispatcher/dist/cluster/streams/stream-router.js';
 import { BulkTaskQueue } from '../../../dispatcher/dist/core/bulk-task-queue.js';
@@ -24,6 +25,8 @@ interface RareCase {
 
 const SEEDS = 200;
 const ignore = () => undefined;
+/** These situations need clients that stay at a node that is cut off, as those of earlier releases can. */
+const keepClients = (t: TestContext) => t.after(patch(StrandedClients, 'onTimer', ignore));
 
 const cases: RareCase[] = [
   {
@@ -45,7 +48,8 @@ const cases: RareCase[] = [
 ];
 
 for (const { what, terms = { slow: true }, break: breakIt, finds } of cases) {
-  test(`sequence numbers and upstream subscriptions stay consistent when ${what}`, async () => {
+  test(`sequence numbers and upstream subscriptions stay consistent when ${what}`, async (t) => {
+    keepClients(t);
     const run = (seed: number) => new ClusterSimulation(seed, terms).run();
     const restore = breakIt();
     const seed = await searchSeeds(what, SEEDS, async (seed) => finds.test(await run(seed).then(String, String)));
@@ -62,7 +66,8 @@ for (const [seed, terms, what] of [
   [268, { wipes: true }, 'a node that finds the leases deleted for a second time waits for the nodes that it knew'],
   [131, {}, 'a node that is cut off from NATS as it starts joins later'],
 ] as const) {
-  test(`${what} (seed ${seed})`, async () => {
+  test(`${what} (seed ${seed})`, async (t) => {
+    keepClients(t);
     assert.ok((await new ClusterSimulation(seed, terms).run()) > 100);
   });
 }
@@ -178,7 +183,8 @@ test('canary: detects a new owner that serves a request before the stream has mo
 /**
  * Isolates two nodes while the third restarts and begins a new history, then reconnects the two nodes one at a time.
  */
-async function startNewHistory(): Promise<void> {
+async function startNewHistory(t: TestContext): Promise<void> {
+  keepClients(t);
   const sim = new ClusterSimulation(1, { keep: 'last' });
   const { world, log } = sim;
   const steps = [
@@ -211,10 +217,10 @@ test(
 
 test('canary: detects a node that keeps the streams of an outdated history', async (t) => {
   t.after(patch(ClusterHistory, 'endOutdated', ignore));
-  await assert.rejects(startNewHistory, /history is lost/);
+  await assert.rejects(startNewHistory(t), /history is lost/);
 });
 
 test('canary: detects an owner that serves a node with a different history', async (t) => {
   t.after(patch(ClusterHistory, 'isEpochOf', () => true));
-  await assert.rejects(startNewHistory, /order|sequences/);
+  await assert.rejects(startNewHistory(t), /order|sequences/);
 });
