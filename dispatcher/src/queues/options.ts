@@ -61,7 +61,7 @@ export const queueOptions = {
   deadLetter: queueCode('Service code of the queue that receives failed and expired messages.').orElse(0),
   deduplication: section('Limits of the window in which the queue stores a message with a given ID only once.', {
     window: duration(
-      'How long the queue remembers a [message ID](queues.md#idempotent-publishing).',
+      'How long the queue remembers a [message ID](publishing.md#idempotent-publishing).',
       MAX_RETENTION,
     ).default('10m'),
     // A JavaScript Map holds at most 2^24 entries, including deleted ones.
@@ -83,7 +83,7 @@ export const queuePlacement = {
   }),
   amqp: shorthand(
     'a name, or {"name": NAME, "vhost": NAME}',
-    'Name of the queue for [AMQP clients](queues.md#sharing-a-queue-with-amqp-clients): a string for the virtual host `/`, or `{"name": NAME, "vhost": NAME}`.',
+    'Name of the queue for [AMQP clients](queue-reference.md#sharing-a-queue-with-amqp-clients): a string for the virtual host `/`, or `{"name": NAME, "vhost": NAME}`.',
     'name',
     {
       name: amqpName('AMQP name of the queue.').required(),
