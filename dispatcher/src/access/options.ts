@@ -77,18 +77,18 @@ export const role = section('Permissions of the clients that have this role. Any
     .default('')
     .convert((filter) => filter.trim()),
   restrict: dictionary(
-    '[Expressions over `params` and `claims`](authentication.md#per-user-authorization) that a subscription or a [post](push.md#access) must satisfy, by service code, range or `"all"`.',
+    '[Expressions over `params` and `claims`](authorization.md#per-user-authorization) that a subscription or a [post](push.md#access) must satisfy, by service code, range or `"all"`.',
     string('an expression', 'Expression that must be true.'),
   ).with({
     title: 'an object with an expression per service code or range, such as {"1001": "params.account == claims.sub"}',
   }),
   groups: either(
     GROUPS,
-    'The [delivery groups and consumer groups](authentication.md#groups) that the role may join: `"all"`, or a list of names, each of which can end in `*`.',
+    'The [delivery groups and consumer groups](authorization.md#groups) that the role may join: `"all"`, or a list of names, each of which can end in `*`.',
     all.convert((): readonly string[] => ['*']),
     list(GROUPS, '', string('a group name', '').with({ maxLength: 256 })),
   ).having({ defaultText: 'all, but no delivery groups for anonymous clients' }),
-  limits: section('[Limits per user](authentication.md#limits-per-user), or per address for clients without a name.', {
+  limits: section('[Limits per user](authorization.md#limits-per-user), or per address for clients without a name.', {
     maxSessions: count('Maximum number of sessions, plain HTTP requests and AMQP connections.'),
     maxSubscriptions: count('Maximum number of subscriptions and queue consumers in all sessions.'),
     maxStreams: count('Maximum number of distinct streams in all sessions.'),
@@ -109,7 +109,7 @@ export const role = section('Permissions of the clients that have this role. Any
   ),
   admin: list(
     `a list of ${rights.join(', ')}`,
-    `[Admin permissions](authentication.md#admin-permissions): \`${rights.join('`, `')}\`.`,
+    `[Admin permissions](authorization.md#admin-permissions): \`${rights.join('`, `')}\`.`,
     choice<string>(rights),
   ).with({ ...distinct, default: [] }),
 });
