@@ -130,7 +130,7 @@ export class Member {
   overdue: Range | undefined = undefined;
   /** A message that must run alone. The consumer holds it, or is finishing its other messages to receive it. */
   isolated: { readonly sequence: number; readonly isHeld: boolean } | undefined = undefined;
-  readonly worker: WorkerProcess | undefined;
+  readonly worker: WorkerProcess | undefined = undefined;
   /** Whether the consumer reports that a handler has ended after its timeout. If not, it gets single test messages. */
   reportsIdle = false;
   private lastProbe: RecoveryProbe | undefined = undefined;
