@@ -200,7 +200,7 @@ export const serviceOptions = {
 /** Options that a live service cannot inherit from `defaults`. */
 export const ownServiceOptions = {
   params: plain<object>(
-    '[JSON Schema for the params](configuration.md#params-schema). The dispatcher refuses other params, and fills in defaults before it looks for an equal request.',
+    '[JSON Schema for the params](params-schema.md). The dispatcher refuses other params, and fills in defaults before it looks for an equal request.',
     {
       title: 'a JSON Schema object',
       type: 'object',
