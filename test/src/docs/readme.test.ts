@@ -6,8 +6,12 @@ import { read } from './repository.js';
 
 test('the configuration in the README is part of the demo configuration', () => {
   const shown = JSON.parse(`{${/^```json\n([\s\S]*?)^```/m.exec(read('README.md'))![1]}}`);
-  const { sources, services } = JSON.parse(read('config/demo.json')) as { sources: object; services: object[] };
-  assert.deepEqual(shown, { sources, services: services.filter((service) => 'source' in service) });
+  const { sources, services } = JSON.parse(read('config/demo.json')) as {
+    sources: object;
+    services: { code: unknown }[];
+  };
+  const own = services.find(({ code }) => code === '1001-1099');
+  assert.deepEqual(shown, { sources, services: [...services.filter((service) => 'source' in service), own] });
 });
 
 test(
