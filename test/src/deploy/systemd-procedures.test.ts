@@ -48,7 +48,9 @@ async function installService(t: TestContext) {
     return step.out + step.err;
   };
   await run(linkPackage(repository));
-  for (const command of commandsOf(tutorial)) if (command.startsWith('sudo ')) await run(command.slice('sudo '.length));
+  const [withoutPage] = tutorial.split('\n### Deploy the page\n');
+  for (const command of commandsOf(withoutPage!))
+    if (command.startsWith('sudo ')) await run(command.slice('sudo '.length));
 
   const call = async (path: string, init: RequestInit = {}) => {
     const headers = { authorization: `Bearer ${TOKEN}`, 'content-type': 'application/json', connection: 'close' };
@@ -77,6 +79,11 @@ test('the systemd procedures work after the tutorial', requires('linux', 'bash',
     assert.match(await run(reload!, 3), /CONFIG_INVALID.*4002/s);
     setQueueOptions('"maxMessages": 100');
     assert.match(await run(reload!), /orders.*maxMessages/);
+  });
+
+  await t.test('the check finds the token', async () => {
+    const [check] = procedure('Check, back up and restore');
+    assert.doesNotMatch(await run(check!), /token/);
   });
 
   await t.test('a restore replaces the store of the service, and keeps its other files', async () => {

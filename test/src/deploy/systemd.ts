@@ -12,10 +12,18 @@ export function createSystemFolders(root: string): void {
 export const under = (root: string, text: string): string =>
   text.replace(/(?<=[ :=])\/(opt|etc|var|usr\/local)\//g, `${root}/$1/`);
 
+function settingOf(root: string, unit: string, key: string): string {
+  const text = under(root, readFileSync(join(root, `etc/systemd/system/${unit}.service`), 'utf8'));
+  return new RegExp(`^${key}=(.+)`, 'm').exec(text)![1]!;
+}
+
+/** Returns a shell command that starts a unit which needs only its working directory. */
+export const plainUnitCommand = (root: string, unit: string): string =>
+  `cd ${settingOf(root, unit, 'WorkingDirectory')} && exec ${settingOf(root, unit, 'ExecStart')}`;
+
 /** Returns a shell command that runs a command of the unit with the directories and the credential that systemd provides. */
 export function unitCommand(root: string, name: 'ExecStart' | 'ExecReload'): string {
-  const unit = under(root, readFileSync(join(root, 'etc/systemd/system/trunkline.service'), 'utf8'));
-  const setting = (key: string) => new RegExp(`^${key}=(.+)`, 'm').exec(unit)![1]!;
+  const setting = (key: string) => settingOf(root, 'trunkline', key);
   const [credential, file] = setting('LoadCredential').split(':');
   const [state, credentials] = [join(root, 'var/lib', setting('StateDirectory')), join(root, 'credentials')];
   const preparation = [`mkdir -p ${state} ${credentials}`, `cp ${file} ${credentials}/${credential}`];

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { createSystemFolders, under, unitCommand } from '../deploy/systemd.js';
+import { createSystemFolders, plainUnitCommand, under, unitCommand } from '../deploy/systemd.js';
 import { Browser } from '../support/browser.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import type { RunningCommand } from '../support/command.js';
@@ -14,11 +14,12 @@ import { start, stepsOf } from './steps.js';
 
 const LIMIT = 60_000;
 const SYSTEMCTL = 'sudo systemctl enable --now trunkline';
+const START_PAGE = 'sudo systemctl enable --now weather';
 
 /** Returns the output that signals readiness of a long-running command. All others must exit with code 0. */
 function readinessOf(command: string): RegExp | undefined {
   if (command === 'npx trunkline dispatcher' || command === SYSTEMCTL) return /dispatcher started/;
-  if (command === 'node api.mjs') return /API ready/;
+  if (command === 'node api.mjs' || command === START_PAGE) return /API ready/;
   return /node \w+\.mjs$/.test(command) ? /^/ : undefined;
 }
 
@@ -45,6 +46,7 @@ export async function followTutorial(t: TestContext, install: string, cli = 'npx
   const adapted = (command: string) => {
     if (command.startsWith('npm install ')) return install;
     if (command === SYSTEMCTL) return unitCommand(root, 'ExecStart');
+    if (command === START_PAGE) return plainUnitCommand(root, 'weather');
     if (command.startsWith('sudo ')) return under(root, command.slice('sudo '.length));
     return `export TRUNKLINE_DISPATCHER=${moved('tcp://127.0.0.1:7400')}; ${moved(command).replace('npx trunkline', cli)}`;
   };

@@ -16,21 +16,36 @@ export type Step =
 
 /**
  * Extracts one command per line of each shell block, each file with the name that precedes it, each block of output,
- * and the sentences "Stop `command` with Ctrl-C" and "Open `url` in a browser".
+ * and the sentences "Stop `command` with Ctrl-C" and "Open `url` in a browser". A `diff` block yields the whole
+ * edited file.
  */
 export function stepsOf(markdown: string): Step[] {
   const steps: Step[] = [];
+  const contents = new Map<string, string>();
   let file: string | undefined;
   for (const part of markdown.split(/^(?=```)/m)) {
     const [, language, text = ''] = /^```(\w+)\n([\s\S]*)/.exec(part) ?? [];
     if (language === undefined) steps.push(...instructionsOf(part));
     else if (language === 'sh') for (const command of text.trimEnd().split('\n')) steps.push({ command });
     else if (language === 'text') steps.push({ output: text.trimEnd() });
-    else if (file !== undefined) steps.push({ file, text });
-    else assert.notEqual(language, 'js', `the page does not name the file for this program:\n${text}`);
-    file = /(?:\bas|Replace)\s`([\w-]+\.\w+)`/.exec(part)?.[1];
+    else if (file !== undefined) {
+      const saved = language === 'diff' ? patched(contents.get(file)!, text) : text;
+      contents.set(file, saved);
+      steps.push({ file, text: saved });
+    } else assert.notEqual(language, 'js', `the page does not name the file for this program:\n${text}`);
+    file = /(?:\bas|Replace|Edit)\s`([\w-]+\.\w+)`/.exec(part)?.[1];
   }
   return steps;
+}
+
+/** Applies a diff whose hunks are separated by a line with an ellipsis. */
+function patched(original: string, diff: string): string {
+  return diff.split(' …\n').reduce((text, hunk) => {
+    const without = (lines: RegExp) => hunk.replace(lines, '').replace(/^./gm, '');
+    const parts = text.split(without(/^\+.*\n/gm));
+    assert.equal(parts.length, 2, `this edit must match exactly one place:\n${hunk}`);
+    return parts.join(without(/^-.*\n/gm));
+  }, original);
 }
 
 function* instructionsOf(prose: string): Iterable<Step> {
