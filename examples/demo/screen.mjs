@@ -43,10 +43,13 @@ export class Screen {
       `Trunkline demo, dispatcher at ${this.#address} (Ctrl-C to stop)`,
       `npx trunkline sub 2001 --params '{"intervalMs":1000}' --dispatcher ${this.#address}`,
       ...(this.#http === undefined ? [] : [`curl -N '${weatherUrl(this.#http)}'`, `Web console: ${this.#http}`]),
+      '',
       ...summary,
       '',
+      "Further examples, with this machine's load and the dispatcher's log:",
       ...subscriberTable(subscribers),
       '',
+      'All streams (subscribers with the same filter and options share a lane):',
       ...streamTable(streams),
     ];
     this.#write(`${CLEAR}${lines.map((line) => line.slice(0, width)).join('\n')}\n`);

@@ -22,7 +22,7 @@ const definitions = (log) => [
 ];
 
 /**
- * Starts all subscribers. `open` creates a client for each, and `print` receives a line for every message and event.
+ * Starts all subscribers. `open` creates a client for each, and `print` receives a line for every status, gap and error.
  */
 export function startSubscribers(open, log, print) {
   return Promise.all(
@@ -35,7 +35,7 @@ export function startSubscribers(open, log, print) {
       };
       const subscription = client.subscribe(code, options, (message) => {
         subscriber.messages++;
-        report(`${message.key === '' ? '' : `${message.key} `}${message.text()}`);
+        subscriber.last = `${message.key === '' ? '' : `${message.key} `}${message.text()}`;
       });
       subscription.on('status', ({ state, reason }) => {
         subscriber.state = state;
