@@ -42,3 +42,29 @@ test('jobs still time out if every timer of the dispatcher is late', async () =>
   }
   assert.deepEqual(depths(), [0, 2]);
 });
+
+test('last attempts that a stall interrupts are not crash suspects, and run together again', async () => {
+  const options = { maxDeliveries: 3, deadLetter: DEAD, retry: 'immediate' } as const;
+  const system = await startQueueSystem(options, [{ code: 4003, kind: 'queue' }]);
+  const provider = system.provider();
+  void provider.publish(4003, 'report');
+  await items(system, provider, 2);
+  const work = async () => {
+    const client = system.client();
+    let running = 0;
+    client.consume(4003, { group: 'g' }, () => new Promise(() => running++));
+    client.consume(QUEUE, { group: 'g', concurrency: 2 }, (message) =>
+      message.deliveries < 3 ? message.nack() : new Promise<void>(() => running++),
+    );
+    await system.advance(5000);
+    assert.equal(running, 3);
+    return client;
+  };
+  const interrupted = await work();
+  stall(system, 10_000);
+  system.kill(interrupted.connection);
+  await system.advance(1000);
+  const { crashSuspects } = system.server.owner.queues.find(QUEUE)!.groups.get('g')!;
+  assert.deepEqual([...crashSuspects.rolesIn([{ first: 1, last: 2 }])], []);
+  await work();
+});

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Subscription as Source } from '@trunkline/publisher/core';
 import type { Client, TableOptions } from '@trunkline/subscriber/core';
 import { CODE, serve, whileDisconnected } from '../dispatcher/streams/gap-helpers.js';
 import { configure } from '../support/memory-dispatcher.js';
 import type { MemoryLink } from '../support/memory-link.js';
-import { FRONT } from '../support/memory-system.js';
+import { FRONT, MemorySystem } from '../support/memory-system.js';
 
 /** At 1 KiB each, the rows are several times the size of the client's window. */
 const ROWS = 400;
@@ -135,4 +136,27 @@ test('a conflated subscription continues its snapshot after each reconnect', asy
   assert.deepEqual([events, keys.length, new Set(keys).size], [['snapshot'], ROWS, ROWS]);
   const sent = system.wire.slice(before).filter(({ type }) => type === 'RESPONSE').length;
   assert.ok(sent < 2.5 * ROWS, `${sent} responses`);
+});
+
+test('a table loads again after a gap that took no sequence number', async () => {
+  const system = await MemorySystem.start([{ code: CODE, keep: { lastPerKey: 2 } }]);
+  let source!: Source;
+  system.provider().provide(CODE, (subscription) => {
+    for (const key of source === undefined ? ['a', 'b'] : ['b', 'c']) subscription.respond(1, { key });
+    subscription.loaded();
+    source = subscription;
+  });
+  system.client().subscribe(CODE, {}, () => {});
+  const client = system.client();
+  const table = client.table(CODE);
+  await system.advance(1000);
+  source.respond(1, { key: 'c' });
+  await system.advance(3000);
+  assert.equal(table.size, 3);
+  // The dispatcher has evicted "a", so it sends no tombstone when the handler's next run omits that key.
+  await whileDisconnected(system, client, async () => {
+    system.server.reload(configure([{ code: CODE, keep: 'lastPerKey' }]));
+    await system.advance(100);
+  });
+  assert.deepEqual([table.status, [...table.keys()]], ['live', ['b', 'c']]);
 });

@@ -167,3 +167,15 @@ test('no base is kept beyond the memory limit for deltas', async () => {
   assert.deepEqual([core.deltas.bytes, core.counters.deltasOverLimit], [0, 1]);
   assert.deepEqual(got, [documentOf(0), documentOf(1)]);
 });
+
+test('subscribers with the same base and different next values receive their own deltas', async () => {
+  const { page, system, send, got } = await watching({}, { filter: 'tag != "other"' });
+  const others: unknown[] = [];
+  (await page()).client.subscribe(1, {}, (message) => void others.push(message.json()));
+  await system.settle();
+  await send(documentOf(0));
+  await send(documentOf(1), { tag: 'other' });
+  assert.ok((await send(documentOf(2))) < 200);
+  assert.deepEqual(got, [documentOf(0), documentOf(2)]);
+  assert.deepEqual(others, [documentOf(0), documentOf(1), documentOf(2)]);
+});

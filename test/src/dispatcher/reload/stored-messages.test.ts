@@ -230,3 +230,27 @@ test('two configured queues can swap their AMQP names', async () => {
   const { queues } = filled.dispatcher;
   assert.deepEqual([queues.named('/', 'b')?.queue.depth, queues.named('/', 'a')?.queue.depth], [5, 0]);
 });
+
+test('"maxAge" of a scheduled message counts from its due time', async () => {
+  const filled = await Filled.start();
+  await settled(filled.system, filled.system.provider().publish(CODE, 'scheduled', { delayMs: 50_000 }));
+  await filled.system.advance(60_000);
+  await assert.rejects(filled.reload([queue({ maxAge: '30s' })]), { message: /would delete 5 of 6 stored/ });
+  await filled.reload([queue({ maxAge: '30s' })], true);
+  await filled.system.advance(5000);
+  assert.deepEqual(await filled.listed(), [[CODE, 1, false]]);
+});
+
+test('a longer "retain" protects an old message that is acknowledged afterwards', async () => {
+  const filled = await Filled.start({ retain: '30s' });
+  const jobs = filled.dispatcher.queues.find(CODE)!;
+  const group = jobs.groupSet.open('workers', undefined, 0);
+  group.advanceTo(6);
+  group.settle(5, 5);
+  await filled.system.advance(2000);
+  assert.equal(jobs.depth, 4);
+  await filled.reload([queue({ retain: '1h' })]);
+  group.settle(2, 2);
+  await filled.system.advance(2000);
+  assert.equal(jobs.depth, 4);
+});
