@@ -38,6 +38,7 @@ import {
 import { type BindingEnds, referenceEffects } from './table/plan/reference-effects.js';
 import { replacedServices } from './table/plan/replaced-services.js';
 import { restartEffects } from './table/plan/restart-effects.js';
+import { urlEffects } from './table/plan/url-effects.js';
 import { diffQueues } from './table/queue-diff.js';
 import { QueueHomes } from './table/queue-homes.js';
 
@@ -236,6 +237,7 @@ export class Reloader implements ConfigurationState {
       ...(this.effectsAtHome.get(configuration) ?? []),
       ...streamEffects(this.parts.registry, next, sources, replacedServices(active, next, sources.outdated)),
       ...sessionEffects({ ...this.parts, queueName }, active, next),
+      ...urlEffects(active, next),
       ...restartEffects(active, configuration, this.parts.queues()),
     ];
     const total = (wanted: Effect['kind']) =>

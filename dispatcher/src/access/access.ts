@@ -315,6 +315,15 @@ export class Access {
     const known = by === 'hash' ? this.hashes.get(proof)?.find((token) => token.name === name) : this.keys.get(proof);
     return known && accepted(this.principal(known, by, proof));
   }
+
+  /** Returns the principal that a client which fails `recheck` gets when it presents the same token again. */
+  identifyAgain({ by, proof }: Principal): Principal | undefined {
+    if (this.open) return ANYBODY;
+    if (by !== 'text' && by !== 'hash') return undefined;
+    if (by === 'hash' && this.plainTokens.some((text) => this.tools!.sha256(text) === proof)) return PLAIN_TOKEN_HOLDER;
+    const [known, other] = by === 'text' ? this.namedTokens(proof) : (this.hashes.get(proof) ?? []);
+    return known && other === undefined ? accepted(this.principal(known, 'hash', known.sha256)) : undefined;
+  }
 }
 
 /** Returns the claims of a client that has a name but no JWT. */

@@ -78,10 +78,9 @@ export class Authenticator {
     if (!isSameJwt) this.signingKeysChanged();
   }
 
-  /** Returns the check that `reload` would apply to each connected client. */
-  preview({ access, tokens }: AuthSettings): (principal: Principal) => Principal | undefined {
-    const next = new Access(access, tokens, this.services.credentials);
-    return (principal) => next.recheck(principal);
+  /** Returns the rules that `reload` would apply to each connected client. */
+  preview({ access, tokens }: AuthSettings): Access {
+    return new Access(access, tokens, this.services.credentials);
   }
 
   /** Verifies the JWTs of all connected clients again, and disconnects the clients whose token is now rejected. */

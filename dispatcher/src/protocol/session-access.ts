@@ -35,6 +35,7 @@ export class SessionAccess implements PrincipalHolder {
 
 /** What another role means for a session. */
 interface Verdict {
+  readonly permitted: readonly StreamMember[];
   /** The subscriptions that the role does not permit. */
   readonly forbidden: readonly StreamMember[];
   /**
@@ -55,18 +56,18 @@ export function judgeRole(
 ): Verdict {
   const forbidden: StreamMember[] = [];
   const undecided: StreamMember[] = [];
-  let isRefiltered = false;
+  const permitted: StreamMember[] = [];
   for (const member of subscriptionsOf(peer)) {
     const { code, params } = member;
-    if (role.allowsStream(code, params, groupIn(member)))
-      isRefiltered ||= streamFilter(before, member) !== streamFilter(role, member);
+    if (role.allowsStream(code, params, groupIn(member))) permitted.push(member);
     else if (hasOlderParams(member) && role.allows('subscribe', code) && !role.allowsStream(code, params))
       undecided.push(member);
     else forbidden.push(member);
   }
+  const isRefiltered = permitted.some((member) => streamFilter(before, member) !== streamFilter(role, member));
   const closes =
     isRefiltered || undecided.length > 0 || affectsProvider(peer, before, role) || affectsConsumers(peer, before, role);
-  return { forbidden, undecided, closes };
+  return { permitted, forbidden, undecided, closes };
 }
 
 export const subscriptionsOf = ({ requests }: Peer): Set<StreamMember> =>

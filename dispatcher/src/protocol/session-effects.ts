@@ -1,4 +1,4 @@
-import type { Principal } from '../access/access.js';
+import type { Access, Principal } from '../access/access.js';
 import type { Authenticator } from '../access/authenticator.js';
 import { counted } from '../core/words.js';
 import { sameValue } from '../options/json.js';
@@ -17,6 +17,13 @@ interface Connected {
   queueName(code: number): string | undefined;
 }
 
+/** A service or queue, and what its users are called. */
+interface Place {
+  readonly subject: string;
+  readonly code: number;
+  readonly noun: string;
+}
+
 const ending = (count: number, noun: string) => counted(count, `${noun} ends`, `${noun}s end`);
 
 const TEXTS = {
@@ -27,16 +34,27 @@ const TEXTS = {
     `${ending(count, noun)} with FORBIDDEN, unless "restrict" allows the request with the defaults of the current params schema`,
   unprovided: (count: number) =>
     `${counted(count, 'stream loses its', 'streams lose their')} provider, whose access is revoked`,
+  resubscribed: (count: number) =>
+    `${counted(count, 'subscription continues', 'subscriptions continue')} after a reconnect, and may get a gap`,
+  rejoined: (count: number) =>
+    `${counted(count, 'consumer continues', 'consumers continue')} after a reconnect, and unacknowledged messages are redelivered`,
+  reprovided: (count: number) =>
+    `${counted(count, 'stream is', 'streams are')} requested again, because the provider reconnects`,
 };
 type Loss = keyof typeof TEXTS;
 
+/** The losses that last only until the client has reconnected. */
+const INTERRUPTIONS: readonly Loss[] = ['resubscribed', 'rejoined', 'reprovided'];
+
 /** Counts, per service and queue, what connected clients lose through the access settings of a configuration. */
 export function sessionEffects(connected: Connected, running: Configuration, next: Configuration): Effect[] {
-  // An open dispatcher accepts every client that reconnects.
-  if (isOpen(next) || sameValue([running.tokens, running.access], [next.tokens, next.access])) return [];
-  const recheck = connected.authenticator.preview(next);
+  if (sameValue([running.tokens, running.access], [next.tokens, next.access])) return [];
+  const access = connected.authenticator.preview(next);
   const losses = new Losses(connected, running, next);
-  for (const peer of connected.peers.values()) if (peer.login !== undefined) losses.add(peer, recheck(peer.principal));
+  for (const peer of connected.peers.values()) if (peer.login !== undefined) losses.add(peer, access);
+  // An open dispatcher accepts every client that reconnects.
+  if (isOpen(next)) return losses.effects();
+  const recheck = (principal: Principal) => access.recheck(principal);
   let count = 0;
   for (const live of connected.authenticator.principals.values()) count += live.countAmqpLosses(recheck);
   const text = `AMQP: ${ending(count, 'consumer')}, because access is revoked`;
@@ -48,7 +66,7 @@ class Losses {
   private readonly table: ForwardingTable;
   private readonly queues: ReadonlySet<number>;
   private readonly removedQueues: ReadonlySet<number>;
-  private readonly counts = new Map<string, { code: number; count: number; text: (count: number) => string }>();
+  private readonly counts = new Map<string, Place & { loss: Loss; count: number }>();
 
   constructor(
     private readonly connected: Connected,
@@ -60,21 +78,24 @@ class Losses {
     this.removedQueues = new Set(running.queues.map(({ code }) => code).filter((code) => !this.queues.has(code)));
   }
 
-  /** @param next The session's principal after the change, or undefined if it must authenticate again. */
-  add(peer: Peer, next: Principal | undefined): void {
-    const [before, role] = [peer.principal.role, next?.role];
-    if (role?.equals(before)) return;
+  add(peer: Peer, access: Access): void {
+    const { principal } = peer;
+    const kept = access.recheck(principal);
+    if (kept?.role.equals(principal.role)) return;
+    const role = (kept ?? access.identifyAgain(principal))?.role;
     const loss = role === undefined ? 'unauthenticated' : 'forbidden';
-    const verdict = role && judgeRole(peer, before, role, (member) => this.hasOlderParams(member));
+    const verdict = role && judgeRole(peer, principal.role, role, (member) => this.hasOlderParams(member));
     for (const { code, requestCount } of verdict?.forbidden ?? subscriptionsOf(peer))
       this.atService(code, loss, requestCount);
+    if (kept !== undefined && !verdict?.closes) return;
     for (const { code, requestCount } of verdict?.undecided ?? []) this.atService(code, 'undecided', requestCount);
+    for (const { code, requestCount } of verdict?.permitted ?? []) this.atService(code, 'resubscribed', requestCount);
     for (const { stream } of peer.provider?.upstreams ?? [])
-      if (!role?.allows('provide', stream.code)) this.atService(stream.code, 'unprovided', 1);
+      this.atService(stream.code, role?.allows('provide', stream.code) ? 'reprovided' : 'unprovided', 1);
     for (const { code, groupName } of peer.consumers.values()) {
-      if (code === 0 || this.removedQueues.has(code) || role?.allowsQueue(code, groupName)) continue;
+      if (code === 0 || this.removedQueues.has(code)) continue;
       const subject = `queue ${labelOf(this.connected.queueName(code) ?? String(code), code)}`;
-      this.count({ subject, code, noun: 'consumer' }, loss, 1);
+      this.count({ subject, code, noun: 'consumer' }, role?.allowsQueue(code, groupName) ? 'rejoined' : loss, 1);
     }
   }
 
@@ -90,15 +111,19 @@ class Losses {
     this.count({ subject, code: from, noun: 'subscription' }, loss, count);
   }
 
-  private count({ subject, code, noun }: { subject: string; code: number; noun: string }, loss: Loss, count: number) {
-    const key = `${subject} ${loss}`;
-    const known = this.counts.get(key) ?? { code, count: 0, text: (all) => `${subject}: ${TEXTS[loss](all, noun)}` };
+  private count(place: Place, loss: Loss, count: number) {
+    const key = `${place.subject} ${loss}`;
+    const known = this.counts.get(key) ?? { ...place, loss, count: 0 };
     known.count += count;
     this.counts.set(key, known);
   }
 
   /** The effects have no `count`, because a report adds up the counts of streams. */
   effects(): Effect[] {
-    return [...this.counts.values()].map(({ code, count, text }) => ({ kind: 'ended', code, text: text(count) }));
+    return [...this.counts.values()].map(({ subject, code, noun, loss, count }) => ({
+      kind: INTERRUPTIONS.includes(loss) ? 'restarted' : 'ended',
+      code,
+      text: `${subject}: ${TEXTS[loss](count, noun)}`,
+    }));
   }
 }

@@ -93,6 +93,8 @@ function changeOf(previous: Setup, next: Setup | undefined): 'limits' | 'credent
 export interface ChangedSources {
   /** Their definitions differ in any way. */
   readonly edited: ReadonlySet<number>;
+  /** They no longer have a source. */
+  readonly removed: ReadonlySet<number>;
   /** Their running streams start again. */
   readonly restarted: ReadonlySet<number>;
   /** Their values may differ. */
@@ -112,6 +114,7 @@ export function changedSources(before?: SourcesDefinition, after?: SourcesDefini
   const next = setupsOf(after);
   const changed = {
     edited: new Set<number>(),
+    removed: new Set<number>(),
     restarted: new Set<number>(),
     outdated: new Set<number>(),
     renewed: new Set<number>(),
@@ -122,6 +125,7 @@ export function changedSources(before?: SourcesDefinition, after?: SourcesDefini
     const fresh = next.get(code);
     if (sameValue(setup, fresh)) continue;
     changed.edited.add(code);
+    if (fresh === undefined) changed.removed.add(code);
     if (fresh === undefined || changesValues(setup, fresh)) changed.outdated.add(code);
     const change = changeOf(setup, fresh);
     if (change !== 'limits') changed[change === 'credentials' ? 'renewed' : 'restarted'].add(code);

@@ -1,6 +1,6 @@
 import { LoadPhase } from '@trunkline/proto';
-import type { Keep, ServiceDefinition } from '../table/service.js';
-import { lacksRemovals, reportEvictedKeys } from './retained/outdated-keys.js';
+import { type Adoption, adoptionOf } from './fate.js';
+import { reportEvictedKeys } from './retained/outdated-keys.js';
 import { createHistory, isHistoryOf } from './retained/retention.js';
 import type { Service } from './services.js';
 import { reportUnknownGap } from './status/continuity.js';
@@ -12,7 +12,12 @@ import type { Stream } from './stream.js';
  * Attaches a stream to its service after a reload.
  * @param rehandled The services whose send handler changed.
  */
-export function adoptService(stream: Stream, service: Service, rehandled: ReadonlySet<Service>): void {
+export function adoptService(
+  stream: Stream,
+  service: Service,
+  adoption: Adoption,
+  rehandled: ReadonlySet<Service>,
+): void {
   const previous = stream.service;
   stream.service = service;
   if (previous !== service) {
@@ -33,15 +38,14 @@ export function adoptService(stream: Stream, service: Service, rehandled: Readon
     }
   }
   adoptCache(stream);
-  const mustFetch = lacksState(stream, service.definition);
   adoptRetention(stream);
   const changed = rehandled.has(service) || rehandled.has(previous) || previous.sendHandler !== service.sendHandler;
   if (changed && !service.sendHandler.joins) keepOneUpstream(stream);
-  const outdated = stream.upstreams.filter((upstream) => !service.serves(stream.code, upstream.provider));
+  const outdated = stream.upstreams.filter((upstream) => adoption.outdated.includes(upstream));
   for (const upstream of outdated) stream.leaveUpstream(upstream, true);
   if (outdated.length > 0) providerLost(stream, 'provider removed from the table', outdated[0]!.provider.label);
   if (stream.isPushed) adoptPushed(stream);
-  else if (mustFetch) fetchState(stream);
+  else if (adoption.mustFetch) fetchState(stream);
   // The responses that the last provider still had to send are lost.
   if (service.definition.push && outdated.length > 0) reportUnknownGap(stream);
   stream.completeness?.review();
@@ -67,7 +71,7 @@ export function dropRetained(stream: Stream): void {
   if (stream.history === undefined || !stream.hasBegun) return;
   stream.history.report(stream.core.memory.retained, 0);
   stream.history = undefined;
-  adoptService(stream, stream.service, new Set());
+  adoptService(stream, stream.service, adoptionOf(stream, stream.service.definition), new Set());
   // No tombstones follow for the dropped keys, so the subscribers' tables must start over.
   if (stream.isTable && stream.isAskedForRemovals) reportUnknownGap(stream);
 }
@@ -77,19 +81,6 @@ function adoptCache(stream: Stream): void {
   if (stream.answerLog !== undefined || stream.service.answers === undefined) return;
   const log = stream.beginAnswer();
   if (stream.hasBegun) log.lose();
-}
-
-/** Whether new options call for a current state that the stream has not retained. */
-export function lacksState(stream: Stream, { keep, limits: { maxKept } }: ServiceDefinition): boolean {
-  const { history: before } = stream;
-  if (keep.mode === 'none' || keep.mode === 'ring' || isHistoryOf(before, keep, maxKept)) return false;
-  const isSameMode = before?.keep.mode === keep.mode;
-  if (!isSameMode && keep.mode === 'lastPerKey' && lacksRemovals(stream)) return true;
-  if (!stream.hasBegun) return false;
-  if (before === undefined) return true;
-  if (!isSameMode) return keep.mode === 'lastPerKey' && (before.keep.mode === 'last' || before.dropped > 0);
-  const maxKeys = (of: Keep) => (of.mode === 'lastPerKey' ? of.max : 0);
-  return before.isIncomplete && (maxKept > before.maxBytes || maxKeys(keep) > maxKeys(before.keep));
 }
 
 /** Moves the retained responses to a buffer with the service's current options. */

@@ -10,9 +10,9 @@ import { ForwardingTable } from '../table/forwarding-table.js';
 import type { ServiceDefinition } from '../table/service.js';
 import { adoptService, dropRetained } from './adopt-service.js';
 import { ParallelCalls } from './answers/parallel-calls.js';
+import { fateOf } from './fate.js';
 import type { Placement } from './placement.js';
 import { UnreadStreams } from './pushed.js';
-import { missesPosts } from './reload-effects.js';
 import { Service, type ServiceOwner } from './services.js';
 import { Notices } from './status/notices.js';
 import { Stream } from './stream.js';
@@ -264,10 +264,11 @@ export class Registry implements ServiceOwner {
         stream.end({ code: 'SERVICE_REMOVED', message: `service ${stream.code} was removed` });
         return;
       }
-      if (!sameValue(previous.find(stream.code)?.params, service.definition.params)) stream.hasOlderParams = true;
-      if (stream.hasOlderParams && missesPosts(stream, previous.find(stream.code), service.definition))
-        stream.end(OTHER_PARAMS);
-      else adoptService(stream, service, rehandled);
+      const before = previous.find(stream.code);
+      const fate = fateOf(stream, before, service.definition);
+      if (!sameValue(before?.params, service.definition.params)) stream.hasOlderParams = true;
+      if (fate === 'missesPosts') stream.end(OTHER_PARAMS);
+      else adoptService(stream, service, fate, rehandled);
     });
     return removed;
   }

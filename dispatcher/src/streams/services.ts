@@ -183,12 +183,12 @@ export class Service {
     return all.filter((provider) => provider.up && !without.includes(provider));
   }
 
-  /** Whether the provider is eligible to serve the code, regardless of its connection state. */
-  serves(code: number, provider: Provider): boolean {
-    if (this.placement?.isRemote(provider)) return true;
-    return this.definition.providers === 'dynamic'
+  /** Whether an entry accepts the provider for the code, regardless of its connection state. */
+  serves(code: number, provider: Provider, { providers, upstream } = this.definition): boolean {
+    if (upstream !== 'each' && this.owner.placement?.isRemote(provider)) return true;
+    return providers === 'dynamic'
       ? this.offers.has(provider, code)
-      : this.staticProviders.includes(provider);
+      : provider.address !== undefined && providers.includes(provider.id);
   }
 
   /** Whether the configuration lists the provider for this service. */

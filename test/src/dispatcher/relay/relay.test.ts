@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Flag, payload } from '@trunkline/proto';
 import type { RawPeer, Received } from '../../support/memory-dispatcher.js';
+import { configure } from '../../support/memory-dispatcher.js';
 import { MemoryRelays, relayTo } from '../../support/memory-relays.js';
 
 const EDGE = 'tcp://127.0.0.1:7401';
@@ -428,4 +429,15 @@ test('marks a new generation at the edge even if the stream never became stale',
     edge.take().map(({ type }) => type),
     ['RESPONSE', 'STATUS', 'RESPONSE'],
   );
+});
+
+test('the plan of a reload moves a relayed stream only if its provider changes', async () => {
+  const { world, provider } = await chain();
+  (await world.peer(EDGE)).request(100, 1);
+  await world.settle();
+  provider.answer(provider.take('REQUEST')[0]!);
+  await world.settle();
+  const edge = world.dispatchers.get(EDGE)!;
+  assert.deepEqual(edge.planReload(edge.configuration).effects, []);
+  assert.equal(edge.planReload(configure([{ code: 100, providers: [CENTRE] }], { listen: [EDGE] })).moved, 1);
 });

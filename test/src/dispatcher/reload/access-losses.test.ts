@@ -93,3 +93,48 @@ test('the plan counts the AMQP consumers on a channel that loses a permission', 
   await connection.close();
   assert.deepEqual(planned, [[], ['AMQP: 2 consumers end, because access is revoked']]);
 });
+
+const USER = { subscribe: [1], provide: [1], consume: [2] };
+const renamed = (role: object) => ({
+  ...file(undefined),
+  access: { roles: { role }, tokens: [{ name: 'lovelace', role: 'role', sha256: sha256(ADA) }] },
+});
+const shared = { ...file(undefined), tokens: [ROOT, ADA] };
+
+for (const [change, before, after] of [
+  ['a renamed token', file(USER), renamed(USER)],
+  ['a shared token that gets a name', shared, file(USER)],
+  ['a named token that becomes shared', file(USER), shared],
+  ['a new filter', file(USER), file({ ...USER, filter: 'key != "secret"' })],
+] as const) {
+  test(`the plan says that clients reconnect and continue after ${change}`, async (t) => {
+    const { local, client, got } = await start(t, before);
+    client.consume(2, { group: 'billing' }, () => {});
+    await until(() => local.dispatcher.queues.find(2)!.groups.size === 1, 'the consumer has joined');
+    const { session } = client.connection;
+    local.write(after);
+    const { effects } = await local.daemon.reloadOrThrow();
+    assert.deepEqual(
+      effects!.filter(({ code }) => code !== undefined).map(({ kind, text }) => `${kind} ${text}`),
+      [
+        'restarted service book (1): 1 subscription continues after a reconnect, and may get a gap',
+        'restarted queue jobs (2): 1 consumer continues after a reconnect, and unacknowledged messages are redelivered',
+      ],
+    );
+    await until(() => client.connection.session !== session && got.length === 2, 'the subscription continues');
+  });
+}
+
+test('the plan judges a renamed token by its new role', async (t) => {
+  const { local, subscription } = await start(t, file(USER), ADA);
+  local.write(renamed({ provide: [1] }));
+  const { effects } = await local.daemon.reloadOrThrow();
+  assert.deepEqual(
+    effects!.filter(({ code }) => code === 1).map(({ text }) => text),
+    [
+      'service book (1): 1 stream is requested again, because the provider reconnects',
+      'service book (1): 1 subscription ends with FORBIDDEN',
+    ],
+  );
+  await until(() => subscription.state === 'ended', 'the subscription has ended');
+});

@@ -10,6 +10,7 @@ import { restartEffects } from '../../../../dispatcher/dist/table/plan/restart-e
 import { configure, noHandlers } from '../../support/memory-dispatcher.js';
 import { settled } from '../../support/memory-queue-system.js';
 import { MemorySystem } from '../../support/memory-system.js';
+import { whileDisconnected } from '../streams/gap-helpers.js';
 
 const queue = (code: number, name: string, options: object = {}) => ({ code, name, kind: 'queue', ...options });
 const textOf = (effects: readonly { text: string }[] = []) => effects.map(({ text }) => text).join('\n');
@@ -150,4 +151,33 @@ test('every node warns of a restart that starts an empty log or loses the log', 
     /will be unavailable, because their log belongs to the cluster "t"/,
   );
   assert.equal(effectsOf({}, { home }) + effectsOf({ home }, { home: ['b', 'c'] }), '');
+});
+
+test('the plan warns of streams whose params a narrower schema rejects', async () => {
+  const book = (maximum: number) => [{ code: 2, params: { properties: { depth: { type: 'integer', maximum } } } }];
+  const { system } = await start(book(100));
+  const reload = (maximum: number) =>
+    textOf(system.server.reload(configure(book(maximum), { dataDirectory: '/data' })).effects);
+  system.provider().provide(2, () => {});
+  const client = system.client();
+  const subscriptions = [5, 50].map((depth) => client.subscribe(2, { params: { depth } }, () => {}));
+  subscriptions[1]!.on('error', () => {});
+  const states = () => subscriptions.map(({ state }) => state);
+  await system.advance(1000);
+  assert.equal(reload(50), '');
+  assert.match(reload(10), /^service 2: 1 stream keeps params that the new schema rejects/);
+  await system.advance(1000);
+  assert.deepEqual(states(), ['live', 'live']);
+  await whileDisconnected(system, client, () => {});
+  assert.deepEqual(states(), ['live', 'ended']);
+});
+
+test('the plan warns of the URLs of a renamed service or queue, if there is an HTTP port', async () => {
+  const before = [{ code: 2, name: 'red' }, { code: 3 }, { code: 4, name: 'same' }, queue(5, 'jobs')];
+  const after = [{ code: 2, name: 'green' }, { code: 3, name: 'new' }, { code: 4, name: 'same' }, queue(5, 'tasks')];
+  assert.deepEqual((await start(before, { http: '127.0.0.1:3' })).reload(after).split('\n'), [
+    'service red (2): URLs with the name "red" no longer reach it; use "green"',
+    'queue jobs (5): URLs with the name "jobs" no longer reach it; use "tasks"',
+  ]);
+  assert.equal((await start(before)).reload(after), '');
 });

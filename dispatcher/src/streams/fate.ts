@@ -1,0 +1,65 @@
+// Decides what a reload does to a stream. `adoptService` executes the decision, and `streamEffects` reports it.
+import { TrunklineError } from '@trunkline/proto';
+import { sameValue } from '../options/json.js';
+import { ParamsSchema } from '../params/params-schema.js';
+import type { Upstream } from '../providers/upstream.js';
+import type { Keep, ServiceDefinition } from '../table/service.js';
+import { lacksRemovals } from './retained/outdated-keys.js';
+import { isHistoryOf } from './retained/retention.js';
+import type { Stream } from './stream.js';
+
+/** How a stream continues under a new entry. */
+export interface Adoption {
+  /** The upstream subscriptions whose providers the entry does not accept. */
+  readonly outdated: readonly Upstream[];
+  /** Whether the providers must send their current state again. */
+  readonly mustFetch: boolean;
+}
+
+/** A stream ends if it `missesPosts`: a changed schema may give other params to the posts that were meant for it. */
+type Fate = Adoption | 'missesPosts';
+
+export function fateOf(stream: Stream, before: ServiceDefinition | undefined, next: ServiceDefinition): Fate {
+  return missesPosts(stream, before, next) ? 'missesPosts' : adoptionOf(stream, next);
+}
+
+export function adoptionOf(stream: Stream, next: ServiceDefinition): Adoption {
+  const { code, service, upstreams } = stream;
+  return {
+    outdated: upstreams.filter(({ provider }) => !service.serves(code, provider, next)),
+    mustFetch: lacksState(stream, next),
+  };
+}
+
+function missesPosts(stream: Stream, before: ServiceDefinition | undefined, next: ServiceDefinition): boolean {
+  if (!next.push) return false;
+  if (sameValue(before?.params, next.params) && (before?.push || !stream.hasOlderParams)) return false;
+  return next.params === undefined ? before?.params !== undefined : judgeParams(stream, next) !== 'same';
+}
+
+/** Whether new options call for a current state that the stream has not retained. */
+function lacksState(stream: Stream, { keep, limits: { maxKept } }: ServiceDefinition): boolean {
+  const { history: before } = stream;
+  if (keep.mode === 'none' || keep.mode === 'ring' || isHistoryOf(before, keep, maxKept)) return false;
+  const isSameMode = before?.keep.mode === keep.mode;
+  if (!isSameMode && keep.mode === 'lastPerKey' && lacksRemovals(stream)) return true;
+  if (!stream.hasBegun) return false;
+  if (before === undefined) return true;
+  if (!isSameMode) return keep.mode === 'lastPerKey' && (before.keep.mode === 'last' || before.dropped > 0);
+  const maxKeys = (of: Keep) => (of.mode === 'lastPerKey' ? of.max : 0);
+  return before.isIncomplete && (maxKept > before.maxBytes || maxKeys(keep) > maxKeys(before.keep));
+}
+
+const schemas = new WeakMap<ServiceDefinition, ParamsSchema>();
+
+/** Returns what an entry's schema makes of a new request with the stream's params. */
+export function judgeParams({ params }: Stream, service: ServiceDefinition): 'same' | 'completed' | 'rejected' {
+  if (service.params === undefined) return 'same';
+  if (!schemas.has(service)) schemas.set(service, new ParamsSchema(service.params));
+  try {
+    return schemas.get(service)!.normalize(params) === params ? 'same' : 'completed';
+  } catch (error) {
+    if (error instanceof TrunklineError) return 'rejected';
+    throw error;
+  }
+}
