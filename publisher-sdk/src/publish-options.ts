@@ -1,4 +1,4 @@
-import { integer, KnownOptions, MAX_MESSAGE_ID, type Meta, TrunklineError } from '@trunkline/proto';
+import { integer, KnownOptions, MAX_DELAY, MAX_MESSAGE_ID, type Meta, TrunklineError } from '@trunkline/proto';
 
 /** Metadata and options for `provider.publish()` and `provider.publishMany()`. */
 export interface PublishOptions extends Partial<Meta> {
@@ -33,11 +33,10 @@ export const knownInMessage = new KnownOptions<Partial<Meta> & { body?: unknown;
 });
 
 const DEFAULT_TIMEOUT = 300_000;
-const MAX_TIMEOUT = 2 ** 31 - 1;
 
 /** @throws TrunklineError OPTION_INVALID */
 export function timeoutOf({ timeoutMs = DEFAULT_TIMEOUT }: PublishOptions): number {
-  return integer('timeoutMs', timeoutMs, 1, MAX_TIMEOUT);
+  return integer('timeoutMs', timeoutMs, 1, MAX_DELAY);
 }
 
 /**

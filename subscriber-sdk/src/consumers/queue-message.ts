@@ -1,8 +1,7 @@
-import { DataMessage, Flag, integer, TrunklineError } from '@trunkline/proto';
+import { DataMessage, Flag, integer, MAX_DELAY, TrunklineError } from '@trunkline/proto';
 import { text } from '../options.js';
 import type { Consumer } from './consumer.js';
 
-const MAX_TIME = 2 ** 31 - 1;
 /** Maximum length of the reason given to `nack`, in characters. */
 export const MAX_REASON = 1000;
 
@@ -130,7 +129,7 @@ function nackTerms({ delayMs, reason = '' }: NackOptions): NackOptions {
 }
 
 function duration(name: string, ms: number, min: number): number {
-  return integer(name, Number.isFinite(ms) && ms > 0 ? Math.ceil(ms) : ms, min, MAX_TIME);
+  return integer(name, Number.isFinite(ms) && ms > 0 ? Math.ceil(ms) : ms, min, MAX_DELAY);
 }
 
 /**

@@ -4,6 +4,7 @@ import {
   hiddenResult,
   incompleteAnswer,
   integer,
+  MAX_DELAY,
   onAbort,
   paramsKey,
   Timer,
@@ -17,7 +18,6 @@ import { JOINED_LATE, type SubscriptionEntry } from './subscription-entry.js';
 import type { SubscriptionTable } from './subscription-table.js';
 
 const DEFAULT_TIMEOUT = 30_000;
-const MAX_TIMEOUT = 2 ** 31 - 1;
 /** A caller that aborts a call younger than this, in milliseconds, has merely lost interest. */
 const MIN_AGE = 10_000;
 
@@ -254,7 +254,7 @@ export class Calls {
   request(code: number, options: RequestOptions): Promise<Message> {
     const fields = callFields(code, options.params);
     const { timeoutMs = DEFAULT_TIMEOUT, signal } = options;
-    const timeout = integer('timeoutMs', timeoutMs, 1, MAX_TIMEOUT);
+    const timeout = integer('timeoutMs', timeoutMs, 1, MAX_DELAY);
     checkSignal(signal);
     const { params } = fields;
     const key = `${code}:${typeof params === 'string' ? params : paramsKey(params)}`;

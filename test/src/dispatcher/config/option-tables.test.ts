@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { createHash } from 'node:crypto';
 import { createRequire } from 'node:module';
 import { basename, join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { diffConfigurations, type QueueOptionsInput, readQueueOptions } from '@trunkline/dispatcher';
 import type { QueueOptions } from '@trunkline/subscriber';
+import { fingerprintsOf } from '../../../../dispatcher/dist/cluster/fingerprints.js';
 import { withRestartSettings } from '../../../../dispatcher/dist/table/configuration-diff.js';
 import { filesUnder, read, root } from '../../docs/repository.js';
 import { requires } from '../../support/requirements.js';
@@ -84,7 +84,7 @@ test('a reload keeps exactly the settings that it reports as needing a restart',
 test('services and access rules serialize as in release 310997f1, whose nodes compare a hash of them', () => {
   const live = { staleAfter: '1s', cache: '1s', retry: true, upstream: 'each', params: {}, record: 3 };
   const role = { subscribe: [1], filter: 'true', restrict: { 1: 'true' }, amqp: { '/': 'all' }, admin: ['view'] };
-  const { services, access } = parse({
+  const configuration = parse({
     ...minimal,
     services: [{ code: 1 }, { code: 2, ...live }, { code: 3, kind: 'queue', storage: 'memory' }],
     access: {
@@ -94,11 +94,6 @@ test('services and access rules serialize as in release 310997f1, whose nodes co
       anonymous: 'a',
     },
   });
-  assert.equal(
-    createHash('sha256')
-      .update(JSON.stringify([services, access]))
-      .digest('hex')
-      .slice(0, 16),
-    'c7170a6021614611',
-  );
+  const { table, access } = fingerprintsOf(configuration, '');
+  assert.deepEqual([table, access], ['a6097c98', '96d9683a']);
 });
