@@ -9,7 +9,8 @@ const HOUR = 3_600_000;
 
 /** Loads a page whose streams are live, and send a heartbeat every 5 seconds over a link with a delay. */
 function load(file: string) {
-  const world = { delay: 0, pageClock: 0, dispatcherClock: 1e12, opened: 0, isWarned: false, advance };
+  const window: { onpagehide?: (() => void) | null } = {};
+  const world = { delay: 0, pageClock: 0, dispatcherClock: 1e12, opened: 0, isWarned: false, window, advance };
   const timers = new Set<{ at: number; every: number; run(): void }>();
   let now = 0;
   const schedule = (run: () => void, ms: number, every = Infinity) => {
@@ -51,6 +52,7 @@ function load(file: string) {
   };
   runInNewContext(/<script>(.*)<\/script>/s.exec(blocksOf(file)('html'))![1]!, {
     EventSource,
+    window,
     document: { getElementById: () => element },
     performance: { now: () => now + world.pageClock },
     setTimeout: schedule,
@@ -70,6 +72,16 @@ for (const file of ['docs/http.md', 'docs/tutorial.md']) {
     page.delay = 0;
     await page.advance(20_000);
     assert.equal(page.isWarned, false);
+  });
+
+  test(`the page of ${file} frees its connection in the back/forward cache, and then reopens it once`, async () => {
+    const page = load(file);
+    await page.advance(1000);
+    page.window.onpagehide?.();
+    page.window.onpagehide?.();
+    assert.equal(page.isWarned, true);
+    await page.advance(5000);
+    assert.deepEqual([page.opened, page.isWarned], [2, false]);
   });
 
   test(`the page of ${file} reopens at most once when a clock jumps, and still notices silence`, async () => {
