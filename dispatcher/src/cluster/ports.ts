@@ -94,6 +94,11 @@ export interface LeaseStore {
    * @internal
    */
   readonly records?: RecordBucket;
+  /**
+   * Time since the connection has last proved to be open, in ms. The store can close it without this node noticing.
+   * @internal
+   */
+  readonly silence?: number;
   /** Starts reporting leases to `events`. Retries after failures until the store is closed. */
   open(events: LeaseEvents): void;
   /**

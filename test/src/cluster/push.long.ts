@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EventReader } from '../support/event-reader.js';
+import { FaultyProxy } from '../support/faulty-proxy.js';
 import { eventFor, postLines } from '../support/posts.js';
 import { LIMIT, ProcessCluster } from '../support/process-cluster.js';
 import { requires } from '../support/requirements.js';
@@ -59,5 +60,26 @@ test(
         [last, hasGap] = [next, false];
       }
     }
+  },
+);
+
+test(
+  'a node takes no posts while NATS is silent, although its lease is still valid',
+  requires('nats-server'),
+  async () => {
+    const more = { http: '127.0.0.1:0', services: [{ code: 2, push: true }] };
+    await using system = await ProcessCluster.start({ nodes: ['a'], more });
+    await using proxy = await FaultyProxy.start(system.nats.url.replace('nats:', 'tcp:'));
+    const node = await system.add('b', { name: 'other', lease: '10m', nats: [proxy.address.replace('tcp:', 'nats:')] });
+    const url = `${node.logs('HTTP port open')[0]!.http}/services/2/publish?timeout=1s`;
+    const answers = (status: number) =>
+      until(async () => (await postLines(url, [eventFor('ada', 1)])).status === status, `a post gets ${status}`, LIMIT);
+    await answers(200);
+    const { connections } = proxy;
+    proxy.freeze();
+    await answers(503);
+    assert.equal(proxy.connections, connections);
+    proxy.thaw();
+    await answers(200);
   },
 );

@@ -74,6 +74,11 @@ export class Fence {
     return now - this.renewedAt > this.cluster.lease * FENCE_FRACTION;
   }
 
+  /** Whether the other nodes may have found this one absent for the grace period. */
+  get isUnheard(): boolean {
+    return (this.cluster.members.silence ?? 0) > this.cluster.grace * FENCE_FRACTION;
+  }
+
   mayBeEvicted(now: number): boolean {
     return this.isExpired(now) || this.reconnectedAt !== undefined || this.isPartitioned(now);
   }

@@ -148,6 +148,10 @@ export class Membership implements LeaseEvents, TimerOwner {
     return this.fence.mayBeEvicted(this.now());
   }
 
+  get isUnheard(): boolean {
+    return this.fence.isUnheard;
+  }
+
   /** Whether this node is a member that has renewed its lease recently. */
   get isInContact(): boolean {
     return this.state === 'member' && this.mayOwn && this.fence.isFresh(this.now());

@@ -92,6 +92,10 @@ export class NatsLeaseStore implements LeaseStore {
     this.presence.start();
   }
 
+  get silence(): number {
+    return performance.now() - this.presence.heardAt;
+  }
+
   setDisplaced(isDisplaced: boolean): void {
     this.connection.mute(isDisplaced);
     this.onDisplaced(isDisplaced);

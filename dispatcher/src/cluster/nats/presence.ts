@@ -10,6 +10,8 @@ const NOTHING = new Uint8Array(0);
 export class Presence {
   /** The nodes that hold a lease. */
   readonly nodes = new Set<string>();
+  /** Time of the last ping from any node, including this one. */
+  heardAt = Number.NEGATIVE_INFINITY;
   private hasAbsent = false;
   private timer: NodeJS.Timeout | undefined = undefined;
   private readonly members: string;
@@ -21,7 +23,9 @@ export class Presence {
   ) {
     this.members = `trunkline.${connection.cluster}.members`;
     // The subscription itself is the answer to a ping.
-    connection.receive('ping', () => {});
+    connection.receive('ping', () => {
+      this.heardAt = performance.now();
+    });
     connection.receive('absent', (node) => {
       this.hasAbsent = true;
       if (this.nodes.has(node)) onAbsent(node);
@@ -36,6 +40,7 @@ export class Presence {
       const reply = connection.subjectOf(connection.node, `absent.${node}`);
       connection.publish(connection.subjectOf(node, 'ping'), NOTHING, reply);
     }
+    connection.publish(connection.subjectOf(connection.node, 'ping'), NOTHING);
     this.timer = setTimeout(() => this.start(), hasAbsent ? PING_ABSENT : PING);
   }
 

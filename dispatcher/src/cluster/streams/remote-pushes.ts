@@ -44,7 +44,7 @@ export class RemotePushes implements PushRouter {
   }
 
   private async send(node: string, code: number, events: PushedEvent[], deadline: number): Promise<PushOutcome[]> {
-    if (node === this.router.self) return events.map((event) => this.host.pushes.accept(code, event));
+    if (node === this.router.self) return this.accept(code, events);
     if (this.router.routeTo(node) === undefined || this.host.core.now() >= deadline) return events.map(() => 'unowned');
     try {
       const answers: Answer[] = JSON.parse(decoder.decode(await this.call(node, encodeEvents(code, events), deadline)));
@@ -60,6 +60,12 @@ export class RemotePushes implements PushRouter {
     }
   }
 
+  /** Posts wait while NATS is silent, because another node may already own their streams. */
+  private accept(code: number, events: readonly PushedEvent[]): PushOutcome[] {
+    const { isUnheard } = this.router.membership;
+    return events.map((event) => (isUnheard ? 'unowned' : this.host.pushes.accept(code, event)));
+  }
+
   private call(node: string, request: Uint8Array, deadline: number): Promise<Uint8Array> {
     const { core } = this.host;
     return new Promise((resolve, reject) => {
@@ -71,22 +77,24 @@ export class RemotePushes implements PushRouter {
   }
 
   private receive(request: Uint8Array): Answer[] {
-    const { registry, pushes } = this.host;
+    const { registry } = this.host;
     const code = readU32(request, 0);
     if (!registry.service(code)?.definition.push) {
       const { message } = notPushed(code, ` on node ${this.router.self}, which owns the stream`);
       throw new TrunklineError('NOT_PROVIDED', message, { retryable: true });
     }
-    const answers: Answer[] = [];
+    const events: PushedEvent[] = [];
     for (let at = 4; at < request.length; ) {
       const start = at + 4 + readU32(request, at);
       const params = paramsKey(request.subarray(at + 4, start));
       at = start + readU32(request, start);
-      const outcome = pushes.accept(code, { params, message: request.subarray(start, at) });
-      const isError = outcome instanceof TrunklineError;
-      answers.push(isError ? { code: outcome.code, message: outcome.message, retryable: outcome.retryable } : outcome);
+      events.push({ params, message: request.subarray(start, at) });
     }
-    return answers;
+    return this.accept(code, events).map((outcome) =>
+      outcome instanceof TrunklineError
+        ? { code: outcome.code, message: outcome.message, retryable: outcome.retryable }
+        : outcome,
+    );
   }
 }
 

@@ -177,7 +177,7 @@ export class Post {
 const noOwner = (): TrunklineError =>
   new TrunklineError(
     'NOT_PROVIDED',
-    'the owner of the stream was not available within the timeout, so the event was not delivered: retry later',
+    'the owner of the stream was not available within the timeout, so the event was not delivered: retry later, and check that the nodes reach NATS',
     {
       retryable: true,
     },
