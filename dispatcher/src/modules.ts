@@ -153,7 +153,12 @@ export class Modules {
     const onMalformed = (fault: string) => failures.note('connection', `ignored a message: ${fault}`);
     failures.watch('connection', () => this.host.strangers);
     return new SessionHost({
-      context: { ...context, isNode: cluster !== undefined, isRefuge: () => this.clustering.router?.isRefuge() === true, onMalformed },
+      context: {
+        ...context,
+        isNode: cluster !== undefined,
+        isRefuge: () => this.clustering.router?.isRefuge() === true,
+        onMalformed,
+      },
       events: this.events,
       maxSessions: configuration.session.maxSessions,
       // Refusing another node would cut its clients off from this node's streams and queues.

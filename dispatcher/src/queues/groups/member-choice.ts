@@ -49,8 +49,7 @@ export class MemberChoice {
     let member: Member | undefined;
     if (failures > 0) {
       member = this.leastLoaded((each) => isHealthiest(each) && each.inFlight.hasFreeHandler);
-      if (!isReserved(group, failures))
-        member ??= this.leastLoaded((each) => each.mayBeFree && isAvailable(each));
+      if (!isReserved(group, failures)) member ??= this.leastLoaded((each) => each.mayBeFree && isAvailable(each));
       member ??= this.leastLoaded(isHealthiest);
     }
     member ??= this.leastLoaded(isAvailable);

@@ -147,7 +147,7 @@ export class EventStream implements FeedReader {
     if (budget.pause > 0) topics.setProblem(topics.problem ?? statistics.reason('rate limited'));
     const late = new Timeout(context.timers, () => {
       const { exhaustion } = budget;
- const wait = `the connection waits for the budget${exhaustion === undefined ? '' : `: ${statistics.spent(exhaustion)}`}`;
+      const wait = `the connection waits for the budget${exhaustion === undefined ? '' : `: ${statistics.spent(exhaustion)}`}`;
       topics.setProblem(topics.problem === undefined ? statistics.reason(wait) : `${topics.problem}; ${wait}`);
     });
     late.start(budget.pause + definition.timeout);

@@ -240,7 +240,8 @@ export class Poller<Service extends PolledService> implements Spender {
     if (poll.problem !== undefined) return;
     const { exhaustion } = queue.budget;
     if (this.pause > 0) poll.delay = this.pauseReason;
-    else if (exhaustion !== undefined) poll.delay = statistics.reason(`polling is late: ${statistics.spent(exhaustion)}`);
+    else if (exhaustion !== undefined)
+      poll.delay = statistics.reason(`polling is late: ${statistics.spent(exhaustion)}`);
     else if (poll.pages === undefined && poll.pass && this.starved.has(poll.pass))
       poll.delay = statistics.reason(`polling is late: ${this.burstAdvice}`);
     else if (poll.hasOutdatedReader) poll.delay = statistics.reason('waiting for the first response since the reload');
