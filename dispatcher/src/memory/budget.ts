@@ -177,6 +177,10 @@ export class MemoryBudget implements Flushable {
   onExceeded: ((bytes: number) => void) | undefined = undefined;
   /** Called when `alarm` or `underPressure` has changed. */
   onChange: (() => void) | undefined = undefined;
+  /** Returns the size of the delivery states and due times of queued messages, in bytes. */
+  measureStates: (() => number) | undefined = undefined;
+  /** The result of `measureStates` at the last garbage collection. */
+  private stateBytes = 0;
   /** Size that queued messages may reach before publishers are blocked, in bytes. */
   private allowance = Number.POSITIVE_INFINITY;
   /** Size that queued messages may reach during an alarm, in bytes. */
@@ -185,7 +189,7 @@ export class MemoryBudget implements Flushable {
   private reserved = 0;
   /** Memory used by everything except queued and cached messages, in bytes. Excludes garbage. */
   private other = 0;
-  /** The part of `other` that is neither retained nor incoming. It rises only after a garbage collection. */
+  /** The part of `other` that is not retained, incoming or about queued messages. It rises only after a garbage collection. */
   private overhead = 0;
   /** Bytes allocated and released since the last check of memory use, and the amount that triggers the next check. */
   private turnover = 0;
@@ -430,12 +434,13 @@ export class MemoryBudget implements Flushable {
     this.nextUrgentCollection = end + (end - start);
     this.other = Math.max(0, this.used(probe) - this.exact);
     this.peak = this.exact + this.estimated;
+    this.stateBytes = this.measureStates?.() ?? 0;
     this.overhead = this.overheadOf(this.other);
     this.checkStreams();
   }
 
   private overheadOf(other: number): number {
-    return other - this.retained.bytes - this.incoming.bytes;
+    return other - this.retained.bytes - this.incoming.bytes - this.ids.bytes - this.stateBytes;
   }
 
   private used(probe: MemoryProbe): number {

@@ -121,6 +121,7 @@ export class Queues implements QueueHost {
     this.failures = options.failures ?? new Failures(clock);
     this.store = store;
     this.memory = options.memory ?? new MemoryBudget(options, log);
+    this.memory.measureStates = () => this.stateBytes();
     this.queueTime = new QueueTime(options);
     this.committer = new Committer({
       store,
@@ -368,6 +369,13 @@ export class Queues implements QueueHost {
   /** Like `all`, but includes the orphaned queues. */
   *allStored(): Generator<QueueEntry> {
     yield* this.entries;
+  }
+
+  private stateBytes(): number {
+    let bytes = 0;
+    for (const { queue } of this.allStored())
+      for (const { states } of queue.groupSet.all()) bytes += states.memoryBytes;
+    return bytes;
   }
 
   /**

@@ -12,6 +12,10 @@ export class DueIndex {
     private readonly isDelayed: (sequence: number, due: number) => boolean,
   ) {}
 
+  get memoryBytes(): number {
+    return this.dues.byteLength + this.sequences.byteLength;
+  }
+
   /** Adds a message to the heap. `delayed` is the total number of delayed messages, including this one. */
   add(sequence: number, due: number, delayed: number): void {
     if (this.length > 2 * delayed + MAX_STALE) this.rebuild();

@@ -54,6 +54,10 @@ export class MessagePage {
     this.stateCounts[State.OPEN] = PAGE_MESSAGES;
   }
 
+  get memoryBytes(): number {
+    return this.states.byteLength + (this.counts?.byteLength ?? 0) + (this.dues?.byteLength ?? 0);
+  }
+
   stateOf(offset: number): number {
     return this.states[offset]! & STATE;
   }

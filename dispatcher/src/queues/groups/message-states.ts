@@ -53,6 +53,12 @@ export class MessageStates {
     return this.pages.size > 0 || this.forgotten !== undefined;
   }
 
+  get memoryBytes(): number {
+    let bytes = this.dueIndex?.memoryBytes ?? 0;
+    for (const page of this.pages.values()) if (page !== SETTLED_PAGE) bytes += page.memoryBytes;
+    return bytes;
+  }
+
   private pageAt(index: number): MessagePage | undefined {
     return this.pages.get(index) ?? (this.forgotten?.has(index) ? SETTLED_PAGE : undefined);
   }

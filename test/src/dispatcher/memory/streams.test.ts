@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog, Timers } from '@trunkline/proto';
 import { MemoryBudget } from '../../../../dispatcher/dist/memory/budget.js';
+import { member, QUEUE, startQueueSystem } from '../../support/queue-clients.js';
 
 const MIB = 1024 * 1024;
 
@@ -47,4 +48,24 @@ test('new streams are refused before running ones stop growing or end, until mem
   assert.deepEqual(after(15), [true, true, 0]);
   assert.deepEqual(after(15), [true, true, 1]);
   assert.deepEqual(after(-45), [false, false, 0]);
+});
+
+test('the due times of delayed messages neither refuse nor end streams', async () => {
+  const system = await startQueueSystem();
+  const provider = system.provider();
+  await member(system);
+  for (let job = 0; job < 8000; job++) void provider.publish(QUEUE, 'reminder', { delayMs: 3_600_000 });
+  await system.advance(1000);
+  const { memory } = system.server.owner.queues;
+  const releases: number[] = [];
+  memory.onExceeded = (bytes) => releases.push(bytes);
+  const used = () => memory.retained.bytes + memory.cache.bytes + 8000 * 25;
+  Reflect.set(memory, 'probe', { used, resident: used, collectGarbage() {} });
+  memory.setLimit(1_000_000);
+  memory.retained.add(850_000);
+  await system.advance(2000);
+  assert.deepEqual([memory.underPressure, memory.refusesStreams, releases], [true, false, []]);
+  memory.retained.add(80_000);
+  await system.advance(2000);
+  assert.deepEqual([memory.refusesStreams, releases], [true, []]);
 });
