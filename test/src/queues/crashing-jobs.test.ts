@@ -127,3 +127,25 @@ for (const maxDeliveries of [1, 3]) {
     assert.deepEqual(started, maxDeliveries === 1 ? [1, 2, 3] : [1, 1, 1, 2, 3, 1]);
   });
 }
+
+for (const hasLongJob of [false, true]) {
+  test(`later jobs run beside the repetition of a last attempt, on ${hasLongJob ? 'a busy' : 'an idle'} worker`, async () => {
+    const system = await startQueueSystem({ maxDeliveries: 3, deadLetter: DEAD }, [{ code: 4003, kind: 'queue' }]);
+    const provider = system.provider();
+    void provider.publish(4003, 'report');
+    await items(system, provider, 1);
+    const crashing = system.client();
+    crashing.consume(4003, { group: 'g' }, () => system.sleep(20_000));
+    crashing.consume(QUEUE, { group: 'g' }, (job) => (job.deliveries < 3 ? job.nack() : system.sleep(20_000)));
+    await system.advance(5000);
+    const { got } = await member(system, { concurrency: 8 });
+    if (hasLongJob) await items(system, provider, 1);
+    system.kill(crashing.connection);
+    await system.advance(1000);
+    await items(system, provider, 3);
+    assert.deepEqual(
+      got.map(({ deliveries }) => deliveries),
+      hasLongJob ? [1, 4, 1, 1, 1] : [4, 1, 1, 1],
+    );
+  });
+}

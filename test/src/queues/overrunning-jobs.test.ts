@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QueueMessage } from '@trunkline/subscriber/core';
+import type { MemorySystem } from '../support/memory-system.js';
 import { items, member, QUEUE, settled, startQueueSystem } from '../support/queue-clients.js';
 
 async function startsWith(options: object, overrunning: readonly number[]): Promise<number[]> {
@@ -107,6 +108,13 @@ test('a worker whose jobs all time out dead-letters nothing beside a healthy one
   assert.equal(done, 30);
 });
 
+function omitIdleReports(system: MemorySystem, index: number): void {
+  const older = system.server.owner.queues.find(QUEUE)!.groups.get('g')!.members[index]!;
+  const progress = older.progress.bind(older);
+  older.reportsIdle = false;
+  older.progress = (report) => progress({ ...report!, reportsIdle: false, idle: 0 });
+}
+
 /** Starts a consumer that reports no idleness, like SDKs up to 1.1.0, and lets its first job time out beside a healthy one. */
 async function afterTimeoutOfOlderSdk(duration: (sequence: number) => number, window = 256) {
   const system = await startQueueSystem({ ackTimeout: '2s', maxDeliveries: 2 });
@@ -117,9 +125,7 @@ async function afterTimeoutOfOlderSdk(duration: (sequence: number) => number, wi
     return system.sleep(duration(sequence));
   });
   await system.advance(100);
-  const first = system.server.owner.queues.find(QUEUE)!.groups.get('g')!.members[0]!;
-  const progress = first.progress.bind(first);
-  first.progress = (report) => progress({ ...report!, reportsIdle: false, idle: 0 });
+  omitIdleReports(system, 0);
   await items(system, system.provider(), 1);
   system.client().consume(QUEUE, { group: 'g', window }, (job) => system.sleep(300).then(() => healthy.push(job)));
   await system.advance(10_000);
@@ -154,3 +160,30 @@ for (const window of [1, 8, 256]) {
 test('a consumer of an older SDK whose jobs all time out gets no last attempt', async () => {
   assert.equal((await afterTimeoutOfOlderSdk(() => 2500)).healthy.length, 100);
 });
+
+/** Lets job 2 time out once while the only other consumer is full with job 1. Returns the starts until 300 ms after it ends. */
+async function startsBesideLongJob(isOlderSdk: boolean, duration: number, jobs: number): Promise<number[]> {
+  const system = await startQueueSystem({ ackTimeout: '2s', maxDeliveries: 2 });
+  const { got } = await member(system, { window: 1 });
+  await items(system, system.provider(), jobs);
+  void got[0]!.extend({ timeMs: 100_000 });
+  const starts: number[] = [];
+  const consumer = { group: 'g', window: 1 };
+  system.client().consume(QUEUE, consumer, ({ sequence }) => system.sleep(starts.push(sequence) === 1 ? duration : 10));
+  await system.advance(100);
+  if (isOlderSdk) omitIdleReports(system, 1);
+  await system.advance(duration + 200);
+  return starts;
+}
+
+for (const isOlderSdk of [false, true]) {
+  test(`a last attempt after one timeout does not wait for a full consumer (older SDK: ${isOlderSdk})`, async () => {
+    assert.deepEqual(await startsBesideLongJob(isOlderSdk, 12_500, 2), [2, 2]);
+  });
+}
+
+for (const duration of [12_500, 15_500, 40_500]) {
+  test(`a consumer of an older SDK continues at once after ${duration} ms if the others are full`, async () => {
+    assert.deepEqual(await startsBesideLongJob(true, duration, 4), [2, 3, 4, 2]);
+  });
+}

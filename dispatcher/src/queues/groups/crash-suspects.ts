@@ -18,7 +18,7 @@ type CrashRole = 'involved' | 'excused' | 'deciding';
  *
  * Within a group, each gets its last attempt alone on a consumer. Other groups in the process are not stopped for that,
  * because their jobs may be long, or needed by this one. Instead, a last attempt that crashes beside them is repeated
- * once, apart from the other jobs of that crash.
+ * once, apart from the other jobs of that crash but beside any later ones.
  */
 export class CrashSuspects {
   private readonly alone = new Set<number>();
@@ -73,7 +73,7 @@ export class CrashSuspects {
   }
 
   runsAlone(sequence: number): boolean {
-    return this.alone.has(sequence) || this.roleOf(sequence) === 'deciding';
+    return this.alone.has(sequence) && this.roleOf(sequence) !== 'deciding';
   }
 
   roleOf(sequence: number): CrashRole | undefined {

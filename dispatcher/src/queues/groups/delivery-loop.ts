@@ -104,7 +104,7 @@ export class DeliveryLoop {
     const run = (selection ?? group.states).firstReady(max);
     if (run !== undefined) {
       const avoidsRetry = run.count > 0 && take === undefined && this.choice.isSecondBest;
-      return avoidsRetry ? this.deliverAroundRetry(member) : this.redeliver(member, run);
+      return avoidsRetry ? this.deliverAroundRetry(member, run) : this.redeliver(member, run);
     }
     // If no message matches this consumer's own filter, the next iteration chooses another consumer.
     return selection?.isExhausted === true || this.deliverNew(member);
@@ -112,14 +112,14 @@ export class DeliveryLoop {
 
   /**
    * Serves a consumer that has rejected its last message while the healthier consumers are busy. It gets the messages
-   * that have never failed, and then the retries that are not reserved.
+   * that have never failed, and then the retries that are not reserved. A single timeout does not exclude it from the rest.
    */
-  private deliverAroundRetry(member: Member): boolean {
+  private deliverAroundRetry(member: Member, retry: ReadyRun): boolean {
     const { next, queue } = this.group;
     const { untried, unreserved } = member.retryBypass;
     const first = untried.first();
     if (first === undefined && next <= queue.last) return this.deliverNew(member);
-    const run = first ?? unreserved.first();
+    const run = first ?? unreserved.first() ?? (member.health.hasTimedOutOnce ? retry : undefined);
     return run !== undefined && this.redeliver(member, run);
   }
 
@@ -393,8 +393,7 @@ export class DeliveryLoop {
     }
     let at = start + length;
     let sequence = first + 1;
-    while (!isAlone && sequence <= Math.min(last, chunk.last) && !group.runsAlone(sequence)) {
-      if (group.mustWait(member, sequence)) break;
+    while (!isAlone && sequence <= Math.min(last, chunk.last) && !group.isSuspect(sequence)) {
       if (messageTtl > 0 || isTimed(bytes, at) || !this.isWanted(bytes, at, sequence)) break;
       if (!member.selects(bytes, at) || group.interruptionsOf(sequence) !== group.interruptionsOf(first)) break;
       if (at + readU32(bytes, at) - start > Math.min(RUN_BYTES, member.port.maxMessage)) break;

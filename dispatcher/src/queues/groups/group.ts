@@ -339,7 +339,12 @@ export class Group implements TimerOwner {
     return this.suspects?.runsAlone(sequence) === true && this.rules.deal === 'share';
   }
 
-  /** Whether a message must wait for a job of another group in the consumer's process. See `CrashSuspects`. */
+  /** Whether a message must begin a new delivery batch, because `runsAlone` or `mustWait` may apply to it. */
+  isSuspect(sequence: number): boolean {
+    return this.runsAlone(sequence) || this.suspects?.roleOf(sequence) !== undefined;
+  }
+
+  /** Whether a message must wait for another job in the consumer's process. See `CrashSuspects`. */
   mustWait(member: Member, sequence: number): boolean {
     return this.suspects !== undefined && member.worker?.excludes(member, sequence) === true;
   }

@@ -10,6 +10,8 @@ const MAX_BUSY = 5000;
 export class MemberHealth {
   private failures = 0;
   private rest = 0;
+  /** Whether the only failure is one timeout, which a slow job explains as well as a broken consumer. */
+  hasTimedOutOnce = false;
   /** End of the current rest, on the monotonic clock. */
   restsUntil = 0;
   /** Time at which the consumer was first seen without a free handler since its last acknowledgement, or -1. */
@@ -26,6 +28,7 @@ export class MemberHealth {
 
   succeeded(): void {
     this.failures = 0;
+    this.hasTimedOutOnce = false;
     this.rest = 0;
     this.restsUntil = 0;
     this.busySince = -1;
@@ -39,7 +42,8 @@ export class MemberHealth {
   }
 
   /** @param firstFailures Number of messages that had not failed before. A repeated failure points to the message. */
-  failed(firstFailures: number, now: number): void {
+  failed(firstFailures: number, now: number, isTimeout = false): void {
+    this.hasTimedOutOnce = isTimeout && this.failures === 0 && firstFailures <= 1;
     this.failures = Math.max(1, this.failures + firstFailures);
     if (!this.isFailing || now < this.restsUntil) return;
     this.rest = Math.min(MAX_REST, Math.max(MIN_REST, 2 * this.rest));

@@ -246,7 +246,7 @@ export class Member {
     const newest = begun.at(-1);
     if (newest === undefined) return;
     const isProbed = !this.reportsIdle && this.port.respondedAt !== undefined && this.group.rules.deal === 'share';
-    if (this.reportsIdle || isProbed) this.failed(begun);
+    if (this.reportsIdle || isProbed) this.failed(begun, true);
     this.lastProbe = isProbed ? new RecoveryProbe(this) : undefined;
     if (!this.inFlight.isStuck || queue.options.retry === 'immediate') return;
     this.overdue = { first: newest.last + 1, last: queue.last };
@@ -357,11 +357,11 @@ export class Member {
     return taken.failed;
   }
 
-  private failed(parts: readonly Range[]): void {
+  private failed(parts: readonly Range[], isTimeout = false): void {
     const { states, queue } = this.group;
     let firstFailures = 0;
     for (const { first, last } of parts) if (states.countOf(first) === 0) firstFailures += last - first + 1;
-    this.health.failed(firstFailures, queue.clock.now());
+    this.health.failed(firstFailures, queue.clock.now(), isTimeout);
   }
 
   /**

@@ -8,14 +8,16 @@ const OFFER_TIME = 100;
 
 /**
  * Finds out whether a consumer whose handlers have all timed out is free again, which SDKs up to 1.1.0 do not report.
- * It is offered one message and then asked to hand it back. Either it has started the message, or the message returns
- * without having used an attempt.
+ * It is offered one message and asked to hand it back once another consumer has room. Either it has started the message,
+ * or the message returns without having used an attempt.
  */
 export class RecoveryProbe {
   private phase: 'waiting' | 'due' | 'offered' | 'asked' = 'waiting';
   private interval = MIN_INTERVAL;
   private since = 0;
   private deadline = 0;
+  /** The value of `deliveredToOthers` at the time of the offer. */
+  private mark = 0;
 
   constructor(private readonly member: Member) {
     this.enter('waiting', this.interval);
@@ -31,7 +33,9 @@ export class RecoveryProbe {
   }
 
   delivered(): void {
-    if (this.isDue) this.enter('offered', OFFER_TIME);
+    if (!this.isDue) return;
+    this.mark = this.deliveredToOthers;
+    this.enter('offered', OFFER_TIME);
   }
 
   handedBack(): void {
@@ -49,12 +53,24 @@ export class RecoveryProbe {
     // A process that its job blocks could not hand a message back.
     const isSilent = member.port.respondedAt! <= this.since;
     if (this.working().length === 0) this.enter('waiting', MIN_INTERVAL);
+    else if (this.phase === 'offered' && this.areOthersFull) this.deadline = now + OFFER_TIME;
     else if (member.inFlight.size > 0) {
       this.enter('asked');
       member.askToHandBack();
-    } else if (isSilent) this.enter('waiting', MIN_INTERVAL);
-    else this.enter('due');
+    } else if (isSilent) {
+      this.phase = 'waiting';
+      this.deadline = now + OFFER_TIME;
+    } else this.enter('due');
     return this.deadline;
+  }
+
+  /** Whether no other consumer could have taken the offered message so far. */
+  private get areOthersFull(): boolean {
+    return this.deliveredToOthers === this.mark && this.working().every(({ room }) => room === 0);
+  }
+
+  private get deliveredToOthers(): number {
+    return this.working().reduce((sum, { delivered }) => sum + delivered, 0);
   }
 
   private working(): Member[] {

@@ -28,7 +28,6 @@ export class WorkerProcess {
     const role = group.crashSuspects.roleOf(sequence);
     if (role === undefined) return false;
     for (const other of this.members) {
-      if (other.group === group) continue;
       for (const held of other.group.crashSuspects.rolesIn(other.inFlight.all())) {
         if (role === 'deciding' || held === 'deciding') return true;
       }
