@@ -217,10 +217,12 @@ export const declare = action(
     options: {
       name: { value: 'NAME', help: 'display name (default: the code)' },
       options: { value: 'JSON', help: 'queue options as in the configuration file, such as \'{"maxAge":"24h"}\'' },
-      discard: { help: 'apply the options even if they delete stored messages' },
+      discard: { help: 'also apply changes other than a named size limit if they delete stored messages' },
       'dry-run': { help: 'print the changed options and their effects, without applying them' },
     },
     details: `Omitted options get their defaults, also for an existing queue. "trunkline queues --json" shows the current ones.
+A maxMessages or maxBytes that you name applies without --discard: it deletes the oldest processed messages, and with
+"full": "dropOldest" also unprocessed ones. Use --dry-run to see the effect first.
 ${codes}`,
   },
   (input) => ({
