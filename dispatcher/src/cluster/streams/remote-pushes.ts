@@ -14,6 +14,9 @@ const decoder = new TextDecoder();
 
 /** Forwards posted events to the owners of their streams, and takes those of other nodes. */
 export class RemotePushes implements PushRouter {
+  /** The end of the last post that waits for each stream, so that an older value never replaces a newer one. */
+  private readonly held = new Map<string, Promise<void>>();
+
   constructor(
     private readonly host: Pick<ClusterHost, 'core' | 'registry' | 'pushes'>,
     private readonly router: StreamRouter,
@@ -31,16 +34,47 @@ export class RemotePushes implements PushRouter {
       const results = await this.send(node, code, own, deadline);
       for (const [at, index] of indexes.entries()) outcomes[index] = results[at]!;
     };
-    for (;;) {
+    const keyOf = ({ params }: PushedEvent) => `${code} ${params}`;
+    const offer = (mustWait?: (event: PushedEvent) => boolean) => {
       const byOwner = new Map<string, number[]>();
-      for (const [index, { params }] of events.entries()) {
-        const owner = outcomes[index] === 'unowned' ? this.router.ownerOf(code, params) : undefined;
+      for (const [index, event] of events.entries()) {
+        const isDue = outcomes[index] === 'unowned' && !mustWait?.(event);
+        const owner = isDue ? this.router.ownerOf(code, event.params) : undefined;
         if (owner !== undefined && byOwner.get(owner)?.push(index) === undefined) byOwner.set(owner, [index]);
       }
-      await Promise.all([...byOwner].map(sendTo));
-      if (!outcomes.includes('unowned') || core.stopping || core.now() + RETRY_MS >= deadline) return outcomes;
-      await new Promise((onTimer) => core.context.timers.start(new Timer({ onTimer }), RETRY_MS));
-    }
+      return Promise.all([...byOwner].map(sendTo));
+    };
+    await offer((event) => this.held.has(keyOf(event)));
+    const waiting = events.filter((_, index) => outcomes[index] === 'unowned');
+    if (waiting.length === 0) return outcomes;
+    await this.inTurn(waiting.map(keyOf), deadline, async () => {
+      for (;;) {
+        await offer();
+        if (!outcomes.includes('unowned') || core.stopping || core.now() + RETRY_MS >= deadline) return;
+        await new Promise((onTimer) => core.context.timers.start(new Timer({ onTimer }), RETRY_MS));
+      }
+    });
+    return outcomes;
+  }
+
+  /** Runs a task after the earlier posts that wait for the same streams, unless these outlast the deadline. */
+  private inTurn(keys: readonly string[], deadline: number, task: () => Promise<void>): Promise<void> {
+    const {
+      held,
+      host: { core },
+    } = this;
+    return new Promise((resolve, reject) => {
+      const timer = new Timer({ onTimer: () => resolve() });
+      core.context.timers.start(timer, Math.max(0, deadline - core.now()));
+      const turn = Promise.all(new Set(keys.map((key) => held.get(key)))).then(async () => {
+        if (timer.active) {
+          core.context.timers.stop(timer);
+          await task().then(resolve, reject);
+        }
+        for (const key of keys) if (held.get(key) === turn) held.delete(key);
+      });
+      for (const key of keys) held.set(key, turn);
+    });
   }
 
   private async send(node: string, code: number, events: PushedEvent[], deadline: number): Promise<PushOutcome[]> {
