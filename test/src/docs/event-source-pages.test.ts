@@ -9,8 +9,18 @@ const HOUR = 3_600_000;
 
 /** Loads a page whose streams are live, and send a heartbeat every 5 seconds over a link with a delay. */
 function load(file: string) {
-  const window: { onpagehide?: (() => void) | null } = {};
-  const world = { delay: 0, pageClock: 0, dispatcherClock: 1e12, opened: 0, isWarned: false, window, advance };
+  const window = new EventTarget();
+  const world = {
+    delay: 0,
+    pageClock: 0,
+    dispatcherClock: 1e12,
+    opened: 0,
+    isWarned: false,
+    window,
+    price: '',
+    send: (_name: string, _fields: object) => {},
+    advance,
+  };
   const timers = new Set<{ at: number; every: number; run(): void }>();
   let now = 0;
   const schedule = (run: () => void, ms: number, every = Infinity) => {
@@ -33,6 +43,7 @@ function load(file: string) {
     constructor() {
       super();
       world.opened++;
+      world.send = (name, fields) => this.send(name, fields);
       this.send('status', { state: 'live' });
     }
 
@@ -45,15 +56,17 @@ function load(file: string) {
       timers.delete(this.timer);
     }
   }
-  const element = {
+  const elementOf = (id: string) => ({
     set textContent(text: string) {
-      world.isWarned = text === 'not connected';
+      if (id === 'price') world.price = text;
+      else world.isWarned = text === 'not connected';
     },
-  };
+  });
   runInNewContext(/<script>(.*)<\/script>/s.exec(blocksOf(file)('html'))![1]!, {
     EventSource,
-    window,
-    document: { getElementById: () => element },
+    addEventListener: window.addEventListener.bind(window),
+    removeEventListener: window.removeEventListener.bind(window),
+    document: { getElementById: elementOf },
     performance: { now: () => now + world.pageClock },
     setTimeout: schedule,
     setInterval: (run: () => void, ms: number) => schedule(run, ms, ms),
@@ -77,8 +90,8 @@ for (const file of ['docs/http.md', 'docs/tutorial.md']) {
   test(`the page of ${file} frees its connection in the back/forward cache, and then reopens it once`, async () => {
     const page = load(file);
     await page.advance(1000);
-    page.window.onpagehide?.();
-    page.window.onpagehide?.();
+    page.window.dispatchEvent(new Event('pagehide'));
+    page.window.dispatchEvent(new Event('pagehide'));
     assert.equal(page.isWarned, true);
     await page.advance(5000);
     assert.deepEqual([page.opened, page.isWarned], [2, false]);
@@ -99,3 +112,15 @@ for (const file of ['docs/http.md', 'docs/tutorial.md']) {
     }
   });
 }
+
+test('the page of docs/http.md shows no value from before a gap', async () => {
+  const page = load('docs/http.md');
+  for (const [name, price] of [
+    ['message', '7'],
+    ['gap', ''],
+  ] as const) {
+    page.send(name, { price: '7' });
+    await page.advance(1000);
+    assert.equal(page.price, price);
+  }
+});
