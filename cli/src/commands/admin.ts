@@ -380,7 +380,10 @@ Exit codes: 3 request rejected, 4 timeout.`,
     withClient(input, 'resume-source', async (client) => {
       const result = await adminRequest(client, input, { do: 'resumeSource', code: input.code() });
       const seconds = Math.ceil((result.pauseMs as number) / 1000);
-      const text = seconds > 0 ? `lifted a pause of ${seconds} s` : 'the source was not paused';
+      const text =
+        seconds > 0
+          ? `lifted a pause of ${seconds} s`
+          : 'the source was not paused; any wait for a refresh token is over';
       stdout.line(input.flag('json') ? toJson(result) : text);
       return Exit.OK;
     }),

@@ -34,7 +34,9 @@ export const reload: Command = {
       const report = await adminRequest(client, input, { do: 'reload', ...terms }, all ? CLUSTER_TIMEOUT : undefined);
       const results = (report.nodes ?? [report]) as Result[];
       if (input.flag('json')) stdout.line(toJson(report));
-      else for (const result of results) for (const line of linesOf(result, isDryRun)) stdout.line(line);
+      else
+        for (const line of [...results.flatMap((each) => linesOf(each, isDryRun)), ...differences(report)])
+          stdout.line(line);
       if (all && report.nodes === undefined)
         throw new Failure(
           Exit.FAILED,
@@ -52,18 +54,21 @@ export const reload: Command = {
 };
 
 /** The outcome of a reload at one dispatcher. */
-type Result = ViewRow & { node?: string; error?: { code: string; message: string }; differing?: string[] };
+type Result = ViewRow & { node?: string; error?: { code: string; message: string } };
 
 function linesOf(result: Result, isDryRun: boolean): string[] {
-  const { node, error, differing = [] } = result;
+  const { node, error } = result;
   const lines = error
     ? `${error.code}: ${error.message}`.split('\n').map((line) => printable(line))
     : [...changes(result, isDryRun), ...effectLines(result)];
-  for (const other of differing)
-    lines.push(
-      `warning: node ${printable(other)} has a different configuration; update its file, and run "trunkline reload --all"`,
-    );
   return node ? [`node ${printable(node)}:`, ...lines.map((line) => `  ${line}`)] : lines;
+}
+
+function differences({ differing = [] }: ViewRow): string[] {
+  const advice = 'make the files of all nodes agree, and run "trunkline reload --all"';
+  return (differing as string[]).map(
+    (node) => `warning: node ${printable(node)} has a different configuration; ${advice}`,
+  );
 }
 
 function entryChanges({ added = [], removed = [], changed = [] }: ViewRow, prefix = ''): Record<string, unknown> {

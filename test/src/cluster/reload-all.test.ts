@@ -31,6 +31,9 @@ test('reload names the nodes that differ, and reaches every node with --all', re
     LIMIT,
   );
 
+  b.write({ ...b.configuration, sources: sourcesOf('other') });
+  await reload('--node', 'b');
+  assert.match(await reload('--all'), /^0\n.*warning: node b has a different configuration/s);
   b.write({ ...b.configuration, sources: {} });
   assert.match(
     await reload('--all'),

@@ -77,7 +77,7 @@ export class ClusterAdmin {
     if (name === 'reload' && fields.all === true) {
       if (node !== undefined) invalid('all and node cannot be combined');
       const query = { kind: 'do', name, fields: { ...fields, all: false }, actor: sentActor(actor) } as const;
-      return reloadNodes(this.dispatcher, (each) => this.ask(each, query)).then((nodes) => JSON.stringify({ nodes }));
+      return reloadNodes(this.dispatcher, (each) => this.ask(each, query), fields.dryRun === true).then(JSON.stringify);
     }
     const home = this.homeOf(action, fields);
     if (

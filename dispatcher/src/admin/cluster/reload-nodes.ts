@@ -3,6 +3,9 @@ import type { AdminContext } from '../context.js';
 
 /** Time for which the reload of a node is awaited, in ms. */
 const RELOAD_WITHIN = 20_000;
+/** Time for which the leases may still show the previous configurations, and the interval of the checks, in ms. */
+const LEASES_WITHIN = 2000;
+const POLL = 50;
 
 /**
  * Reloads every node, and returns the result or error of each. The local node is last, because its reload can end the
@@ -11,7 +14,8 @@ const RELOAD_WITHIN = 20_000;
 export async function reloadNodes(
   { core, cluster }: AdminContext,
   reload: (node: string) => Promise<string>,
-): Promise<object[]> {
+  isDryRun: boolean,
+): Promise<object> {
   const { timers } = core.context;
   const attempt = (node: string) =>
     new Promise<string>((resolve, reject) => {
@@ -35,5 +39,10 @@ export async function reloadNodes(
   };
   const others = cluster!.nodes().filter(({ self, state }) => !self && state !== 'left');
   const results = await Promise.all(others.map(({ node, state }) => resultOf(node, state === 'lost')));
-  return [...results, await resultOf(cluster!.self)].sort((a, b) => (a.node < b.node ? -1 : 1));
+  const nodes = [...results, await resultOf(cluster!.self)].sort((a, b) => (a.node < b.node ? -1 : 1));
+  if (isDryRun) return { nodes };
+  const differing = () => cluster!.nodes().flatMap(({ node, differs }) => (differs ? node : []));
+  for (const end = core.now() + LEASES_WITHIN; differing().length > 0 && core.now() < end; )
+    await new Promise((onTimer) => timers.start(new Timer({ onTimer }), POLL));
+  return { nodes, differing: differing() };
 }

@@ -51,14 +51,17 @@ export abstract class SingleAnswer implements SessionListener {
   /** @param isHidden Whether a filter has withheld the stream's last response. */
   protected abstract completed(isHidden: boolean): void;
 
-  protected timeOut(awaited: string, reason = this.queueReason ?? this.reason): void {
+  protected timeOut(awaited: string, reason = this.unsentReason ?? this.reason): void {
     const message = `no ${awaited} within ${this.request.timeoutMs} ms: ${reason}`;
     this.closed(new TrunklineError('TIMEOUT', message, { retryable: true }));
   }
 
-  /** Explains a timeout if the request has not been sent, because its provider's request window is full. */
-  private get queueReason(): string | undefined {
-    const upstreams = this.status === 'pending' ? (this.request.member()?.lane.stream.upstreams ?? []) : [];
+  /** Explains a timeout if no provider has the request, because the service is pushed or the request window is full. */
+  private get unsentReason(): string | undefined {
+    const stream = this.request.member()?.lane.stream;
+    if (this.status === 'live' && stream?.service.definition.push)
+      return `nothing has been posted to this stream of service ${this.request.code}, or it has expired`;
+    const upstreams = this.status === 'pending' ? (stream?.upstreams ?? []) : [];
     if (!upstreams.some(({ state, provider }) => state === 'queued' && !provider.pacer.paused)) return undefined;
     return `the request is queued, because the provider of service ${this.request.code} has too many unanswered requests`;
   }

@@ -8,7 +8,7 @@ const CONSTANT = 'constant';
 
 const CUT_OFF = 'the node cannot reach NATS, and another node may be using the refresh token';
 const OUTDATED =
-  'another runner has used the refresh token, and has not shared its successor; if that runner is gone, run "trunkline resume-source"';
+  'another runner has used the refresh token, and has not shared its successor; if that runner is gone, run "trunkline resume-source" with the service code';
 
 /** A token request that was not sent, because it could revoke the grant. */
 export class Withheld extends SourceError {}
