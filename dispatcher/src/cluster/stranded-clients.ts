@@ -13,13 +13,15 @@ const TICK_MS = 500;
 /** A client is asked again after a quarter of the time since it was first asked, within these bounds, in ms. */
 const MIN_INTERVAL_MS = 1000;
 const MAX_INTERVAL_MS = 30_000;
+/** Time within which a client moves when asked, in ms. The SDKs wait 10 seconds for another node. */
+const MOVE_MS = 12_000;
 
 /**
  * How a part of a session fares at a node that is cut off.
  * - `waiting`: it gets nothing here.
  * - `isolated`: it runs here, but without the rest of the cluster.
  * - `served`: it works here as at any other node.
- * - `bound`: it uses a queue that is stored only on this side of the partition.
+ * - `bound`: it uses a queue that is stored only on this side of the partition, or holds jobs that it can still finish.
  */
 type Use = 'waiting' | 'isolated' | 'served' | 'bound';
 
@@ -64,6 +66,7 @@ export class StrandedClients implements TimerOwner {
     if (session.peerHas('move')) {
       const interval = Math.min(MAX_INTERVAL_MS, Math.max(MIN_INTERVAL_MS, (now - first) / 4));
       this.asked.set(peer, { first, next: now + interval });
+      peer.mayMoveUntil = now + MOVE_MS;
       session.send({ type: Type.AGAIN });
     } else if (uses.size === 1 && uses.has('waiting') && now - peer.since > this.lease / 2) {
       // An older client moves only when its session ends, so it must have nothing to lose.
@@ -82,9 +85,11 @@ export class StrandedClients implements TimerOwner {
     for (const reader of peer.consumers.values()) {
       if (reader instanceof Consumer) yield local;
       else if (reader.code === 0) yield 'served';
+      // A remote consumer is removed when its home becomes unavailable.
+      else if (reader.groupName !== undefined && reader.inFlightCount) yield 'bound';
     }
     for (const member of peer.requests.values())
-      yield member instanceof StreamMember && lacksProvider(member.lane.stream) ? 'waiting' : 'served';
+      yield member instanceof StreamMember ? useOf(member.lane.stream) : 'served';
   }
 
   stop(): void {
@@ -92,5 +97,8 @@ export class StrandedClients implements TimerOwner {
   }
 }
 
-const lacksProvider = ({ isSourceStale, served, status }: Stream): boolean =>
-  !isSourceStale && (!served || status === 'stale');
+function useOf({ isSourceStale, served, status }: Stream): Use {
+  // The source may fail only here, or at every node.
+  if (isSourceStale) return 'isolated';
+  return served && status !== 'stale' ? 'served' : 'waiting';
+}

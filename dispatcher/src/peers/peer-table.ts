@@ -53,6 +53,7 @@ export class PeerTable {
     else if (reason.code === 'LIMIT_EXCEEDED') this.core.failures.note('limit', reason.message);
     const returns = reason.retryable && !stopping;
     peer.isInterrupted ||= reason.code === 'SHUTTING_DOWN' && (stopping || peer.principal === NODE);
+    peer.isInterrupted ||= peer.mayMoveUntil !== undefined && this.core.now() < peer.mayMoveUntil;
     if (reason.code === 'SESSION_LOST') {
       // A node reports a lost client with a BYE that is not retryable. Otherwise the node itself was lost.
       peer.isInterrupted ||= peer.principal === NODE ? reason.retryable : this.core.stalls.isRecent;

@@ -129,6 +129,8 @@ export class Peer implements TimerOwner {
    * failed.
    */
   isInterrupted = false;
+  /** Until when the client may close the session because this node has asked it to move (PROTOCOL.md §23.3). */
+  mayMoveUntil: number | undefined = undefined;
   /** Number of reloads that the session has requested and that have not been answered yet. */
   private reloads = 0;
   /** Set if the session has lost its access, and closes for this reason as soon as its reloads are answered. */

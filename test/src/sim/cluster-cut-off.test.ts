@@ -1,7 +1,11 @@
 // Clients leave a node that is cut off, and stay while NATS is down for all nodes.
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { Session } from '@trunkline/proto';
+import { Connection, Session, silentLog } from '@trunkline/proto';
+import { Client } from '@trunkline/subscriber/core';
+import { SimProcess } from '../support/simulated-runtime.js';
+import { CONFIGURED, LEASE, OperatedCluster } from './replication/operated-cluster.js';
+import { limits } from './scenario.js';
 import { record, ScriptedCluster, SETTLED } from './scripted-cluster.js';
 
 const NODES = ['a', 'b', 'c'];
@@ -86,4 +90,72 @@ test('a client stays at a node that is cut off if only that node has its queue',
   system.cutOff('a');
   await system.wait(20_000);
   assert.equal(session?.state, 'open');
+});
+
+test('a subscriber leaves a node that is cut off if its source is stale there', async () => {
+  const system = await started('keep');
+  system.provide(['b'], 1, (subscription) => void subscription.stale('no access token'));
+  const subscription = system.client('b', 'c').client.subscribe(1, {}, () => {});
+  await system.wait(1000);
+  assert.equal(subscription.state, 'stale');
+  system.cutOff('b');
+  system.provide(['c'], 1, (served) => void served.respond('x'));
+  await system.wait(15_000);
+  assert.equal(subscription.state, 'live');
+});
+
+/** Connects a worker to a standby. Its jobs take five leases and have one attempt, and a login takes a second. */
+async function workerAtStandby() {
+  const system = new OperatedCluster(1);
+  for (const node of system.nodes) {
+    node.settings.services = [{ code: CONFIGURED, kind: 'queue', maxDeliveries: 1 }];
+    system.start(node);
+  }
+  await system.until('progress', 'two standbys', () => system.home !== undefined && system.standbys.length === 2);
+  const [standby, home] = [system.standbys[0]!, system.home!];
+  const sleep = (ms: number) => new Promise<void>((resolve) => system.world.later(ms, resolve));
+  const process = new SimProcess(system.world, 'worker', limits);
+  let logins = 0;
+  const connection = new Connection({
+    context: process.context,
+    transport: system.network.transport(process),
+    addresses: [standby.address, home.address],
+    log: silentLog,
+    token: async () => {
+      logins++;
+      await sleep(1000);
+      return 'token';
+    },
+  });
+  const jobs: string[] = [];
+  new Client(connection).consume(CONFIGURED, { group: 'g' }, async ({ signal }) => {
+    await sleep(5 * LEASE);
+    jobs.push(signal.aborted ? 'aborted' : 'finished');
+  });
+  await system.wait(SETTLED);
+  return {
+    system,
+    jobs,
+    isScouting: () => logins > 1,
+    hasMoved: () => connection.address === home.address,
+    cutLease: () => system.leases.cut(standby.name),
+    publish: () => system.at(home, (publisher) => system.finish('publish', publisher.publish(CONFIGURED, 'job'))),
+  };
+}
+
+test('a worker finishes its job before it leaves a node that still reaches the home', async () => {
+  const { system, jobs, hasMoved, cutLease, publish } = await workerAtStandby();
+  await publish();
+  cutLease();
+  await system.wait(12 * LEASE);
+  assert.deepEqual([jobs, hasMoved()], [['finished'], true]);
+});
+
+test('a job that starts while its worker looks for another node loses no attempt', async () => {
+  const { system, jobs, isScouting, cutLease, publish } = await workerAtStandby();
+  cutLease();
+  await system.until('progress', 'the worker looks for another node', isScouting);
+  await publish();
+  await system.wait(12 * LEASE);
+  assert.deepEqual(jobs, ['aborted', 'finished']);
 });

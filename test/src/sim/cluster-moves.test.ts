@@ -55,6 +55,27 @@ for (const loadWait of ['0s', '3s']) {
   }
 }
 
+test('a cluster keeps the same rows as a single dispatcher when a new provider omits an unmarked key', async () => {
+  for (const nodes of [['a'], NODES]) {
+    const system = new ScriptedCluster([{ code: 1, keep: 'lastPerKey' }], nodes.length === 1);
+    for (const node of nodes) await system.start(node);
+    await system.wait(SETTLED);
+    const first = view(system, 'a');
+    const before = await deploy(system, ['a']);
+    for (const value of [1, 2, 3]) before.send(`k${value}`, value);
+    await system.wait(10_000);
+    before.process.kill();
+    const after = await deploy(system, nodes.slice(-1));
+    await system.world.until(30_000, 50, () => after.open().length === SITES.length);
+    after.send('k2');
+    after.send('k3', 4);
+    await system.wait(10_000);
+    const second = view(system, nodes.at(-1)!);
+    await system.wait(5000);
+    assert.deepEqual([...first(), ...second()], ['live 1,4', 'live 1,4'], nodes.join());
+  }
+});
+
 test('a late end of keys deletes the rows that the owner has inherited', async () => {
   const system = await started({ code: 1, keep: 'lastPerKey' });
   const first = view(system, 'a');

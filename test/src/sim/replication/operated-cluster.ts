@@ -55,8 +55,8 @@ export class OperatedCluster {
   readonly nodes = ['a', 'b', 'c'].map((name) => new Node(name));
   /** The value of `cluster.home` for nodes that start. */
   listed = this.nodes.map(({ name }) => name);
-  private readonly network: Network;
-  private readonly leases: LeaseLog;
+  readonly network: Network;
+  readonly leases: LeaseLog;
   private readonly toLog: FaultyNetwork<SimProcess>;
   /** Number of restarts of NATS. A restart drops the requests in flight. */
   private restarts = 0;
