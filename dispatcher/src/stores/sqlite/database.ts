@@ -4,10 +4,10 @@ import type { Chunk, Commit } from '../../queues/storage/store.js';
 import { CommitMarker } from './commit-marker.js';
 import { makeDirectory } from './directory.js';
 import { faultOf, isCorrupt, isFlushFailure, isFull, isLocked } from './faults.js';
-import { FileIdentity } from './file-identity.js';
 import { type Database, prepare, readRows, readValue, type Statement } from './library.js';
 import type { Fault, PackedContents, SqliteOptions } from './messages.js';
 import { Migration } from './migration.js';
+import { OpenFiles } from './open-files.js';
 import { PinnedFile } from './pinned-file.js';
 import { QueueChunks } from './queue-chunks.js';
 import { RecordTable } from './record-table.js';
@@ -44,7 +44,7 @@ export class StoreDatabase {
   private readonly queues: QueueChunks;
   private readonly migration: Migration;
   private readonly pinned: PinnedFile;
-  private files: readonly FileIdentity[] = [];
+  private files: OpenFiles | undefined = undefined;
   /** Number of the latest commit. */
   private no = 0;
   /** Approximate bytes written to the write-ahead log since the last checkpoint. */
@@ -97,7 +97,7 @@ export class StoreDatabase {
       this.marker.start(directory, this.no);
       this.space.hold();
       this.pinned.open();
-      this.files = ['queues.db', 'queues.db-wal'].map((name) => new FileIdentity(join(directory, name)));
+      this.files = new OpenFiles(directory);
     }
     return { records: records.batches, queues, damages };
   }
@@ -184,7 +184,7 @@ export class StoreDatabase {
   }
 
   usage(): { bytes: number; free: number } {
-    this.checkFiles();
+    this.files?.check();
     return this.space.usage();
   }
 
@@ -220,14 +220,10 @@ export class StoreDatabase {
     }
   }
 
-  private checkFiles(): void {
-    for (const file of this.files) file.check();
-  }
-
   private checkWritable(bytes: number, pieces: number): void {
     if (this.broken !== undefined) throw new TrunklineError(this.broken.code, this.broken.message);
     // Acknowledgements are still written, so that consumers can finish the stored messages.
-    if (bytes > 0) this.checkFiles();
+    if (bytes > 0) this.files?.check();
     if (bytes > 0 && !this.admit(bytes, pieces)) throw new TrunklineError('STORE_FULL', 'storing: the disk is full');
   }
 

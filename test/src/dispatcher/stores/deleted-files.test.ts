@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
-import { renameSync, rmSync, writeFileSync } from 'node:fs';
+import { renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { SqliteStore } from '@trunkline/dispatcher/stores';
 import { temporaryFolder } from '../../support/cli-daemon.js';
+import { until } from '../../support/wait.js';
 
 const append = (store: SqliteStore, sequence: number) =>
   store.commit({
@@ -36,3 +37,15 @@ for (const [accident, cause] of Object.entries(accidents)) {
     assert.equal((await copy.open()).queues[0]?.last, 1);
   });
 }
+
+test('a deleted write-ahead log is noticed after the directory has been unchanged for a while', async (t) => {
+  const directory = temporaryFolder(t);
+  const store = new SqliteStore({ directory });
+  t.after(() => store.close());
+  await store.open();
+  await until(() => Date.now() - statSync(directory).ctimeMs > 2100, 'the change time is old enough to be trusted');
+  await append(store, 1);
+  await append(store, 2);
+  rmSync(join(directory, 'queues.db-wal'));
+  await assert.rejects(append(store, 3), { code: 'STORE_FAILED', message: /deleted/ });
+});
