@@ -25,7 +25,7 @@ const blockOf = blocksOf('docs/notifications.md');
 const RECORD = `{
   const note = (name, text) => (sessionStorage[name] = (sessionStorage[name] ?? '') + text + '\\n');
   new MutationObserver((changes) => {
-    for (const { target, addedNodes } of changes) if (target.id === 'inbox') note('items', addedNodes[0].textContent);
+    for (const { target, addedNodes } of changes) if (target.id === 'inbox' && addedNodes[0]) note('items', addedNodes[0].textContent);
   }).observe(document, { childList: true, subtree: true });
   globalThis.EventSource = class extends EventSource {
     constructor(...args) {
@@ -162,6 +162,26 @@ test(
     await followRecipe(t, [await startNode(t)]);
   },
 );
+
+test('the page shows its events again after the token route has failed', requires(...PROGRAMS), async (t) => {
+  const { address } = await startNode(t);
+  const site = await startSite(t, address, address);
+  const { page, says } = await logIn(t, site.url, 'ada');
+  const isShown = async () =>
+    (await page.run(`document.getElementById('inbox').textContent`)) === 'Your order has shipped.';
+  await site.run('sh', '-c', blockOf('sh', 1));
+  await until(isShown, 'the event is shown', LIMIT);
+  for (const status of [503, 401]) {
+    await page.run(`{
+      globalThis.realFetch = fetch;
+      fetch = async () => { fetch = realFetch; return Response.json({ error: 'failed' }, { status: ${status} }); };
+      dispatchEvent(new Event('pagehide'));
+    }`);
+    await until(async () => (await page.run('fetch === realFetch')) === true, 'the token route has failed', LIMIT);
+    await says('live');
+    await until(isShown, `the event is shown after status ${status}`, LIMIT);
+  }
+});
 
 test(
   'the recipe works with the backend on one node and the pages on another',

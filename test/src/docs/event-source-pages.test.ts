@@ -113,11 +113,13 @@ for (const file of ['docs/http.md', 'docs/tutorial.md']) {
   });
 }
 
-test('the page of docs/http.md shows no value from before a gap', async () => {
+test('the page of docs/http.md marks a value from before a gap', async () => {
   const page = load('docs/http.md');
   for (const [name, price] of [
+    ['gap', 'unknown'],
     ['message', '7'],
-    ['gap', ''],
+    ['gap', '7 (may be outdated)'],
+    ['message', '7'],
   ] as const) {
     page.send(name, { price: '7' });
     await page.advance(1000);
