@@ -69,7 +69,7 @@ export function resolveTarget(
   const shown = shortened(target);
   if (code === undefined ? !role.allowsAll(verb, 1, MAX_CODE) : !role.allows(verb, code)) {
     peer.core.audit.note(peer.subject, verb, code === undefined ? shown : `${code}`, 'FORBIDDEN');
-    throw role.refusal(`may not use ${shown}`);
+    throw role.refusal(verb === 'provide' ? `lacks the permission "provide" for ${shown}` : `may not use ${shown}`);
   }
   if (code !== undefined) return code;
   const kind = verb === 'publish' ? 'queue' : 'live service';

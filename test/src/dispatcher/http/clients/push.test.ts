@@ -115,6 +115,12 @@ test('an SDK subscription that has had no event gets one gap after a restart', a
   assert.deepEqual(seen, ['gap', '1']);
 });
 
+test('the timeout of a value says that nothing has been posted', async (t) => {
+  const { url } = await start(t, { keep: 'last' });
+  const response = await fetch(url('value?params.user=ada&timeout=300ms'));
+  assert.match(`${response.status} ${await response.text()}`, /^504 .*nothing has been posted/);
+});
+
 test('a last value is served, recorded, and stale after staleAfter', async (t) => {
   const { local, url, send, read } = await start(t, { keep: 'last', record: 3, staleAfter: '50ms' });
   const waiting = fetch(url('value?params.user=ada'));
@@ -177,7 +183,8 @@ test('a post needs the permission provide, within the restrictions of the role',
   const tokens = [{ name: 'shop', role: 'backend', sha256: createHash('sha256').update(token).digest('hex') }];
   const { local, url, service } = await start(t, {}, { access: { roles, tokens, anonymous: 'page' } });
   const headers = { authorization: `Bearer ${token}` };
-  assert.equal((await post(url('publish?params.user=ada'), '1')).status, 403);
+  const { status, error } = await post(url('publish?params.user=ada'), '1');
+  assert.match(`${status} ${error?.message}`, /^403 .* lacks the permission "provide" for inbox/);
   assert.equal((await post(url('publish?params.user=ada'), '1', { authorization: 'Bearer wrong' })).status, 401);
   assert.equal((await post(url('publish?params.user=bob'), '1', headers)).status, 403);
   assert.equal((await postLines(url('publish'), [eventFor('ada', 1), eventFor('bob', 1)], headers)).status, 403);
