@@ -223,7 +223,7 @@ export class StoreDatabase {
   private checkWritable(bytes: number, pieces: number): void {
     if (this.broken !== undefined) throw new TrunklineError(this.broken.code, this.broken.message);
     // Acknowledgements are still written, so that consumers can finish the stored messages.
-    if (bytes > 0) this.files?.check();
+    if (bytes > 0) this.files?.checkBeforeWrite();
     if (bytes > 0 && !this.admit(bytes, pieces)) throw new TrunklineError('STORE_FULL', 'storing: the disk is full');
   }
 

@@ -23,8 +23,17 @@ export class OpenFiles {
 
   /** @throws TrunklineError STORE_FAILED */
   check(): void {
+    this.verified = undefined;
+    this.checkBeforeWrite();
+  }
+
+  /**
+   * Skips the log while its directory is unchanged. Once the log's times have been read, Linux updates them with the next
+   * write, which slows down the commit.
+   * @throws TrunklineError STORE_FAILED
+   */
+  checkBeforeWrite(): void {
     checkFile(this.database);
-    // Once the log's times have been read, Linux updates them with the next write, which slows down the commit.
     const changed = statSync(this.directory).ctimeMs;
     if (changed === this.verified) return;
     const isSettled = Date.now() - changed > TIME_RESOLUTION;

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
-import { renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { renameSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { SqliteStore } from '@trunkline/dispatcher/stores';
+import { OpenFiles } from '../../../../dispatcher/dist/stores/sqlite/open-files.js';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { until } from '../../support/wait.js';
 
@@ -48,4 +49,16 @@ test('a deleted write-ahead log is noticed after the directory has been unchange
   await append(store, 2);
   rmSync(join(directory, 'queues.db-wal'));
   await assert.rejects(append(store, 3), { code: 'STORE_FAILED', message: /deleted/ });
+});
+
+test('the health check notices a deleted log although the time of its directory is unchanged', (t) => {
+  const [directory, log] = [temporaryFolder(t), join(temporaryFolder(t), 'log')];
+  writeFileSync(log, '');
+  symlinkSync(log, join(directory, 'queues.db-wal'));
+  t.mock.timers.enable({ apis: ['Date'], now: Date.now() + 60_000 });
+  const files = new OpenFiles(directory);
+  files.check();
+  rmSync(log);
+  assert.throws(() => files.check(), { code: 'STORE_FAILED' });
+  assert.throws(() => files.checkBeforeWrite(), { code: 'STORE_FAILED' });
 });
