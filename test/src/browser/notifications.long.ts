@@ -140,11 +140,21 @@ async function followRecipe(t: TestContext, nodes: Awaited<ReturnType<typeof sta
   assert.equal(await foreign.run(statusOf('ada')), 'blocked');
   await ada.page.call('Page.bringToFront');
 
-  await Promise.all(nodes.map(({ daemon }) => daemon.stop()));
+  // Each move of a stream is another gap, so the pages must not be connected while nodes leave or join.
+  const isCluster = nodes.length > 1;
+  const blockUrls = async (...urls: string[]) => {
+    for (const { page } of tabs) {
+      await page.call('Network.enable');
+      await page.call('Network.setBlockedURLs', { urls });
+    }
+  };
+  await Promise.all(nodes.map(({ daemon }) => (isCluster ? daemon.kill() : daemon.stop())));
+  if (isCluster) await blockUrls('*/services/*');
   for (const tab of tabs) await tab.says('not connected');
   await assert.rejects(site.run('sh', '-c', blockOf('sh', 1)));
   await Promise.all(nodes.map(({ daemon }) => daemon.start()));
   await settled();
+  if (isCluster) await blockUrls();
   for (const tab of tabs) {
     await tab.says('live');
     tab.expected.push(GAP);
@@ -192,9 +202,14 @@ test(
     const nodes = await Promise.all(
       ['a', 'b'].map((node) => startNode(t, { cluster: { name: 'test', node, nats: [nats.url] } })),
     );
-    const hasJoined = (node: string) => observer.leases.get(node)?.lease.share === FULL_SHARE;
-    await followRecipe(t, nodes, () =>
-      until(() => hasJoined('a') && hasJoined('b'), 'both nodes own their streams', LIMIT),
-    );
+    const earlier = new Set<string>();
+    const hasJoined = (node: string) => {
+      const lease = observer.leases.get(node)?.lease;
+      return lease?.share === FULL_SHARE && !earlier.has(lease.incarnation);
+    };
+    await followRecipe(t, nodes, async () => {
+      await until(() => hasJoined('a') && hasJoined('b'), 'both nodes own their streams', LIMIT);
+      for (const { lease } of observer.leases.values()) earlier.add(lease.incarnation);
+    });
   },
 );
