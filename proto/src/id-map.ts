@@ -19,6 +19,8 @@ export class IdMap<T extends object> {
   /** Caches the most recently used block, because consecutive IDs are usually accessed together. */
   private last: Block<T> | undefined = undefined;
   private lastIndex = -1;
+  /** The block that became empty last. It is kept, because one request at a time would otherwise create a block each. */
+  #emptied = -1;
 
   get(id: number): T | undefined {
     return this.block(id >>> BITS)?.items[id & MASK];
@@ -62,24 +64,18 @@ export class IdMap<T extends object> {
     if (block === undefined || block.items[place] === undefined) return false;
     block.items[place] = undefined;
     this.size--;
-    if (--block.count === 0) this.drop(index);
+    if (--block.count === 0 && index !== this.#emptied) {
+      if (this.#blocks.get(this.#emptied)?.count === 0) this.#blocks.delete(this.#emptied);
+      this.#emptied = index;
+    }
     return true;
-  }
-
-  private drop(index: number): void {
-    this.#blocks.delete(index);
-    this.#forgetLast();
-  }
-
-  #forgetLast(): void {
-    this.last = undefined;
-    this.lastIndex = -1;
   }
 
   clear(): void {
     this.#blocks.clear();
     this.size = 0;
-    this.#forgetLast();
+    this.last = undefined;
+    this.lastIndex = -1;
   }
 
   *values(): Generator<T> {

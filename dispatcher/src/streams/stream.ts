@@ -252,6 +252,11 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return (this.plain === undefined ? 0 : 1) + (this.extras?.special?.size ?? 0);
   }
 
+  /** @internal A copy of `allLanes`, for a caller that closes lanes. */
+  get lanes(): Lane[] {
+    return this.plain !== undefined && this.laneCount === 1 ? [this.plain] : [...this.allLanes()];
+  }
+
   *allLanes(): Generator<Lane> {
     if (this.plain !== undefined) yield this.plain;
     if (this.extras?.special !== undefined) yield* this.extras.special.all();
@@ -577,7 +582,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.completeness?.close();
     this.history?.report(this.core.memory.retained, 0);
     this.extras?.special?.close();
-    for (const upstream of this.upstreams) this.leaveUpstream(upstream, true);
+    while (this.upstream !== undefined) this.leaveUpstream(this.upstream, true);
     this.answerLog?.close();
     this.source?.close();
     this.service.sources.delete(this);

@@ -15,7 +15,6 @@ export interface Flushable {
  */
 export class Flusher {
   private dirty: Flushable[] = [];
-  private spare: Flushable[] = [];
   #inStep = false;
   private scheduled = false;
   #flushing = false;
@@ -58,7 +57,7 @@ export class Flusher {
     const errors: unknown[] = [];
     while (this.dirty.length > 0) {
       const items = this.dirty;
-      this.dirty = this.spare;
+      this.dirty = [];
       for (let index = 0; index < items.length; index++) {
         try {
           items[index]!.flush();
@@ -66,8 +65,6 @@ export class Flusher {
           errors.push(error);
         }
       }
-      items.length = 0;
-      this.spare = items;
     }
     this.#flushing = false;
     for (const error of errors) reportFault(this.onFault, error);

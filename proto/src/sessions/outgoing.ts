@@ -140,15 +140,22 @@ export class Outgoing {
   }
 
   private join(first: number, last: number, size: number): Uint8Array {
-    const buffer = this.#buffers[first]!;
-    if (first === last) return buffer.subarray(this.#starts[first]!, this.#ends[first]!);
+    if (first === last) return this.#range(first);
     const batch = this.allocate(size);
     let at = 0;
     for (let index = first; index <= last; index++) {
-      const part = this.#buffers[index]!.subarray(this.#starts[index]!, this.#ends[index]!);
+      const part = this.#range(index);
       batch.set(part, at);
       at += part.length;
     }
     return batch;
+  }
+
+  /** Avoids a view of a whole buffer, for which V8 would first move a small buffer out of the heap. */
+  #range(index: number): Uint8Array {
+    const buffer = this.#buffers[index]!;
+    const start = this.#starts[index]!;
+    const end = this.#ends[index]!;
+    return end - start === buffer.length ? buffer : buffer.subarray(start, end);
   }
 }

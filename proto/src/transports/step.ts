@@ -31,6 +31,7 @@ export class SocketStep {
     this.scheduled = false;
     this.iterationBytes = 0;
     this.end();
+    if (this.resume.length === 0) return;
     // The connection that paused first used most of the previous time slice, so resume it last.
     const [first, ...others] = this.resume.splice(0);
     for (const resume of others) resume();

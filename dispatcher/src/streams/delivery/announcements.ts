@@ -60,7 +60,7 @@ export function loadMessage({ stream, line }: Lane, phase: number): Uint8Array {
 
 /** Ends the subscriptions of all of a stream's subscribers, and refuses their pending requests. */
 export function endAll(stream: Stream, ending: Ending): void {
-  for (const lane of [...stream.allLanes()]) {
+  for (const lane of stream.lanes) {
     lane.flush();
     const hidden = isSuccess(ending) && (ending.hidden === true || hidesResult(lane));
     const message = endMessage(lane, ending, { hidden });

@@ -37,7 +37,8 @@ export class FrameWriter {
 
   /** Queues a batch by reference. The caller must not modify the batch afterwards. */
   add(batch: Uint8Array): void {
-    if (this.batches.length === 0) queueMicrotask(this.leave);
+    // `queueMicrotask` would create an `AsyncResource` for every write.
+    if (this.batches.length === 0) void Promise.resolve().then(this.leave);
     this.batches.push(batch);
     this.bytes += batch.length + HEADER;
     if (this.bytes >= MAX_GATHERED || batch.length >= FULL_BATCH) this.flush();
