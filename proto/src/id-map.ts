@@ -14,13 +14,13 @@ class Block<T extends object> {
  * @internal
  */
 export class IdMap<T extends object> {
-  readonly #blocks = new Map<number, Block<T>>();
+  private readonly blocks = new Map<number, Block<T>>();
   size = 0;
   /** Caches the most recently used block, because consecutive IDs are usually accessed together. */
   private last: Block<T> | undefined = undefined;
   private lastIndex = -1;
   /** The block that became empty last. It is kept, because one request at a time would otherwise create a block each. */
-  #emptied = -1;
+  private emptied = -1;
 
   get(id: number): T | undefined {
     return this.block(id >>> BITS)?.items[id & MASK];
@@ -32,7 +32,7 @@ export class IdMap<T extends object> {
 
   private block(index: number): Block<T> | undefined {
     if (index === this.lastIndex) return this.last;
-    const block = this.#blocks.get(index);
+    const block = this.blocks.get(index);
     if (block !== undefined) {
       this.last = block;
       this.lastIndex = index;
@@ -45,7 +45,7 @@ export class IdMap<T extends object> {
     let block = this.block(index);
     if (block === undefined) {
       block = new Block();
-      this.#blocks.set(index, block);
+      this.blocks.set(index, block);
       this.last = block;
       this.lastIndex = index;
     }
@@ -64,21 +64,21 @@ export class IdMap<T extends object> {
     if (block === undefined || block.items[place] === undefined) return false;
     block.items[place] = undefined;
     this.size--;
-    if (--block.count === 0 && index !== this.#emptied) {
-      if (this.#blocks.get(this.#emptied)?.count === 0) this.#blocks.delete(this.#emptied);
-      this.#emptied = index;
+    if (--block.count === 0 && index !== this.emptied) {
+      if (this.blocks.get(this.emptied)?.count === 0) this.blocks.delete(this.emptied);
+      this.emptied = index;
     }
     return true;
   }
 
   clear(): void {
-    this.#blocks.clear();
+    this.blocks.clear();
     this.size = 0;
     this.last = undefined;
     this.lastIndex = -1;
   }
 
   *values(): Generator<T> {
-    for (const { items } of this.#blocks.values()) for (const item of items) if (item !== undefined) yield item;
+    for (const { items } of this.blocks.values()) for (const item of items) if (item !== undefined) yield item;
   }
 }

@@ -52,6 +52,8 @@ const MAX_NAME = 256;
  * @internal
  */
 export class Session extends SendingEnd implements TimerOwner {
+  /** @internal Keeps Vue from wrapping the session of a reactive provider in a proxy, which cannot read private names. */
+  readonly [Symbol.toStringTag] = 'Session';
   /** Identity of the peer. Empty until the session is open. */
   peer: Identity = { instance: new Uint8Array(0), name: '' };
   /** Protocol extensions that both sides support. */

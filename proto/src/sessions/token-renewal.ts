@@ -37,10 +37,10 @@ export function callTokenFunction(token: TokenFunction, done: (result: string | 
 export class TokenRenewal implements TimerOwner {
   readonly #timer = new Timer(this);
   /** Time at which the dispatcher ends the session. */
-  private deadline = 0;
+  #deadline = 0;
   private calls = 0;
   /** Number of the latest call whose token was used. The result of an earlier, slower call is outdated. */
-  private answered = 0;
+  #answered = 0;
   /** The token of the RENEW that the dispatcher has not answered yet. */
   private sent: string | undefined = undefined;
   /** Whether a failure has been logged since the last renewal. */
@@ -63,7 +63,7 @@ export class TokenRenewal implements TimerOwner {
     }
     this.current = sent ?? this.current;
     this.#warned = false;
-    this.deadline = this.options.context.clock.now() + remainingMs;
+    this.#deadline = this.options.context.clock.now() + remainingMs;
     if (remainingMs === 0) this.stop();
     else this.#schedule(MAX_DELAY);
   }
@@ -80,12 +80,12 @@ export class TokenRenewal implements TimerOwner {
   }
 
   #fetched(call: number, result: string | Error): void {
-    if (this.session.state !== 'open' || call < this.answered || this.sent !== undefined) return;
+    if (this.session.state !== 'open' || call < this.#answered || this.sent !== undefined) return;
     if (result instanceof Error) {
       this.failed(result.message);
       return;
     }
-    this.answered = call;
+    this.#answered = call;
     if (result === this.current) {
       this.#schedule(MAX_DELAY);
       return;
@@ -96,7 +96,7 @@ export class TokenRenewal implements TimerOwner {
 
   #schedule(maxDelay: number): void {
     const { clock, timers } = this.options.context;
-    timers.start(this.#timer, Math.min(maxDelay, Math.max(MIN_DELAY, (this.deadline - clock.now()) / 2)));
+    timers.start(this.#timer, Math.min(maxDelay, Math.max(MIN_DELAY, (this.#deadline - clock.now()) / 2)));
   }
 
   private failed(reason: string): void {

@@ -13,7 +13,7 @@ export const MAX_PARAMS_DEPTH = 64;
 const SHORT_TEXT = 64;
 
 const utf8 = new TextEncoder();
-const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const strictUtf8 = /* @__PURE__ */ new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
  * Encodes params to the bytes that, with the service code, identify a request. Undefined becomes empty, and a

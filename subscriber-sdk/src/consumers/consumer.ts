@@ -20,6 +20,7 @@ import type { WindowShare } from '../window-share.js';
 import { MAX_REASON, type NackOptions, notHeld, QueueMessage } from './queue-message.js';
 import { type ConsumerProgress, Settlements } from './settlements.js';
 import { TimeSlice } from './time-slice.js';
+import { SELF, unproxied } from './unproxied.js';
 
 /**
  * Handles one queue message and may return a promise. With `ack: 'auto'`, returning acknowledges the message. Throwing
@@ -84,6 +85,8 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * @internal
    */
   publishedAt: number | undefined = undefined;
+  /** @internal */
+  readonly [SELF] = this;
   private readonly waiting = new Fifo<QueueMessage>();
   /** Messages whose processing has started and that are not yet acknowledged or rejected. */
   readonly #unsettled = new Set<QueueMessage>();
@@ -109,7 +112,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   /** The sequence number that the consumer sent as its resume position in its last request. */
   #requestedAfter = 0;
   /** The unacknowledged messages of a consumer without a group, and the scheduled ones that it has passed. */
-  private readonly inFlight = new Set<number>();
+  readonly #inFlight = new Set<number>();
   /**
    * The first scheduled message that did not fit into `inFlight`. Undefined until the dispatcher has reported a
    * scheduled message, which release 1.0.0 never does.
@@ -134,7 +137,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   /** Reason why the consumer ended. */
   #endedBy: TrunklineError | undefined = undefined;
   /** The error that a `for await` loop throws. Undefined if the application closed the consumer. */
-  private failure: TrunklineError | undefined = undefined;
+  #failure: TrunklineError | undefined = undefined;
   #stopping: Promise<void> | undefined = undefined;
   /** Set while `stop` waits for the messages in progress. */
   #onFinished: (() => void) | undefined = undefined;
@@ -165,10 +168,10 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * @throws TrunklineError ABORTED, or the error with which the consumer was refused or ended.
    */
   get accepted(): CallablePromise {
-    const promise = this.#untilAccepted();
+    const promise = unproxied(this).#untilAccepted();
     // Prevent an unhandled rejection if the caller never awaits this promise. The `end` event still reports a refusal.
     promise.catch(() => {});
-    return callablePromise(promise, (signal) => this.#untilAccepted(signal));
+    return callablePromise(promise, (signal) => unproxied(this).#untilAccepted(signal));
   }
 
   #untilAccepted(signal?: AbortSignal): Promise<void> {
@@ -187,8 +190,8 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   /** @internal */
   ack(message: QueueMessage): Promise<void> {
     this.#finishIteration(message);
-    if (!this.holds(message)) return Promise.reject(this.#notHeldError(message));
-    this.inFlight.delete(message.sequence);
+    if (!this.#holds(message)) return Promise.reject(this.#notHeldError(message));
+    this.#inFlight.delete(message.sequence);
     this.release(message);
     return this.#settlements.ack(message.sequence);
   }
@@ -196,14 +199,14 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   /** @internal */
   async nack(message: QueueMessage, { delayMs, reason = '' }: NackOptions): Promise<void> {
     this.#finishIteration(message);
-    if (!this.holds(message)) throw this.#notHeldError(message);
+    if (!this.#holds(message)) throw this.#notHeldError(message);
     this.release(message);
     await this.#settlements.nack(message.sequence, delayMs, reason);
   }
 
   /** @internal Extends the acknowledgement timeout. A `timeMs` of 0 selects the queue's `ackTimeout`. */
   async extend(message: QueueMessage, timeMs: number): Promise<void> {
-    if (!this.holds(message)) throw this.#notHeldError(message);
+    if (!this.#holds(message)) throw this.#notHeldError(message);
     const extended = this.#settlements.extend(message.sequence, timeMs);
     this.#sendProgress(message);
     await extended;
@@ -213,7 +216,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   signalOf(message: QueueMessage): AbortSignal {
     const controller = this.#controllers.get(message) ?? new AbortController();
     this.#controllers.set(message, controller);
-    if (message.life === 0 || (!message.settled && !this.holds(message))) this.abort(message);
+    if (message.life === 0 || (!message.settled && !this.#holds(message))) this.abort(message);
     return controller.signal;
   }
 
@@ -222,7 +225,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   }
 
   /** Tells the dispatcher about free handlers after a timeout, because it sends nothing while it counts all as occupied. */
-  private reportIdle(): void {
+  #reportIdle(): void {
     if (!this.#owesIdleReport || this.waiting.size > 0) return;
     const { concurrency } = this.fields;
     const idle = this.handler === undefined ? (this.loop?.pending ?? 0) : concurrency - this.#running;
@@ -231,7 +234,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     this.#settlements.reportIdle(idle);
   }
 
-  private holds(message: QueueMessage): boolean {
+  #holds(message: QueueMessage): boolean {
     return this.target !== undefined && message.life === this.life;
   }
 
@@ -244,7 +247,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * Records that the handler has started processing a message. The next flush reports this progress to the dispatcher.
    */
   private begin(message: QueueMessage): void {
-    if (message.settled || !this.holds(message)) return;
+    if (message.settled || !this.#holds(message)) return;
     this.#unsettled.add(message);
     this.#settlements.report();
   }
@@ -279,13 +282,13 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   #settleFor(message: QueueMessage, failure: TrunklineError | undefined): void {
     if (message.settled) return;
     message.settled = true;
-    if (!this.holds(message)) {
+    if (!this.#holds(message)) {
       if (message.life === 0) this.#warnOfTimeout(message);
       return;
     }
     if (this.#unsettled.size > 0) this.release(message);
     if (failure === undefined) {
-      this.inFlight.delete(message.sequence);
+      this.#inFlight.delete(message.sequence);
       this.#settlements.ackSilently(message.sequence);
     } else {
       this.#settlements.nackSilently(message.sequence, failure.message.slice(0, MAX_REASON));
@@ -315,7 +318,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
       this.call(handler, message);
     }
     if (bytes > 0) share?.consume(bytes);
-    this.reportIdle();
+    this.#reportIdle();
   }
 
   /** @internal Continues after the consumer has yielded to the event loop. */
@@ -374,11 +377,15 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * @throws TrunklineError STATE_INVALID if the consumer already has a handler or another loop.
    */
   [Symbol.asyncIterator](): MessageIterator<QueueMessage> {
+    return unproxied(this).#iterate();
+  }
+
+  #iterate(): MessageIterator<QueueMessage> {
     if (this.handler !== undefined || this.loop !== undefined) {
       throw new TrunklineError('STATE_INVALID', 'the consumer already has a handler or a for-await loop');
     }
     this.loop = new MessageIterator<QueueMessage>(this.source, this.waiting);
-    if (this.state === 'ended' || this.#stopping !== undefined) this.loop.end(this.failure);
+    if (this.state === 'ended' || this.#stopping !== undefined) this.loop.end(this.#failure);
     return this.loop;
   }
 
@@ -386,7 +393,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   private readonly source: LoopSource<QueueMessage> = {
     acknowledges: true,
     admit: () => this.slice.admit(),
-    caughtUp: () => this.reportIdle(),
+    caughtUp: () => this.#reportIdle(),
     take: (message) => {
       this.target?.share.consume(message.length);
       try {
@@ -425,7 +432,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     if (!this.private || !this.#hasPosition) return undefined;
     let after = Math.min(this.#highestSequence, (this.#untrackedFrom ?? Number.POSITIVE_INFINITY) - 1);
     if (this.#untrackedFrom !== undefined) this.#trackedUpTo = after;
-    for (const sequence of this.inFlight) after = Math.min(after, sequence - 1);
+    for (const sequence of this.#inFlight) after = Math.min(after, sequence - 1);
     this.#requestedAfter = after;
     return after;
   }
@@ -448,10 +455,10 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * no effect.
    */
   private replace(sequence: number): void {
-    for (const message of this.#unsettled) if (message.sequence === sequence) this.takeBack(message);
+    for (const message of this.#unsettled) if (message.sequence === sequence) this.#takeBack(message);
   }
 
-  private takeBack(message: QueueMessage): void {
+  #takeBack(message: QueueMessage): void {
     message.life = 0;
     this.release(message);
     this.abort(message);
@@ -476,9 +483,9 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
       this.target?.share.consume(message.length);
       return false;
     });
-    for (const message of this.#unsettled) if (isRecalled(message)) this.takeBack(message);
+    for (const message of this.#unsettled) if (isRecalled(message)) this.#takeBack(message);
     this.#owesIdleReport ||= ranges.length > 0;
-    this.reportIdle();
+    this.#reportIdle();
   }
 
   /** Returns the buffered messages to the group. A dispatcher that cannot take them now does so on `close`. */
@@ -500,10 +507,10 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    */
   #isNew(message: QueueMessage): boolean {
     const { sequence } = message;
-    const isPassed = sequence <= this.#highestSequence && !this.inFlight.has(sequence);
+    const isPassed = sequence <= this.#highestSequence && !this.#inFlight.has(sequence);
     if (isPassed && (sequence <= this.#trackedUpTo || !isScheduled(message))) return false;
     this.#highestSequence = Math.max(this.#highestSequence, sequence);
-    this.inFlight.add(sequence);
+    this.#inFlight.add(sequence);
     return true;
   }
 
@@ -540,7 +547,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     if (this.#hasPosition && !restarted) return;
     this.#requestedAfter = 0;
     this.#highestSequence = position;
-    this.inFlight.clear();
+    this.#inFlight.clear();
     this.#untrackedFrom = undefined;
     this.#trackedUpTo = 0;
     if (!this.#hasPosition) this.#hasPosition = true;
@@ -549,7 +556,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
 
   /** @internal */
   settledBy(settled: payload.Settled): void {
-    if (this.private) this.reopen(settled.failed);
+    if (this.private) this.#reopen(settled.failed);
     this.#settlements.settled(settled);
   }
 
@@ -557,10 +564,10 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * Marks messages whose acknowledgement failed as in flight again, so that their redelivery is not dropped as a
    * duplicate.
    */
-  private reopen(failed: readonly number[]): void {
+  #reopen(failed: readonly number[]): void {
     for (let index = 0; index + 1 < failed.length; index += 2) {
       const last = Math.min(failed[index + 1]!, this.#highestSequence, failed[index]! + this.fields.window);
-      for (let sequence = failed[index]!; sequence <= last; sequence++) this.inFlight.add(sequence);
+      for (let sequence = failed[index]!; sequence <= last; sequence++) this.#inFlight.add(sequence);
     }
   }
 
@@ -576,8 +583,8 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     }
     const covers = (sequence: number) => sequence >= gap.first && sequence <= gap.last;
     // Stop tracking the lost messages as in flight, so that the consumer does not ask for them again after a reconnect.
-    for (const sequence of gap.first === gap.last ? [gap.first] : this.inFlight)
-      if (covers(sequence)) this.inFlight.delete(sequence);
+    for (const sequence of gap.first === gap.last ? [gap.first] : this.#inFlight)
+      if (covers(sequence)) this.#inFlight.delete(sequence);
     if (this.#untrackedFrom !== undefined && covers(this.#untrackedFrom)) this.#untrackedFrom = gap.last + 1;
     // Emit no `gap` event for dead-lettered messages. The dispatcher reports them as a gap that has a sequence range
     // but a count of 0.
@@ -586,7 +593,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
 
   /** Reports the messages after the resume position that are gone, without those that this consumer has finished. */
   private deleted({ first, last }: GapEvent): void {
-    const { inFlight } = this;
+    const inFlight = this.#inFlight;
     const known = Math.min(last, this.#highestSequence, (this.#untrackedFrom ?? Number.POSITIVE_INFINITY) - 1);
     let from = Math.max(first, known + 1);
     let count = last - from + 1;
@@ -603,7 +610,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   /** Keeps the resume position before scheduled messages that later ones are about to overtake. */
   #trackScheduled({ first, last }: GapEvent): void {
     let sequence = first;
-    while (sequence <= last && this.inFlight.size < MAX_TRACKED) this.inFlight.add(sequence++);
+    while (sequence <= last && this.#inFlight.size < MAX_TRACKED) this.#inFlight.add(sequence++);
     this.#untrackedFrom ??= Number.POSITIVE_INFINITY;
     if (sequence <= last) this.#untrackedFrom = Math.min(this.#untrackedFrom, sequence);
   }
@@ -643,7 +650,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     if (this.state === 'ended') return;
     this.#resetSession();
     this.#endedBy = error;
-    this.failure = error;
+    this.#failure = error;
     this.move('ended');
     this.#acceptance.reject(error);
     this.loop?.end(error);
@@ -664,6 +671,10 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * Do not await the result in the consumer's own handler or loop, which would wait for itself.
    */
   stop(): Promise<void> {
+    return unproxied(this).#stop();
+  }
+
+  #stop(): Promise<void> {
     this.#stopping ??= Promise.resolve().then(() => this.#closeWhenFinished());
     if (this.target === undefined) void this.close();
     else {
@@ -689,8 +700,8 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    */
   async close(): Promise<void> {
     if (this.state === 'ended') return;
-    this.flush();
-    this.end();
+    unproxied(this).flush();
+    unproxied(this).end();
   }
 
   private end(): void {

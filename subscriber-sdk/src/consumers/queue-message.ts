@@ -1,6 +1,7 @@
 import { DataMessage, Flag, integer, MAX_DELAY, TrunklineError } from '@trunkline/proto';
 import { text } from '../options.js';
 import type { Consumer } from './consumer.js';
+import { SELF, unproxied } from './unproxied.js';
 
 /** Maximum length of the reason given to `nack`, in characters. */
 export const MAX_REASON = 1000;
@@ -37,6 +38,8 @@ export class QueueMessage extends DataMessage {
   readonly publishedAt: number | undefined = undefined;
 
   private readonly [CONSUMER]: Consumer;
+  /** @internal */
+  readonly [SELF] = this;
 
   constructor(
     consumer: Consumer,
@@ -78,7 +81,7 @@ export class QueueMessage extends DataMessage {
    * when an operator redelivers it, or when the session or the consumer ends. Pass it to the calls of a job.
    */
   get signal(): AbortSignal {
-    return this[CONSUMER].signalOf(this);
+    return unproxied(this)[CONSUMER].signalOf(unproxied(this));
   }
 
   /**
@@ -88,7 +91,7 @@ export class QueueMessage extends DataMessage {
    * session or the consumer ended before the reply. In both cases the message may be redelivered.
    */
   ack(): Promise<void> {
-    return ignoreUnhandled(this.settle(() => this[CONSUMER].ack(this)));
+    return ignoreUnhandled(this.settle(() => unproxied(this)[CONSUMER].ack(unproxied(this))));
   }
 
   /**
@@ -98,7 +101,7 @@ export class QueueMessage extends DataMessage {
   nack(options: NackOptions = {}): Promise<void> {
     return checked(
       () => nackTerms(options),
-      (terms) => this.settle(() => this[CONSUMER].nack(this, terms)),
+      (terms) => this.settle(() => unproxied(this)[CONSUMER].nack(unproxied(this), terms)),
     );
   }
 
@@ -111,7 +114,7 @@ export class QueueMessage extends DataMessage {
       () => (timeMs === undefined ? 0 : duration('timeMs', timeMs, 1)),
       async (time) => {
         if (this.settled) throw notHeld(this.sequence);
-        await this[CONSUMER].extend(this, time);
+        await unproxied(this)[CONSUMER].extend(unproxied(this), time);
       },
     );
   }

@@ -33,7 +33,7 @@ export abstract class Delivery implements LoopSource<Message> {
   #hadListener = false;
   private end: { readonly error: TrunklineError | undefined } | undefined = undefined;
   /** Runs while events wait for a loop. Created on first use. */
-  private patience: Timer | undefined = undefined;
+  #patience: Timer | undefined = undefined;
 
   constructor(
     private readonly handler: MessageHandler | undefined,
@@ -104,12 +104,12 @@ export abstract class Delivery implements LoopSource<Message> {
   }
 
   #waitForLoops(): void {
-    this.patience ??= new Timer({ onTimer: () => this.drain(true) });
-    if (!this.patience.active) this.timers?.start(this.patience, LOOP_PATIENCE);
+    this.#patience ??= new Timer({ onTimer: () => this.drain(true) });
+    if (!this.#patience.active) this.timers?.start(this.#patience, LOOP_PATIENCE);
   }
 
   #stopWaiting(): void {
-    if (this.patience !== undefined) this.timers?.stop(this.patience);
+    if (this.#patience !== undefined) this.timers?.stop(this.#patience);
   }
 
   /** Whether an event can be emitted now without overtaking a message. */
@@ -230,7 +230,7 @@ export abstract class Delivery implements LoopSource<Message> {
 
   done(message: Message): void {
     release(message);
-    if (this.patience?.active) this.timers?.start(this.patience, LOOP_PATIENCE);
+    if (this.#patience?.active) this.timers?.start(this.#patience, LOOP_PATIENCE);
   }
 
   caughtUp(): void {

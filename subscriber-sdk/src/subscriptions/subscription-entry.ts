@@ -156,7 +156,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
   /** What a table needs to resume, besides its position (PROTOCOL.md §37). Undefined for other subscriptions. */
   private rows: { copy: string; base: number } | undefined = undefined;
   /** Removes the abort listener. Undefined if the subscription has no signal. */
-  private unlisten: (() => void) | undefined = undefined;
+  #unlisten: (() => void) | undefined = undefined;
   #inside: SubscriptionInput | undefined = undefined;
 
   readonly code: number;
@@ -285,7 +285,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
   attach(input: SubscriptionInput, signal: AbortSignal | undefined): void {
     this.#inside = input;
     if (signal === undefined) return;
-    this.unlisten = onAbort(signal, () => input.dropped(aborted(signal), true));
+    this.#unlisten = onAbort(signal, () => input.dropped(aborted(signal), true));
   }
 
   get input(): SubscriptionInput {
@@ -303,8 +303,8 @@ export class SubscriptionEntry implements SubscriptionOwner {
   ended(): void {
     // Remove the abort listener here instead of when the stream ends, because the signal must still be able to stop the
     // delivery of buffered messages.
-    this.unlisten?.();
-    this.unlisten = undefined;
+    this.#unlisten?.();
+    this.#unlisten = undefined;
   }
 
   /**
@@ -354,7 +354,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
     const epochChanged = this.epoch !== '' && this.epoch !== epoch;
     // Report no gap if the stream was empty before the reconnect and is still empty, because nothing is known to be
     // lost.
-    const empty = this.resume !== NO_POSITION && !this.hasBegun && this.joined === 0;
+    const empty = this.resume !== NO_POSITION && !this.#hasBegun && this.joined === 0;
     if (epochChanged) {
       this.#ahead = undefined;
       this.resume = NO_POSITION;
@@ -385,14 +385,14 @@ export class SubscriptionEntry implements SubscriptionOwner {
       if (sequence > this.resume) this.resume = sequence;
       return true;
     }
-    return this.takeAhead(sequence);
+    return this.#takeAhead(sequence);
   }
 
   /** Records a snapshot response, and returns false for a duplicate. Snapshot responses arrive in sequence order. */
   takeSnapshot(sequence: number): boolean {
     this.since = Math.min(this.since, sequence);
     const awaitsDelayed = this.late && this.#resuming;
-    const isNew = !awaitsDelayed || this.takeAhead(sequence);
+    const isNew = !awaitsDelayed || this.#takeAhead(sequence);
     // `moveTo` would scan `ahead` for each response. The POSITION after the snapshot cleans it up.
     if (awaitsDelayed) this.resume = Math.max(this.resume, Math.min(sequence, this.line!.snapshotLimit));
     else this.moveTo(sequence);
@@ -400,7 +400,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
     return isNew;
   }
 
-  private takeAhead(sequence: number): boolean {
+  #takeAhead(sequence: number): boolean {
     this.#ahead ??= new Set();
     if (this.#ahead.has(sequence)) return false;
     if (this.#ahead.size < MAX_AHEAD) this.#ahead.add(sequence);
@@ -416,7 +416,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
   }
 
   /** Whether the stream is known to have produced at least one response. */
-  private get hasBegun(): boolean {
+  get #hasBegun(): boolean {
     return this.resume > 0 || this.#ahead !== undefined;
   }
 

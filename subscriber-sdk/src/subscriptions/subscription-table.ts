@@ -47,11 +47,11 @@ export class SubscriptionTable implements EntryOwner {
    */
   private exact = false;
   #lastRequest = 0;
-  private wrapped = false;
+  #wrapped = false;
   /** Runs while one large batch holds up the responses of all subscriptions. */
   private delay: Timer | undefined = undefined;
   /** Request IDs reserved by queue consumers. */
-  private readonly reserved = new Set<number>();
+  readonly #reserved = new Set<number>();
   readonly unanswered = new Unanswered();
   /**
    * For each service code, the dispatcher's latest explanation of why requests are pending. The entry is removed when a
@@ -83,22 +83,22 @@ export class SubscriptionTable implements EntryOwner {
 
   #freeRequest(): number {
     // Until the 32-bit request ID counter wraps around, there is no need to check whether the next ID is in use.
-    if (!this.wrapped && this.#lastRequest < 0xffffffff) return ++this.#lastRequest;
-    this.wrapped = true;
+    if (!this.#wrapped && this.#lastRequest < 0xffffffff) return ++this.#lastRequest;
+    this.#wrapped = true;
     do this.#lastRequest = (this.#lastRequest % 0xffffffff) + 1;
-    while (this.entries.has(this.#lastRequest) || this.reserved.has(this.#lastRequest));
+    while (this.entries.has(this.#lastRequest) || this.#reserved.has(this.#lastRequest));
     return this.#lastRequest;
   }
 
   /** Reserves a request ID for a queue consumer, until `release` is called. */
   reserve(): number {
     const request = this.#freeRequest();
-    this.reserved.add(request);
+    this.#reserved.add(request);
     return request;
   }
 
   release(request: number): void {
-    this.reserved.delete(request);
+    this.#reserved.delete(request);
   }
 
   /**

@@ -194,6 +194,7 @@ export const requirements = {
   'axe-core': npmPackage('test/tools', 'axe-core'),
   'oidc-provider': npmPackage('test/tools', 'oidc-provider'),
   mqtt: npmPackage('test/tools', 'mqtt'),
+  vue: npmPackage('test/tools', '@vue/reactivity'),
   pg: npmPackage('test/tools', 'pg'),
   'sse-clients': npmPackage('test/tools', 'htmx-ext-sse'),
   'catalogue-packages': npmPackage('test/tools', 'gtfs-realtime-bindings'),
