@@ -23,7 +23,7 @@ const LOOP_PATIENCE = 2000;
 export abstract class Delivery implements LoopSource<Message> {
   /** Buffered messages and events. Created on first use. */
   private queue: Fifo<Message | (() => void)> | undefined = undefined;
-  private iterators: readonly MessageIterator[] = NONE;
+  #iterators: readonly MessageIterator[] = NONE;
   /**
    * Whether the next message must wait, because a handler is running or, in ordered mode, its promise is still pending.
    */
@@ -60,7 +60,7 @@ export abstract class Delivery implements LoopSource<Message> {
   protected abstract abandoned(): void;
 
   protected get hasConsumer(): boolean {
-    return this.handler !== undefined || this.iterators.length > 0 || (this.#hadListener && this.hasListeners());
+    return this.handler !== undefined || this.#iterators.length > 0 || (this.#hadListener && this.hasListeners());
   }
 
   private get waits(): boolean {
@@ -68,7 +68,7 @@ export abstract class Delivery implements LoopSource<Message> {
   }
 
   protected get hasLoopBehind(): boolean {
-    return this.iterators.length > 0 && this.iterators.some((iterator) => iterator.isBehind);
+    return this.#iterators.length > 0 && this.#iterators.some((iterator) => iterator.isBehind);
   }
 
   protected get firstBuffered(): Message | undefined {
@@ -138,22 +138,27 @@ export abstract class Delivery implements LoopSource<Message> {
   }
 
   private call(message: Message): void {
-    let pending: PromiseLike<unknown> | undefined;
+    let pending: Promise<unknown> | undefined;
     this.busy = true;
-    if (this.iterators.length > 0) this.#pushToLoops(message);
+    if (this.#iterators.length > 0) this.#pushToLoops(message);
     else this.reached(message);
     if (this.handler !== undefined) {
       try {
         const result = this.handler(message);
-        if (isThenable(result)) pending = Promise.resolve(result).catch((error) => this.handlerFailed(error));
+        if (isThenable(result)) pending = Promise.resolve(result);
       } catch (error) {
         this.handlerFailed(error);
       }
     }
-    if (this.#hadListener && this.hasListeners()) {
-      const listeners = this.callListeners(message);
-      pending = pending === undefined || listeners === undefined ? (pending ?? listeners) : all(pending, listeners);
-    }
+    if (pending === undefined && !this.#hadListener) this.busy = false;
+    else this.#afterHandler(message, pending);
+  }
+
+  /** Separate from `call`, which then needs no closures and is small enough for V8 to inline. */
+  #afterHandler(message: Message, result: Promise<unknown> | undefined): void {
+    const handled = result?.catch((error) => this.handlerFailed(error));
+    const listened = this.#hadListener && this.hasListeners() ? this.callListeners(message) : undefined;
+    const pending = handled && listened ? Promise.all([handled, listened]) : (handled ?? listened);
     if (pending === undefined) {
       this.busy = false;
       return;
@@ -164,7 +169,7 @@ export abstract class Delivery implements LoopSource<Message> {
   }
 
   #pushToLoops(message: Message): void {
-    for (const iterator of this.iterators) {
+    for (const iterator of this.#iterators) {
       if (iterator.over) continue;
       hold(message);
       iterator.push(message);
@@ -206,7 +211,7 @@ export abstract class Delivery implements LoopSource<Message> {
   iterate(): MessageIterator {
     const iterator = new MessageIterator<Message>(this);
     const first = !this.hasConsumer;
-    this.iterators = [...this.iterators, iterator];
+    this.#iterators = [...this.#iterators, iterator];
     if (first) this.drain();
     if (this.end !== undefined) this.finish();
     return iterator;
@@ -239,8 +244,8 @@ export abstract class Delivery implements LoopSource<Message> {
 
   async leave(iterator: MessageIterator<Message>): Promise<void> {
     for (const message of iterator.drop()) release(message);
-    if (!this.iterators.includes(iterator)) return;
-    this.iterators = this.iterators.filter((other) => other !== iterator);
+    if (!this.#iterators.includes(iterator)) return;
+    this.#iterators = this.#iterators.filter((other) => other !== iterator);
     if (this.hasConsumer) this.drain();
     else this.abandoned();
   }
@@ -261,8 +266,9 @@ export abstract class Delivery implements LoopSource<Message> {
   }
 
   private finish(): void {
-    const { iterators, end } = this;
-    this.iterators = NONE;
+    const { end } = this;
+    const iterators = this.#iterators;
+    this.#iterators = NONE;
     for (const iterator of iterators) iterator.end(end?.error);
   }
 
@@ -272,12 +278,8 @@ export abstract class Delivery implements LoopSource<Message> {
     this.#stopped = true;
     this.#stopWaiting();
     for (const item of this.queue?.take() ?? []) if (item instanceof Message) release(item);
-    for (const iterator of this.iterators) for (const message of iterator.drop()) release(message);
+    for (const iterator of this.#iterators) for (const message of iterator.drop()) release(message);
     this.end ??= { error };
     this.finish();
   }
-}
-
-function all(first: PromiseLike<unknown>, second: PromiseLike<unknown>): Promise<unknown> {
-  return Promise.all([first, second]);
 }
