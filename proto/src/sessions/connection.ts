@@ -113,6 +113,8 @@ export type ConnectionState = 'connecting' | 'open' | 'closed';
  * requests.
  */
 export class Connection implements TimerOwner {
+  /** @internal Keeps Vue from wrapping the connection in a proxy, which cannot read private names. */
+  readonly [Symbol.toStringTag] = 'Connection';
   state: ConnectionState = 'connecting';
   /** Nonce of the most recent open session. */
   #previous: Uint8Array | undefined = undefined;

@@ -84,6 +84,11 @@ export class QueueMessage extends DataMessage {
     return unproxied(this)[CONSUMER].signalOf(unproxied(this));
   }
 
+  // Programs written for earlier releases may attach a signal of their own.
+  set signal(value: AbortSignal) {
+    Object.defineProperty(this, 'signal', { value, writable: true });
+  }
+
   /**
    * Acknowledges the message. Resolves when the acknowledgement is stored, after which the message is never
    * redelivered. Awaiting `ack`, `nack` or `extend` is optional, but otherwise a failure goes unnoticed.
