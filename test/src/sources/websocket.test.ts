@@ -133,14 +133,14 @@ test('a text ping is sent as it is, also while data arrives', async (t) => {
 });
 
 test('a topic that the feed spells differently is stale after topicSilence and counts as unmatched', async (t) => {
-  const { feed, client, watch, hasTopics } = await startFeed(t, { topicSilence: '200ms' });
+  const { feed, client, watch, hasTopics } = await startFeed(t, { topicSilence: '2s' });
   const seen = watch('BTC-USDC');
   await hasTopics('BTC-USDC');
   feed.send(kraken.write(['BTC-USD'])[0]!);
   feed.send('{"channel":"heartbeat"}');
   await until(() => feed.received.filter((text) => text.includes('"subscribe"')).length > 1, 'it is subscribed again');
   await until(async () => (await figuresOf(client))[0]?.unmatched === 1, 'the message is counted');
-  assert.deepEqual([seen.state, seen.reasons], ['stale', ['feed: no message for the topic for 0.2 s']]);
+  assert.deepEqual([seen.state, seen.reasons], ['stale', ['feed: no message for the topic for 2 s']]);
   feed.send(kraken.write(['BTC-USDC'])[0]!);
   await until(() => seen.texts.length === 1, 'the message has arrived');
   assert.deepEqual([seen.gaps, feed.dials], [1, 1]);
