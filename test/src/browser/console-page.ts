@@ -44,6 +44,11 @@ export class ConsolePage {
     return this.page.run(expression);
   }
 
+  /** Shows the page again after another one was opened. Chromium throttles the timers of a hidden page. */
+  async bringToFront(): Promise<void> {
+    await this.page.call('Page.bringToFront');
+  }
+
   async go(address: string): Promise<void> {
     await this.page.run(`location.hash = ${JSON.stringify(address)}, 0`);
   }

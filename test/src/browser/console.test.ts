@@ -31,6 +31,7 @@ test('the console', requires('chromium', 'axe-core'), async (t) => {
     const other = await ConsolePage.open(browser, origin, '#/streams?find=ACME');
     await other.shows(/Streams 1\b/);
     await other.checkFaults();
+    await page.bringToFront();
   });
 
   await t.test('searches and sorts over all rows of a list', async () => {
