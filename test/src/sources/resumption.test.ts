@@ -75,7 +75,11 @@ test('keepalives and items that "where" excludes are neither data nor a loss', a
   const bodies = { sse: texts.map((text) => `data: ${text}\n\n`).join(''), lines: texts.join('\n') };
   for (const [stream, body] of Object.entries(bodies))
     assert.equal((await read({ stream, messages }, [body])).events[0], '1={"id":1}');
-  assert.deepEqual((await read({}, ['data:\n\ndata:  \n\ndata: word\n\n'])).events.slice(0, 2), [' ', 'word']);
+});
+
+test('without "messages", empty events and the words of keepalives are data', async () => {
+  const { events } = await read({}, ['data:\n\ndata:  \n\n: comment\n\ndata: ping\n\n']);
+  assert.deepEqual(events.slice(0, 3), ['', ' ', 'ping']);
 });
 
 test('the reason of an event stream names a 204 and a wait for the budget', async () => {

@@ -272,7 +272,7 @@ export class EventStream implements FeedReader {
     const { client, service, topics } = this;
     const info = { contentType: header('content-type') ?? '', isBinary: false, url, header };
     const document = hooks.decode(data, service.stream === 'sse' ? { ...info, event } : info);
-    if (document === null || (document === undefined && data.length === 0)) return undefined;
+    if (document === null) return undefined;
     const error = this.judge(document, connection);
     if (error !== undefined) return error.ending;
     let items: (Item | Misfit)[] | undefined;
