@@ -184,8 +184,8 @@ export function connectionOf(target: ConnectTarget, options: ConnectOptions, par
     throw new TrunklineError('OPTION_INVALID', 'onWaiting must be a function');
   }
   if (target instanceof Connection) {
-    checkShared(target, options, log);
-    return target;
+    checkShared(target.self, options, log);
+    return target.self;
   }
   const addresses = (typeof target === 'string' ? [target] : [...target]).map((address) => {
     if (typeof address !== 'string') throw new TrunklineError('ADDRESS_INVALID', 'an address must be a string');

@@ -115,6 +115,8 @@ export type ConnectionState = 'connecting' | 'open' | 'closed';
 export class Connection implements TimerOwner {
   /** @internal Keeps Vue from wrapping the connection in a proxy, which cannot read private names. */
   readonly [Symbol.toStringTag] = 'Connection';
+  /** @internal The connection itself, also if it is read through another proxy. */
+  readonly self: Connection = this;
   state: ConnectionState = 'connecting';
   /** Nonce of the most recent open session. */
   #previous: Uint8Array | undefined = undefined;

@@ -94,7 +94,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   readonly #settlements: Settlements;
   /** Pending `accepted` calls. */
   readonly #acceptance = new Waiters();
-  private readonly private: boolean;
+  readonly #private: boolean;
   /**
    * Highest sequence number received so far. A consumer without a group uses it to detect duplicates after a reconnect.
    */
@@ -150,7 +150,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     private readonly side: ConsumerSide,
   ) {
     super(side.log);
-    this.private = fields.group === '';
+    this.#private = fields.group === '';
     this.slice = new TimeSlice(side.context, () => this.resume());
     const { flusher } = side.context;
     const report = (error: TrunklineError) => this.report(error);
@@ -429,7 +429,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * @internal
    */
   resumeAfter(): number | undefined {
-    if (!this.private || !this.#hasPosition) return undefined;
+    if (!this.#private || !this.#hasPosition) return undefined;
     let after = Math.min(this.#highestSequence, (this.#untrackedFrom ?? Number.POSITIVE_INFINITY) - 1);
     if (this.#untrackedFrom !== undefined) this.#trackedUpTo = after;
     for (const sequence of this.#inFlight) after = Math.min(after, sequence - 1);
@@ -441,7 +441,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   receive(batch: Uint8Array, at: number): void {
     const message = new QueueMessage(this, this.life, ++this.progress.received, batch, at);
     if (this.#unsettled.size > 0 && message.redelivered) this.replace(message.sequence);
-    if (this.private && !this.#isNew(message)) {
+    if (this.#private && !this.#isNew(message)) {
       this.target?.share.consume(message.length);
       message.settled = true;
       this.#settlements.ackSilently(message.sequence);
@@ -529,7 +529,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     this.target = target;
     this.publishedAt = undefined;
     Object.assign(this.progress, { begun: 0, received: 0 });
-    if (this.private) this.#checkHistory(accepted.epoch, accepted.sequence);
+    if (this.#private) this.#checkHistory(accepted.epoch, accepted.sequence);
     this.#wasAccepted = true;
     this.#acceptance.resolve();
     if (this.hasListener('accepted')) this.emit('accepted', { ...accepted, epoch: accepted.epoch.slice() });
@@ -556,7 +556,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
 
   /** @internal */
   settledBy(settled: payload.Settled): void {
-    if (this.private) this.#reopen(settled.failed);
+    if (this.#private) this.#reopen(settled.failed);
     this.#settlements.settled(settled);
   }
 

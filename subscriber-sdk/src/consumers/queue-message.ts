@@ -86,7 +86,7 @@ export class QueueMessage extends DataMessage {
 
   // Programs written for earlier releases may attach a signal of their own.
   set signal(value: AbortSignal) {
-    Object.defineProperty(this, 'signal', { value, writable: true });
+    Object.defineProperty(this, 'signal', { value, writable: true, enumerable: true });
   }
 
   /**

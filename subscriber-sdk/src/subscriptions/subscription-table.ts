@@ -49,7 +49,7 @@ export class SubscriptionTable implements EntryOwner {
   #lastRequest = 0;
   #wrapped = false;
   /** Runs while one large batch holds up the responses of all subscriptions. */
-  private delay: Timer | undefined = undefined;
+  #delay: Timer | undefined = undefined;
   /** Request IDs reserved by queue consumers. */
   readonly #reserved = new Set<number>();
   readonly unanswered = new Unanswered();
@@ -192,22 +192,22 @@ export class SubscriptionTable implements EntryOwner {
         return;
       }
       hasArrived ||= session.lastReceived !== lastReceived;
-      this.timers.start(this.delay!, DELAY_CHECK);
+      this.timers.start(this.#delay!, DELAY_CHECK);
     };
     this.#stopDelay();
-    this.delay = new Timer({ onTimer });
-    this.timers.start(this.delay, DELAY_CHECK);
+    this.#delay = new Timer({ onTimer });
+    this.timers.start(this.#delay, DELAY_CHECK);
     this.#reportDelay();
   }
 
   #stopDelay(): void {
-    if (this.delay !== undefined) this.timers.stop(this.delay);
-    this.delay = undefined;
+    if (this.#delay !== undefined) this.timers.stop(this.#delay);
+    this.#delay = undefined;
   }
 
   #reportDelay(): void {
     for (const entry of [...this.entries.values()]) {
-      if (entry.line !== undefined) entry.input.behind?.(this.delay !== undefined || entry.line.isBehind);
+      if (entry.line !== undefined) entry.input.behind?.(this.#delay !== undefined || entry.line.isBehind);
     }
   }
 
@@ -287,7 +287,7 @@ export class SubscriptionTable implements EntryOwner {
         if (line !== undefined) line.isBehind = isBehind;
         this.#each(batch, at, ({ input }) => {
           input.round?.((flags & BEHIND_ROUND) !== 0);
-          input.behind?.(isBehind || this.delay !== undefined);
+          input.behind?.(isBehind || this.#delay !== undefined);
         });
         return true;
       }

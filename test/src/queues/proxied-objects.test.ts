@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 import { test } from 'node:test';
-import { Provider } from '@trunkline/publisher';
+import { connect } from '@trunkline/publisher';
 import { items, member, numbers, QUEUE, startQueueSystem, stored } from '../support/queue-clients.js';
 import { requires } from '../support/requirements.js';
 
@@ -47,16 +47,14 @@ for (const [name, wrap, options] of wrappers) {
     assert.equal(provider.state, 'connected');
     await assert.doesNotReject(async () => provider.provide(5, () => 'answer').withdraw());
   });
-}
 
-test('a provider attaches to a connection in a Vue ref', requires('vue'), async (t) => {
-  const system = await startQueueSystem();
-  const provider = new Provider();
-  t.after(() => void provider.close());
-  provider.attach(tool('@vue/reactivity').ref(system.client().connection).value);
-  await stored(system);
-  assert.equal(provider.state, 'connected');
-});
+  test(`a provider shares a connection through ${name}`, options, async () => {
+    const system = await startQueueSystem();
+    const connecting = connect(wrap(system.client().connection));
+    await stored(system);
+    assert.equal((await connecting).state, 'connected');
+  });
+}
 
 test('a program can attach its own signal to a message', async () => {
   const system = await startQueueSystem();

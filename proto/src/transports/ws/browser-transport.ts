@@ -36,10 +36,10 @@ class BrowserLink implements Link {
   private parts = new PartJoiner();
   /** Time at which the last part arrived, from `performance.now()`. */
   #partAt = 0;
-  private up = false;
+  #up = false;
   private closed = false;
   /** Number of connection attempts since the link was last up. */
-  private attempts = 0;
+  #attempts = 0;
   private timer: ReturnType<typeof setTimeout> | undefined = undefined;
 
   constructor(
@@ -67,7 +67,7 @@ class BrowserLink implements Link {
   }
 
   abandon(): void {
-    if (!this.up || this.closed) return;
+    if (!this.#up || this.closed) return;
     this.drop();
     this.down('the connection is unresponsive');
     this.dial();
@@ -105,9 +105,9 @@ class BrowserLink implements Link {
 
   #opened(): void {
     clearTimeout(this.timer);
-    this.attempts = 0;
+    this.#attempts = 0;
     this.trouble = '';
-    this.up = true;
+    this.#up = true;
     this.parts = new PartJoiner();
     this.receivedAt = Date.now();
     this.wake();
@@ -132,11 +132,11 @@ class BrowserLink implements Link {
     this.wake();
     this.trouble = code === NO_CONNECTION ? 'no connection' : `closed with code ${code}`;
     this.#scheduleReconnect();
-    if (this.up) this.down('connection lost');
+    if (this.#up) this.down('connection lost');
   }
 
   private down(reason: string): void {
-    this.up = false;
+    this.#up = false;
     this.events.onDown?.(this, reason);
     this.events.onStepEnd?.();
   }
@@ -144,8 +144,8 @@ class BrowserLink implements Link {
   /** Schedules a reconnect. The first retry is immediate, because a 100 ms timer can take a minute in a hidden page. */
   #scheduleReconnect(): void {
     if (this.closed) return;
-    const pause = this.attempts === 0 ? 0 : reconnectPause(this.attempts, pauses);
-    this.attempts++;
+    const pause = this.#attempts === 0 ? 0 : reconnectPause(this.#attempts, pauses);
+    this.#attempts++;
     if (pause === 0) queueMicrotask(() => this.dial());
     else this.timer = setTimeout(() => this.dial(), pause);
   }
