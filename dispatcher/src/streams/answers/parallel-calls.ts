@@ -18,9 +18,10 @@ const MAX_CALLS = 8;
  */
 const CALL_INTERVAL = 5000;
 /**
- * How long calls are kept after the last timeout of a caller, in ms. A downstream dispatcher does not report that its
- * callers have left a stream which it still needs for subscribers.
+ * How long calls are kept after a caller's timeout, in ms. A hung call may hold a lock or connection that the later
+ * ones need. The time doubles whenever it runs out, so that a slow call finishes eventually.
  */
+const FIRST_KEEP = 60_000;
 const MAX_KEEP = 600_000;
 
 /** Whether another dispatcher or node calls the provider, and so manages the parallel calls. */
@@ -33,6 +34,7 @@ export class ParallelCalls implements TimerOwner {
   private streams: Stream[] = [];
   private readonly lastResponses = new Map<Stream, Uint8Array>();
   private readonly keeping = new Timer(this);
+  private keepFor = FIRST_KEEP;
   private newestSince = 0;
 
   constructor(
@@ -61,7 +63,10 @@ export class ParallelCalls implements TimerOwner {
   /** Records that the newest call has outlasted a caller. Returns whether later callers may start another call. */
   outlasted(): boolean {
     const { core, streams } = this;
-    core.context.timers.start(this.keeping, MAX_KEEP);
+    const { deadline } = streams[0]!.service.definition;
+    // A deadline ends the hung calls itself.
+    if (deadline !== undefined || !this.keeping.active)
+      core.context.timers.start(this.keeping, deadline ?? this.keepFor);
     if (streams.length <= KEPT_CALLS) return true;
     return streams.length < MAX_CALLS && core.roughNow() - this.newestSince >= CALL_INTERVAL;
   }
@@ -78,6 +83,7 @@ export class ParallelCalls implements TimerOwner {
   }
 
   onTimer(): void {
+    this.keepFor = Math.min(2 * this.keepFor, MAX_KEEP);
     this.review();
   }
 

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { test } from 'node:test';
 import type { Subscription } from '@trunkline/publisher/core';
 import type { Client } from '@trunkline/subscriber/core';
@@ -105,4 +106,39 @@ test('at most eight calls of a request run, even if each has a patient caller', 
     await advance(62_000);
   }
   assert.equal(runs.length, 8);
+});
+
+for (const [where, start] of topologies) {
+  test(`a hung call that holds a lock is cancelled after a minute ${where}`, async () => {
+    const system = await start({});
+    let unlocked: Promise<unknown> | undefined;
+    await system.provide(async ({ signal }) => {
+      unlocked ??= once(signal, 'abort');
+      await unlocked;
+      return 'back';
+    });
+    const waiting = await keepCalling(system, 115);
+    await system.advance(2000);
+    assert.deepEqual(await Promise.all(waiting), ['back', 'back', 'back']);
+  });
+}
+
+test('the successor of a cancelled call is kept twice as long', async () => {
+  const system = await standalone({});
+  const runs = await system.provide(() => never);
+  await keepCalling(system, 115);
+  const successor = runs.find(({ over }) => !over)!;
+  await keepCalling(system, 170);
+  assert.deepEqual([runs[0]!.over, successor.over], [true, false]);
+  await keepCalling(system, 40);
+  assert.equal(successor.over, true);
+});
+
+test('the oldest call is kept until the deadline', async () => {
+  const system = await standalone({ deadline: '3m' });
+  const runs = await system.provide(() => never);
+  await keepCalling(system, 290);
+  assert.equal(runs[0]!.over, false);
+  await keepCalling(system, 20);
+  assert.equal(runs[0]!.over, true);
 });
