@@ -194,7 +194,15 @@ async function checkDeclaration(dice: Dice, daemon: Daemon, operator: Client, ou
     };
   const effects = await runPlanned(declare, outcomes);
   outcomes[effects === undefined ? 'declareRefused' : 'declared']++;
-  assert.ok(declaration.discard || !effects?.some(({ kind }) => kind === 'deleted'));
+  // Without `discard`, only a size limit that the declaration names may delete messages.
+  for (const { kind, text } of effects ?? []) {
+    if (kind !== 'deleted' || declaration.discard) continue;
+    const limits = text.match(/\b(max[A-Z]\w+|messageTtl|retain|deadLetter)\b/g);
+    assert.ok(
+      limits?.every((limit) => ['maxMessages', 'maxBytes'].includes(limit) && limit in declaration.options),
+      text,
+    );
+  }
   await assertMessages(daemon, operator, effects ?? [], before);
 }
 
