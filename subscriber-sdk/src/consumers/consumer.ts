@@ -455,10 +455,10 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * no effect.
    */
   private replace(sequence: number): void {
-    for (const message of this.#unsettled) if (message.sequence === sequence) this.#takeBack(message);
+    for (const message of this.#unsettled) if (message.sequence === sequence) this.takeBack(message);
   }
 
-  #takeBack(message: QueueMessage): void {
+  private takeBack(message: QueueMessage): void {
     message.life = 0;
     this.release(message);
     this.abort(message);
@@ -483,7 +483,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
       this.target?.share.consume(message.length);
       return false;
     });
-    for (const message of this.#unsettled) if (isRecalled(message)) this.#takeBack(message);
+    for (const message of this.#unsettled) if (isRecalled(message)) this.takeBack(message);
     this.#owesIdleReport ||= ranges.length > 0;
     this.#reportIdle();
   }
