@@ -64,9 +64,7 @@ export class ParallelCalls implements TimerOwner {
   outlasted(): boolean {
     const { core, streams } = this;
     const { deadline } = streams[0]!.service.definition;
-    // A deadline ends the hung calls itself.
-    if (deadline !== undefined || !this.keeping.active)
-      core.context.timers.start(this.keeping, deadline ?? this.keepFor);
+    if (!this.keeping.active) core.context.timers.start(this.keeping, deadline ?? this.keepFor);
     if (streams.length <= KEPT_CALLS) return true;
     return streams.length < MAX_CALLS && core.roughNow() - this.newestSince >= CALL_INTERVAL;
   }

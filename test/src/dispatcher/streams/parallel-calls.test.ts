@@ -142,3 +142,15 @@ test('the oldest call is kept until the deadline', async () => {
   await keepCalling(system, 20);
   assert.equal(runs[0]!.over, true);
 });
+
+test('calls are kept for at most 10 minutes, however long the outage has lasted', async () => {
+  const system = await standalone({});
+  const runs = await system.provide(() => never);
+  // The periods of 1, 2, 4 and 8 minutes are over after 16 minutes.
+  await keepCalling(system, 1600);
+  const kept = runs.find(({ over }) => !over)!;
+  await keepCalling(system, 850);
+  assert.equal(kept.over, false);
+  await keepCalling(system, 150);
+  assert.equal(kept.over, true);
+});
