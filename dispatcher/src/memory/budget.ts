@@ -187,8 +187,10 @@ export class MemoryBudget implements Flushable {
   private ceiling = Number.POSITIVE_INFINITY;
   /** Credit granted to publishers, which they can still send after the alarm is raised. */
   private reserved = 0;
-  /** Memory used by everything except queued and cached messages, in bytes. Excludes garbage. */
+  /** Memory used by everything except queued and cached messages, in bytes. Excludes garbage below the limit. */
   private other = 0;
+  /** The lowest value of `other` since the last garbage collection. Anything above it may be garbage. */
+  private lowestOther = Number.POSITIVE_INFINITY;
   /** The part of `other` that is not retained, incoming or about queued messages. It rises only after a garbage collection. */
   private overhead = 0;
   /** Bytes allocated and released since the last check of memory use, and the amount that triggers the next check. */
@@ -415,8 +417,9 @@ export class MemoryBudget implements Flushable {
     const used = this.used(probe);
     const unaccounted = Math.max(0, used - this.exact);
     this.overhead = Math.min(this.overhead, this.overheadOf(unaccounted));
+    this.lowestOther = Math.min(this.lowestOther, unaccounted);
     // Each thread's allocator keeps its own freed memory, so resident size can near the limit long before `used` does.
-    const hasGarbage = unaccounted - this.other > limit * MIN_GARBAGE;
+    const hasGarbage = unaccounted - this.lowestOther > limit * MIN_GARBAGE;
     const resident = hasGarbage ? this.resident! : 0;
     const isHigh = Math.max(used, resident) > limit * COLLECT_AT;
     const due = resident > limit * URGENT_AT ? this.nextUrgentCollection : this.nextCollection;
@@ -433,6 +436,7 @@ export class MemoryBudget implements Flushable {
     this.nextCollection = end + Math.max(MIN_PAUSE, (end - start) * PAUSE_FACTOR);
     this.nextUrgentCollection = end + (end - start);
     this.other = Math.max(0, this.used(probe) - this.exact);
+    this.lowestOther = this.other;
     this.peak = this.exact + this.estimated;
     this.stateBytes = this.measureStates?.() ?? 0;
     this.overhead = this.overheadOf(this.other);
