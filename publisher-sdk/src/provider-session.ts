@@ -43,7 +43,7 @@ export interface ProviderSide {
   /** Called when a subscription to `code` starts (1) or ends (-1). */
   counted(code: number, change: 1 | -1): void;
   /** Whether the provider has a listener for application-defined messages. */
-  readonly listening: boolean;
+  isListening(): boolean;
   /** Passes an application-defined message to the listeners. Returns a promise if any listener is asynchronous. */
   application(message: DataMessage, reply: Reply): Promise<unknown> | undefined;
 }
@@ -384,7 +384,7 @@ export class ProviderSession {
    * another type or have no listener.
    */
   onData(batch: Uint8Array, start: number, end: number): boolean {
-    if (batch[start + OFFSET.type]! < FIRST_APPLICATION_TYPE || !this.side.listening) return false;
+    if (batch[start + OFFSET.type]! < FIRST_APPLICATION_TYPE || !this.side.isListening()) return false;
     for (let at = start; at < end; at += readU32(batch, at)) {
       const message = new DataMessage(batch, at);
       const { type, length } = message;

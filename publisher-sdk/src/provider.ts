@@ -155,9 +155,8 @@ export class Provider implements AsyncDisposable {
         if (!events.emit('known', message)) this.log.info({}, message);
       },
       counted: (code, change) => this.counted(code, change),
-      get listening() {
-        return events.has('application');
-      },
+      // A getter would turn this object into a hash table in V8, and every response reads it.
+      isListening: () => events.has('application'),
       application: (message, reply) => events.settle('application', message, reply),
     };
   }

@@ -49,7 +49,7 @@ export abstract class Delivery implements LoopSource<Message> {
   protected abstract callListeners(message: Message): Promise<unknown> | undefined;
 
   /** Called just before the application receives a message. */
-  protected abstract reached(message: Message): void;
+  protected abstract reached(message: Message, sequence: number): void;
 
   protected abstract handlerFailed(error: unknown): void;
 
@@ -81,14 +81,15 @@ export abstract class Delivery implements LoopSource<Message> {
     this.queue.push(item);
   }
 
-  protected deliver(message: Message): void {
+  /** @param sequence The message's sequence number, which the caller has already decoded. */
+  protected deliver(message: Message, sequence: number): void {
     if (this.#stopped) return;
     if (this.busy || this.waits || !this.hasConsumer) {
       hold(message);
       this.push(message);
       return;
     }
-    this.call(message);
+    this.call(message, sequence);
     if (this.waits) this.drain();
   }
 
@@ -137,11 +138,11 @@ export abstract class Delivery implements LoopSource<Message> {
     for (const item of items) if (!(item instanceof Message) && !this.#stopped) item();
   }
 
-  private call(message: Message): void {
+  private call(message: Message, sequence: number): void {
     let pending: Promise<unknown> | undefined;
     this.busy = true;
     if (this.#iterators.length > 0) this.#pushToLoops(message);
-    else this.reached(message);
+    else this.reached(message, sequence);
     if (this.handler !== undefined) {
       try {
         const result = this.handler(message);
@@ -192,7 +193,7 @@ export abstract class Delivery implements LoopSource<Message> {
       }
       const item = this.queue!.shift()!;
       if (item instanceof Message) {
-        this.call(item);
+        this.call(item, item.sequence);
         release(item);
       } else {
         item();
@@ -222,7 +223,7 @@ export abstract class Delivery implements LoopSource<Message> {
   }
 
   take(message: Message): boolean {
-    this.reached(message);
+    this.reached(message, message.sequence);
     try {
       // Reading `meta` decodes the metadata and throws if it is malformed.
       if (message.meta !== undefined) return true;

@@ -383,8 +383,8 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
       subscription.#onAccepted(answer, state, reason);
     }
 
-    reached(message: Message): void {
-      this.sequence = message.sequence;
+    reached(message: Message, sequence: number): void {
+      this.sequence = sequence;
       const epoch = this.epochs?.get(message);
       if (epoch === undefined) return;
       this.subscription.#epoch = epoch;
@@ -397,7 +397,7 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
       const epoch = this.epochs?.get(undefined);
       if (epoch !== undefined) this.epochs!.set(message, epoch).delete(undefined);
       this.generation = generation;
-      this.deliver(message);
+      this.deliver(message, sequence);
     }
 
     status(state: 'live' | 'stale', reason: string, generation: number): void {
