@@ -44,10 +44,11 @@ export class Message extends DataMessage {
    * Reference count of the message, initially 1 for the delivery in progress. The message's flow-control credit is
    * returned when the count reaches 0.
    */
-  private [REFERENCES] = 1;
+  private [REFERENCES]: number;
 
   constructor(sink: CreditSink, batch: Uint8Array, at: number) {
     super(batch, at);
+    this[REFERENCES] = 1;
     this[CREDIT_SINK] = sink;
   }
 
