@@ -5,7 +5,7 @@
 //
 // A subscriber sends with client.send(128, code, body) and receives the reply with client.on('application', …).
 
-/** @returns {import('@trunkline/dispatcher').ApplicationHandler} */
+/** @returns {import('trunkline/dispatcher').ApplicationHandler} */
 export default function echo({ forward = false } = {}) {
   return {
     onMessage(message, context) {

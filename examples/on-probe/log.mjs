@@ -5,7 +5,7 @@
 //
 // The listener runs on the dispatcher's event loop and must not block.
 
-/** @returns {import('@trunkline/dispatcher').ProbeListener} */
+/** @returns {import('trunkline/dispatcher').ProbeListener} */
 export default function log() {
   return {
     // `params` is a binary string with one character per byte.

@@ -9,9 +9,9 @@
 // A subscriber selects the handler by name: client.subscribe(1001, { return: 'sample' }). The handler is created once.
 // `open` is called for each lane (the subscribers of a stream with the same options) and returns that lane's state.
 
-import { Flag, OFFSET, readU32 } from '@trunkline/proto';
+import { Flag, OFFSET, readU32 } from 'trunkline/proto';
 
-/** @returns {import('@trunkline/dispatcher').ReturnHandler} */
+/** @returns {import('trunkline/dispatcher').ReturnHandler} */
 export default function sample({ every = 10 } = {}) {
   if (!Number.isInteger(every) || every < 1) throw new Error('"every" must be an integer of at least 1');
   return {

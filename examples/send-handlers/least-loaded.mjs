@@ -6,7 +6,7 @@
 // The default export is called once with the configured `options` and returns the handler. The dispatcher calls
 // `choose` when a stream opens, and again when the stream's provider disconnects.
 
-/** @returns {import('@trunkline/dispatcher').SendHandler} */
+/** @returns {import('trunkline/dispatcher').SendHandler} */
 export default function leastLoaded() {
   return {
     // `up` lists the available providers (at least one), in configuration or registration order.

@@ -1,7 +1,8 @@
 // Provides service 5001 from an MQTT 5 broker: the topics plant/LINE/SENSOR, or all sensors of a line, keyed by topic.
 // Run `npm install mqtt`, then `MQTT_URL=mqtt://127.0.0.1 node mqtt.mjs`.
-import { connect, TrunklineError } from '@trunkline/publisher';
+
 import mqtt from 'mqtt';
+import { connect, TrunklineError } from 'trunkline/publisher';
 
 /** MQTT does not mark the end of its retained messages. They count as complete after a pause of this length, in ms. */
 const QUIET_MS = 250;

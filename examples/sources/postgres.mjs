@@ -4,8 +4,8 @@
 // `NOTIFY orders` is only a hint to query at once. Notifications are lost while the listener is disconnected, and never
 // arrive through a pooler in transaction mode, so every stream also queries at a fixed interval.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect } from '@trunkline/publisher';
 import pg from 'pg';
+import { connect } from 'trunkline/publisher';
 
 const POLL_MS = Number(process.env.POLL_MS ?? 10_000);
 const options = { connectionString: process.env.DATABASE_URL, connectionTimeoutMillis: 5000, query_timeout: 5000 };

@@ -23,7 +23,7 @@ async function startExample(t: TestContext, file: string, library: string, env: 
   const project = temporaryFolder(t);
   mkdirSync(join(project, 'node_modules'));
   symlinkSync(join(tools, library), join(project, 'node_modules', library));
-  symlinkSync(join(repository, 'node_modules/@trunkline'), join(project, 'node_modules/@trunkline'));
+  symlinkSync(repository, join(project, 'node_modules/trunkline'));
   copyFileSync(join(repository, 'examples/sources', file), join(project, file));
   const local = await InProcessDaemon.start(t, JSON.parse(read('examples/sources/trunkline.json')).services);
   runScript(t, [join(project, file)], { env: { ...env, TRUNKLINE_DISPATCHER: local.address } });
