@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import type { Subscription } from '@trunkline/publisher/core';
 import type { Client } from '@trunkline/subscriber/core';
-import { CODE, standalone, type Topology, topologies } from '../../support/topologies.js';
+import { CENTRE, CODE, standalone, type Topology, topologies } from '../../support/topologies.js';
 
 const call = (client: Client, timeoutMs = 2000): Promise<string> =>
   client.request(CODE, { timeoutMs }).then(
@@ -140,6 +140,17 @@ test('the oldest call is kept until the deadline', async () => {
   await keepCalling(system, 290);
   assert.equal(runs[0]!.over, false);
   await keepCalling(system, 20);
+  assert.equal(runs[0]!.over, true);
+});
+
+test('a hung call is cancelled although a reload has added the deadline after its start', async () => {
+  const topology = await standalone({});
+  const runs = await topology.provide(() => never);
+  await keepCalling(topology, 10);
+  await topology.system.reload(CENTRE, [{ code: CODE, deadline: '30s' }]);
+  await keepCalling(topology, 10);
+  assert.equal(runs[0]!.over, false);
+  await keepCalling(topology, 100);
   assert.equal(runs[0]!.over, true);
 });
 
