@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { connect } from '@trunkline/publisher';
 import { quiet } from '../support/in-process-daemon.js';
 import { requires } from '../support/requirements.js';
+import { until } from '../support/wait.js';
 import { bodies, queue, ReplicatedCluster } from './replicated-cluster.js';
 
 test(
@@ -40,3 +41,21 @@ test(
     assert.deepEqual([await cluster.depth('b', 1), await cluster.depth('b', 2)], [5, 0]);
   },
 );
+
+test('a takeover applies another storage to an empty queue, with a warning', requires('nats-server'), async () => {
+  await using cluster = await ReplicatedCluster.create({ services: [queue(1)], cluster: { home: ['a', 'b'] } });
+  const a = await cluster.start('a');
+  await cluster.roles({ a: 'home' });
+  await (await a.publisher()).publish(1, 'first');
+  await (await a.client()).queues.purge(1);
+  const b = await cluster.configure('b');
+  b.write({ ...b.configuration, services: [queue(1, { storage: 'memory' })] });
+  await b.startDispatcher();
+  await cluster.roles({ a: 'home', b: 'standby' });
+  await cluster.problem('a', /node b has different/);
+
+  await cluster.stop('a');
+  await cluster.roles({ b: 'home' });
+  await until(() => /queue 1 gets another .*storage/.test(b.dispatcher.stderr), 'the new home logs the change');
+  assert.equal(await (await b.publisher()).publish(1, 'second'), 1);
+});

@@ -285,8 +285,11 @@ class FaultyCluster implements AsyncDisposable {
       };
       await restart(this.pick([rest, { ...configuration, services: [queue(41, { storage: 'memory' })] }]));
       await this.problem(home, new RegExp(`node ${others[0]} (has different|is not fit|has failed)`));
+      // Another storage is a conflict only while the queue has messages. An empty queue would be replaced.
+      await this.until(async () => (await this.report('hold')).isHeld, 'a consumer holds a message');
       await this.kill(home);
       await this.progress('some');
+      await this.report('release');
       return { what, repair: () => restart(configuration).then(() => this.startNode(home)) };
     }
     const flag = join(this.nodes.get(home)!.folder, kind);

@@ -15,6 +15,8 @@ export interface LoadReport {
   /** Publishes that are not confirmed yet, and confirmed messages that no consumer has received yet. */
   readonly pending: number;
   readonly undelivered: number;
+  /** Whether a message stays unacknowledged, between the requests `hold` and `release`. */
+  readonly isHeld: boolean;
   readonly violations: readonly string[];
 }
 
@@ -32,6 +34,7 @@ const received = new Set<string>();
 const undelivered = new Set<string>();
 const acknowledged = new Set<string>();
 let [sent, pending, redelivered, isStopped] = [0, 0, 0, false];
+let hold: { key?: string; ack?: () => void } | undefined;
 
 /** Some messages are large, so that the log is trimmed often and some commits take several entries. */
 function nextMessage(): { key: string; body: Buffer } {
@@ -83,10 +86,13 @@ async function consumeNatively(index: number): Promise<void> {
     noteSequence(key, message.sequence);
     if (acknowledged.has(key)) violations.push(`message ${key} came again after its acknowledgement was confirmed`);
     // An acknowledgement that fails is not confirmed, so its message may come again.
-    message.ack().then(
-      () => acknowledged.add(key),
-      () => {},
-    );
+    const ack = () =>
+      void message.ack().then(
+        () => acknowledged.add(key),
+        () => {},
+      );
+    if (hold !== undefined && (hold.key ?? key) === key) hold = { key, ack };
+    else ack();
   });
   consumer.on('gap', (gap) => violations.push(`a consumer lost messages: ${JSON.stringify(gap)}`));
 }
@@ -140,11 +146,17 @@ for (const index of [3, 4]) void publishWithAmqp(index);
 
 process.on('message', (request) => {
   isStopped ||= request === 'stop';
+  if (request === 'hold') hold ??= {};
+  if (request === 'release') {
+    hold?.ack?.();
+    hold = undefined;
+  }
   const totals = { acknowledged: acknowledged.size, undelivered: undelivered.size };
   process.send!({
     confirmed,
     redelivered,
     pending,
+    isHeld: hold?.key !== undefined,
     violations: violations.slice(0, 20),
     ...totals,
   } satisfies LoadReport);
