@@ -387,8 +387,8 @@ export class Sequences extends Checker {
     if (ledger === undefined) return;
     if (mode === 'group') return;
     const live = ledger.entries.slice(joined).filter((entry) => handle.matches(entry.body));
-    const after = event.resumed ? segment.before : 0;
-    const kept = event.snapshot ? ledger.keptAt(joined, after) : [];
+    // A subscriber continues from its position even if it is told of a gap.
+    const kept = event.snapshot ? ledger.keptAt(joined, segment.before) : [];
     if (kept === undefined) return;
     // A response that was reported lost in an earlier session need not be delivered.
     const former = handle.segments.filter((each) => each !== segment && each.epoch === segment.epoch);
