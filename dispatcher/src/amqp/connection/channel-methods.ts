@@ -94,6 +94,8 @@ export function handleMethod(channel: AmqpChannel, method: Method): Promise<void
     case 'basic.cancel':
       return cancel(channel, method.args);
     case 'basic.get': {
+      // The method may have waited behind blocked publishes. With `no-ack`, a message for a closed socket would be lost.
+      if (channel.output.closed) return undefined;
       const { queue, noAck } = method.args;
       return broker.get(queue, { noAck }).then((message) => replyToGet(channel, message, noAck));
     }

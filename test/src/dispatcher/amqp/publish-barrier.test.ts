@@ -30,6 +30,7 @@ async function start(context: TestContext) {
   return {
     broker,
     client,
+    connections: server.listener.connections,
     inFlight: broker.find('in').inFlight,
     store: () => made.channels[0]!.sendConfirms(),
     block() {
@@ -71,6 +72,17 @@ test('acknowledgements pass a waiting method while publishers are blocked', asyn
   client.send(ack(2));
   await until(() => inFlight.size === 0, 'a new acknowledgement takes effect');
   await roundTrip();
+});
+
+test('a waiting basic.get takes no message after its client has disconnected', async (context) => {
+  const { broker, client, connections, store, roundTrip } = await start(context);
+  client.send(publish(1, 'out', 'a'), method(1, 'basic.get', { queue: 'out', noAck: true }));
+  await roundTrip();
+  client.socket.destroy();
+  await until(() => [...connections].every(({ output }) => output.closed), 'the broker has seen the disconnect');
+  store();
+  await until(() => connections.size === 0, 'the connection has ended');
+  assert.equal(broker.find('out').ready.length, 1);
 });
 
 test('acknowledgements never pass basic.recover', async (context) => {
