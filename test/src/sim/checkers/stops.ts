@@ -38,12 +38,20 @@ export class Stops extends Checker {
       this.check(!FINAL_CODES.includes(code), () => `the shutdown interrupted run ${id} of ${code} ${text}`);
       const came = this.came.get(id) ?? 0;
       this.check(
-        came === taken,
+        came === taken || (came < taken && this.leavesWithSubscribers(run)),
         () => `run ${id} of ${code} ${text}: the provider sent ${taken} responses and ${came} arrived`,
       );
     }
     if (undeliveredBytes > 0) return;
     for (const [handle, segment] of this.segments) this.delivered(handle, segment);
+  }
+
+  /** Processes that both provide and subscribe are disconnected together, so a stream between them may close first. */
+  private leavesWithSubscribers({ code, text, provider }: Run): boolean {
+    const hasBothRoles = (name: string) =>
+      this.sim.members.some(({ plan }) => plan.name === name && plan.subscribes && plan.codes.length > 0);
+    const subscribers = this.segments.filter(([{ options }]) => options.code === code && options.text === text);
+    return hasBothRoles(provider.name) && subscribers.every(([{ owner }]) => hasBothRoles(owner));
   }
 
   private delivered(handle: Handle, { damaged, shared, missed, ledger, joined, seen }: Segment): void {
