@@ -15,6 +15,10 @@ test('a poll that waits for its turn again after the renewal of a token becomes 
   assert.equal((await simulateSource('batch', 444)).failure, undefined);
 });
 
+test('an overdue stream is stale while its failed batch is split', async () => {
+  assert.equal((await simulateSource('batch', 447)).failure, undefined);
+});
+
 test('a value that a reload has held back is not current after a reconnection', async () => {
   assert.equal((await simulateSource('sse', 5)).failure, undefined);
 });

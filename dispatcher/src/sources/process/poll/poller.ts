@@ -183,6 +183,12 @@ export class Poller<Service extends PolledService> implements Spender {
     return dueAt - this.fetcher.context.clock.now();
   }
 
+  /** Time since a poll became due, in ms. One that is repeated at once, as in a split batch, counts from its last success. */
+  private overdueBy({ dueAt, succeededAt, interval }: Poll): number {
+    const since = Number.isFinite(dueAt) ? dueAt : (succeededAt ?? Number.POSITIVE_INFINITY) + interval;
+    return Math.max(0, this.fetcher.context.clock.now() - since);
+  }
+
   private isQueued(poll: Poll): boolean {
     return this.queues.new.has(poll) || this.queues.running.has(poll);
   }
@@ -219,7 +225,7 @@ export class Poller<Service extends PolledService> implements Spender {
     const late = isNew && poll.pages === undefined ? Math.min(intervals, this.fetcher.limits.timeout) : intervals;
     // A poll that a frozen process has missed is late already.
     const isShown = [...poll.readers].some(({ state }) => state.outlet.hasDelivered);
-    const overdue = isShown && Number.isFinite(wait) ? -wait : 0;
+    const overdue = isShown ? this.overdueBy(poll) : 0;
     if (overdue >= late) this.markLate(poll);
     else poll.due.start(Math.min(late - overdue, isOutdated ? OUTDATED_LATE : late));
     if (!this.nextRequest.active) this.nextRequest.start(batch !== undefined && isNew ? BATCH_DELAY : 0);
@@ -310,8 +316,7 @@ export class Poller<Service extends PolledService> implements Spender {
       const allowed = Math.max(limits.timeout, poll.interval * (LATE_INTERVALS - 1));
       // A first page that is repeated, as after the renewal of a token, has been due since before its first attempt.
       const isRepeat = job.pass.pages.length === 0 && poll.succeededAt !== undefined;
-      const waited = isRepeat ? Math.max(0, -this.dueIn(poll)) : 0;
-      poll.due.start(Number.isFinite(waited) ? Math.max(0, allowed - waited) : allowed);
+      poll.due.start(Math.max(0, allowed - (isRepeat ? this.overdueBy(poll) : 0)));
     }
   }
 
