@@ -98,6 +98,8 @@ export interface View extends Terms {
   readonly name: string;
   readonly reader: Reader;
   readonly openedAt: number;
+  /** For a call, the earliest time at which its request was sent, because concurrent calls of a client share one. */
+  readonly askedAt: number;
   readonly table: Map<string, Value>;
   readonly rows: Value[];
   state: string;
@@ -212,7 +214,11 @@ export class Model {
   open(reader: Reader, terms: Terms): View {
     const name = `${reader.name}#${++this.viewCount}`;
     const received = { table: new Map(), rows: [], state: 'pending', hasGap: false, isWhole: true };
-    const view = { ...terms, ...received, name, reader, openedAt: this.now() };
+    const isShared = (other: View) =>
+      other.reader === reader && other.stream === terms.stream && other.delivery === 'request';
+    const shared = terms.delivery === 'request' ? [...this.views].find(isShared) : undefined;
+    const openedAt = this.now();
+    const view = { ...terms, ...received, name, reader, openedAt, askedAt: shared?.askedAt ?? openedAt };
     this.views.add(view);
     return view;
   }
@@ -267,7 +273,7 @@ export class Model {
       this.fail(guaranteeOf(view), `${view.name} completed, although its provider never does`);
     if (!isCall && !this.isOwedWholeAnswer(view)) return;
     const isAnswerOf = (run: Run) =>
-      this.roleFilters(view, view.openedAt, run.startedAt).some((accepts) => {
+      this.roleFilters(view, view.askedAt, run.startedAt).some((accepts) => {
         const rows = run.rows.filter((row) => accepts(row) && view.filter.accepts(row, NO_CLAIMS));
         // A caller that may see only earlier rows gets an error instead.
         if (isCall && rows.length > 0 && rows.at(-1) !== run.rows.at(-1)) return false;
@@ -365,7 +371,7 @@ export class Model {
   /** Whether a role filter can have withheld the last row of an answer from a call. */
   private mayHideResult(view: View): boolean {
     const isHidden = ({ rows, startedAt }: Run) =>
-      rows.length > 1 && this.roleFilters(view, view.openedAt, startedAt).some((accepts) => !accepts(rows.at(-1)!));
+      rows.length > 1 && this.roleFilters(view, view.askedAt, startedAt).some((accepts) => !accepts(rows.at(-1)!));
     return (
       view.delivery === 'request' &&
       this.runs.some((run) => run.stream === view.stream && run.isComplete && isHidden(run))

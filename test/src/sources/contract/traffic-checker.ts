@@ -52,10 +52,13 @@ export class TrafficChecker {
   }
 
   /** Called when a rate limit reaches a runner. */
-  limited(runner: SimProcess, ms: number): void {
+  limited(runner: SimProcess, stated: number | undefined): void {
     const { now } = this.stage.world;
+    const ms = stated ?? 1000;
     this.limitedUntil = Math.max(this.limitedUntil, now + ms);
     this.isLimited = true;
+    // A request that was in progress when a pause began reports the same limit, unless it states a time.
+    if (stated === undefined && this.pauses.some((pause) => pause.runner === runner && now < pause.until)) return;
     if (now > this.forgivenUntil) this.pauses.push({ runner, from: now, until: now + ms });
   }
 

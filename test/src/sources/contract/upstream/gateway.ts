@@ -70,7 +70,7 @@ export class Gateway {
       status: 429,
       headers: seconds === undefined ? {} : { 'retry-after': String(seconds) },
       isDeclined: true,
-      onArrival: () => this.server.traffic.limited(runner, 1000 * (seconds ?? 1)),
+      onArrival: () => this.server.traffic.limited(runner, seconds && 1000 * seconds),
     };
   }
 }
