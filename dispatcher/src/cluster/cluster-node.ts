@@ -82,6 +82,7 @@ export class ClusterNode implements Cluster {
         ? undefined
         : new MovingHome({ ...parts, host: host.queuesHost, hasAmqp, ownQueues });
     this.router.replicaStatus = () => this.movingHome?.status;
+    this.router.leaseChanged = () => this.movingHome?.noticeReload();
     host.authenticator.extension = (token) => this.credentials.identify(token);
     host.pushes.router = new RemotePushes(host, this.router, this.services.calls);
     this.recordings = new RemoteRecorder(host, this.router, this.services.calls, options.lease);

@@ -62,6 +62,24 @@ test('an outdated standby serves the queues that the previous home served', requ
   await check();
 });
 
+test(
+  'a standby notices a reload that it reads together with the departure of the home',
+  requires('nats-server'),
+  async () => {
+    const settings = { home: ['a', 'b'], lease: '20s' };
+    await using cluster = await ReplicatedCluster.create({ services: [queue(1), queue(2)], cluster: settings });
+    const [a, b] = [await cluster.start('a'), await cluster.start('b')];
+    await cluster.roles({ a: 'home', b: 'standby' });
+    b.dispatcher.signal('SIGSTOP');
+    a.write({ ...a.configuration, services: [queue(1)] });
+    await a.query({ do: 'reload' });
+    await cluster.stop('a');
+    b.dispatcher.signal('SIGCONT');
+    await cluster.roles({ b: 'home' });
+    await assert.rejects((await b.publisher()).publish(2, 'x'), { code: 'UNKNOWN_SERVICE' });
+  },
+);
+
 test('a standby that has reloaded before the home is not outdated', requires('nats-server'), async () => {
   await using cluster = await ReplicatedCluster.create({ services: [queue(1)], cluster: { home: ['a', 'b'] } });
   const [a, b] = [await cluster.start('a'), await cluster.start('b')];

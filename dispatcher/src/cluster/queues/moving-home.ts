@@ -139,18 +139,22 @@ export class MovingHome implements TimerOwner {
       else if (now - (this.aloneSince ?? now) > cluster.lease && this.replica?.status.error !== '')
         this.abandon('this node can reach neither the lease store nor the log');
     } else {
-      const home = currentHome(membership.nodes.others());
-      this.noticeReload(home);
-      this.follow(home);
+      this.follow(currentHome(membership.nodes.others()));
       if (this.role === 'standby') this.review(now);
     }
     this.announce();
   }
 
-  /** Notes a reload of the home's queues, also if the home has begun to hand them over since. */
-  private noticeReload(home: ReturnType<typeof currentHome>): void {
-    const { lastHome } = this;
-    for (const { node, replica, queues } of this.parts.membership.nodes.others()) {
+  /**
+   * Notes a reload of the home's queues, also if the home has begun to hand them over since. Called for every change of
+   * a lease, because the home may be gone by the next tick.
+   */
+  noticeReload(): void {
+    const { lastHome, role } = this;
+    if (role === 'opening' || role === 'home') return;
+    const { nodes } = this.parts.membership;
+    const home = currentHome(nodes.others());
+    for (const { node, replica, queues } of nodes.others()) {
       if (replica === undefined) continue;
       const wasHome = node === lastHome?.node && replica.run === lastHome.run;
       if (wasHome && queues !== lastHome.queues) {

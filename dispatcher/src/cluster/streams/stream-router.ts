@@ -59,6 +59,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   fingerprints: Fingerprints = { table: '', access: '', queues: '', sources: '' };
   /** Returns the state of this node's copy of the replicated queues. */
   replicaStatus: () => Lease['replica'] = () => undefined;
+  leaseChanged: () => void = () => {};
   /** Returns whether the clients of nodes that are cut off may move here. */
   isRefuge: () => boolean = () => false;
   stateAssumed: (stream: Stream) => void = () => {};
@@ -99,7 +100,10 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
         sourceRunners.changed();
         this.ownersChanged(change);
       },
-      onLease: (lease) => sourceRunners.changed(Boolean(lease?.runners?.length)),
+      onLease: (lease) => {
+        sourceRunners.changed(Boolean(lease?.runners?.length));
+        this.leaseChanged();
+      },
       onReleased: () => this.released(),
       onDisplaced,
     });
