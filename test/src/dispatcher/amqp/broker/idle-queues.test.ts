@@ -1,10 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import { collectAll } from '@trunkline/proto/transport';
 import { MemoryAmqpBroker, table, text } from '../../../support/memory-amqp-broker.js';
 
-function liveHeap(): number {
+async function liveHeap(): Promise<number> {
+  collectAll();
+  // node:test keeps a record of each promise until the turn after its collection.
+  await setImmediate();
   collectAll();
   return getHeapStatistics().used_heap_size;
 }
@@ -13,9 +17,9 @@ test('an idle queue takes less than 4 kB of heap, also after its counts have bee
   const QUEUES = 5000;
   const world = await MemoryAmqpBroker.start();
   const client = world.connect();
-  const before = liveHeap();
+  const before = await liveHeap();
   for (let index = 0; index < QUEUES; index++) client.count(await client.queue(`q${index}`));
-  const bytes = (liveHeap() - before) / QUEUES;
+  const bytes = ((await liveHeap()) - before) / QUEUES;
   assert.ok(bytes < 4000, `${bytes} bytes per queue`);
   assert.equal(client.count('q0'), 0);
 });
