@@ -18,9 +18,9 @@ const MOSTLY_PROMISED = [
   /^dispatcher\/access\/(groups|limits|passwords|per-user|permissions|several-roles|user-limits)\./,
   /^dispatcher\/admin\/(failures|lists|views)\./,
   /^dispatcher\/amqp\/(channel|connection|broker\/(definitions|expiry-and-dead-letters|policies|quorum))\./,
-  /^dispatcher\/(config\/(placeholders|queues)|http\/api|memory\/alarm|queues\/delays|streams\/params-schema)\./,
+  /^dispatcher\/(config\/(placeholders|queues)|http\/api|memory\/(alarm|streams)|queues\/delays|streams\/params-schema)\./,
   /^dispatcher\/(params|reload)\//,
-  /^sources\/(feed-failures|polling|request-costs|requests|templates|time-templates|websocket)\./,
+  /^sources\/(feed-failures|polling|reloads|request-costs|requests|resumption|templates|time-templates|websocket)\./,
 ];
 
 const INTERNAL_IMPORT = /^import [^;]*'[^']*\/(dist|internal)[/']/m;
