@@ -13,11 +13,12 @@ test('a module that is slow or never finishes loading holds up no other source',
   write('good.mjs', answering('"good"'));
   const names = ['endless', 'slow', 'good'];
   const sources = Object.fromEntries(names.map((name) => [name, source(`${name}.mjs`)]));
-  const { client } = await startSources(t, sources, services(...names));
+  // With a short interval, a busy machine reports the first poll as late before it fails.
+  const polled = services(...names).map((service) => ({ ...service, source: { ...service.source, every: '5s' } }));
+  const { client } = await startSources(t, sources, polled);
   const [endless, slow, good] = names.map((_, at) => observe(client, at + 1));
-  // On a busy machine, the first poll may be reported as late before it fails.
-  await until(() => good!.texts.length > 0 && /still loading/.test(endless!.reasons.join()), 'the good module works');
-  assert.doesNotMatch(endless!.reasons.join(), /did not load/);
+  await until(() => good!.texts.length > 0 && endless!.reasons.length > 0, 'the good module works');
+  assert.match(endless!.reasons[0]!, /still loading/);
   await until(() => slow!.texts.length > 0, 'the slow module works', 60_000);
   await until(() => /did not load within 30 s/.test(endless!.reasons.join()), 'the loop is ended', 60_000);
 });

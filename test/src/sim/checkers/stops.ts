@@ -14,7 +14,8 @@ export class Stops extends Checker {
   readonly rules = 'Stop';
   /** Number of responses that have reached the dispatcher, by run ID. */
   private readonly came = new Map<number, number>();
-  private runs: readonly Run[] = [];
+  /** Number of responses that each run had sent when the shutdown began. */
+  private runs = new Map<Run, number>();
   private segments: readonly (readonly [Handle, Segment])[] = [];
 
   override arrived(_ledger: StreamLedger, { body }: Entry): void {
@@ -22,14 +23,14 @@ export class Stops extends Checker {
   }
 
   override stopping(): void {
-    this.runs = [...this.sim.runs];
+    this.runs = new Map([...this.sim.runs].map((run) => [run, run.taken]));
     this.segments = [...this.sim.handles].flatMap((handle) =>
       handle.segment === undefined ? [] : [[handle, handle.segment] as const],
     );
   }
 
   override stopped({ undeliveredBytes }: StopReport): void {
-    for (const run of this.runs) {
+    for (const [run, before] of this.runs) {
       const { code, text, id, subscription } = run;
       const taken = run.taken - run.unsent;
       const reason = subscription.signal.reason as { code?: string } | undefined;
@@ -38,7 +39,7 @@ export class Stops extends Checker {
       this.check(!FINAL_CODES.includes(code), () => `the shutdown interrupted run ${id} of ${code} ${text}`);
       const came = this.came.get(id) ?? 0;
       this.check(
-        came === taken || (came < taken && this.leavesWithSubscribers(run)),
+        came === taken || (before <= came && came < taken && this.leavesWithSubscribers(run)),
         () => `run ${id} of ${code} ${text}: the provider sent ${taken} responses and ${came} arrived`,
       );
     }
