@@ -47,8 +47,8 @@ for (const role of ['standby', 'home']) {
         program: hosts.program('nats', 'nats-server'),
       });
       await using a = await startNode(hosts, 'a', nats.url);
-      await using _b = await startNode(hosts, 'b', nats.url);
-      await using _c = await startNode(hosts, 'c', nats.url);
+      await using b = await startNode(hosts, 'b', nats.url);
+      await using c = await startNode(hosts, 'c', nats.url);
       const roles = async () =>
         (await a.list<CopyRow>('nodes'))
           .map(({ queues }) => queues)
@@ -104,12 +104,23 @@ for (const role of ['standby', 'home']) {
       });
       await Promise.all(continuing);
 
+      const ownRows = (await Promise.all([a, b, c].map((node) => node.list<CopyRow>('nodes'))))
+        .flat()
+        .filter(({ self }) => self);
+      const standbys = ownRows.filter(({ queues }) => queues === 'standby');
+      assert.equal(standbys.length, role === 'home' ? 1 : 2);
+
       hosts.drop(['nats'], others);
       await until(() => proxy.some((line) => /in_contact has no server/.test(line)), 'no node has NATS', LIMIT);
-      const script = "console.log((await fetch('https://localhost:8443/bus/readyz')).status)";
-      const status = run(process.execPath, '--input-type=module', '-e', script);
-      await until(() => status.length > 0, 'HAProxy answers', LIMIT);
-      assert.deepEqual(status, ['200']);
+      const statusOf = async (url: string) => {
+        const lines = run(process.execPath, '--input-type=module', '-e', `console.log((await fetch('${url}')).status)`);
+        await until(() => lines.length > 0, `${url} answers`, LIMIT);
+        return lines[0];
+      };
+      // A home without NATS gives up the queues, and fails /readyz for some seconds before HAProxy notices.
+      assert.equal(await statusOf('https://localhost:8443/bus/healthz'), '200', 'HAProxy uses the other backend');
+      for (const { node } of standbys)
+        assert.equal(await statusOf(`http://${hosts.ip(node)}:7480/readyz`), '200', `standby ${node} stays ready`);
     },
   );
 }
