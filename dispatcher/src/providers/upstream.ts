@@ -9,6 +9,7 @@ import {
   TrunklineError,
   Type,
 } from '@trunkline/proto';
+import { exponentialDelay } from '../core/backoff.js';
 import type { Core } from '../core/core.js';
 import type { ProbeListener } from '../handlers/handlers.js';
 import type { ServiceDefinition } from '../table/service.js';
@@ -272,7 +273,7 @@ export class Upstream extends Timer {
   /** Returns the resend delay: exponential backoff from `resendAfter` to `resendCap`, plus up to 20% jitter. */
   private resendDelay(): number {
     const { resendAfter, resendCap } = this.stream.service.definition;
-    const wait = Math.min(resendCap, resendAfter * 2 ** Math.min(this.attempts++, 30));
+    const wait = exponentialDelay(resendAfter, resendCap, Math.min(this.attempts++, 30));
     return Math.min(MAX_DELAY, wait * (1 + this.core.context.random.next() / 5));
   }
 

@@ -4,6 +4,7 @@ import { existsSync, lstatSync, mkdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { type Log, TrunklineError } from '@trunkline/proto';
+import { exponentialDelay } from '../core/backoff.js';
 import type { ProcessUsage } from '../memory/budget.js';
 import { type SourcesDefinition, withoutSecrets } from './definitions.js';
 import { SourceModules } from './modules/source-modules.js';
@@ -211,7 +212,7 @@ export class SourcesProcess {
   }
 
   private restartLater(reason: string): void {
-    const delayMs = Math.min(MAX_RESTART_MS, FIRST_RESTART_MS * 2 ** this.failures++);
+    const delayMs = exponentialDelay(FIRST_RESTART_MS, MAX_RESTART_MS, this.failures++);
     this.log.error({ failure: 'sources_process', reason, delayMs }, 'sources process ended: restarting it');
     this.restartTimer = setTimeout(() => void this.start(), delayMs);
   }

@@ -1,4 +1,5 @@
 import type { Clock, payload } from '@trunkline/proto';
+import { exponentialDelay } from '../../core/backoff.js';
 import type { HttpSourceDefinition } from '../kinds/http.js';
 import { MAX_PAUSE } from '../ledger.js';
 import { PERMIT_POLL, type Permit, type Standing, UNLIMITED } from './permit.js';
@@ -145,7 +146,7 @@ export class Budget {
   pauseFor(duration: Pause, shortest = FIRST_PAUSE): void {
     // Requests that were already in progress report the same limit again.
     if (duration === 'unknown' && this.pause > 0) return;
-    const guess = () => Math.min(MAX_GUESSED_PAUSE, shortest * 2 ** this.guessedPauses++);
+    const guess = () => exponentialDelay(shortest, MAX_GUESSED_PAUSE, this.guessedPauses++);
     const ms = Math.min(MAX_PAUSE, Math.max(MIN_PAUSE, duration === 'unknown' ? guess() : duration));
     this.pausedUntil = Math.max(this.pausedUntil, this.clock.now() + ms);
     this.permit.changed();

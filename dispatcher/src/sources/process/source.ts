@@ -1,5 +1,6 @@
 import { type Clock, type Log, MAX_DELAY, type payload, Timer, type Timers } from '@trunkline/proto';
 import { Throttle } from '../../access/throttle.js';
+import { exponentialDelay } from '../../core/backoff.js';
 import type { SourceIo } from './io.js';
 import type { Outlet } from './outlet.js';
 import type { Permit, Standing } from './permit.js';
@@ -81,7 +82,7 @@ const MAX_BACKOFF = 300_000;
 
 /** Returns the delay after a number of consecutive failures. It doubles from `first` up to five minutes or `longest`. */
 export const backoff = (first: number, failures: number, longest = 0): number =>
-  Math.min(Math.max(MAX_BACKOFF, longest), Math.min(MAX_BACKOFF, first) * 2 ** (failures - 1));
+  exponentialDelay(Math.min(MAX_BACKOFF, first), Math.max(MAX_BACKOFF, longest), failures - 1);
 
 /** A restartable timeout with a callback. A delay beyond the limit of a timer is shortened to that limit. */
 export class Timeout {

@@ -1,4 +1,5 @@
 import { LoadPhase } from '@trunkline/proto';
+import { exponentialDelay } from '../../core/backoff.js';
 import type { Upstream } from '../../providers/upstream.js';
 import { announceLoad, relaysOf } from '../delivery/announcements.js';
 import { outdateKeys } from '../status/continuity.js';
@@ -167,7 +168,7 @@ export class Completeness implements InferenceEvents {
 
   private refetchDelay(): number {
     if (this.stream.core.roughNow() - this.refetchedAt > 2 * MAX_REFETCH_AFTER) this.refetches = 0;
-    return Math.min(MAX_REFETCH_AFTER, REFETCH_AFTER * 2 ** this.refetches);
+    return exponentialDelay(REFETCH_AFTER, MAX_REFETCH_AFTER, this.refetches);
   }
 
   /** @param isFirst Whether the gap precedes the first response of a load, whose state is then still to come. */

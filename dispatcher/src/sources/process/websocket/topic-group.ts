@@ -1,3 +1,4 @@
+import { exponentialDelay } from '../../../core/backoff.js';
 import type { WebSocketServiceDefinition } from '../../kinds/websocket.js';
 import type { TopicState } from '../feed/topic-state.js';
 import { backoff, type Timeout } from '../source.js';
@@ -184,7 +185,7 @@ export class TopicGroup {
     }
     // A feed that rejects everything, for example for its rate limit, must not get twice as many messages each time.
     if (topics.some(({ batchSize }) => batchSize > 1))
-      this.notBefore = now + Math.min(MAX_HOLD, 250 * 2 ** this.rejections++);
+      this.notBefore = now + exponentialDelay(250, MAX_HOLD, this.rejections++);
   }
 
   /** Notes the first data of a topic. */

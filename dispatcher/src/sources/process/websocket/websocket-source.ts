@@ -1,4 +1,5 @@
 import { type payload, TrunklineError, writeJson } from '@trunkline/proto';
+import { exponentialDelay } from '../../../core/backoff.js';
 import type { WebSocketServiceDefinition, WebSocketSourceDefinition } from '../../kinds/websocket.js';
 import { Budget } from '../budget.js';
 import { HookFailures } from '../feed/hook-failures.js';
@@ -353,7 +354,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     const { dialEvery } = this.definition;
     const lasted = context.clock.now() - group.dialedAt;
     if (lasted >= MAX_DIAL_BACKOFF || group.hasDelivered) dialing.failures = 0;
-    this.delayDialing(Math.min(MAX_DIAL_BACKOFF, dialEvery * 2 ** dialing.failures++) - lasted);
+    this.delayDialing(exponentialDelay(dialEvery, MAX_DIAL_BACKOFF, dialing.failures++) - lasted);
     if (pause) {
       this.delayDialing(pause);
       this.client.budget.pauseFor(pause);
