@@ -60,7 +60,7 @@ const Fact = {
   TORN: 1 << 17,
 } as const;
 
-/** Maximum number of codes of a range for which a handler's marks are remembered. */
+/** Maximum number of codes of a range for which a handler's end-of-keys markers are remembered. */
 const MAX_MARKED_CODES = 10_000;
 const MAX_REASON = 256;
 /** The usual end of a request. Capturing a stack trace for each would take a third of the time of a call. */

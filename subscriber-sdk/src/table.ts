@@ -56,7 +56,7 @@ const FIRST_DELAY = 200;
 const LONGEST_DELAY = 30_000;
 /** The backoff starts over once a subscription has lasted this many milliseconds without trouble. */
 const STABLE_AFTER = 10_000;
-/** Time for which a table waits for a mark that the dispatcher does not know to wait for, in milliseconds. */
+/** Time for which a table waits for an end-of-keys marker that the dispatcher does not expect, in milliseconds. */
 const MARK_WAIT = 60_000;
 const LOADING = 'waiting for the provider to send the current state';
 const LOST = 'responses were lost, or the dispatcher does not retain all keys';

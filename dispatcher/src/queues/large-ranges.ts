@@ -5,7 +5,8 @@ const MAX_BLOCK = 1024;
 
 /**
  * A set of integers whose changes stay cheap with millions of ranges, as when scheduled jobs finish in
- * random order. It consists of small blocks, so that a change moves only the entries of one block.
+ * random order. It consists of small blocks, so that a change moves only the entries of one block. Unlike those of a
+ * `RunList`, the blocks know their sizes, so counting a backlog does not visit every range.
  */
 export class LargeRanges extends Ranges {
   /** In ascending order, and never empty. */

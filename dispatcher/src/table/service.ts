@@ -8,7 +8,8 @@ type Options = Requiring<ValueOf<typeof serviceOptions>, ReleasedServiceOption |
 
 /**
  * One entry of the forwarding table: a service code or code range, with the options for its streams. Durations are in
- * ms. Definitions are plain data and are compared by deep equality.
+ * ms. Definitions are plain data and are compared by deep equality. Programs can construct them, so an option that
+ * was added after the first release is optional, and undefined stands for its default.
  * @internal
  */
 export interface ServiceDefinition extends Omit<Options, 'providers'> {

@@ -32,7 +32,7 @@ TableStatus: TypeAlias = Literal["loading", "live", "stale", "ended"]
 FIRST_DELAY = 0.2
 LONGEST_DELAY = 30
 STABLE_AFTER = 10
-# Seconds for which a table waits for a mark that the dispatcher does not know to wait for.
+# Seconds for which a table waits for an end-of-keys marker that the dispatcher does not expect.
 MARK_WAIT = 60
 
 LOADING = "waiting for the provider to send the current state"

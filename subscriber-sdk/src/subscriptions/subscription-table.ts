@@ -181,7 +181,7 @@ export class SubscriptionTable implements EntryOwner {
     for (const entry of [...this.entries.values()]) this.send(entry);
   }
 
-  /** Reports all subscriptions as behind until shortly after the batch that is arriving, and while marks arrive late. */
+  /** Reports all subscriptions as behind until shortly after the arriving batch, and while pacing marks arrive late. */
   delayed(session: Session): void {
     const { lastReceived } = session;
     let hasArrived = session.isLate;
