@@ -15,7 +15,7 @@ import { connect } from '@trunkline/subscriber';
 import { pino } from 'pino';
 
 const CODE = 4001;
-const BODY = Buffer.alloc(10_000, 'x');
+const BODY = Buffer.alloc(100_000, 'x');
 const [folder] = process.argv.slice(2);
 
 if (folder === undefined) process.exit(runOnSmallDisk());
@@ -70,7 +70,8 @@ writeFileSync(
   file,
   JSON.stringify({
     listen: ['tcp://127.0.0.1:0'],
-    services: [{ code: CODE, kind: 'queue' }],
+    // The consumer holds its messages for as long as filling the disk takes.
+    services: [{ code: CODE, kind: 'queue', ackTimeout: '1h' }],
     dataDirectory: 'data',
   }),
 );
@@ -97,26 +98,26 @@ async function publish() {
 
 // The consumer holds its messages unacknowledged until the disk is full.
 const held = [];
-const consumer = client.consume(CODE, { group: 'g', window: 500, ack: 'manual' }, (message) => held.push(message));
+const consumer = client.consume(CODE, { group: 'g', window: 50, ack: 'manual' }, (message) => held.push(message));
 await consumer.accepted;
 let refusal;
 while (refusal === undefined) refusal = await publish();
-log(`${confirmed.size} messages of 10 kB stored, then rejected: ${refusal.code}: ${refusal.message}`);
+log(`${confirmed.size} messages of 100 kB stored, then rejected: ${refusal.code}: ${refusal.message}`);
 fill(filler);
 log(`disk filled: ${statfsSync(folder).bavail} blocks free`);
 for (let round = 0; round < 20; round++) await publish();
 log(`20 more publishes rejected: ${[...refusals].map(([code, count]) => `${count} × ${code}`).join(', ')}`);
 
-await until(() => held.length === 500, 'the window is full');
+await until(() => held.length === 50, 'the window is full');
 let acked = 0;
 const ack = async (count) => {
   await Promise.all(held.splice(0, count).map((message) => message.ack()));
   acked += count;
 };
-await ack(100);
-log('100 acknowledgements stored although the disk is full');
-await until(() => held.length === 500, 'deliveries continue');
-log(`100 more messages were delivered meanwhile`);
+await ack(10);
+log('10 acknowledgements stored although the disk is full');
+await until(() => held.length === 50, 'deliveries continue');
+log('10 more messages were delivered meanwhile');
 const stillFull = await publish();
 log(stillFull === undefined ? 'a publish was stored' : `publishing is still rejected: ${stillFull.code}`);
 
