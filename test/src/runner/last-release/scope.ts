@@ -8,7 +8,7 @@ const NOT_PROMISED = [
   /^docs\/(architecture|core-imports|fields|module-graph|protocol)\./,
   // The pytest suite runs directly, so that each of its tests has a result.
   /^python\/(checks|newest-python|released-guide)\./,
-  /^python-sdk\/tests\/test_(cleanup_code|session|wire)\./,
+  /^python-sdk\/tests\/test_(session|wire)\./,
 ];
 
 /** These import an internal constant or helper, but most of their tests check promised behavior. */
@@ -18,7 +18,7 @@ const MOSTLY_PROMISED = [
   /^dispatcher\/access\/(groups|limits|passwords|per-user|permissions|several-roles|user-limits)\./,
   /^dispatcher\/admin\/(failures|lists|views)\./,
   /^dispatcher\/amqp\/(channel|connection|broker\/(definitions|expiry-and-dead-letters|policies|quorum))\./,
-  /^dispatcher\/(config\/(placeholders|queues)|http\/api|memory\/(alarm|streams)|queues\/delays|streams\/params-schema)\./,
+  /^dispatcher\/(config\/(machine|placeholders|queues)|http\/api|memory\/(alarm|streams)|queues\/delays|streams\/params-schema)\./,
   /^dispatcher\/(params|reload)\//,
   /^sources\/(feed-failures|polling|reloads|request-costs|requests|resumption|templates|time-templates|websocket)\./,
 ];
