@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import type { ServerResponse } from 'node:http';
 import { test } from 'node:test';
-import { connectClient, startApi, statesOf } from '../sources/harness.js';
+import { connectClient, POLL_INTERVAL, startApi, statesOf } from '../sources/harness.js';
 import { LIMIT, ProcessCluster } from '../support/process-cluster.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
 const nats = requires('nats-server');
-const source = { name: 'api', path: '/', every: '50ms', each: '/*', key: '/id' };
+const source = { name: 'api', path: '/', every: POLL_INTERVAL, each: '/*', key: '/id' };
 const rowsOf = (...ids: number[]) => JSON.stringify(ids.map((id) => ({ id })));
 /** The runner names its node in each request. */
 const sourcesOf = (url: string, node: string) => ({

@@ -9,7 +9,7 @@ import { trunkline } from '../support/command.js';
 import { FaultyProxy } from '../support/faulty-proxy.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
 import { until } from '../support/wait.js';
-import { connectClient, observe, startApi, startSources, statesOf, stringParams } from './harness.js';
+import { connectClient, observe, POLL_INTERVAL, startApi, startSources, statesOf, stringParams } from './harness.js';
 import { dialects, MockFeed } from './mock-feed.js';
 
 const budget = '1000/1s';
@@ -42,7 +42,10 @@ const polled =
     const api = await startApi(t, ({ url }, response) =>
       response.writeHead(rows.isDown ? 503 : 200).end(body(rows, new URL(url!, 'http://127.0.0.1'))),
     );
-    return { sources: { api: { http: api.url, budget } }, source: { name: 'api', every: '50ms', ...list, ...source } };
+    return {
+      sources: { api: { http: api.url, budget } },
+      source: { name: 'api', every: POLL_INTERVAL, ...list, ...source },
+    };
   };
 
 const eventStream =
@@ -81,7 +84,7 @@ const repeatedCommand: Kind = async (t, rows) => {
   rows.onChange = () => writeFileSync(file, rows.isDown ? 'down' : rows.json);
   rows.onChange();
   const command = [process.execPath, '-p', 'fs.readFileSync(process.argv[1], "utf8") || "down"', file];
-  return { sources: {}, source: { command, every: '100ms', ...list } };
+  return { sources: {}, source: { command, every: POLL_INTERVAL, ...list } };
 };
 
 const REPLACED = '2,3,4';

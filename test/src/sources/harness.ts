@@ -7,6 +7,12 @@ import type { payload } from '@trunkline/proto';
 import { type Client, connect, type Table } from '@trunkline/subscriber';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 
+/**
+ * The interval for tests that check a stream's status. A poll that is two intervals late makes its stream stale, which
+ * a busy machine would cause with a shorter one.
+ */
+export const POLL_INTERVAL = '500ms';
+
 /** Everything that one subscriber has received. */
 export interface Observed {
   /** The bodies as text. A keyed body is prefixed with `KEY=`, and a tombstone is `-KEY`. */

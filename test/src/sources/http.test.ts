@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { until } from '../support/wait.js';
-import { observe, startApi, startSources, stringParams } from './harness.js';
+import { observe, POLL_INTERVAL, startApi, startSources, stringParams } from './harness.js';
 
 const byName = (more: object = {}) => ({
   code: 1,
   params: stringParams('name'),
-  source: { name: 'api', path: '/{name}', every: '20ms', ...more },
+  source: { name: 'api', path: '/{name}', every: POLL_INTERVAL, ...more },
 });
 
 test('a whole response keeps its text, and a list becomes keyed changes with exact integers', async (t) => {
@@ -50,7 +50,7 @@ test('a broken response makes only its own stream stale, until the source recove
     else response.writeHead(Number(url!.slice(1))).end('details');
   });
   const sources = { api: { http: api.url, budget: '1000/1s', concurrency: 20, timeout: '2s', maxBody: 200_000 } };
-  const { client } = await startSources(t, sources, [byName()], { session: { maxMessage: 100_000 } });
+  const { client } = await startSources(t, sources, [byName({ every: '20ms' })], { session: { maxMessage: 100_000 } });
   const expected = {
     html: /^api: the response is not JSON$/,
     huge: /^api: the response exceeds 200000 bytes$/,

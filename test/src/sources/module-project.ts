@@ -2,7 +2,7 @@ import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { temporaryFolder } from '../support/cli-daemon.js';
-import { startApi } from './harness.js';
+import { POLL_INTERVAL, startApi } from './harness.js';
 
 export const BROKEN = 'export default () => ({\n  message: () => ({ body: 1 } ;';
 
@@ -32,6 +32,6 @@ export async function moduleProject(t: TestContext) {
       ...more,
     }),
     services: (...names: string[]) =>
-      names.map((name, at) => ({ code: at + 1, source: { name, path: `/${name}`, every: '50ms' } })),
+      names.map((name, at) => ({ code: at + 1, source: { name, path: `/${name}`, every: POLL_INTERVAL } })),
   };
 }

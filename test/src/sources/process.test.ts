@@ -5,12 +5,12 @@ import { type TestContext, test } from 'node:test';
 import { logOf, startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { isAlive, type RunningCommand, trunkline } from '../support/command.js';
 import { until } from '../support/wait.js';
-import { connectClient, figuresOf, observe, startApi, startSources } from './harness.js';
+import { connectClient, figuresOf, observe, POLL_INTERVAL, startApi, startSources } from './harness.js';
 
 const sourcesAt = (url: string, more: object = {}) => ({ api: { http: url, budget: '1000/1s', ...more } });
 const polled = (code: number, path: string, more: object = {}) => ({
   code,
-  source: { name: 'api', path, every: '20ms', ...more },
+  source: { name: 'api', path, every: POLL_INTERVAL, ...more },
 });
 const echoPath = (t: TestContext) => startApi(t, ({ url }, response) => response.end(JSON.stringify(url)));
 const childPids = (lines: readonly Record<string, unknown>[]) =>
