@@ -3,6 +3,7 @@ import type { JetStreamManager } from '@nats-io/jetstream';
 import type { ConnectionOptions, Msg, NatsConnection as NatsClient, Subscription } from '@nats-io/transport-node';
 import type { Log } from '@trunkline/proto';
 import { readCredentials } from './credentials.js';
+import { leaveServer } from './leave-server.js';
 import { type NatsTls, tlsOf } from './tls.js';
 
 /** Server addresses and credentials for the NATS connection. */
@@ -169,7 +170,7 @@ export class NatsConnection {
   }
 
   private reconnect(client: NatsClient): void {
-    client.reconnect().catch((error: Error) => this.logError(error.message));
+    leaveServer(client).catch((error: Error) => this.logError(error.message));
   }
 
   /**
@@ -205,9 +206,12 @@ export class NatsConnection {
     this.current = client;
     const changes = client.status();
     this.listenToAll();
+    // The pings must be watched meanwhile, because the server can die before it has confirmed the subscriptions.
+    client.flush().then(
+      () => this.up(client),
+      (error: Error) => this.logError(error.message),
+    );
     try {
-      await client.flush();
-      this.up(client);
       for await (const change of changes) {
         if (change.type === 'disconnect') this.down('connection lost');
         else if (change.type === 'reconnect') this.up(client);
@@ -248,7 +252,7 @@ export class NatsConnection {
   }
 
   private up(client: NatsClient): void {
-    if (this.client !== undefined) return;
+    if (this.client !== undefined || this.current !== client) return;
     this.client = client;
     this.lastError = '';
     this.log.info({ server: client.getServer(), purpose: this.options.purpose }, 'connected to NATS');

@@ -1,0 +1,52 @@
+// A connection leaves a NATS server that has stopped reading, however much data waits for that server.
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { silentLog } from '@trunkline/proto';
+import { NatsConnection } from '../../../dispatcher/dist/cluster/nats/connection.js';
+import { FaultyProxy } from '../support/faulty-proxy.js';
+import { NatsServer } from '../support/nats-server.js';
+import { requires } from '../support/requirements.js';
+import { until } from '../support/wait.js';
+
+/** Connects through one of two proxies, freezes that one, and sends more than the socket's buffers hold. */
+async function stall(t: TestContext, lease: number) {
+  const server = await NatsServer.start();
+  const proxies = [await FaultyProxy.start(server.url), await FaultyProxy.start(server.url)];
+  const servers = proxies.map(({ address }) => address.replace('tcp:', 'nats:'));
+  const connection = new NatsConnection({ servers, lease }, 'test', 'a', silentLog);
+  t.after(async () => {
+    await connection.close();
+    for (const each of [...proxies, server]) await each[Symbol.asyncDispose]();
+  });
+  const visited: string[] = [];
+  let received = 0;
+  connection.subscribe('echo', () => received++);
+  await until(() => connection.client !== undefined, 'the connection is up');
+  connection.addUser({ connected: (client) => void visited.push(client.getServer()), disconnected() {} });
+  for (const proxy of proxies) proxy.freeze();
+  const data = new Uint8Array(2 ** 19);
+  for (let index = 0; index < 64; index++) connection.publish('filler', data);
+  const assertMoves = async () => {
+    await until(() => visited.length > 1, 'the connection is up again');
+    assert.notEqual(visited[1], visited[0]);
+    await until(() => connection.publish('echo', new Uint8Array(1)) && received > 0, 'the subscription is restored');
+  };
+  return { connection, assertMoves };
+}
+
+test('moves to the next server after unanswered pings with a full send buffer', requires('nats-server'), async (t) => {
+  const { assertMoves } = await stall(t, 3000);
+  await assertMoves();
+});
+
+test('changes the server on request with a full send buffer', requires('nats-server'), async (t) => {
+  const { connection, assertMoves } = await stall(t, 600_000);
+  connection.changeServer('test');
+  await assertMoves();
+});
+
+test('closes with a full send buffer', requires('nats-server'), async (t) => {
+  const { connection } = await stall(t, 600_000);
+  await connection.close();
+  assert.equal(connection.client, undefined);
+});
