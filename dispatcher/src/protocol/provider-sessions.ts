@@ -13,6 +13,7 @@ import { LostProviders } from '../providers/lost-providers.js';
 import type { Provider } from '../providers/provider.js';
 import { SOURCES_PROVIDER } from '../sources/definitions.js';
 import type { Registry } from '../streams/registry.js';
+import { streamOf } from '../streams/status/upstream-events.js';
 import type { Configuration } from '../table/configuration.js';
 import type { ServiceDefinition } from '../table/service.js';
 import type { Relay } from './relay/relay.js';
@@ -155,13 +156,20 @@ export class ProviderSessions {
   busyChanged(provider: Provider, busy: boolean): void {
     provider.pacer.paused = busy;
     this.note(provider, busy ? 'warning' : 'info', busy ? 'is not responding' : 'responds again');
+    if (busy && provider.relay !== undefined) {
+      const fields = { provider: provider.label, streams: provider.upstreams.size };
+      this.core.log.warn(fields, 'the upstream dispatcher is not responding: its streams are stale or fail over');
+    }
     // Iterate over a copy and recheck the state, because both can change between time slices.
     this.core.bulkTasks.each([...provider.upstreams].values(), (upstream) => {
       if (provider.busy !== busy) return;
       if (busy) upstream.providerBusy();
       else upstream.providerRecovered();
+      streamOf(upstream).reviewNotice();
     });
-    if (!busy) provider.pacer.providerResumed();
+    if (busy) return;
+    provider.pacer.providerResumed();
+    this.registry.providerAvailable(provider);
   }
 
   private note(provider: Provider, severity: Severity, what: string): void {

@@ -145,7 +145,7 @@ export class Subscriptions {
     noteMirror(member, fields);
     if (stream.members === 1 && !stream.served) stream.assign();
     if (!waits) stream.answer(member, request, start);
-    else if (stream.lastNotice !== '') this.registry.notices.join(stream, member, request);
+    else this.registry.notices.join(stream, member, request);
   }
 
   private limitUser(

@@ -15,7 +15,7 @@ export interface RelayPort {
   readonly isLate: boolean;
   /** Subscribes to the stream, unless a request is already active. */
   request(upstream: Upstream): void;
-  /** Answers a probe locally, because the upstream dispatcher reports stale streams without being probed. */
+  /** Answers a probe locally while the link works, because the upstream dispatcher reports stale streams itself. */
   probe(upstream: Upstream): void;
   /** Called when the upstream subscription closes. If `cancel` is true, the relay must send CANCEL. */
   closed(upstream: Upstream, cancel: boolean): void;

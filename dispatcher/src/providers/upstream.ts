@@ -21,8 +21,8 @@ export type UpstreamState = 'queued' | 'requested' | 'waiting' | 'live' | 'stale
 /** What serves a subscription: a handler of `provide` or `provideTable`, a source runner, or another dispatcher. */
 export type UpstreamKind = 'handler' | 'table' | 'runner' | 'dispatcher';
 
-/** The NOTICE code that explains why a stream's requests are pending. Empty if there is nothing to report. */
-export type Missing = '' | 'NOT_PROVIDED' | 'TIMEOUT';
+/** The NOTICE code that explains why a stream's requests are pending (PROTOCOL.md §18.1), or an empty string. */
+export type Missing = '' | 'NOT_PROVIDED' | 'DISCONNECTED' | 'TIMEOUT';
 
 /** The reason why a stream ends, as sent to its subscribers. */
 export interface Ending {
@@ -107,6 +107,13 @@ export const NOT_PENDING = -1;
 const PARAMS_OVERHEAD = 6;
 const RELAY_OVERHEAD = 128;
 
+/** Returns the exponential backoff from `resendAfter` to `resendCap`, plus up to 20% jitter, in ms. */
+export function resendDelay({ core, service }: UpstreamOwner, attempts: number): number {
+  const { resendAfter, resendCap } = service.definition;
+  const wait = exponentialDelay(resendAfter, resendCap, Math.min(attempts, 30));
+  return Math.min(MAX_DELAY, wait * (1 + core.context.random.next() / 5));
+}
+
 /** Shared timer callback. Each `Upstream` is itself a timer, which saves memory with a million subscriptions. */
 const owner: TimerOwner = { onTimer: (timer) => (timer as Upstream).onTimer() };
 
@@ -163,6 +170,13 @@ export class Upstream extends Timer {
     if (this.provider.relay !== undefined) return 'dispatcher';
     if (this.isDeclared) return 'table';
     return this.provider.standbyCodes === undefined ? 'handler' : 'runner';
+  }
+
+  /** Whether the provider has reported that no handler is working on the request. */
+  get isUnserved(): boolean {
+    // A relayed request stays pending upstream while its local state cycles through retries, so the notice comes first.
+    const notice = this.provider.relay?.noticeOf(this) ?? '';
+    return notice === '' ? this.state === 'waiting' : notice !== 'TIMEOUT';
   }
 
   /** Records that the provider serves a declared table (PROTOCOL.md §38). */
@@ -232,7 +246,8 @@ export class Upstream extends Timer {
     this.stream.service.demand?.requested(this);
     this.sent = true;
     // Relays need no resends: another dispatcher never drops a request without closing the session.
-    if (this.provider.relay === undefined) this.core.context.timers.start(this, this.resendDelay());
+    if (this.provider.relay === undefined)
+      this.core.context.timers.start(this, resendDelay(this.stream, this.attempts++));
   }
 
   /** The reason why the request cannot be sent to the provider, or undefined if it can be sent. */
@@ -268,13 +283,6 @@ export class Upstream extends Timer {
       { type, code: stream.code, line: stream.line, generation, sequence },
       payload.writeUpstream(stream.params),
     );
-  }
-
-  /** Returns the resend delay: exponential backoff from `resendAfter` to `resendCap`, plus up to 20% jitter. */
-  private resendDelay(): number {
-    const { resendAfter, resendCap } = this.stream.service.definition;
-    const wait = exponentialDelay(resendAfter, resendCap, Math.min(this.attempts++, 30));
-    return Math.min(MAX_DELAY, wait * (1 + this.core.context.random.next() / 5));
   }
 
   /** Records that ACCEPTED, a response, PROBE or PROBE_REPLY arrived for this subscription at time `at`, in ms. */
@@ -322,7 +330,7 @@ export class Upstream extends Timer {
     if (!this.move('waiting')) return;
     if (was !== 'requested') this.attempts = 0;
     this.leaveWindow();
-    this.core.context.timers.start(this, this.resendDelay());
+    this.core.context.timers.start(this, resendDelay(this.stream, this.attempts++));
     if (was === 'requested') this.events.waits(this);
     else this.events.stale(this, 'provider has no handler', false);
   }

@@ -4,6 +4,7 @@ import { reportEvictedKeys } from './retained/outdated-keys.js';
 import { createHistory, isHistoryOf } from './retained/retention.js';
 import type { Service } from './services.js';
 import { reportUnknownGap } from './status/continuity.js';
+import { reviewFailover } from './status/failover.js';
 import { reportRefetch, watchSource } from './status/source-health.js';
 import { providerLost, SOURCE_CHANGED, updateStatus } from './status/stream-status.js';
 import type { Stream } from './stream.js';
@@ -50,6 +51,7 @@ export function adoptService(
   if (service.definition.push && outdated.length > 0) reportUnknownGap(stream);
   stream.completeness?.review();
   if (!stream.served || service.sendHandler.joins) stream.assign();
+  else if (!stream.hasLiveUpstream) reviewFailover(stream);
   for (const upstream of stream.upstreams) upstream.retime();
   if (stream.hasLiveUpstream) watchSource(stream);
   updateStatus(stream, SOURCE_CHANGED);

@@ -14,6 +14,7 @@ import { fateOf } from './fate.js';
 import type { Placement } from './placement.js';
 import { UnreadStreams } from './pushed.js';
 import { Service, type ServiceOwner } from './services.js';
+import { reviewFailover } from './status/failover.js';
 import { Notices } from './status/notices.js';
 import { Stream } from './stream.js';
 
@@ -169,17 +170,26 @@ export class Registry implements ServiceOwner {
 
   /** Assigns waiting streams to a static provider that has just connected. */
   providerUp(provider: Provider): void {
+    this.providerAvailable(provider);
     for (const service of this.services.values()) {
       if (!service.isStaticFor(provider)) continue;
       const joins = service.sendHandler.joins === true;
-      if (service.hasBusy) {
-        this.core.bulkTasks.each(this.streamsIn([], [service.definition]), (stream) => {
-          if (stream.service === service) stream.leaveBusy();
-        });
-      }
       const streams = joins ? this.streamsIn([], [service.definition]) : service.unserved.values();
       this.core.bulkTasks.each(streams, (stream) => {
         if (stream.service === service) stream.assign();
+      });
+    }
+  }
+
+  /** @internal Lets the streams that other providers do not serve try one that has connected or responds again. */
+  providerAvailable(provider: Provider): void {
+    for (const service of this.services.values()) {
+      const { providers } = service.definition;
+      if (providers !== 'dynamic' && (providers.length < 2 || !service.isStaticFor(provider))) continue;
+      const { queued, requested, waiting, stale } = service.totals.upstreams;
+      if (queued + requested + waiting + stale === 0) continue;
+      this.core.bulkTasks.each(this.streamsIn([], [service.definition]), (stream) => {
+        if (stream.service === service && service.serves(stream.code, provider)) reviewFailover(stream, provider);
       });
     }
   }
@@ -189,7 +199,8 @@ export class Registry implements ServiceOwner {
     this.core.bulkTasks.each(this.streamsIn(codes, ranges), (stream) => {
       const { service } = stream;
       stream.upstreamOf(provider)?.offered();
-      stream.leaveBusy();
+      if (stream.hasNotice) stream.reviewNotice();
+      reviewFailover(stream, provider);
       const waits = !stream.served || service.sendHandler.joins === true;
       if (waits && service.serves(stream.code, provider)) stream.assign();
     });

@@ -201,16 +201,6 @@ export class Service {
     return this.staticProviders.length > 0 && !this.staticProviders.some(({ up, busy }) => up && !busy);
   }
 
-  /** Whether any static provider of the service is unresponsive. */
-  get hasBusy(): boolean {
-    return this.staticProviders.some(({ busy }) => busy);
-  }
-
-  hasOther(stream: Stream, provider: Provider): boolean {
-    if (this.placement?.isRemote(provider)) return false;
-    return this.candidates(stream.code, [provider]).some(({ busy }) => !busy);
-  }
-
   /**
    * Chooses the providers for a request. Falls back to the first provider if the send handler fails or chooses none.
    * The providers in `without` are chosen only if no other is available.

@@ -20,6 +20,7 @@ import type { ResponseSource } from './retained/response-source.js';
 import { createHistory } from './retained/retention.js';
 import type { Service } from './services.js';
 import { CONTINUOUS, Continuity } from './status/continuity.js';
+import type { Failover } from './status/failover.js';
 import { missingOf } from './status/notices.js';
 import type { SourceHealth } from './status/source-health.js';
 import type { StreamStatus } from './status/stream-status.js';
@@ -28,6 +29,9 @@ import type { StreamStatus } from './status/stream-status.js';
 class StreamExtras {
   /** Code of the last NOTICE sent to the stream's pending subscribers. */
   lastNotice: Missing = '';
+  /** The same for the subscribers that are dispatchers. */
+  lastRelayNotice: Missing = '';
+  failover: Failover | undefined = undefined;
   /** True while the stream is recorded, which keeps it open without subscribers. */
   pinned = false;
   isAskedForRemovals = false;
@@ -118,6 +122,18 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   set lastNotice(missing: Missing) {
     this.ensureExtras().lastNotice = missing;
+  }
+
+  get lastRelayNotice(): Missing {
+    return this.extras === undefined ? '' : this.extras.lastRelayNotice;
+  }
+
+  set lastRelayNotice(missing: Missing) {
+    this.ensureExtras().lastRelayNotice = missing;
+  }
+
+  get hasNotice(): boolean {
+    return this.lastNotice !== '' || this.lastRelayNotice !== '';
   }
 
   get statusAt(): number {
@@ -390,7 +406,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
       if (unserved.add(this).size > size && this.status === 'pending') owner.streamWaits(this);
     } else {
       if (unserved.size > 0) unserved.delete(this);
-      if (this.lastNotice !== '') this.reviewNotice();
+      if (this.hasNotice || this.upstream.provider.busy) this.reviewNotice();
     }
   }
 
@@ -401,7 +417,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /** The reason to report to subscribers whose requests are still pending. */
   get missing(): Missing {
-    return missingOf(this);
+    return missingOf(this, this.lastNotice);
   }
 
   private append(upstream: Upstream): void {
@@ -451,13 +467,13 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return this.service.placement?.isRemote(this.upstream?.provider) === true;
   }
 
-  /** Fails over from unresponsive providers after a new provider has connected. */
-  leaveBusy(): void {
-    for (let each = this.upstream; each !== undefined; ) {
-      const next = each.sibling;
-      if (each.provider.busy) each.providerBusy();
-      each = next;
-    }
+  /** @internal The search for a provider that can serve the stream, while there is one. */
+  get failover(): Failover | undefined {
+    return this.extras?.failover;
+  }
+
+  set failover(failover: Failover | undefined) {
+    this.ensureExtras().failover = failover;
   }
 
   // ---- Responses ----
@@ -585,6 +601,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     while (this.upstream !== undefined) this.leaveUpstream(this.upstream, true);
     this.answerLog?.close();
     this.source?.close();
+    this.failover?.close();
     this.service.sources.delete(this);
     this.service.unserved.delete(this);
     this.service.owner.streamClosed(this);

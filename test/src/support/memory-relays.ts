@@ -1,5 +1,5 @@
 import { Dispatcher } from '@trunkline/dispatcher';
-import type { Log, SessionLimits } from '@trunkline/proto';
+import { Connection, type Log, type SessionLimits, silentLog } from '@trunkline/proto';
 import { configure, noHandlers, RawPeer } from './memory-dispatcher.js';
 import { MemoryNetwork, MemoryRuntime } from './memory-link.js';
 
@@ -18,8 +18,8 @@ export class MemoryRelays {
 
   async start(address: string, services: object[], more: object = {}): Promise<Dispatcher> {
     const configuration = configure(services, { listen: [address], ...more });
-    const { receiveWindow, maxMessageBytes: maxMessage } = configuration.session;
-    const context = this.runtime.context({ receiveWindow, maxMessage }, address);
+    const { receiveWindow, maxMessageBytes: maxMessage, patience = 0 } = configuration.session;
+    const context = this.runtime.context({ receiveWindow, maxMessage, patience }, address);
     const options = { context, transport: this.network, configuration, handlers: noHandlers };
     const dispatcher = new Dispatcher({ ...options, log: this.logOf(address) });
     this.dispatchers.set(address, dispatcher);
@@ -54,6 +54,12 @@ export class MemoryRelays {
     const peer = new RawPeer(this.runtime, this.network, address, limits, token);
     await this.settle();
     return peer;
+  }
+
+  /** Opens a connection for a client or provider of the SDKs. */
+  dial(address: string): Connection {
+    const { runtime, network } = this;
+    return new Connection({ context: runtime.context(), transport: network, addresses: [address], log: silentLog });
   }
 
   async provider(address: string, ...codes: number[]): Promise<RawPeer> {

@@ -5,7 +5,7 @@ const INTERVAL = 1000;
 
 /**
  * Measures how long responses wait in the link from an upstream dispatcher (PROTOCOL.md §36). The answer to a MARK
- * travels behind them. A link without responses is not measured, and a silent one is left to the heartbeats.
+ * travels behind them. A silent link is left to the heartbeats.
  */
 export class LinkDelay {
   isLate = false;
@@ -17,12 +17,12 @@ export class LinkDelay {
     private readonly changed: () => void,
   ) {}
 
-  /** Called when responses have arrived. */
-  received(): void {
+  /** Called when responses have arrived, and when an idle stream is probed. */
+  measure(now: number): void {
     const waited = this.session.lastReceived - this.markedAt;
     if (this.isWaiting) {
       if (waited > BEHIND) this.set(true);
-    } else if (waited >= INTERVAL) this.mark();
+    } else if (waited >= INTERVAL) this.mark(now);
   }
 
   /** Called when MARKED has arrived. */
@@ -30,11 +30,11 @@ export class LinkDelay {
     this.isWaiting = false;
     if (this.session.lastReceived - this.markedAt < CAUGHT_UP) this.set(false);
     // No further response may come that would start the next measurement.
-    else if (this.isLate) this.mark();
+    else if (this.isLate) this.mark(this.session.lastReceived);
   }
 
-  private mark(): void {
-    this.markedAt = this.session.lastReceived;
+  private mark(now: number): void {
+    this.markedAt = now;
     this.isWaiting = true;
     this.session.send({ type: Type.MARK });
   }

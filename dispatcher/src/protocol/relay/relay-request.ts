@@ -47,7 +47,7 @@ export class RelayRequest {
   isLoading = false;
   /** Whether the snapshot is all that an upstream dispatcher without LOAD messages can supply of the state. */
   isLoadedBySnapshot = false;
-  /** Code of the last NOTICE about this request from the upstream dispatcher. */
+  /** Code of the last NOTICE about this request from the upstream dispatcher. ACCEPTED changes it to TIMEOUT. */
   notice: Missing = '';
   /** True after a failover from another provider, when an unknown number of responses may have been missed. */
   private mayHaveMissed = false;

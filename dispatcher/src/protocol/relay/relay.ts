@@ -210,7 +210,11 @@ export class Relay implements RelayPort {
 
   probe(upstream: Upstream): void {
     const request = this.requests.get(upstream.generation);
-    if (request !== undefined && !request.stale) upstream.answerReceived(this.core.now());
+    if (request === undefined || request.stale || upstream.provider.busy) return;
+    const now = this.core.now();
+    // A dispatcher that no longer hears this one withholds its responses, but still sends heartbeats.
+    this.delay?.measure(now);
+    upstream.answerReceived(now);
   }
 
   closed(upstream: Upstream, cancel: boolean): void {
@@ -370,6 +374,7 @@ export class Relay implements RelayPort {
     const isNew = stream.status === 'pending';
     const joined = readU53(batch, at + OFFSET.sequence);
     request.line = line;
+    if (request.notice !== '') request.notice = 'TIMEOUT';
     this.lines.set(line, request);
     const continuation = request.begin(answer, joined);
     // A reload has made the stream a table while the request was waiting.
@@ -424,7 +429,7 @@ export class Relay implements RelayPort {
   private notice(session: Session, batch: Uint8Array, at: number): void {
     const notice = session.decode(payload.notice, batch, at);
     const { code, ranges = [] } = notice ?? {};
-    if (code !== 'NOT_PROVIDED' && code !== 'TIMEOUT') return;
+    if (code !== 'NOT_PROVIDED' && code !== 'DISCONNECTED' && code !== 'TIMEOUT') return;
     for (let index = 0; index + 1 < ranges.length; index += 2) {
       const [first, last] = [ranges[index]!, ranges[index + 1]!];
       if (last - first >= this.requests.size) {
@@ -441,7 +446,7 @@ export class Relay implements RelayPort {
       session.consume(end - start);
       return;
     }
-    this.delay?.received();
+    this.delay?.measure(session.lastReceived);
     const { upstream } = request;
     const flags = batch[start + OFFSET.flags]!;
     if ((flags & Flag.SNAPSHOT_END) !== 0) {

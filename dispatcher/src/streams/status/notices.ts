@@ -17,31 +17,71 @@ const MAX_NUMBERS = 2048;
 /** One session's pending request IDs by service code, as pairs of first and last ID. */
 type WaitingRequests = Map<number, number[]>;
 
+/** The subscribers that receive the same notices at the same time. */
+interface Audience {
+  readonly isDownstream: boolean;
+  /** Interval between checks, in ms. */
+  readonly period: number;
+  /** The stream's property with the code that these subscribers were last sent. */
+  readonly last: 'lastNotice' | 'lastRelayNotice';
+  missingOf(stream: Stream, last: Missing): Missing;
+}
+
+const CLIENTS: Audience = { isDownstream: false, period: PERIOD, last: 'lastNotice', missingOf };
+/** Other dispatchers are notified at once, because a notice decides whether they fail over. */
+const RELAYS: Audience = { isDownstream: true, period: 0, last: 'lastRelayNotice', missingOf: missingForRelays };
+
 /**
  * Sends NOTICE to tell subscribers why their requests are pending (PROTOCOL.md §18.1). Either the service has no
- * provider, or a provider has since connected but has not answered. Notices are batched per session and service code,
- * so 100,000 pending requests need only a few messages and one timer.
+ * provider, or a provider has since connected but has not answered.
  */
-export class Notices implements TimerOwner {
+export class Notices {
+  /** Returns the reason why this dispatcher cannot use any provider, if there is one. */
+  obstacle: () => string | undefined = () => undefined;
+  private readonly clients: NoticeQueue;
+  private readonly relays: NoticeQueue;
+
+  constructor(core: Core) {
+    this.clients = new NoticeQueue(core, CLIENTS, () => this.obstacle());
+    this.relays = new NoticeQueue(core, RELAYS, () => this.obstacle());
+  }
+
+  /** Schedules a check of a pending stream that has just gained or lost its provider. */
+  add(stream: Stream): void {
+    this.clients.add(stream);
+    if (stream.lastRelayNotice !== '' || hasRelay(stream)) this.relays.add(stream);
+  }
+
+  /** Repeats the stream's last notice for a request that has joined a pending stream. */
+  join(stream: Stream, { peer }: StreamMember, request: number): void {
+    const last = peer.isDownstream ? stream.lastRelayNotice : stream.lastNotice;
+    if (last === '') {
+      if (peer.isDownstream && missingForRelays(stream, last) !== '') this.relays.add(stream);
+    } else if (takesNotices(peer.session)) send(peer.session, stream.code, last, [request, request], this.obstacle());
+  }
+
+  close(): void {
+    this.clients.close();
+    this.relays.close();
+  }
+}
+
+/** Batches notices per session and service code, so 100,000 pending requests need only a few messages and one timer. */
+class NoticeQueue implements TimerOwner {
   private readonly waiting = new Fifo<Stream>();
   /** Number of streams in `waiting` that have waited for a full notice interval and are due to be checked. */
   private due = 0;
   private readonly timer = new Timer(this);
-  /** Returns the reason why this dispatcher cannot use any provider, if there is one. */
-  obstacle: () => string | undefined = () => undefined;
 
-  constructor(private readonly core: Core) {}
+  constructor(
+    private readonly core: Core,
+    private readonly audience: Audience,
+    private readonly obstacle: () => string | undefined,
+  ) {}
 
-  /** Schedules a check of a pending stream that has just gained or lost its provider. */
   add(stream: Stream): void {
     this.waiting.push(stream);
-    if (!this.timer.active) this.core.context.timers.start(this.timer, PERIOD);
-  }
-
-  /** Repeats the stream's last notice for a request that joined after the notice was sent. */
-  join(stream: Stream, { peer }: StreamMember, request: number): void {
-    if (stream.lastNotice === '' || !takesNotices(peer.session)) return;
-    send(peer.session, stream.code, stream.lastNotice, [request, request], this.obstacle());
+    if (!this.timer.active) this.core.context.timers.start(this.timer, this.audience.period);
   }
 
   onTimer(): void {
@@ -54,21 +94,22 @@ export class Notices implements TimerOwner {
       return;
     }
     this.due = this.waiting.size;
-    if (this.due > 0) timers.start(this.timer, PERIOD);
+    if (this.due > 0) timers.start(this.timer, this.audience.period);
   }
 
   private check(count: number): void {
-    const absent = new Map<Session, WaitingRequests>();
-    const silent = new Map<Session, WaitingRequests>();
+    const { last, missingOf, isDownstream } = this.audience;
+    const found = new Map<ErrorCode, Map<Session, WaitingRequests>>();
     for (let index = 0; index < count; index++) {
       const stream = this.waiting.shift()!;
-      const missing = stream.missing;
-      if (missing === stream.lastNotice || missing === '') continue;
-      stream.lastNotice = missing;
-      collect(stream, missing === 'NOT_PROVIDED' ? absent : silent);
+      const missing = missingOf(stream, stream[last]);
+      if (missing === stream[last] || missing === '') continue;
+      stream[last] = missing;
+      if (!found.has(missing)) found.set(missing, new Map());
+      collect(stream, isDownstream, found.get(missing)!);
     }
-    sendAll(absent, 'NOT_PROVIDED', this.obstacle());
-    sendAll(silent, 'TIMEOUT');
+    for (const [reason, sessions] of found)
+      sendAll(sessions, reason, reason === 'NOT_PROVIDED' ? this.obstacle() : undefined);
   }
 
   close(): void {
@@ -77,35 +118,46 @@ export class Notices implements TimerOwner {
   }
 }
 
+const hasRelay = ({ lanes }: Stream): boolean =>
+  lanes.some(({ members }) => members.some(({ peer }) => peer.isDownstream));
+
 /**
  * Returns the reason to report to subscribers whose requests are still pending. NOT_PROVIDED means that there is no
  * provider. TIMEOUT means that a provider has connected since then but has not answered.
+ * @param last The code of the notice that these subscribers were last sent.
  */
-export function missingOf(stream: Stream): Missing {
+export function missingOf(stream: Stream, last: Missing): Missing {
   if (stream.status !== 'pending' || stream.members === 0) return '';
-  if (stream.upstreams.every((upstream) => lacksProvider(stream, upstream))) return 'NOT_PROVIDED';
-  return stream.lastNotice === '' ? '' : 'TIMEOUT';
+  if (stream.upstreams.every((upstream) => lacksProvider(stream, upstream, last))) return 'NOT_PROVIDED';
+  return last === '' ? '' : 'TIMEOUT';
 }
 
-function lacksProvider({ service: { placement }, code, lastNotice }: Stream, upstream: Upstream): boolean {
-  // A relayed request stays pending upstream while its local state cycles through retries, so the notice comes first.
+/** Like `missingOf`. DISCONNECTED means that no handler has the request, because a provider is unresponsive. */
+function missingForRelays(stream: Stream, last: Missing): Missing {
+  const missing = missingOf(stream, last);
+  if (missing === 'NOT_PROVIDED' || stream.status !== 'pending') return missing;
+  const isHeld = ({ isUnserved, state, provider }: Upstream) => isUnserved || (state === 'queued' && provider.busy);
+  return stream.upstreams.every(isHeld) ? 'DISCONNECTED' : missing;
+}
+
+function lacksProvider({ service: { placement }, code }: Stream, upstream: Upstream, last: Missing): boolean {
   const notice = upstream.provider.relay?.noticeOf(upstream) ?? '';
   if (notice !== '') return notice === 'NOT_PROVIDED';
   if (upstream.state === 'waiting') return true;
   // A new owner node has yet to send its own notice.
-  return lastNotice !== '' && placement?.isRemote(upstream.provider) === true && !placement.hasProvider(code);
+  return last !== '' && placement?.isRemote(upstream.provider) === true && !placement.hasProvider(code);
 }
 
 function takesNotices(session: Session): boolean {
   return session.peerFeatures.includes('notice');
 }
 
-/** Adds the stream's pending request IDs to `sessions`. */
-function collect(stream: Stream, sessions: Map<Session, WaitingRequests>): void {
+/** Adds the pending request IDs of the stream's dispatchers or clients to `sessions`. */
+function collect(stream: Stream, isDownstream: boolean, sessions: Map<Session, WaitingRequests>): void {
   for (const lane of stream.allLanes()) {
     for (const member of lane.members) {
       const { session } = member.peer;
-      if (!takesNotices(session)) continue;
+      if (member.peer.isDownstream !== isDownstream || !takesNotices(session)) continue;
       let codes = sessions.get(session);
       if (codes === undefined) {
         codes = new Map();
@@ -124,7 +176,7 @@ function collect(stream: Stream, sessions: Map<Session, WaitingRequests>): void 
   }
 }
 
-function sendAll(sessions: Map<Session, WaitingRequests>, reason: 'NOT_PROVIDED' | 'TIMEOUT', cause?: string): void {
+function sendAll(sessions: Map<Session, WaitingRequests>, reason: ErrorCode, cause: string | undefined): void {
   for (const [session, codes] of sessions) {
     for (const [code, ranges] of codes) {
       for (let at = 0; at < ranges.length; at += MAX_NUMBERS) {

@@ -3,6 +3,7 @@ import { type Ending, isSuccess, type Upstream, type UpstreamEvents } from '../.
 import type { Stream } from '../stream.js';
 import { beginRun, breakAnswer, reportUnknownGap } from './continuity.js';
 import { missedDeadline } from './deadline.js';
+import { failOver, reviewFailover, skipsRejection } from './failover.js';
 import { ensureSource, isRetried, mayRetry, watchSource } from './source-health.js';
 import { ANSWERED, BOUNDARY, providerLost, RESTART, updateStatus } from './stream-status.js';
 
@@ -20,6 +21,7 @@ export const upstreamEvents: UpstreamEvents = {
     const isRestart = isNewRun && !isAdded && beginRun(stream);
     const event = isRestart ? RESTART : stream.generation === upstream.generation ? ANSWERED : BOUNDARY;
     stream.generation = upstream.generation;
+    stream.failover?.served();
     watchSource(stream);
     updateStatus(stream, event);
   },
@@ -29,15 +31,14 @@ export const upstreamEvents: UpstreamEvents = {
     const { provider } = upstream;
     if (isAnswer && !stream.hasLiveUpstream) stream.generation = upstream.generation;
     updateStatus(stream, { kind: isAnswer ? 'unserved' : 'lost', reason, provider: provider.label });
-    if (joinsProviders(stream) || !stream.service.hasOther(stream, provider)) return;
-    stream.leaveUpstream(upstream, true);
-    stream.assign([provider]);
+    failOver(stream, upstream);
   },
 
   waits(upstream) {
     const stream = streamOf(upstream);
     stream.reviewNotice();
     stream.completeness?.left(upstream);
+    reviewFailover(stream);
   },
 
   lost(upstream, reason) {
@@ -55,7 +56,8 @@ export const upstreamEvents: UpstreamEvents = {
   },
 
   ended(upstream, ending, isFinal) {
-    end(upstream, ending, isFinal, isRetried(streamOf(upstream), upstream, ending));
+    const stream = streamOf(upstream);
+    if (!skipsRejection(stream, upstream, ending)) end(upstream, ending, isFinal, isRetried(stream, upstream, ending));
   },
 
   overdue(upstream) {

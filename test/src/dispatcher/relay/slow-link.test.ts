@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Connection, silentLog } from '@trunkline/proto';
 import { Provider, type Subscription } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import { MemoryRelays, relayTo } from '../../support/memory-relays.js';
@@ -13,9 +12,7 @@ const PADDING = 'x'.repeat(10_000);
 /** An edge whose link carries 30 kB/s, and a client next to it. */
 async function startEdge() {
   const world = new MemoryRelays();
-  const { runtime, network } = world;
-  const dial = (address: string) =>
-    new Connection({ context: runtime.context(), transport: network, addresses: [address], log: silentLog });
+  const { runtime } = world;
   await world.start(CENTRE, [{ code: '1-3' }]);
   runtime.pageSpeed = 30_000;
   await world.start(EDGE, [{ code: '1-3', providers: [relayTo(CENTRE)] }]);
@@ -24,8 +21,8 @@ async function startEdge() {
   const runs = new Map<number, Subscription>();
   const provider = new Provider();
   for (const code of [1, 2, 3]) provider.provide(code, (run) => void runs.set(code, run));
-  provider.attach(dial(CENTRE));
-  const client = new Client(dial(EDGE));
+  provider.attach(world.dial(CENTRE));
+  const client = new Client(world.dial(EDGE));
   let shown = 0;
   let sent = 0;
   const busy = client.subscribe(1, {}, (message) => {

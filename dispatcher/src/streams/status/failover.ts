@@ -1,0 +1,132 @@
+// When a stream leaves a connected provider or relay that cannot serve it (PROTOCOL.md §7.4).
+//
+// 1. The stream moves at once to a provider that it has not tried in this round, as chosen by the send handler.
+// 2. When none is left, it waits at the first one that had no handler or provider, or else where it is.
+// 3. The next round begins after a backoff. A provider that connects, recovers or offers the code is tried at once.
+import { type ErrorCode, Timer, type TimerOwner } from '@trunkline/proto';
+import type { Provider } from '../../providers/provider.js';
+import { type Ending, resendDelay, type Upstream } from '../../providers/upstream.js';
+import type { Stream } from '../stream.js';
+
+/** The codes with which the configuration of an upstream dispatcher rules out a request. */
+const NOT_CONFIGURED: readonly ErrorCode[] = [
+  'UNKNOWN_SERVICE',
+  'FORBIDDEN',
+  'CONFIG_INVALID',
+  'RETURN_HANDLER_NOT_ALLOWED',
+  'OVERFLOW_NOT_ALLOWED',
+];
+
+/** A stream's search for a provider. It exists from the first failure until the stream has been served for a while. */
+export class Failover implements TimerOwner {
+  /** The providers that have failed in this round. The stream cannot wait at one that has rejected it. */
+  private readonly tried = new Map<Provider, 'unserved' | 'rejected'>();
+  private waitsAt: Provider | undefined = undefined;
+  private rounds = 0;
+  private readonly timer = new Timer(this);
+
+  constructor(private readonly stream: Stream) {}
+
+  /** @param isWaiting Whether the request is pending at the provider, as opposed to a subscription that is stale. */
+  unserved(upstream: Upstream, isWaiting: boolean): void {
+    const { provider } = upstream;
+    if (isWaiting) this.waitsAt ??= provider;
+    this.tried.set(provider, 'unserved');
+    this.advance(upstream, provider);
+  }
+
+  /** Returns false if the stream has nowhere else to wait, so that the rejection ends it. */
+  rejected(upstream: Upstream): boolean {
+    this.tried.set(upstream.provider, 'rejected');
+    const other = responsiveProviders(this.stream).find((provider) => this.tried.get(provider) !== 'rejected');
+    if (other !== undefined) this.advance(upstream, other);
+    return other !== undefined;
+  }
+
+  /** @param fallback Where to wait between rounds if `waitsAt` is unavailable. */
+  private advance(upstream: Upstream, fallback: Provider): void {
+    const { stream, tried, timer } = this;
+    const responsive = responsiveProviders(stream);
+    if (responsive.some((provider) => !tried.has(provider))) {
+      this.move(upstream, [...tried.keys()]);
+      return;
+    }
+    if (!timer.active) stream.core.context.timers.start(timer, resendDelay(stream, this.rounds++));
+    const place = responsive.find((each) => each === this.waitsAt && tried.get(each) === 'unserved') ?? fallback;
+    if (place !== upstream.provider) this.move(upstream, stream.service.candidates(stream.code, [place]));
+  }
+
+  private move(upstream: Upstream, without: readonly Provider[]): void {
+    this.stream.leaveUpstream(upstream, true);
+    this.stream.assign(without);
+  }
+
+  /** Makes a provider eligible again in this round. */
+  forget(provider: Provider): void {
+    this.tried.delete(provider);
+  }
+
+  /** The round continues for a while, because providers that answer and then fail at once would cause a busy loop. */
+  served(): void {
+    const { core, service } = this.stream;
+    this.waitsAt = undefined;
+    core.context.timers.start(this.timer, service.definition.resendAfter);
+  }
+
+  onTimer(): void {
+    const { stream } = this;
+    // The timers of many streams can expire together.
+    stream.core.bulkTasks.after(() => {
+      if (this.timer.active || stream.failover !== this) return;
+      this.tried.clear();
+      if (stream.hasLiveUpstream) this.close();
+      reviewFailover(stream);
+    });
+  }
+
+  close(): void {
+    this.stream.core.context.timers.stop(this.timer);
+    this.stream.failover = undefined;
+  }
+}
+
+const responsiveProviders = ({ service, code }: Stream): Provider[] =>
+  service.candidates(code).filter(({ busy }) => !busy);
+
+/** In a cluster, only the stream's owner fails over. With the send handler `all`, every provider is asked already. */
+function mayMove({ core, service, code }: Stream, { provider }: Upstream): boolean {
+  if (core.stopping || service.sendHandler.joins === true || service.placement?.isRemote(provider)) return false;
+  return service.candidates(code, [provider]).length > 0;
+}
+
+/** Moves a stream away from an upstream subscription that is stale or, with `isWaiting`, has no handler or provider. */
+export function failOver(stream: Stream, upstream: Upstream, isWaiting = false): void {
+  if (!mayMove(stream, upstream)) return;
+  stream.failover ??= new Failover(stream);
+  stream.failover.unserved(upstream, isWaiting);
+}
+
+/**
+ * Moves a stream whose upstream subscriptions do not serve it.
+ * @param available A provider that has just connected, recovered or offered the stream's code.
+ */
+export function reviewFailover(stream: Stream, available?: Provider): void {
+  if (available !== undefined) stream.failover?.forget(available);
+  const { upstreams } = stream;
+  for (const upstream of upstreams) {
+    // If a send handler has chosen several providers, it wants each of them once that has a handler.
+    if (upstreams.length === 1 && upstream.isUnserved) failOver(stream, upstream, true);
+    else if (upstream.provider.busy) upstream.providerBusy();
+    else if (upstream.state === 'stale' && upstream.provider !== available) failOver(stream, upstream);
+  }
+}
+
+/**
+ * Continues a failover that has reached a dispatcher which is not configured for the request. Returns false for any
+ * other end of an upstream subscription.
+ */
+export function skipsRejection(stream: Stream, upstream: Upstream, { code }: Ending): boolean {
+  const { failover } = stream;
+  if (failover === undefined || upstream.servedBy !== 'dispatcher' || upstream.state !== 'requested') return false;
+  return NOT_CONFIGURED.includes(code) && mayMove(stream, upstream) && failover.rejected(upstream);
+}

@@ -1,0 +1,252 @@
+// A stream tries the other entries of `providers` when its own cannot serve it (docs/providers.md).
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { payload, TrunklineError, Type } from '@trunkline/proto';
+import { Provider, type Subscription } from '@trunkline/publisher/core';
+import { Client } from '@trunkline/subscriber/core';
+import type { MemoryLink } from '../../support/memory-link.js';
+import { MemoryRelays, relayTo } from '../../support/memory-relays.js';
+
+const EDGE = 'tcp://127.0.0.1:7400';
+const [A, B, C] = ['tcp://127.0.0.1:7401', 'tcp://127.0.0.1:7402', 'tcp://127.0.0.1:7403'];
+
+type Kind = 'relay' | 'static';
+
+/** An edge with the entries A, B and C, none of which has a handler yet. */
+async function start(kind: Kind, options: object = {}, atCentre: object = {}) {
+  const world = new MemoryRelays();
+  const bound = new Map<string, Provider>();
+  for (const address of [A, B, C]) {
+    if (kind === 'relay') await world.start(address, [{ code: 1, ...atCentre }]);
+    else {
+      bound.set(address, new Provider());
+      await world.network.listen(address, bound.get(address)!.host(world.runtime.context()));
+    }
+  }
+  const providers = [A, B, C].map((address) => (kind === 'relay' ? relayTo(address) : address));
+  const edge = await world.start(EDGE, [{ code: 1, providers, ...options }]);
+  const client = new Client(world.dial(EDGE));
+  /** The entry of each call of a handler. */
+  const runs: string[] = [];
+  const serve = async (address: string, handler: (run: Subscription) => unknown = () => {}) => {
+    const provider = bound.get(address) ?? new Provider();
+    provider.provide(1, (run) => {
+      runs.push(address);
+      return handler(run) as undefined;
+    });
+    const connection = kind === 'relay' ? world.dial(address) : undefined;
+    if (connection !== undefined) provider.attach(connection);
+    await world.advance(10);
+    return { provider, link: connection?.session?.link as MemoryLink };
+  };
+  const call = (id = 0) => {
+    const result = { outcome: 'pending' };
+    client.request(1, { params: { id }, timeoutMs: 600_000 }).then(
+      (reply) => Object.assign(result, { outcome: reply.text() }),
+      ({ code }) => Object.assign(result, { outcome: code }),
+    );
+    return result;
+  };
+  const moves = () => edge.registry.service(1)!.totals.upstreams.closed;
+  await world.advance(10);
+  return { world, client, providers, runs, serve, call, moves };
+}
+
+for (const kind of ['relay', 'static'] as const) {
+  for (const sendHandler of ['failover', 'roundRobin', 'hash']) {
+    test(`${kind}, ${sendHandler}: every call reaches the only entry with a handler at once`, async () => {
+      const { world, serve, call, runs } = await start(kind, { sendHandler });
+      await serve(C, () => 'answer');
+      const calls = [1, 2, 3, 4, 5, 6].map(call);
+      await world.advance(50);
+      for (const { outcome } of calls) assert.equal(outcome, 'answer');
+      assert.equal(runs.length, 6);
+    });
+  }
+
+  test(`${kind}: the send handler chooses among the remaining entries`, async () => {
+    const [first, second] = [await start(kind, { sendHandler: 'hash' }), await start(kind)];
+    await second.world.reload(EDGE, [{ code: 1, sendHandler: 'hash', providers: second.providers.slice(1) }]);
+    const outcomes = [];
+    for (const { world, serve, call } of [first, second]) {
+      for (const address of [B, C]) await serve(address, () => address);
+      outcomes.push(Array.from({ length: 30 }, (_, id) => call(id)));
+      await world.advance(50);
+    }
+    assert.deepEqual(outcomes[0], outcomes[1]);
+    assert.deepEqual(new Set(outcomes[0]!.map(({ outcome }) => outcome)), new Set([B, C]));
+  });
+
+  for (const address of [A, B, C]) {
+    test(`${kind}: an unserved stream backs off, and finds a handler that appears at ${address}`, async () => {
+      const { world, client, serve, runs, moves } = await start(kind);
+      const subscription = client.subscribe(1);
+      await world.advance(100_000);
+      // Rounds of three moves begin after 0, 2, 6, 14, 30, 60 and 90 seconds, plus jitter.
+      assert.ok(moves() >= 18 && moves() <= 21, `${moves()} moves`);
+      await serve(address);
+      if (kind === 'relay' && address !== A) await world.advance(36_000);
+      assert.equal(subscription.state, 'live');
+      await world.advance(60_000);
+      assert.deepEqual(runs, [address]);
+    });
+  }
+
+  test(`${kind}: a slow call stays at its entry, even if it has waited for a handler there`, async () => {
+    const { world, serve, call, runs } = await start(kind);
+    const result = call();
+    await world.advance(1950);
+    let answer = (_: string) => {};
+    await serve(A, () => new Promise((resolve) => (answer = resolve)));
+    await serve(B, () => 'quick');
+    await world.advance(90_000);
+    answer('slow');
+    await world.advance(10);
+    assert.deepEqual([result.outcome, runs], ['slow', [A]]);
+  });
+
+  test(`${kind}: a stream whose source is unavailable stays at its entry`, async () => {
+    const { world, client, serve, runs } = await start(kind);
+    await serve(B, (run) => void run.stale('database down'));
+    const subscription = client.subscribe(1);
+    await world.advance(50);
+    for (const address of [A, C]) await serve(address);
+    await world.advance(60_000);
+    assert.deepEqual([subscription.state, runs], ['stale', [B]]);
+  });
+
+  test(`${kind}: the refusal of a handler at a later entry ends the call`, async () => {
+    const { world, serve, call } = await start(kind);
+    await serve(B, () => Promise.reject(new TrunklineError('REFUSED', 'unknown symbol')));
+    const result = call();
+    await world.advance(50);
+    assert.equal(result.outcome, 'REFUSED');
+  });
+
+  test(`${kind}: a stream tries an entry as soon as that responds again`, async () => {
+    const { world, client, serve } = await start(kind);
+    const link = world.network.links(B)[0]!.peer!;
+    await serve(B);
+    link.pause();
+    await world.advance(8000);
+    const subscription = client.subscribe(1);
+    await world.advance(40_000);
+    assert.equal(subscription.state, 'pending');
+    link.resume();
+    await world.advance(50);
+    assert.equal(subscription.state, 'live');
+  });
+
+  for (const isConnected of [false, true]) {
+    test(`${kind}: a stream tries ${isConnected ? 'a connected' : 'a new'} entry that a reload adds`, async () => {
+      const { world, client, serve, providers } = await start(kind);
+      const others = isConnected ? [{ code: 2, providers }] : [];
+      await serve(B);
+      await world.reload(EDGE, [{ code: 1, providers: providers.slice(0, 1) }, ...others]);
+      const subscription = client.subscribe(1);
+      await world.advance(40_000);
+      await world.reload(EDGE, [{ code: 1, providers }, ...others]);
+      await world.advance(50);
+      assert.equal(subscription.state, 'live');
+    });
+  }
+
+  test(`${kind}: a stream stops searching when its last subscriber leaves`, async () => {
+    const { world, client, serve, runs } = await start(kind);
+    const subscription = client.subscribe(1);
+    await world.advance(1000);
+    subscription.close();
+    await world.advance(10);
+    await serve(B);
+    await world.advance(60_000);
+    assert.deepEqual(runs, []);
+    for (const { registry } of world.dispatchers.values()) assert.equal(registry.streamCount, 0);
+  });
+}
+
+test('a table backs off between stale central dispatchers, keeps its rows, and recovers at any of them', async () => {
+  const keep = { keep: 'lastPerKey' };
+  const { world, client, serve, moves } = await start('relay', keep, keep);
+  const load = (key: string) => (run: Subscription) => {
+    run.respond(1, { key });
+    run.loaded();
+  };
+  const providers = [await serve(A, load('old')), await serve(B, load('old')), await serve(C, load('old'))];
+  for (const address of [A, B, C]) new Client(world.dial(address)).table(1);
+  const table = client.table(1);
+  await world.advance(100);
+  for (const { provider } of providers) void provider.close();
+  await world.advance(60_000);
+  assert.deepEqual([table.status, [...table.keys()]], ['stale', ['old']]);
+  assert.ok(moves() <= 15, `${moves()} moves`);
+  await serve(B, load('new'));
+  await world.advance(36_000);
+  assert.deepEqual([table.status, [...table.keys()]], ['live', ['new']]);
+});
+
+for (const atEdge of [{}, { cache: '1m' }]) {
+  test(`a call with ${JSON.stringify(atEdge)} is answered after passing a dispatcher with a stale stream`, async () => {
+    const { world, serve, call } = await start('relay', atEdge);
+    const { provider } = await serve(B);
+    new Client(world.dial(B)).subscribe(1, { params: { id: 0 } });
+    await world.advance(10);
+    void provider.close();
+    await world.advance(10);
+    const result = call();
+    await world.advance(5000);
+    await serve(A, () => 'answer');
+    assert.equal(result.outcome, 'answer');
+  });
+}
+
+test('old and new streams leave a central dispatcher whose provider is unresponsive', async () => {
+  const { world, client, serve } = await start('relay');
+  const { link } = await serve(A);
+  const old = client.subscribe(1);
+  await world.advance(10);
+  link.pause();
+  await world.advance(15_000);
+  await serve(B);
+  const later = client.subscribe(1, { params: { id: 2 } });
+  await world.advance(50);
+  assert.deepEqual([old.state, later.state], ['live', 'live']);
+});
+
+test('a report of a missing provider passes through a chain at once', async () => {
+  const { world, serve, call, providers } = await start('relay');
+  await world.reload(EDGE, [{ code: 1, providers: providers.slice(0, 2) }]);
+  await world.reload(A, [{ code: 1, providers: [relayTo(C)] }]);
+  await serve(B, () => 'answer');
+  const result = call();
+  await world.advance(50);
+  assert.equal(result.outcome, 'answer');
+});
+
+test('a dispatcher without the service, or in a loop, does not end a request that can wait elsewhere', async () => {
+  const { world, serve, call } = await start('relay');
+  await world.reload(B, [{ code: 2 }]);
+  await world.reload(C, [{ code: 1, providers: [relayTo(EDGE)] }]);
+  const result = call();
+  await world.advance(20_000);
+  await serve(A, () => 'answer');
+  assert.equal(result.outcome, 'answer');
+});
+
+test('providers that accept a request and then report no handler cause no busy loop', async () => {
+  const world = new MemoryRelays();
+  await world.start(EDGE, [{ code: 1 }]);
+  const providers = [await world.provider(EDGE, 1), await world.provider(EDGE, 1)];
+  (await world.peer(EDGE)).request(1, 1);
+  let requests = 0;
+  for (let step = 0; step < 100; step++) {
+    await world.advance(10);
+    for (const provider of providers) {
+      for (const request of provider.take('REQUEST')) {
+        requests++;
+        provider.answer(request);
+        provider.answer(request, Type.REFUSED, payload.refused.encode({ code: 'NOT_PROVIDED', retryable: true }));
+      }
+    }
+  }
+  assert.equal(requests, 2);
+});
