@@ -6,7 +6,7 @@ import type { ClusterOptions } from './cluster/ports.js';
 import type { MovingBroker } from './cluster/queues/hosted-queues.js';
 import type { Handlers } from './handlers/handlers.js';
 import type { joinCluster } from './join-cluster.js';
-import type { MemoryProbe } from './memory/budget.js';
+import type { MemoryProbe } from './memory/meter.js';
 import type { QueueOptions } from './queues/index.js';
 import type { Store } from './queues/storage/store.js';
 import type { Configuration } from './table/configuration.js';

@@ -1,7 +1,7 @@
 import { getHeapStatistics } from 'node:v8';
 import { collectAll } from '@trunkline/proto/transport';
 import { availableMemory } from '../config/available-memory.js';
-import type { MemoryProbe } from '../memory/budget.js';
+import type { MemoryProbe } from '../memory/meter.js';
 
 /** The default limit, as a fraction of the container's or the machine's memory. Peaks can exceed the limit by 25%. */
 const DEFAULT_SHARE = 0.7;

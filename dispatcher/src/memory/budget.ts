@@ -1,6 +1,7 @@
 import { type Clock, type Flushable, type Flusher, type Log, Timer, type Timers } from '@trunkline/proto';
 import { Throttle } from '../access/throttle.js';
 import { MIB } from '../options/units.js';
+import { MemoryMeter, type MemoryProbe } from './meter.js';
 import { PageArena } from './page-arena.js';
 import { ReadCache } from './read-cache.js';
 
@@ -17,8 +18,6 @@ const FREEZE_RETAINED_AT = 0.95;
 const THAW_RETAINED_AT = 0.9;
 /** Streams are ended at the limit only if they use more than this fraction of it. */
 const STREAMS_SHARE = 1 / 4;
-/** Fraction of the memory limit above which a garbage collection is forced. */
-const COLLECT_AT = 0.85;
 /**
  * Fraction of the memory limit that queued messages may always use, so that other uses cannot block publishers forever.
  */
@@ -43,34 +42,11 @@ const CACHE_SHARE = 1 / 8;
  * When memory is low, subscriber buffers or retained responses stop growing if they exceed this fraction of the limit.
  */
 const FAIR_SHARE = 1 / 16;
-/** Forced garbage collections are separated by this multiple of their duration, and by at least `MIN_PAUSE` ms. */
-const PAUSE_FACTOR = 9;
-const MIN_PAUSE = 100;
-/**
- * When resident size exceeds this fraction of the memory limit, the pause is only as long as the last collection. On a
- * busy machine, the normal pause lasts long enough for hundreds of megabytes of garbage to accumulate.
- */
-const URGENT_AT = 0.95;
-/** Minimum number of released bytes for which an idle process forces a garbage collection. */
-const MIN_RELEASE = 32 * MIB;
-/** Estimated garbage, as a fraction of the memory limit, that is worth collecting when resident size is high. */
-const MIN_GARBAGE = 1 / 16;
 /** Pressure also ends after this time below the high watermark, because normal use may be above `CLEAR_AT`, in ms. */
 const PRESSURE_HOLD = 20_000;
 const TICK_MS = 1000;
 /** Minimum time between two logged alarms, in milliseconds. */
 const LOG_INTERVAL = 10_000;
-
-/** Measures the actual memory use of the process. */
-export interface MemoryProbe {
-  /** The limit in bytes that applies if the configuration has none. */
-  readonly defaultLimit: number;
-  /** Returns the bytes in use, including garbage that has not been collected. */
-  used(limit: number, pages: { readonly capacity: number; readonly releasable: number }): number;
-  /** Returns the resident size of the process in bytes, which includes freed memory that the allocator keeps. */
-  resident(): number;
-  collectGarbage(): void;
-}
 
 /** The memory that another process uses, and its resident size, in bytes. */
 export interface ProcessUsage {
@@ -154,7 +130,6 @@ export class MemoryBudget implements Flushable {
   readonly ids = new MemoryAccount(this);
   /** The process that runs the built-in sources, which shares the container. */
   readonly sources = new MemoryAccount(this);
-  private sourcesResident = 0;
   readonly cache = new ReadCache(new MemoryAccount(this));
   readonly pages: PageArena;
   limit = Number.POSITIVE_INFINITY;
@@ -179,30 +154,19 @@ export class MemoryBudget implements Flushable {
   onChange: (() => void) | undefined = undefined;
   /** Returns the size of the delivery states and due times of queued messages, in bytes. */
   measureStates: (() => number) | undefined = undefined;
-  /** The result of `measureStates` at the last garbage collection. */
-  private stateBytes = 0;
   /** Size that queued messages may reach before publishers are blocked, in bytes. */
   private allowance = Number.POSITIVE_INFINITY;
   /** Size that queued messages may reach during an alarm, in bytes. */
   private ceiling = Number.POSITIVE_INFINITY;
   /** Credit granted to publishers, which they can still send after the alarm is raised. */
   private reserved = 0;
-  /** Memory used by everything except queued and cached messages, in bytes. Excludes garbage below the limit. */
-  private other = 0;
-  /** The lowest value of `other` since the last garbage collection. Anything above it may be garbage. */
-  private lowestOther = Number.POSITIVE_INFINITY;
-  /** The part of `other` that is not retained, incoming or about queued messages. It rises only after a garbage collection. */
-  private overhead = 0;
   /** Bytes allocated and released since the last check of memory use, and the amount that triggers the next check. */
   private turnover = 0;
   private reviewAfter = Number.POSITIVE_INFINITY;
   private scheduled = false;
   private idle = true;
   private closed = false;
-  /** Peak size of all tracked buffers since the last garbage collection, in bytes. */
-  private peak = 0;
-  private nextCollection = 0;
-  private nextUrgentCollection = 0;
+  private readonly meter: MemoryMeter;
   private readonly alarmLog: Throttle;
   private isLogged = false;
   private waiting: (() => void)[] = [];
@@ -215,6 +179,7 @@ export class MemoryBudget implements Flushable {
     private readonly probe?: MemoryProbe,
   ) {
     this.alarmLog = new Throttle(ports.clock, LOG_INTERVAL);
+    this.meter = new MemoryMeter(this, ports.clock);
     this.pages = new PageArena(this.queues, ports.timers);
   }
 
@@ -272,11 +237,11 @@ export class MemoryBudget implements Flushable {
 
   /** Resident size of this process and that of the sources, in bytes. */
   get resident(): number | undefined {
-    return this.probe && this.probe.resident() + this.sourcesResident;
+    return this.probe && this.meter.resident(this.probe);
   }
 
   reportSources({ used, resident }: ProcessUsage): void {
-    this.sourcesResident = resident;
+    this.meter.sourcesResident = resident;
     this.sources.add(used - this.sources.bytes);
   }
 
@@ -301,7 +266,7 @@ export class MemoryBudget implements Flushable {
     };
     return {
       limit,
-      used: Math.round(this.probe === undefined ? this.exact + this.estimated : this.used(this.probe)),
+      used: Math.round(this.probe === undefined ? this.exact + this.estimated : this.meter.used(this.probe)),
       alarm,
       alarms,
       accounts,
@@ -323,7 +288,7 @@ export class MemoryBudget implements Flushable {
   }
 
   /** Total size of the queued, blocked and cached messages and of the sources, which is known without a measurement. */
-  private get exact(): number {
+  get exact(): number {
     return this.backlog + this.blocked.bytes + this.cache.bytes + this.sources.bytes;
   }
 
@@ -332,11 +297,11 @@ export class MemoryBudget implements Flushable {
    * that it finds, and is bounded by blocking its publishers.
    */
   private get streamLoad(): number {
-    return this.overhead + this.retained.bytes + this.sources.bytes;
+    return this.meter.overhead + this.retained.bytes + this.sources.bytes;
   }
 
   /** Estimated size of the remaining tracked buffers, some of which share their memory. */
-  private get estimated(): number {
+  get estimated(): number {
     return this.incoming.bytes + this.outboxes.bytes + this.retained.bytes + this.ids.bytes;
   }
 
@@ -358,16 +323,16 @@ export class MemoryBudget implements Flushable {
 
   private review(): void {
     if (this.closed) return;
-    const { limit, cache } = this;
+    const { limit, cache, meter } = this;
     const high = limit * HIGH_WATERMARK;
-    this.measure();
-    cache.evict(this.exact + this.other - high);
+    if (meter.measure(this.probe)) this.checkStreams();
+    cache.evict(this.exact + meter.other - high);
     this.allowance = Math.max(
       limit * MIN_ALLOWANCE,
-      high - this.other - this.sources.bytes - Math.min(this.reserved, limit * MAX_UNSTORED),
+      high - meter.other - this.sources.bytes - Math.min(this.reserved, limit * MAX_UNSTORED),
     );
     const alarm = this.backlog > this.allowance * (this.alarm ? CLEAR_AT : 1);
-    const load = this.exact + this.other - cache.bytes;
+    const load = this.exact + meter.other - cache.bytes;
     const now = this.ports.clock.now();
     if (alarm || load > high) this.lastHighAt = now;
     const isHeld = this.underPressure && now < this.lastHighAt + PRESSURE_HOLD;
@@ -404,54 +369,6 @@ export class MemoryBudget implements Flushable {
   }
 
   /**
-   * Estimates the memory used by everything except messages. A measurement includes garbage, so the estimate normally
-   * rises only after a garbage collection.
-   */
-  private measure(): void {
-    const { probe, limit } = this;
-    if (probe === undefined) {
-      this.other = this.estimated;
-      return;
-    }
-    this.peak = Math.max(this.peak, this.exact + this.estimated);
-    const used = this.used(probe);
-    const unaccounted = Math.max(0, used - this.exact);
-    this.overhead = Math.min(this.overhead, this.overheadOf(unaccounted));
-    this.lowestOther = Math.min(this.lowestOther, unaccounted);
-    // Each thread's allocator keeps its own freed memory, so resident size can near the limit long before `used` does.
-    const hasGarbage = unaccounted - this.lowestOther > limit * MIN_GARBAGE;
-    const resident = hasGarbage ? this.resident! : 0;
-    const isHigh = Math.max(used, resident) > limit * COLLECT_AT;
-    const due = resident > limit * URGENT_AT ? this.nextUrgentCollection : this.nextCollection;
-    if (isHigh && this.ports.clock.now() >= due) this.collect(probe);
-    // Above the limit, trust the measurement without waiting for a garbage collection.
-    else if (this.other === 0 || unaccounted < this.other || used > limit) this.other = unaccounted;
-  }
-
-  private collect(probe: MemoryProbe): void {
-    const { clock } = this.ports;
-    const start = clock.now();
-    probe.collectGarbage();
-    const end = clock.now();
-    this.nextCollection = end + Math.max(MIN_PAUSE, (end - start) * PAUSE_FACTOR);
-    this.nextUrgentCollection = end + (end - start);
-    this.other = Math.max(0, this.used(probe) - this.exact);
-    this.lowestOther = this.other;
-    this.peak = this.exact + this.estimated;
-    this.stateBytes = this.measureStates?.() ?? 0;
-    this.overhead = this.overheadOf(this.other);
-    this.checkStreams();
-  }
-
-  private overheadOf(other: number): number {
-    return other - this.retained.bytes - this.incoming.bytes - this.ids.bytes - this.stateBytes;
-  }
-
-  private used(probe: MemoryProbe): number {
-    return probe.used(this.limit, this.pages) + this.sources.bytes;
-  }
-
-  /**
    * Streams that were admitted together, or whose values grow, can exceed the limit although new ones are refused. Runs
    * right after a collection, so that no passing peak ends a stream.
    */
@@ -469,9 +386,10 @@ export class MemoryBudget implements Flushable {
    */
   private tick(): void {
     const wasIdle = this.idle;
-    const released = this.peak - this.exact - this.estimated;
-    const isWorthCollecting = released >= MIN_RELEASE || (this.alarm && released > 0);
-    if (wasIdle && isWorthCollecting) this.collect(this.probe!);
+    if (wasIdle && this.meter.isWorthCollecting(this.alarm)) {
+      this.meter.collect(this.probe!);
+      this.checkStreams();
+    }
     this.idle = true;
     this.review();
     if (this.underPressure) this.onPressure?.();
