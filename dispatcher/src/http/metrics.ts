@@ -208,6 +208,8 @@ function addMemory(text: MetricsText, { core }: AdminContext): void {
   gauge('trunkline_memory_low', '1 while memory use is near memory.limit, otherwise 0.', Number(underPressure));
   gauge('trunkline_memory_alarm', '1 while the memory alarm blocks publishers, otherwise 0.', Number(alarm));
   text.add('trunkline_memory_alarms_total', 'counter', 'Times that the memory alarm was raised.', [['', alarms]]);
+  const help = 'Responses that rings have given up because of memory.limit.';
+  text.add('trunkline_memory_ring_evictions_total', 'counter', help, [['', core.memory.retained.rings.evictions]]);
   const samples = Object.entries(accounts).map(([name, bytes]): MetricSample => [label('account', name), bytes]);
   text.add('trunkline_memory_account_bytes', 'gauge', 'Memory used for messages, in bytes, by purpose.', samples);
 }

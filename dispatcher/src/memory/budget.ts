@@ -1,21 +1,20 @@
 import { type Clock, type Flushable, type Flusher, type Log, Timer, type Timers } from '@trunkline/proto';
 import { Throttle } from '../access/throttle.js';
 import { MIB } from '../options/units.js';
+import { FAIR_SHARE, MemoryAccount, RetainedAccount, THAW_RETAINED_AT } from './accounts.js';
 import { MemoryMeter, type MemoryProbe } from './meter.js';
 import { PageArena } from './page-arena.js';
 import { ReadCache } from './read-cache.js';
+import { Rings } from './rings.js';
 
 /**
  * Fraction of the memory limit above which caches are evicted and publishers are blocked. The rest is headroom for
  * garbage and for data that is already in transit.
  */
 const HIGH_WATERMARK = 0.8;
-/** Fractions of the memory limit for `streamLoad` at which new streams are refused, and admitted again. */
+/** Fractions of the memory limit for `streamLoad` at which a new stream needs room, and down to which it is made. */
 const REFUSE_STREAMS_AT = 0.9;
 const ADMIT_STREAMS_AT = 0.88;
-/** Fractions of the memory limit at which retained responses stop growing, and grow again. */
-const FREEZE_RETAINED_AT = 0.95;
-const THAW_RETAINED_AT = 0.9;
 /** Streams are ended at the limit only if they use more than this fraction of it. */
 const STREAMS_SHARE = 1 / 4;
 /**
@@ -38,10 +37,6 @@ const RECHECK_MS = 50;
 const MIN_LIMIT = 256 * MIB;
 /** Maximum fraction of the memory limit for the read cache. */
 const CACHE_SHARE = 1 / 8;
-/**
- * When memory is low, subscriber buffers or retained responses stop growing if they exceed this fraction of the limit.
- */
-const FAIR_SHARE = 1 / 16;
 /** Pressure also ends after this time below the high watermark, because normal use may be above `CLEAR_AT`, in ms. */
 const PRESSURE_HOLD = 20_000;
 const TICK_MS = 1000;
@@ -86,32 +81,10 @@ export type AccountName =
   | 'ids'
   | 'sources';
 
-/** The number of bytes used for one purpose. */
-export class MemoryAccount {
-  bytes = 0;
-
-  constructor(
-    private readonly budget: MemoryBudget,
-    private readonly freezesWhen: 'underPressure' | 'isAtLimit' = 'underPressure',
-  ) {}
-
-  /** Adds bytes, or releases them if the number is negative. */
-  add(bytes: number): void {
-    this.bytes += bytes;
-    this.budget.changed(bytes);
-  }
-
-  /** Whether buffers of this kind must stop growing, because memory is low and they use a large share of it. */
-  get isFrozen(): boolean {
-    const { budget } = this;
-    return budget[this.freezesWhen] && this.bytes > budget.limit * FAIR_SHARE;
-  }
-}
-
 /**
  * Keeps the process within one memory limit. Under pressure, the budget first evicts the read cache, and then raises an
  * alarm that blocks publishes to in-memory queues with a backlog. Consumers and operators are never blocked, because they
- * release memory.
+ * release memory. Before it refuses or ends a stream, it shortens the rings.
  */
 export class MemoryBudget implements Flushable {
   /** Messages in queues that have no disk storage. The body of a fanned-out message counts once. */
@@ -125,7 +98,7 @@ export class MemoryBudget implements Flushable {
   /** Responses that wait for a subscriber's credit. A response counts once per subscriber, though its bytes are shared. */
   readonly outboxes = new MemoryAccount(this);
   /** Responses that streams retain for late subscribers. */
-  readonly retained = new MemoryAccount(this, 'isAtLimit');
+  readonly retained: RetainedAccount;
   /** Message IDs that queues remember to detect duplicates. */
   readonly ids = new MemoryAccount(this);
   /** The process that runs the built-in sources, which shares the container. */
@@ -142,9 +115,7 @@ export class MemoryBudget implements Flushable {
   /** Whether memory use is close to the limit even without the read cache. */
   underPressure = false;
   private lastHighAt = 0;
-  /** Whether memory use has kept growing under pressure. */
-  isAtLimit = false;
-  /** Whether streams that retain responses must not be opened. */
+  /** Whether streams that retain responses must not be opened, because even the shortest rings leave no room. */
   refusesStreams = false;
   /** Called every second under pressure, to evict the caches of the sources. */
   onPressure: (() => void) | undefined = undefined;
@@ -179,6 +150,7 @@ export class MemoryBudget implements Flushable {
     private readonly probe?: MemoryProbe,
   ) {
     this.alarmLog = new Throttle(ports.clock, LOG_INTERVAL);
+    this.retained = new RetainedAccount(this, new Rings(ports.clock, log));
     this.meter = new MemoryMeter(this, ports.clock);
     this.pages = new PageArena(this.queues, ports.timers);
   }
@@ -300,6 +272,11 @@ export class MemoryBudget implements Flushable {
     return this.meter.overhead + this.retained.bytes + this.sources.bytes;
   }
 
+  /** The part of `streamLoad` that streams use. */
+  private get streamBytes(): number {
+    return this.retained.bytes + this.sources.bytes;
+  }
+
   /** Estimated size of the remaining tracked buffers, some of which share their memory. */
   get estimated(): number {
     return this.incoming.bytes + this.outboxes.bytes + this.retained.bytes + this.ids.bytes;
@@ -342,10 +319,8 @@ export class MemoryBudget implements Flushable {
     if (!alarm || !this.alarm) this.ceiling = Math.max(this.allowance, this.backlog) + limit * ALARM_RESERVE;
     this.alarm = alarm;
     this.underPressure = underPressure;
-    this.isAtLimit = load > limit * (this.isAtLimit ? THAW_RETAINED_AT : FREEZE_RETAINED_AT);
-    this.refusesStreams =
-      this.streamLoad > limit * (this.refusesStreams ? ADMIT_STREAMS_AT : REFUSE_STREAMS_AT) &&
-      this.retained.bytes + this.sources.bytes > limit * FAIR_SHARE;
+    this.retained.review(load);
+    this.reviewAdmission();
     this.turnover = 0;
     // During an alarm, check after every change, so that publishers are unblocked promptly.
     this.reviewAfter = alarm ? 0 : Math.min(4 * MIB, limit / 128);
@@ -368,17 +343,53 @@ export class MemoryBudget implements Flushable {
     else this.log.info(fields, 'memory alarm cleared');
   }
 
+  /** Bytes that streams must release for `streamLoad` to fall to a fraction of the limit. They keep their fair share. */
+  private excessOver(fraction: number): number {
+    return Math.min(this.streamLoad - this.limit * fraction, this.streamBytes - this.limit * FAIR_SHARE);
+  }
+
+  /** Bytes that streams must release before another one can open. */
+  private get shortfall(): number {
+    return this.excessOver(this.refusesStreams ? ADMIT_STREAMS_AT : REFUSE_STREAMS_AT);
+  }
+
+  private reviewAdmission(): void {
+    this.refusesStreams = this.shortfall > this.retained.rings.oldBytes;
+  }
+
+  /** Shortens the rings if a new stream that retains responses would otherwise be refused. Returns whether it may open. */
+  makeRoomForStream(): boolean {
+    if (this.shortfall > 0) this.shortenRings(this.excessOver(ADMIT_STREAMS_AT));
+    if (this.refusesStreams) this.reviewAdmission();
+    return !this.refusesStreams;
+  }
+
+  private shortenRings(bytes: number): number {
+    const released = this.retained.rings.shorten(bytes);
+    if (released === 0) return 0;
+    this.meter.release(released);
+    this.schedule();
+    return released;
+  }
+
+  private get isExceeded(): boolean {
+    return this.streamLoad > this.limit && this.streamBytes > this.limit * STREAMS_SHARE;
+  }
+
   /**
    * Streams that were admitted together, or whose values grow, can exceed the limit although new ones are refused. Runs
    * right after a collection, so that no passing peak ends a stream.
    */
   private checkStreams(): void {
-    const { limit, retained, sources, streamLoad } = this;
-    const streams = retained.bytes + sources.bytes;
-    if (streamLoad <= limit || streams <= limit * STREAMS_SHARE) return;
-    const excess = ((streamLoad - limit * THAW_RETAINED_AT) * retained.bytes) / streams;
+    if (!this.isExceeded) return;
+    const { limit, retained, sources } = this;
+    const released = this.shortenRings(this.excessOver(THAW_RETAINED_AT));
+    // The size of the released responses is an estimate, which must not end a stream.
+    if (released > 0 && this.isExceeded) this.meter.collect(this.probe!);
+    const excess = ((this.streamLoad - limit * THAW_RETAINED_AT) * retained.bytes) / (retained.bytes + sources.bytes);
     const bytes = Math.min(excess, retained.bytes - limit * FAIR_SHARE);
-    if (bytes > 0) this.onExceeded?.(bytes);
+    if (bytes > 0 && this.isExceeded) this.onExceeded?.(bytes);
+    retained.lowerCeiling();
   }
 
   /**

@@ -86,6 +86,12 @@ export class MemoryMeter {
     return collects;
   }
 
+  /** Discounts retained responses that have become garbage, without waiting for a collection. */
+  release(bytes: number): void {
+    this.other = Math.max(0, this.other - bytes);
+    this.lowestOther = Math.min(this.lowestOther, this.other);
+  }
+
   /** Whether an idle process has released enough for a garbage collection. During an alarm, any amount is enough. */
   isWorthCollecting(alarm: boolean): boolean {
     const released = this.peak - this.budget.exact - this.budget.estimated;

@@ -93,6 +93,8 @@ function adoptRetention(stream: Stream): void {
   const isSameMode = before?.keep.mode === keep.mode;
   const history = createHistory(keep, limits.maxKept, 0);
   const { retained } = core.memory;
+  // Released first, so that the copy does not count as growth and the original is not shortened meanwhile.
+  before?.report(retained, 0);
   if (history !== undefined) {
     let evicted = 0;
     before?.visit(0, (message) => {
@@ -101,8 +103,8 @@ function adoptRetention(stream: Stream): void {
     if (evicted > 0) service.keysForgotten(stream, evicted);
     history.inherit(before, sequence);
   }
-  before?.report(retained, 0);
   stream.history = history;
+  service.owner.unread.update(stream);
   if (history !== undefined && stream.completeness === undefined) beginCompleteness(stream);
   if (!isSameMode) for (const { keys } of stream.allLanes()) keys?.reset();
   // A subscriber's table would no longer learn of the keys that a restarted provider omits.

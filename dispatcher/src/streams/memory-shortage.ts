@@ -5,9 +5,9 @@ import type { Service } from './services.js';
 
 const REASON = 'the dispatcher has no memory for this stream: try again later, or raise memory.limit';
 
-/** @throws TrunklineError LIMIT_EXCEEDED if a new stream of the service would take memory from the running ones. */
+/** @throws TrunklineError LIMIT_EXCEEDED if there is no memory for a new stream of the service, even with shortened rings. */
 export function checkMemoryFor({ core, definition, leftovers }: Service): void {
-  if (!core.memory.refusesStreams || definition.keep.mode === 'none') return;
+  if (definition.keep.mode === 'none' || core.memory.makeRoomForStream()) return;
   // A stream that only lingers gives up its place.
   const { size } = leftovers.streams;
   leftovers.closeStreams(() => leftovers.streams.size < size);

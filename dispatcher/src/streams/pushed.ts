@@ -1,6 +1,7 @@
 // A stream of a service with the option `push` has no upstream subscription: its owner serves it from what is posted.
 import type { Core } from '../core/core.js';
 import { createHistory } from './retained/retention.js';
+import { RingHistory } from './retained/ring.js';
 import { watchSource } from './status/source-health.js';
 import { BOUNDARY, updateStatus } from './status/stream-status.js';
 import type { Stream } from './stream.js';
@@ -8,6 +9,11 @@ import type { Stream } from './stream.js';
 /** Fractions of the memory limit for the pushed streams without subscribers: normally, and when memory is short. */
 const SHARE = 1 / 4;
 const SHORTAGE_SHARE = 1 / 16;
+/**
+ * The part of that share below which rings are not shortened. Abandoned streams would otherwise fill all of it, and
+ * leave no history for a page that reloads.
+ */
+const HISTORY_SHARE = 1 / 2;
 /** Heap size of a stream without its params and responses, in bytes. */
 const STREAM_BYTES = 1536;
 /**
@@ -42,6 +48,7 @@ export function dropPushedValue(stream: Stream): void {
 
 /** The pushed streams of all services that have no subscribers, least recently used first. */
 export class UnreadStreams {
+  /** The sizes exclude the old responses of rings, which the budget counts and can release at any time. */
   private readonly sizes = new Map<Stream, number>();
   private bytes = 0;
 
@@ -54,20 +61,29 @@ export class UnreadStreams {
       this.bytes -= before;
       this.sizes.delete(stream);
     }
-    if (!stream.isPushed || !stream.linger?.isUnused) return;
-    const size = STREAM_BYTES + stream.params.length + (stream.history?.memoryBytes ?? 0);
+    const { history } = stream;
+    const { rings } = this.core.memory.retained;
+    const ring = history instanceof RingHistory ? history : undefined;
+    const isUnread = stream.isPushed && stream.linger?.isUnused === true;
+    ring?.moveTo(isUnread ? rings.unread : rings.others);
+    if (!isUnread) return;
+    const size = STREAM_BYTES + stream.params.length + (history?.memoryBytes ?? 0) - (ring?.oldBytes ?? 0);
     this.sizes.set(stream, size);
     this.bytes += size;
   }
 
-  /** Closes streams until the others fit into their share of the memory. Returns the number of closed streams. */
+  /** Shortens rings, and then closes streams, until the rest fits into its share. Returns the number of closed streams. */
   trim(): number {
     const { memory } = this.core;
     const max = memory.limit * (memory.refusesStreams ? SHORTAGE_SHARE : SHARE);
-    if (this.bytes <= max) return 0;
+    const { rings } = memory.retained;
+    const { unread } = rings;
+    const maxHistory = Math.max(max - this.bytes, max * HISTORY_SHARE);
+    rings.shorten(unread.oldBytes - maxHistory, unread);
+    if (this.bytes + unread.oldBytes <= max) return 0;
     const { size } = this.sizes;
     for (const stream of this.sizes.keys()) {
-      if (this.bytes <= max * EVICT_TO) break;
+      if (this.bytes + unread.oldBytes <= max * EVICT_TO) break;
       stream.linger!.reclaim();
     }
     return size - this.sizes.size;

@@ -143,7 +143,7 @@ export class Service {
   keysForgotten({ code }: Stream, count: number): void {
     const { core, definition } = this;
     core.counters.forgottenKeys += count;
-    const lacksMemory = core.memory.retained.isFrozen;
+    const lacksMemory = core.memory.retained.isExhausted;
     core.failures.note('evicted_keys', lacksMemory ? 'memory.limit was reached' : '', code, count);
     if (this.totals.forgottenKeys === 0) {
       const { keep, limits } = definition;

@@ -26,13 +26,14 @@ export function memoryProblem(memory: MemoryBudget, at: Moment): Trouble {
   const effects = [
     alarm && 'publishers are blocked',
     memory.refusesStreams && 'new streams are refused',
-    memory.retained.isFrozen && 'retained responses are evicted',
+    memory.retained.isExhausted && 'retained responses are evicted',
   ].filter(Boolean);
+  const history = memory.retained.rings.wereShortenedRecently ? ['rings are shortened'] : [];
   const figures = [`${bytesText(used)} of ${bytesText(limit)} used`, `${bytesText(bytes)} by ${what}`];
   return {
     kind: 'memory',
     severity: effects.length > 0 ? 'critical' : 'warning',
-    text: `${alarm ? 'memory alarm' : 'memory is low'}: ${[...effects, ...figures].join(', ')}`,
+    text: `${alarm ? 'memory alarm' : 'memory is low'}: ${[...effects, ...history, ...figures].join(', ')}`,
     since: alarm ? dateOf(memory.alarmSince, at) : 0,
     subscribers: 0,
     messages: 0,

@@ -142,7 +142,7 @@ export async function findProblems(dispatcher: AdminContext, at: Moment): Promis
   if (queues.damages.length > 0) problemList.add(damageProblem(queues.damages));
   if (core.memory.alarm || core.memory.underPressure || core.memory.refusesStreams)
     problemList.add(memoryProblem(core.memory, at));
-  if (core.memory.retained.isFrozen) explained.add('evicted_keys');
+  if (core.memory.retained.isExhausted) explained.add('evicted_keys');
   const auditError = core.audit.fileError();
   if (auditError !== undefined) {
     problemList.add(auditProblem(auditError));

@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import type { MemoryAccount } from '../../memory/budget.js';
+import type { MemoryAccount } from '../../memory/accounts.js';
 import { abort, PacedWriter, SLICE_BYTES } from '../paced-writer.js';
 import type { HttpLimits } from '../responses.js';
 import type { FlushQueue } from './flush-queue.js';

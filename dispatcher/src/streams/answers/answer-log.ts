@@ -111,7 +111,7 @@ export class AnswerLog implements AnswerHolder, ResponseSource {
 /** Cursor over the responses that an answer had when the cursor was created. */
 class AnswerReader implements ResponseReader {
   isOver = false;
-  isIncomplete = false;
+  losses = 0;
   private readonly runCount: number;
   private index = 0;
   private at = 0;
@@ -130,7 +130,7 @@ class AnswerReader implements ResponseReader {
       if (skipped === MAX_SKIPPED) return undefined;
       const run = this.log.runs[this.index];
       if (run === undefined) {
-        this.isIncomplete = true;
+        this.losses = 1;
         break;
       }
       const message = run.subarray(this.at, this.at + readU32(run, this.at));

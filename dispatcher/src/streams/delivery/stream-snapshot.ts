@@ -18,7 +18,7 @@ abstract class FilteredResponses implements Snapshot {
   private sentKeys: Map<string, boolean> | undefined = undefined;
   /** Whether the subscriber may hold a key whose removal the lane cannot report. */
   private isUnsure = false;
-  private hasReportedHistory = false;
+  private reportedLosses = 0;
   private readonly wanted = (message: Uint8Array): boolean => {
     this.selected = this.isSkipped(message) ? undefined : this.select(message);
     return this.selected !== undefined;
@@ -115,8 +115,9 @@ abstract class FilteredResponses implements Snapshot {
 
   /** The gap must precede the next response, which moves the subscriber's position past its cause. */
   private takeHistoryGap(): Uint8Array | undefined {
-    if (this.hasReportedHistory || !(this.reader.isIncomplete || this.isUnsure)) return undefined;
-    this.hasReportedHistory = true;
+    const losses = this.reader.losses + Number(this.isUnsure);
+    if (losses === this.reportedLosses) return undefined;
+    this.reportedLosses = losses;
     return this.gap({ ...NOWHERE, reason: 'history' });
   }
 

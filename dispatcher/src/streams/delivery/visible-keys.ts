@@ -97,7 +97,7 @@ export class VisibleKeys {
 
   private put(key: string, sequence: number): void {
     const { retained } = this.stream.core.memory;
-    const limit = retained.isFrozen ? Math.min(MAX_BYTES, Math.max(this.bytes, sizeOf(key))) : MAX_BYTES;
+    const limit = Math.min(MAX_BYTES, Math.max(this.bytes + retained.room, sizeOf(key)));
     const before = this.bytes;
     this.keys ??= new Map();
     if (!this.keys.delete(key)) this.bytes += sizeOf(key);

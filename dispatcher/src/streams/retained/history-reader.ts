@@ -6,7 +6,9 @@ import type { RetainedResponse } from './retained-response.js';
 /** Cursor over the responses that a stream had retained when the cursor was created, in sequence order. */
 export class HistoryReader implements ResponseReader {
   isOver = false;
-  isIncomplete = false;
+  losses = 0;
+  /** Whether the unread responses stay available after their eviction. */
+  protected protection: 'none' | 'held' | 'withdrawn' = 'none';
   /**
    * Serial number of this reader, assigned when its unread responses become protected from eviction. Infinity while
    * unprotected.
@@ -55,8 +57,18 @@ export class HistoryReader implements ResponseReader {
     this.after = this.last.sequence;
   }
 
+  /** Skips the unread responses up to a sequence number, which are no longer available. */
+  protected loseUpTo(sequence: number): void {
+    if (sequence <= this.after) return;
+    this.after = sequence;
+    this.last = undefined;
+    this.losses++;
+  }
+
   hold(): void {
-    if (this.number === Number.POSITIVE_INFINITY && !this.isIncomplete) this.history.hold(this);
+    if (this.protection !== 'none') return;
+    this.protection = 'held';
+    this.history.hold(this);
   }
 
   close(): void {
@@ -65,7 +77,8 @@ export class HistoryReader implements ResponseReader {
 
   /** Stops protecting this reader's unread responses from eviction, and marks the snapshot as incomplete. */
   unprotect(): void {
-    this.isIncomplete = true;
+    this.protection = 'withdrawn';
+    this.losses++;
     this.number = Number.POSITIVE_INFINITY;
     this.last = undefined;
     this.found = undefined;
@@ -87,6 +100,10 @@ export class HistoryReaders {
 
   get isEmpty(): boolean {
     return this.first === undefined;
+  }
+
+  get heldCount(): number {
+    return this.held?.size ?? 0;
   }
 
   add(reader: HistoryReader): void {
@@ -131,11 +148,16 @@ export class HistoryReaders {
   private forget(): void {
     const { held } = this;
     const number = this.first?.number ?? Number.POSITIVE_INFINITY;
-    for (let each = held?.peek(); each !== undefined && each.lastReader < number; each = held!.peek()) {
-      held!.shift();
-      this.heldBytes -= each.message.length;
-      this.history.unlink(each);
-    }
+    while ((held?.peek()?.lastReader ?? number) < number) this.discardOldest();
+  }
+
+  /** Frees the response that was evicted first, if any, even if a snapshot still needs it. */
+  discardOldest(): void {
+    const response = this.held?.shift();
+    if (response === undefined) return;
+    response.lastReader = 0;
+    this.heldBytes -= response.message.length;
+    this.history.unlink(response);
   }
 }
 

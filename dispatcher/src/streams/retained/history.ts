@@ -1,6 +1,6 @@
 import { readU32 } from '@trunkline/proto';
 import type { Filter } from '../../filters/index.js';
-import type { MemoryAccount } from '../../memory/budget.js';
+import type { RetainedAccount } from '../../memory/accounts.js';
 import type { Keep } from '../../table/service.js';
 import { passes } from '../delivery/visible-keys.js';
 import { HistoryReader, HistoryReaders } from './history-reader.js';
@@ -8,7 +8,7 @@ import type { ResponseReader, ResponseSource } from './response-source.js';
 import { RetainedResponse } from './retained-response.js';
 
 /** Heap size of a retained response's objects, in bytes. */
-const RESPONSE_OVERHEAD = 256;
+export const RESPONSE_OVERHEAD = 256;
 /** Maximum number of responses that `newestValue` examines. A longer search needs the time slices of a snapshot. */
 const MAX_EXAMINED = 32;
 
@@ -21,13 +21,13 @@ export type Replaced = (Uint8Array | undefined)[];
  */
 export abstract class History implements ResponseSource {
   private oldest: RetainedResponse | undefined = undefined;
-  private newest: RetainedResponse | undefined = undefined;
+  protected newest: RetainedResponse | undefined = undefined;
   /** Starting point of the search for the oldest retained response. All earlier responses have been evicted. */
   private firstRetained: RetainedResponse | undefined = undefined;
   protected size = 0;
   protected bytes = 0;
   private reported = 0;
-  private readers: HistoryReaders | undefined = undefined;
+  protected readers: HistoryReaders | undefined = undefined;
   /** Sequence number after which the provider began to send its state again, in a new run or after a loss. */
   restartedAt = 0;
   /** Sequence number at which a part of the current state was last found missing, or 0 if none is missing. */
@@ -50,12 +50,17 @@ export abstract class History implements ResponseSource {
    * Retains consecutive responses for late subscribers. Returns the number of keys evicted to stay within the limits.
    * @param replaced Receives the previous response of each response's key, if keys are retained.
    */
-  add(buffer: Uint8Array, start: number, end: number, account: MemoryAccount, replaced?: Replaced): number {
-    // When memory is low, retain no more bytes than before, but always at least one response.
-    const frozen = account.isFrozen ? Math.max(this.bytes, readU32(buffer, start)) : this.maxBytes;
-    const evicted = this.retain(buffer, start, end, Math.min(this.maxBytes, frozen), replaced);
-    this.report(account, this.bytes + this.size * RESPONSE_OVERHEAD);
+  add(buffer: Uint8Array, start: number, end: number, account: RetainedAccount, replaced?: Replaced): number {
+    // Even without room, one response is retained.
+    const affordable = Math.max(this.bytes + account.room, readU32(buffer, start));
+    const evicted = this.retain(buffer, start, end, Math.min(this.maxBytes, affordable), replaced);
+    this.report(account, this.footprint);
+    account.offsetGrowth();
     return evicted;
+  }
+
+  protected get footprint(): number {
+    return this.bytes + this.size * RESPONSE_OVERHEAD;
   }
 
   /** Takes over what is known about the stream's past, after the responses of `before` have been added. */
@@ -85,7 +90,7 @@ export abstract class History implements ResponseSource {
   }
 
   /** Reports the size of the retained responses to the memory budget. Pass 0 when they are discarded. */
-  report(account: MemoryAccount, bytes: number): void {
+  report(account: RetainedAccount, bytes: number): void {
     account.add(bytes - this.reported);
     this.reported = bytes;
   }

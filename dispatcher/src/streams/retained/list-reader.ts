@@ -7,7 +7,7 @@ import type { RetainedResponse } from './retained-response.js';
  */
 export class ListReader implements ResponseReader {
   isOver = false;
-  isIncomplete = false;
+  readonly losses = 0;
   private index = 0;
 
   constructor(private responses: readonly RetainedResponse[]) {}

@@ -19,8 +19,8 @@ export interface ResponseSource {
 export interface ResponseReader {
   /** True once all responses have been read. */
   readonly isOver: boolean;
-  /** True if unread responses were evicted to stay within a memory limit. */
-  readonly isIncomplete: boolean;
+  /** Number of times that unread responses were evicted to stay within a memory limit. */
+  readonly losses: number;
   /**
    * Returns the next response that passes `wanted`, without consuming it. Undefined if the reader is finished, or if
    * many responses were skipped and the caller should retry in a later time slice.

@@ -7,6 +7,7 @@ import { History, type Replaced } from './history.js';
 import { ListReader } from './list-reader.js';
 import type { ResponseReader } from './response-source.js';
 import type { RetainedResponse } from './retained-response.js';
+import { RingHistory } from './ring.js';
 
 /** Maximum number of keys that are looked up in one step. More keys need the time slices of a scan. */
 const MAX_LOOKED_UP = 1024;
@@ -174,35 +175,5 @@ class LastPerKeyHistory extends History {
     const keys = this.keysUpTo(last);
     for (const key of keys) this.forget(this.byKey.get(key)!);
     return keys;
-  }
-}
-
-/** Retains a fixed number of the latest responses, regardless of their keys. */
-class RingHistory extends History {
-  constructor(
-    keep: Keep,
-    private readonly capacity: number,
-    maxBytes: number,
-    since: number,
-  ) {
-    super(keep, maxBytes, since);
-  }
-
-  override get showsRemovals(): boolean {
-    return true;
-  }
-
-  protected override retain(buffer: Uint8Array, start: number, end: number, maxBytes: number): number {
-    for (let at = start; at < end; ) {
-      const next = at + readU32(buffer, at);
-      this.append(buffer.slice(at, next));
-      while (this.size > this.capacity || this.bytes > maxBytes) {
-        const oldest = this.oldestRetained!;
-        this.drop(oldest);
-        this.dropped = oldest.sequence;
-      }
-      at = next;
-    }
-    return 0;
   }
 }
