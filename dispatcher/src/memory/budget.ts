@@ -47,6 +47,8 @@ const LOG_INTERVAL = 10_000;
 export interface ProcessUsage {
   readonly used: number;
   readonly resident: number;
+  /** The part of `used` that the process needs for its streams. Default: all of it. */
+  readonly streams?: number;
 }
 
 /** A queue, as a destination of messages. */
@@ -103,6 +105,8 @@ export class MemoryBudget implements Flushable {
   readonly ids = new MemoryAccount(this);
   /** The process that runs the built-in sources, which shares the container. */
   readonly sources = new MemoryAccount(this);
+  /** The part of `sources` that streams use. */
+  private sourceStreamBytes = 0;
   readonly cache = new ReadCache(new MemoryAccount(this));
   readonly pages: PageArena;
   limit = Number.POSITIVE_INFINITY;
@@ -212,7 +216,8 @@ export class MemoryBudget implements Flushable {
     return this.probe && this.meter.resident(this.probe);
   }
 
-  reportSources({ used, resident }: ProcessUsage): void {
+  reportSources({ used, resident, streams = used }: ProcessUsage): void {
+    this.sourceStreamBytes = streams;
     this.meter.sourcesResident = resident;
     this.sources.add(used - this.sources.bytes);
   }
@@ -274,7 +279,7 @@ export class MemoryBudget implements Flushable {
 
   /** The part of `streamLoad` that streams use. */
   private get streamBytes(): number {
-    return this.retained.bytes + this.sources.bytes;
+    return this.retained.bytes + this.sourceStreamBytes;
   }
 
   /** Estimated size of the remaining tracked buffers, some of which share their memory. */

@@ -21,6 +21,7 @@ const logAt = (level: keyof Log) => (fields: object, message: string) => send({ 
 const log: Log = { debug: () => {}, info: logAt('info'), warn: logAt('warn'), error: logAt('error') };
 
 let runner: Promise<SourceRunner> | undefined;
+let running: SourceRunner | undefined;
 let directory: string | undefined;
 
 async function start({ socket, definition }: ToSourcesProcess & { type: 'start' }): Promise<SourceRunner> {
@@ -28,6 +29,7 @@ async function start({ socket, definition }: ToSourcesProcess & { type: 'start' 
   const provider = await bind(`ipc://${socket}`, { name: 'sources', log });
   const started = new SourceRunner(provider, log);
   started.update(definition);
+  running = started;
   send({ type: 'ready' });
   // The dispatcher may have exited before this program could listen for `disconnect`.
   if (!process.connected) orphaned();
@@ -51,7 +53,10 @@ function orphaned(): void {
 }
 
 collectGarbageEarly();
-reportMemory((usage) => send({ type: 'memory', usage }));
+reportMemory(
+  () => running?.hasStreams === true,
+  (usage) => send({ type: 'memory', usage }),
+);
 process.on('message', (message: ToSourcesProcess) => {
   if (message.type === 'start') runner = start(message);
   else if (message.type === 'update') void runner?.then((started) => started.update(message.definition));

@@ -241,6 +241,12 @@ export class SourceRunner implements Reporter {
     if (!('source' in definition)) this.closeSource(running);
   }
 
+  /** @internal */
+  get hasStreams(): boolean {
+    for (const { outlets } of this.services.values()) if (outlets.size > 0) return true;
+    return false;
+  }
+
   /** Forgets the remembered results that no stream reads. Returns their size in bytes. */
   forgetUnused(): number {
     const sources = new Set([...this.services.values()].map(({ running }) => running.source));
