@@ -51,8 +51,8 @@ export class MemoryMeter {
   ) {}
 
   used(probe: MemoryProbe): number {
-    const { limit, pages, sources } = this.budget;
-    return probe.used(limit, pages) + sources.bytes;
+    const { limit, pages, sources, retained } = this.budget;
+    return probe.used(limit, pages) + sources.bytes + retained.rings.nativeBytes;
   }
 
   resident(probe: MemoryProbe): number {

@@ -11,6 +11,8 @@ export class Rings {
   readonly others = new RingHeap();
   /** Number of responses that rings have given up since startup. */
   evictions = 0;
+  /** The part of `oldBytes` that a measurement of the process misses. */
+  nativeBytes = 0;
   private shortenedAt = Number.NEGATIVE_INFINITY;
   private warnedAt = Number.NEGATIVE_INFINITY;
 
@@ -22,6 +24,10 @@ export class Rings {
   /** Bytes that shortening can release. */
   get oldBytes(): number {
     return this.unread.oldBytes + this.others.oldBytes;
+  }
+
+  addNative(bytes: number): void {
+    this.nativeBytes += bytes;
   }
 
   get wereShortenedRecently(): boolean {

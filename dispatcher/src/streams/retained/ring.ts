@@ -5,6 +5,11 @@ import type { Keep } from '../../table/service.js';
 import { History, RESPONSE_OVERHEAD } from './history.js';
 import { HistoryReader } from './history-reader.js';
 import type { ResponseReader } from './response-source.js';
+import type { RetainedResponse } from './retained-response.js';
+
+/** V8 keeps a typed array up to this size on its heap. A larger one takes `NATIVE_OVERHEAD` bytes that it does not report. */
+const MAX_ON_HEAP = 64;
+const NATIVE_OVERHEAD = 176;
 
 /** Retains a fixed number of the latest responses, regardless of their keys, or fewer if memory is short. */
 export class RingHistory extends History implements Ring {
@@ -16,6 +21,9 @@ export class RingHistory extends History implements Ring {
   /** Undefined while the ring does not count against the budget, as after its stream has closed. */
   private account: RetainedAccount | undefined = undefined;
   private heap: RingHeap | undefined = undefined;
+  /** Number of retained and held responses above `MAX_ON_HEAP`. */
+  private offHeap = 0;
+  private reportedNative = 0;
 
   constructor(
     keep: Keep,
@@ -35,6 +43,7 @@ export class RingHistory extends History implements Ring {
     for (let at = start; at < end; ) {
       const next = at + readU32(buffer, at);
       this.append(buffer.slice(at, next));
+      if (next - at > MAX_ON_HEAP) this.offHeap++;
       while (this.size > this.capacity || this.bytes > this.maxBytes) this.evictOldest();
       at = next;
     }
@@ -57,14 +66,27 @@ export class RingHistory extends History implements Ring {
     this.report(this.account!, this.footprint);
   }
 
+  override unlink(response: RetainedResponse): void {
+    super.unlink(response);
+    if (response.message.length > MAX_ON_HEAP) this.offHeap--;
+  }
+
+  /** Leaves out one response, so that shortening releases all of this estimate, and it never refuses a stream. */
+  private get nativeBytes(): number {
+    return Math.max(0, this.offHeap - 1) * NATIVE_OVERHEAD;
+  }
+
   /** Includes the evicted responses that slow readers hold, because shortening frees them too. */
   protected override get footprint(): number {
-    return super.footprint + this.heldBytes + (this.readers?.heldCount ?? 0) * RESPONSE_OVERHEAD;
+    return super.footprint + this.nativeBytes + this.heldBytes + (this.readers?.heldCount ?? 0) * RESPONSE_OVERHEAD;
   }
 
   override report(account: RetainedAccount, bytes: number): void {
     super.report(account, bytes);
     this.account = bytes > 0 ? account : undefined;
+    const native = bytes > 0 ? this.nativeBytes : 0;
+    account.rings.addNative(native - this.reportedNative);
+    this.reportedNative = native;
     this.heap ??= account.rings.others;
     const newestBytes = this.size > 0 ? this.newest!.message.length + RESPONSE_OVERHEAD : 0;
     this.heap.update(this, Math.max(0, bytes - newestBytes));
