@@ -50,6 +50,16 @@ test('new streams are refused before running ones stop growing or end, until mem
   assert.deepEqual(after(-45), [false, false, 0]);
 });
 
+test('the process of the sources refuses streams only for the memory that its streams use', () => {
+  const { budget, releases, add } = start();
+  const admits = (streams: number) => {
+    budget.reportSources({ used: 200 * MIB, resident: 200 * MIB, streams: streams * MIB });
+    add('retained', 1);
+    return budget.makeRoomForStream();
+  };
+  assert.deepEqual([admits(0), admits(30), admits(0), releases], [true, false, true, []]);
+});
+
 test('the due times of delayed messages neither refuse nor end streams', async () => {
   const system = await startQueueSystem();
   const provider = system.provider();

@@ -221,6 +221,30 @@ test('streams without subscribers take at most a quarter of the memory limit, an
   assert.deepEqual((await ada.received('data: 1')).named('gap'), []);
 });
 
+test('a long ring without subscribers is shortened before a stream is closed, and pins no request body', async (t) => {
+  const { local, url, read } = await start(t);
+  const { memory } = local.dispatcher.core;
+  memory.close();
+  memory.limit = 4_000_000;
+  const flood = Array.from({ length: 300 }, () => eventFor('busy', 'x'.repeat(10_000)));
+  await postLines(url('publish'), [eventFor('ada', 1), eventFor('ada', 2), ...flood]);
+  assert.ok(memory.retained.bytes > 900_000 && memory.retained.bytes < 1_000_000, `${memory.retained.bytes}`);
+  assert.equal((await read('ada')).messages.length, 2);
+  for (const { history } of local.dispatcher.registry.allStreams())
+    history!.visit(0, (message) => assert.equal(message.buffer.byteLength, message.length));
+});
+
+test('abandoned streams that fill their share leave room for the events of a reloading page', async (t) => {
+  const { local, url, read } = await start(t);
+  const { memory } = local.dispatcher.core;
+  memory.close();
+  memory.limit = 4_000_000;
+  const abandoned = Array.from({ length: 300 }, (_, user) => eventFor(`${user}`, 'x'.repeat(10_000)));
+  const recent = Array.from({ length: 10 }, () => eventFor('ada', 'x'.repeat(10_000)));
+  await postLines(url('publish'), [...abandoned, ...recent]);
+  assert.equal((await read('ada')).messages.length, 10);
+});
+
 test('posts are refused while a blocking subscriber is far behind, which loses nothing', async (t) => {
   const { send, client } = await start(t, { keep: 'none', overflow: ['block'] });
   const subscription = (await client()).subscribe(1, { params: { user: 'ada' } });
