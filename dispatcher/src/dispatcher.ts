@@ -77,6 +77,14 @@ export class Dispatcher implements AdminContext {
     return this.modules.start();
   }
 
+  /**
+   * Like `start`, but calls `openAmqp` before the queues start. If that rejects, the caller must call `stop`.
+   * @internal
+   */
+  startWith(openAmqp: () => Promise<void>): Promise<void> {
+    return this.modules.start(openAmqp);
+  }
+
   /** The queue engine. A cluster node replaces it when the node gains or loses the replicated queues. */
   get queues(): Queues {
     return this.modules.queues;

@@ -170,8 +170,8 @@ export class Modules {
     });
   }
 
-  /** Opens the store and the listeners, and connects to static providers. */
-  async start(): Promise<void> {
+  /** Opens the store and the listeners, connects to static providers, and finally starts the queues. */
+  async start(openAmqp?: () => Promise<void>): Promise<void> {
     if (this.options.cluster !== undefined && this.clustering === standalone) {
       this.attachCluster((await import('./join-cluster.js')).joinCluster);
     }
@@ -189,11 +189,23 @@ export class Modules {
       this.core.memory.close();
       throw error;
     }
+    // A takeover may replace the engine from here on, and starts its own.
+    const { queues } = this;
     this.statics.update(this.configuration);
     this.sourceRunners.reconfigured();
     this.recorder.update(this.configuration.services);
     this.clustering.open();
     this.started = true;
+    if (openAmqp !== undefined) await openAmqp();
+    if (queues.isRestoring) await this.startQueues(queues);
+  }
+
+  /** The one point at which restored queues start, at startup and at a takeover. Any local AMQP broker must be open. */
+  private async startQueues(queues: Queues): Promise<void> {
+    if ([...queues.allStored()].some(({ queue }) => queue.awaitsBroker)) {
+      (await import('./amqp/broker/definitions/without-broker.js')).restoreWithoutBroker(queues);
+    }
+    queues.start();
   }
 
   private async openQueues(): Promise<void> {
@@ -253,7 +265,8 @@ export class Modules {
     };
     const compile = (filter: string) => compileFor(core, filter);
     const amqpFormat = { readNative: toNative, writeAmqp: withHeaders };
-    return new Queues({ ...ports, store, standbyCopy: options.cluster?.replica, compile, ...amqpFormat });
+    const standbyCopy = options.cluster?.replica;
+    return new Queues({ ...ports, store, manualStart: true, standbyCopy, compile, ...amqpFormat });
   }
 
   /** Returns the means by which a cluster node opens and closes replicated queues while it runs. */
@@ -268,6 +281,7 @@ export class Modules {
       broker: () => this.daemon.movingBroker,
       createQueues: (store) => this.createQueues(store),
       openQueues: (queues) => this.reloader.open(queues),
+      startQueues: (queues) => this.startQueues(queues),
       useQueues: (queues) => {
         this.queues.backups.close();
         this.queues = queues;

@@ -22,6 +22,7 @@ export async function checkStore(configuration: Configuration, directory: string
   const queues = new Queues({
     ...{ clock, timers, flusher, log: silentLog, date: () => Date.now(), uptime: systemUptime },
     store: new SqliteStore({ directory, readOnly: true }),
+    manualStart: true,
     compile: (text) => ({ text, matches: () => true }),
   });
   try {

@@ -107,16 +107,18 @@ export async function startParts(parts: Parts, startup: Startup): Promise<Runnin
   }
   const pauseFile = pauseFileOf(directory, startup.file);
   if (pauseFile !== undefined) parts.add(new PauseFile(dispatcher, pauseFile));
-  await dispatcher.start();
-  parts.add({ check: (next: Configuration) => checkProtection(dispatcher.configuration, next) });
-  parts.add({
-    check: (next: Configuration) => checkLoaded(dispatcher, handlers, next),
-    reload: setWeb,
-    close: () => dispatcher.stop(),
+  let amqp: AmqpEndpoint | undefined;
+  await dispatcher.startWith(async () => {
+    parts.add({ check: (next: Configuration) => checkProtection(dispatcher.configuration, next) });
+    parts.add({
+      check: (next: Configuration) => checkLoaded(dispatcher, handlers, next),
+      reload: setWeb,
+      close: () => dispatcher.stop(),
+    });
+    amqp = await openAmqp(dispatcher, state);
   });
-  const amqp = await openAmqp(dispatcher, state);
   // The dispatcher closes the AMQP listener, once the consumers have had time to finish.
-  parts.add(amqp && { reload: () => amqp.reload() });
+  parts.add({ reload: () => amqp?.reload() });
   parts.add(http && reportReady(http, amqp));
   state.history = parts.add(new History(dispatcher, processProbe()));
   const reload = (next: Configuration, options: ReloadOptions) => {

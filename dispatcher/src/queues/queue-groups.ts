@@ -105,7 +105,16 @@ export class QueueGroups {
   ensure(name: string, rules: Partial<GroupRules>): Group {
     const group = this.named.get(name) ?? this.open(name, undefined, this.queue.floor);
     group.setRules(rules);
+    if (this.queue.awaitsBroker) this.brokerAttached();
     return group;
+  }
+
+  private brokerAttached(): void {
+    this.queue.awaitsBroker = false;
+    for (const group of this.all()) {
+      if (group.pendingDeadLetters > 0) group.deadLetterer.retryLater();
+      group.pump();
+    }
   }
 
   private refilter(group: Group, text: string): void {
@@ -183,7 +192,6 @@ export class QueueGroups {
     queue.groupsChanged();
     // The previous process may have stopped before the store had deleted the chunks of removed messages.
     for (const { first, last } of [...queue.removed]) queue.reclaimer.removed(first, last);
-    if (queue.options.messageTtl > 0) for (const group of this.named.values()) group.arm(queue.clock.now());
   }
 
   close(group: Group): void {

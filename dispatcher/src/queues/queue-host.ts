@@ -16,6 +16,8 @@ export interface QueueHost {
   readonly memory: MemoryBudget;
   readonly store: Store | undefined;
   readonly readNative: NativeReader | undefined;
+  /** Whether the queues have been read from the store, and must not deliver or expire anything yet. */
+  readonly isRestoring: boolean;
   /** Reports an exception from a callback, so that the caller can continue with its other work. */
   fault(error: unknown): void;
   /** Notes rejected or lost messages for the problem list and the metrics. */

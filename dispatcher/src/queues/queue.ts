@@ -39,6 +39,11 @@ export class Queue {
   readonly pending = new PendingCommit();
   /** If set, receives the queue's dead letters in place of the dead letter queue named in the options. */
   onDeadLetter: ((message: DeadLetter, confirm: Confirm) => void) | undefined = undefined;
+  /**
+   * Whether the queue may have a dead letter exchange that no AMQP broker has attached since the restart. Its expired and
+   * failed messages then stay in the store.
+   */
+  awaitsBroker = false;
   readonly publishBuffer: PublishBuffer;
   readonly chunkSizes = new ChunkSizes();
   readonly chunks: ChunkSource;
@@ -161,7 +166,7 @@ export class Queue {
 
   /** Whether the queue has a dead letter destination. Without one, dead letters are dropped. */
   get hasDeadLetters(): boolean {
-    return this.options.deadLetter !== 0 || this.onDeadLetter !== undefined;
+    return this.options.deadLetter !== 0 || this.onDeadLetter !== undefined || this.awaitsBroker;
   }
 
   get depth(): number {
@@ -221,6 +226,17 @@ export class Queue {
     const removed = { count: this.removed.countIn(stored.first, stored.last), bytes: freed };
     this.chunkSizes.append(stored.first, stored.last, stored.bytes - freed, stored.last > stored.first, removed);
     if (this.chunkSizes.unmeasured(this.floor) !== undefined) this.sizeMeter.schedule();
+  }
+
+  /** Catches up with the deadlines that have passed during the downtime. See `Queues.start`. */
+  start(): void {
+    if (this.isStopped) return;
+    this.ids?.sweep();
+    this.lazyReclaimer?.start();
+    if (this.lazyMeter !== undefined) this.retention.measured();
+    for (const group of this.allGroups()) {
+      if (group.waitingCount > 0 || group.members.length > 0) group.arm(this.clock.now());
+    }
   }
 
   /** Records that part of the queue is unreadable in the store. The remaining messages can still be consumed. */

@@ -52,6 +52,8 @@ export interface QueuesOptions {
   readonly allocator?: Allocator | undefined;
   /** The store for disk queues. Without a store, only in-memory queues are available. */
   readonly store?: Store | undefined;
+  /** Whether restored queues wait for `start`. Otherwise they start as soon as the store is open. */
+  readonly manualStart?: boolean | undefined;
   /** The copy that backups read on a standby node, which has no store of its own. */
   readonly standbyCopy?: Pick<Store, 'snapshot'> | undefined;
   /** Returns the system date in ms since the Unix epoch. */
@@ -81,6 +83,8 @@ export interface QueuesListener {
   removed(entry: QueueEntry): void;
   /** The queue was deleted, whether it was served or orphaned. */
   deleted?(entry: QueueEntry): void;
+  /** The restored queues have started. */
+  started?(): void;
 }
 
 /**
@@ -110,6 +114,7 @@ export class Queues implements QueueHost {
   /** The last error code of each dead letter queue that is currently rejecting messages. */
   private readonly deadLetterFailures = new Map<number, string>();
   private nextId = 1;
+  private phase: 'restoring' | 'running' = 'running';
   private readonly queueTime: QueueTime;
   private readonly timeTimer = new Timer({ onTimer: () => this.checkTime() });
 
@@ -137,6 +142,10 @@ export class Queues implements QueueHost {
   }
 
   // ---- QueueHost ----
+
+  get isRestoring(): boolean {
+    return this.phase === 'restoring';
+  }
 
   fault(error: unknown): void {
     reportFault(this.options.onFault, error);
@@ -263,6 +272,7 @@ export class Queues implements QueueHost {
    * because it would hide a queue that has been declared again at the home.
    */
   restore(contents: StoreContents, servesDeclared: boolean, drainsDeclared = false): void {
+    this.phase = 'restoring';
     const restorer = new Restorer(this, contents, (damage) => this.addDamage(damage));
     const { time } = restorer;
     if (time !== undefined) restorer.decoded(TIME_RECORD, () => this.queueTime.restore(time));
@@ -284,6 +294,15 @@ export class Queues implements QueueHost {
     this.nextId = restorer.nextId;
     const messages = [...this.entries].reduce((sum, { queue }) => sum + queue.depth, 0);
     this.log.info({ queues: this.entries.size, messages }, 'store open');
+    if (this.options.manualStart !== true) this.start();
+  }
+
+  /** Starts delivery, expiry and retention in the restored queues. The configuration and the AMQP rules come first. */
+  start(): void {
+    if (!this.isRestoring) return;
+    this.phase = 'running';
+    for (const { queue } of this.entries) queue.start();
+    this.listener?.started?.();
   }
 
   private checkTime(): void {
@@ -321,6 +340,11 @@ export class Queues implements QueueHost {
    */
   takeRecordSet(prefix: string): RecordSet {
     return this.foreign.take(prefix);
+  }
+
+  /** The records of other modules that were loaded at startup, and that no module has taken. */
+  get untakenRecords(): Iterable<readonly [key: string, value: Uint8Array]> {
+    return this.foreign;
   }
 
   /** Like `takeRecordSet`, but returns a Map. */

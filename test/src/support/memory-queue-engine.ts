@@ -129,6 +129,8 @@ export class MemoryQueueEngine {
   onLog: (text: string) => void = () => {};
   /** Receives the internal errors of engines that are opened afterwards. Without it, they are thrown. */
   onFault: ((error: unknown) => void) | undefined = undefined;
+  /** Whether engines that are opened afterwards wait for `start`. */
+  manualStart = false;
   private life = 0;
   private number = 1;
 
@@ -155,6 +157,7 @@ export class MemoryQueueEngine {
       flusher: new Flusher((run) => this.runtime.later(() => (life === this.life ? run() : undefined))),
       log: { ...silentLog, error: say, warn: say, info: say },
       onFault: this.onFault,
+      manualStart: this.manualStart,
       store,
       date: () => this.date,
       uptime: this.uptime && (() => this.uptime!),

@@ -84,6 +84,9 @@ export class Broker implements BrokerPort, BrokerContext {
       deleted: ({ declaration: { by, code } }) => {
         if (by !== 'amqp') for (const host of this.vhosts.values()) host.deleteSuspended(code);
       },
+      started: () => {
+        for (const queue of this.owners.values()) queue.touch();
+      },
     };
   }
 

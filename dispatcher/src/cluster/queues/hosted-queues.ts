@@ -42,6 +42,8 @@ export interface QueuesHost {
   openQueues(queues: Queues): Promise<void>;
   /** Makes the dispatcher use a queue engine, with the configured queues that belong on this node. */
   useQueues(queues: Queues): void;
+  /** Starts delivery and expiry, once the queues are configured and the broker is open. */
+  startQueues(queues: Queues): Promise<void>;
 }
 
 /** The replicated queues during one node's time as their home. */
@@ -74,6 +76,7 @@ export class HostedQueues {
     const opening = host.broker()?.openLocal();
     this.remote.homeMovedHere(host.queueMessages);
     await opening;
+    if (this.isServing) await host.startQueues(queues);
   }
 
   private stopServing(): void {

@@ -71,7 +71,12 @@ export class DeadLetterer {
     this.run();
   }
 
+  retryLater(): void {
+    this.loader.retryLater();
+  }
+
   private run(): void {
+    if (this.group.queue.awaitsBroker) return;
     if (this.running || this.loader.loading || this.loader.retrying || this.loader.closed) return;
     this.running = true;
     try {

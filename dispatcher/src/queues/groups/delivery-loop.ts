@@ -149,6 +149,7 @@ export class DeliveryLoop {
   /** Whether messages expire although no consumer asks for them. A busy group skips the check unless the queue has a TTL. */
   private get expiresUnread(): boolean {
     const { rules, name, members, queue } = this.group;
+    if (queue.awaitsBroker) return false;
     return rules.expireHead || (name !== '' && (members.length === 0 || queue.options.messageTtl > 0));
   }
 

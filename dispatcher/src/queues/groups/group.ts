@@ -350,7 +350,7 @@ export class Group implements TimerOwner {
   }
 
   pump(): void {
-    if (this.closed) return;
+    if (this.closed || this.queue.host.isRestoring) return;
     if (this.loop === undefined && this.members.length === 0 && this.waitingCount === 0) this.readyMessages.check();
     else this.deliveryLoop.run();
   }

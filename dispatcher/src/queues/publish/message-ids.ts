@@ -174,6 +174,8 @@ export class MessageIds {
     }
     this.blocks.push(block);
     this.queue.host.memory.ids.add(sizeOf(block));
+    // The configuration may have a larger window than the stored options.
+    if (this.queue.host.isRestoring) return;
     this.evict();
     if (!this.timer.active) this.arm();
   }

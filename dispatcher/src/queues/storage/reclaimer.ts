@@ -100,6 +100,11 @@ export class Reclaimer {
     if (this.unfreed.size > 0 && !queue.pending.hasRecord) queue.changed(false);
   }
 
+  /** Repeats a sweep that was skipped while the queue was being restored. */
+  start(): void {
+    if (this.candidates.size > 0 && !this.timer.active) this.sweepAfter(0);
+  }
+
   stop(): void {
     this.isStopped = true;
     this.queue.timers.stop(this.timer);
@@ -112,7 +117,7 @@ export class Reclaimer {
   private sweep(): void {
     const { queue, candidates } = this;
     const { retain } = queue.options;
-    if (this.isReading) return;
+    if (this.isReading || queue.host.isRestoring) return;
     if (retain !== this.aged.retain) this.aged = { upTo: 0, retain };
     const upTo = retain === 0 ? queue.last : this.aged.upTo;
     this.deleteUpTo(upTo);

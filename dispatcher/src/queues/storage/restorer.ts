@@ -114,6 +114,7 @@ export class Restorer {
       if (record === undefined) continue;
       const records = this.records.get(id) ?? [];
       const queue = new Queue(this.host, id, record.declaration.options);
+      queue.awaitsBroker = record.declaration.by === 'amqp';
       for (const { kind, key, name, bytes } of records) {
         if (kind === 'removed') this.decoded(key, () => queue.removed.restore(Number(name), bytes));
       }

@@ -86,6 +86,7 @@ export class Retention {
 
   /** Continues the deletions that were waiting for a measurement. */
   measured(): void {
+    if (this.queue.host.isRestoring) return;
     if (this.isShrinking) this.shrink();
     this.enforceBounds();
   }
@@ -169,7 +170,7 @@ export class Retention {
   private async checkAge(): Promise<void> {
     const { queue } = this;
     this.checkLater();
-    if (this.checking || this.ageLimit === 0) return;
+    if (this.checking || this.ageLimit === 0 || queue.host.isRestoring) return;
     this.checking = true;
     const began = queue.time();
     const isRescan = began >= this.rescanAt;

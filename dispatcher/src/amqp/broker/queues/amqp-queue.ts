@@ -19,6 +19,7 @@ import { type BrokerUser, describeResource, GENERATED_PREFIX, type QueueOwner } 
 import type { Binding, QueueDestination } from '../routing/exchange.js';
 import type { VirtualHost } from '../virtual-host.js';
 import { overflowQueues } from './dead-letters.js';
+import { engineOptions } from './engine-options.js';
 import { LengthLimit } from './length-limit.js';
 import { PriorityLevel } from './priority-level.js';
 import { inequivalent, QueueArguments } from './queue-arguments.js';
@@ -162,24 +163,8 @@ export class AmqpQueue implements QueueDestination {
   }
 
   private optionsFor(storage: QueueOptions['storage']): QueueOptions {
-    const { messageTtl, maxDeliveries } = this;
     const unlimited = { ackTimeout: 0, maxBytes: 0, maxMessage: MAX_MESSAGE };
-    return { ...queueDefaults, ...unlimited, storage, messageTtl, maxDeliveries };
-  }
-
-  /** Number of deliveries after which a message is dead-lettered, or 0 for no limit. */
-  get maxDeliveries(): number {
-    const { deliveryLimit } = this.args;
-    return Number.isFinite(deliveryLimit) ? deliveryLimit + 1 : 0;
-  }
-
-  /**
-   * Message TTL in milliseconds, or 0 for no TTL. An `x-message-ttl` of 0 becomes 1 ms, which the queue's consumer
-   * group treats as expiry on arrival.
-   */
-  get messageTtl(): number {
-    const { messageTtl } = this.args;
-    return messageTtl === undefined ? 0 : Math.max(1, messageTtl);
+    return { ...queueDefaults, ...unlimited, storage, ...engineOptions(this.args) };
   }
 
   private attach(priority: number, entry: QueueEntry): PriorityLevel {
@@ -297,8 +282,9 @@ export class AmqpQueue implements QueueDestination {
   }
 
   private checkUse(): void {
-    if (this.consumers.size > 0) this.touch();
-    const left = this.lastUse + this.args.expires! - this.engine.clock.now();
+    const now = this.engine.clock.now();
+    if (this.consumers.size > 0 || this.engine.isRestoring) this.lastUse = now;
+    const left = this.lastUse + this.args.expires! - now;
     this.expiry ??= new Timer({ onTimer: () => this.checkUse() });
     if (left <= 0) this.host.removeQueue(this);
     else this.engine.timers.start(this.expiry, Math.min(MAX_DELAY, left));

@@ -9,6 +9,7 @@ import {
 } from '../../../queues/index.js';
 import { StoredForm } from '../format/stored-form.js';
 import type { AmqpQueue, PublishedMessages } from './amqp-queue.js';
+import { applyEngineOptions } from './engine-options.js';
 
 /** The internal queue and consumer group that hold the messages of one priority of an AMQP queue. */
 export class PriorityLevel {
@@ -38,10 +39,7 @@ export class PriorityLevel {
     const { deadLetters } = owner.host.context;
     const hasExchange = owner.args.deadLetterExchange !== undefined;
     queue.onDeadLetter = hasExchange ? (dead, confirm) => deadLetters.send(owner, dead, confirm) : undefined;
-    const { messageTtl, maxDeliveries } = owner;
-    const { options } = queue;
-    if (options.messageTtl === messageTtl && options.maxDeliveries === maxDeliveries) return;
-    queue.reconfigure({ ...options, messageTtl, maxDeliveries });
+    applyEngineOptions(queue, owner.args);
   }
 
   /** Returns the AMQP consumer group. The group is created on first use, starting at the oldest message. */
