@@ -7,7 +7,12 @@ import { connect, TrunklineError } from 'trunkline/publisher';
 /** MQTT does not mark the end of its retained messages. They count as complete after a pause of this length, in ms. */
 const QUIET_MS = 250;
 
-const broker = mqtt.connect(process.env.MQTT_URL, { protocolVersion: 5, resubscribe: false });
+// By default, the client gives up for good if a broker answers a connection with an error, such as "server unavailable".
+const broker = mqtt.connect(process.env.MQTT_URL, {
+  protocolVersion: 5,
+  resubscribe: false,
+  reconnectOnConnackError: true,
+});
 /** The topic filters in use, each with its MQTT subscription identifier, its streams and its last values. */
 const feeds = new Map();
 const feedsById = new Map();
@@ -23,7 +28,7 @@ function subscribe(feed) {
   broker.subscribe(feed.filter, { properties: { subscriptionIdentifier: feed.id } }, (error) => {
     if (!broker.connected) return;
     for (const stream of feed.streams) {
-      if (error) stream.end({ code: 'REFUSED', message: 'the broker refused the subscription' });
+      if (error) stream.end({ code: 'REFUSED', message: 'the broker refused the subscription', retryable: true });
       else stream.live();
     }
     if (!error) feed.loading = setTimeout(() => complete(feed), QUIET_MS);

@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { chownSync, copyFileSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { promisify } from 'node:util';
+import { ERROR_REPLIES, withOutage } from '../docs/failing-system.js';
 import { read } from '../docs/repository.js';
 import { CATALOGUE, holds, readEntry, reports } from '../sources/catalogue/vendor.js';
 import { connectClient, observe, statesOf } from '../sources/harness.js';
@@ -142,3 +144,46 @@ test(
     await restarted.kill('SIGINT');
   },
 );
+
+test(
+  'the MQTT example outlasts a broker that refuses its connection, its login and its subscription',
+  requires('mqtt'),
+  async (t) => {
+    const [CONNECT, SUBSCRIBE, SERVER_UNAVAILABLE, UNSPECIFIED_ERROR] = [0x10, 0x82, 0x88, 0x80];
+    let [logins, subscriptions] = [0, 0];
+    const server = createServer((socket) => {
+      socket
+        .on('error', () => {})
+        .on('data', (bytes: Buffer) => {
+          for (let at = 0; at < bytes.length; at += 2 + bytes[at + 1]!) {
+            const id = bytes.subarray(at + 2, at + 4);
+            if (bytes[at] === CONNECT)
+              socket.write(Buffer.from([0x20, 3, 0, logins++ === 0 ? SERVER_UNAVAILABLE : 0, 0]));
+            if (bytes[at] === SUBSCRIBE)
+              socket.write(Buffer.from([0x90, 4, ...id, 0, subscriptions++ === 0 ? UNSPECIFIED_ERROR : 0]));
+          }
+        });
+    });
+    const { port, recover } = await withOutage(t, server, 'refuses connections');
+    const seen = observe(await startExample(t, 'mqtt.mjs', 'mqtt', { MQTT_URL: `mqtt://127.0.0.1:${port}` }), 5001, {
+      line: 7,
+    });
+    await reports(seen, 'no connection to the broker');
+    await recover();
+    await until(() => (subscriptions > 1 && seen.state === 'live') || seen.end !== undefined, 'the stream is live');
+    assert.equal(seen.end, undefined);
+  },
+);
+
+test('the PostgreSQL example is stale while its server answers with an error', requires('pg'), async (t) => {
+  const server = createServer((socket) =>
+    socket.on('error', () => {}).once('data', () => socket.end(ERROR_REPLIES.psql)),
+  );
+  const { port } = await withOutage(t, server, 'answers with an error');
+  const client = await startExample(t, 'postgres.mjs', 'pg', {
+    DATABASE_URL: `postgres://test@127.0.0.1:${port}/test`,
+  });
+  const seen = observe(client, 5002, { customer: 'ann' });
+  await reports(seen, 'the query failed (XX000)');
+  assert.deepEqual([seen.texts, seen.end], [[], undefined]);
+});

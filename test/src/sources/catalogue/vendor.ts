@@ -1,16 +1,15 @@
 // Runs the files of examples/sources against mocks. Only the scheme and host of each URL differ from the shipped text.
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import { copyFileSync, cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer, type IncomingHttpHeaders, type IncomingMessage, type ServerResponse } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
-import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { checkFiles, formatChecks } from '@trunkline/dispatcher';
 import { type WebSocket, WebSocketServer } from 'ws';
+import { answer500, type Outage, pollingOften, withOutage } from '../../docs/failing-system.js';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { repository } from '../../support/command.js';
 import { InProcessDaemon } from '../../support/in-process-daemon.js';
@@ -75,7 +74,7 @@ export const reports = (seen: Observed, part: string) =>
 export const eventually = (condition: () => boolean, what: string) => until(condition, what, PATIENCE);
 
 /** Resolves with the mock's port, and with a promise that rejects if the mock has rejected a request. */
-async function startMock(t: TestContext, vendor: Vendor) {
+async function startMock(t: TestContext, vendor: Vendor, outage?: Outage) {
   let reject = (_error: unknown) => {};
   const failure = new Promise((_, fail) => {
     reject = fail;
@@ -90,9 +89,12 @@ async function startMock(t: TestContext, vendor: Vendor) {
   const server = vendor.isSecure
     ? createSecureServer({ cert: readFileSync(tls('one.pem')), key: readFileSync(tls('one.key')) })
     : createServer();
-  server.on('request', (request, response) => answer(request, response).catch(reject));
+  server.on('request', (request, response) =>
+    system.isFailing ? answer500(request, response) : answer(request, response).catch(reject),
+  );
   const guarded = async (task: () => void) => task();
-  const feeds = new WebSocketServer({ server }).on('connection', (socket, { url = '' }) => {
+  const feeds = new WebSocketServer({ server, verifyClient: (_, done) => done(!system.isFailing, 500) });
+  feeds.on('connection', (socket, { url = '' }) => {
     const peer: Peer = {
       socket: socket.on('error', () => {}),
       url,
@@ -106,12 +108,12 @@ async function startMock(t: TestContext, vendor: Vendor) {
     };
     guarded(() => vendor.feed!(peer)).catch(reject);
   });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const system = await withOutage(t, server, outage);
   t.after(() => {
     for (const socket of feeds.clients) socket.terminate();
-    server.close().closeAllConnections();
+    server.closeAllConnections();
   });
-  return { port: (server.address() as AddressInfo).port, failure };
+  return { port: system.port, recover: system.recover, failure };
 }
 
 /** Copies the catalogue to a project that has its packages and credential files. */
@@ -141,36 +143,49 @@ export async function readEntry(project: string, name: string, given: Record<str
 }
 
 /** Serves all entries from one dispatcher, which also shows that their codes and names do not collide. */
-export async function testEntries(t: TestContext, vendors: Record<string, () => Vendor>, from?: string) {
+export async function testEntries(
+  t: TestContext,
+  vendors: Record<string, () => Vendor>,
+  from?: string,
+  outage?: Outage,
+) {
   const project = createProject(t, from);
   const sources = {};
   const entries = [];
   for (const [name, create] of Object.entries(vendors)) {
     const vendor = create();
-    const { port, failure } = await startMock(t, vendor);
+    const { port, recover, failure } = await startMock(t, vendor, outage);
     const local = (url: string) =>
       url.replace(/^(http|ws)s?:\/\/[^/]+/, `$1${vendor.isSecure ? 's' : ''}://127.0.0.1:${port}`);
-    const entry = await readEntry(project, name);
+    const shipped = await readEntry(project, name);
+    const entry: typeof shipped = outage ? JSON.parse(pollingOften(JSON.stringify(shipped))) : shipped;
     for (const source of Object.values(entry.sources ?? {})) {
       for (const key of ['http', 'websocket'] as const) source[key] &&= local(source[key]);
       if (source.oauth !== undefined) source.oauth.url = local(source.oauth.url);
     }
     Object.assign(sources, entry.sources);
-    entries.push({ name, vendor, failure, services: entry.services });
+    entries.push({ name, vendor, recover, failure, services: entry.services });
   }
   const services = entries.flatMap((entry) => entry.services);
   const absolute = JSON.stringify({ sources }).replaceAll(/(?<=")\.\/|(?<=file:|"caFile":")/g, `${project}/`);
   const client = await connectClient(t, (await InProcessDaemon.start(t, services, JSON.parse(absolute))).address);
   await Promise.all(
-    entries.map(({ name, vendor, failure, services }) =>
+    entries.map(({ name, vendor, recover, failure, services }) =>
       t.test(name, async () => {
         const unused = new Set(services);
+        const streams: Observed[] = [];
         const watch = (wanted: string, params?: object) => {
           const service = services.find((each) => each.name === wanted)!;
           unused.delete(service);
-          return observe(client, service.code, params);
+          streams.push(observe(client, service.code, params));
+          return streams.at(-1)!;
         };
-        await Promise.race([vendor.check(watch), failure]);
+        const endOutage = async () => {
+          await eventually(() => streams.every(({ state, end }) => state === 'stale' || end), 'the outage is reported');
+          for (const { texts, end } of streams) assert.deepEqual([texts, end], [[], undefined]);
+          await recover();
+        };
+        await Promise.race([Promise.all([vendor.check(watch), outage && endOutage()]), failure]);
         assert.deepEqual([...unused], []);
       }),
     ),
