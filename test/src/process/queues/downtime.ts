@@ -12,6 +12,7 @@ const DEADLINE = 600_000;
 const JOBS = ['a', 'b', 'c'];
 /** Starts a dispatcher after all deadlines. */
 export const LATER = {
+  entry: new URL('../../../../lib/dispatcher.js', import.meta.url).href,
   node: ['--import', new URL(`../../support/processes/later-clock.js?${3 * DEADLINE}`, import.meta.url).href],
 };
 
