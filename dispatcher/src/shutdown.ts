@@ -31,8 +31,9 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
   for (const { provider } of peers.values()) if (provider !== undefined) provider.pacer.paused = true;
   for (const peer of peers.values()) clustering.wake(peer);
   modules.queues.recallPrefetched();
-  const inFlight = () => queueMessages.inFlightCount > 0 || amqpEndpoint?.isForwarding === true;
-  // The handover in a cluster has already used part of the time for calls.
+  // The handover in a cluster has already used part of the time for recordings and calls.
+  const isRecording = () => core.now() < callsUntil && modules.recorder.isBusy;
+  const inFlight = () => queueMessages.inFlightCount > 0 || amqpEndpoint?.isForwarding === true || isRecording();
   const working = () => {
     const providers = providersOfCalls(core.now() < callsUntil ? peers.values() : []);
     return new Set([...providers, ...sourceRunners.unsaved(providers)]);
@@ -62,6 +63,7 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
   await clustering.close();
   await modules.closeListeners();
   await modules.queues.close();
+  modules.recorder.logLosses();
   core.memory.close();
   return report;
 }

@@ -82,11 +82,15 @@ export class ClusterNode implements Cluster {
         ? undefined
         : new MovingHome({ ...parts, host: host.queuesHost, hasAmqp, ownQueues });
     this.router.replicaStatus = () => this.movingHome?.status;
-    this.router.leaseChanged = () => this.movingHome?.noticeReload();
+    this.router.leaseChanged = () => {
+      this.movingHome?.noticeReload();
+      this.recordings.leaseChanged();
+    };
     host.authenticator.extension = (token) => this.credentials.identify(token);
     host.pushes.router = new RemotePushes(host, this.router, this.services.calls);
     this.recordings = new RemoteRecorder(host, this.router, this.services.calls, options.lease);
     recorder.remote = this.recordings;
+    this.router.recordings = this.recordings;
     const rows = new InheritedRows(registry, this.services.calls);
     this.router.stateAssumed = (stream) => void rows.offer(stream);
   }
@@ -122,14 +126,22 @@ export class ClusterNode implements Cluster {
   }
 
   async leave(): Promise<void> {
-    // Hand over the queues first, because the other nodes reach them only while this node has a lease.
-    if (this.movingHome !== undefined) {
-      await this.movingHome.leave();
-      // A node that has left would not learn which one is the next home.
-      await this.recordings.flush();
+    const { movingHome, recordings, router } = this;
+    let leaving: Promise<void> | undefined;
+    const handOverStreams = () => {
+      recordings.limit();
+      return router.leave();
+    };
+    // The consumers finish first, because their jobs may need this node's providers. A home that records then releases
+    // its streams before its queues, because no successor may be ready to store their last responses.
+    if (movingHome !== undefined) {
+      await movingHome.leave(async () => {
+        if (!recordings.recordsLocally) return;
+        leaving = handOverStreams();
+        await recordings.storedLocally();
+      });
     }
-    await this.router.leave();
-    await this.recordings.flush();
+    await (leaving ?? handOverStreams());
   }
 
   close(): Promise<void> {

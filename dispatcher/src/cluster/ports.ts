@@ -61,6 +61,18 @@ export interface Lease {
   readonly finishing?: readonly number[];
   /** The claims of the source runners that are connected to the node. Older nodes omit it. */
   readonly runners?: readonly Claim[];
+  /**
+   * The homes that have yet to store recorded responses of streams that the node has released. Older nodes omit it, and
+   * ignore those of other nodes.
+   * @internal
+   */
+  readonly barriers?: readonly RecordingBarrier[];
+}
+
+/** Asks other nodes to hold back the responses for a home that they received after a revision of the lease store. */
+export interface RecordingBarrier {
+  readonly home: string;
+  readonly revision: number;
 }
 
 /** The current value of `Lease.protocol`. Revision 2 adds `finishing` and overflow policy changes between nodes. */

@@ -51,6 +51,7 @@ export class ReplicatedCluster implements AsyncDisposable {
   /** Writes the configuration of a node without starting it. */
   async configure(node: string, more: Partial<ClusterInput> = {}): Promise<ProcessSystem> {
     const { cluster, ...rest } = this.settings;
+    const replication = typeof cluster?.home === 'string' ? {} : { home: ['a', 'b', 'c'], replicas: 1 };
     const system = this.nodes.get(node) ?? (await ProcessSystem.start({ services: [] }, { running: false }));
     this.nodes.set(node, system);
     system.write({
@@ -58,7 +59,7 @@ export class ReplicatedCluster implements AsyncDisposable {
       dataDirectory: 'data',
       services: [],
       ...rest,
-      cluster: { name: 'test', node, nats: [this.nats.url], home: ['a', 'b', 'c'], replicas: 1, ...cluster, ...more },
+      cluster: { name: 'test', node, nats: [this.nats.url], ...replication, ...cluster, ...more },
     });
     return system;
   }

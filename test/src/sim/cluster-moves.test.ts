@@ -133,7 +133,21 @@ for (const end of ['stops', 'crashes']) {
     await deploy(system, ['a']);
     assert.equal(unrecorded(system, ...NODES), 0);
     await endHome(system);
-    assert.equal(unrecorded(system, 'b', 'c'), 1);
+    assert.equal(unrecorded(system, 'b', 'c'), end === 'stops' ? 0 : 1);
+    const failures = ['b', 'c'].flatMap((node) => system.nodes.get(node)!.dispatcher.core.failures.all());
+    assert.equal(failures.filter(({ name, total }) => name === 'interruption' && total > 0).length, 1);
+  });
+
+  test(`a new owner opens a recorded stream, also after it has ended, when its home ${end}`, async () => {
+    const system = await started(...recorded);
+    await deploy(system, ['a']);
+    await endHome(system);
+    const provider = await deploy(system, ['b']);
+    provider.send('x', 1);
+    provider.open()[0]!.end();
+    await system.wait(2000);
+    provider.send('y', 1);
+    assert.deepEqual(await restartHome(system), [...'xy']);
   });
 }
 
@@ -152,7 +166,7 @@ test('responses beyond the buffer for a missing home are counted, and reach subs
   assert.equal(received, 600);
 });
 
-test('buffered responses are counted instead of being stored after those of the next owner', async () => {
+test('buffered responses are stored before those of the next owner', async () => {
   const system = await started(...recorded);
   const before = await deploy(system, ['b']);
   await system.stop('a');
@@ -160,11 +174,12 @@ test('buffered responses are counted instead of being stored after those of the 
   await system.wait(100);
   before.process.kill();
   const after = await deploy(system, ['c']);
-  const keys = await restartHome(system);
   after.send('current', 1);
-  await system.wait(1000);
-  assert.deepEqual(keys, ['current']);
-  assert.equal(unrecorded(system, 'b'), 1);
+  await system.wait(100);
+  after.process.kill();
+  (await deploy(system, ['b'])).send('newest', 1);
+  assert.deepEqual(await restartHome(system), ['outdated', 'current', 'newest']);
+  assert.equal(unrecorded(system, ...NODES), 0);
 });
 
 test('an owner that has lost only NATS does not go on recording beside its successor', async () => {

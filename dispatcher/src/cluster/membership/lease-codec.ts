@@ -26,6 +26,7 @@ const fields: Readonly<Record<keyof Lease, (value: unknown) => boolean>> = {
   protocol: optional(isCount),
   finishing: optional(isRanges),
   runners: optional(isClaims),
+  barriers: optional(isBarriers),
 };
 
 /** Returns a validator for a field that older nodes do not write. */
@@ -39,6 +40,10 @@ function isText(value: unknown): boolean {
 
 function isRanges(value: unknown): boolean {
   return Array.isArray(value) && value.length % 2 === 0 && value.every(isCount);
+}
+
+function isBarriers(value: unknown): boolean {
+  return Array.isArray(value) && value.every((each) => isText(each?.home) && isCount(each.revision));
 }
 
 function isCount(value: unknown): boolean {

@@ -42,6 +42,8 @@ export interface MembershipOptions {
   readonly onReleased: () => void;
   /** Called after every change of a lease. */
   readonly onLease?: (lease: Lease | undefined) => void;
+  /** Called with the last lease of another node that has gone without completing a handover. */
+  readonly onLost?: (lease: Lease) => void;
   /** Called when another process has taken this node's name. */
   readonly onDisplaced?: () => void;
 }
@@ -63,7 +65,7 @@ export class Membership implements LeaseEvents, TimerOwner {
    * Version number of the latest change in the lease store. `acted` is the latest version for which this node has
    * finished handing over streams.
    */
-  private revision = 0;
+  revision = 0;
   private acted = 0;
   /**
    * Number of times that streams were reassigned between nodes. `pending` is true until this node has finished the
@@ -221,7 +223,7 @@ export class Membership implements LeaseEvents, TimerOwner {
       const mayUnblock = before?.table !== lease?.table || before?.finishing?.join() !== lease?.finishing?.join();
       if (mayUnblock && !isOwn) this.options.onReleased();
     }
-    if (isOwn && lease !== undefined && lease.acted >= this.leavingSince && !lease.finishing?.length)
+    if (isOwn && lease !== undefined && lease.acted >= this.leavingSince && !hasUnfinishedWork(lease))
       this.finishLeaving();
   }
 
@@ -232,6 +234,7 @@ export class Membership implements LeaseEvents, TimerOwner {
     if (before?.incarnation !== after?.incarnation && node !== cluster.node) {
       this.former.changed(before, after, this.now());
       log.info({ node, version, nodes: this.nodes.size }, after === undefined ? 'node gone' : 'node joined');
+      if (before !== undefined && (before.share > 0 || before.barriers?.length)) this.options.onLost?.(before);
     }
     if (node === cluster.node && this.state === 'leaving' && after?.share === 0) this.leavingSince = this.revision;
     this.term.advance(this.term.value + 1);
@@ -444,6 +447,10 @@ export class Membership implements LeaseEvents, TimerOwner {
     return this.options.cluster.members.close();
   }
 }
+
+/** Whether the other nodes still depend on the lease of a node that has released its streams. */
+const hasUnfinishedWork = ({ finishing = [], barriers = [], replica }: Lease): boolean =>
+  finishing.length > 0 || barriers.length > 0 || replica?.state === 'home';
 
 /** Decodes a hexadecimal string. */
 export const bytesOf = (digits: string): Uint8Array =>

@@ -25,6 +25,7 @@ export type SelfDescription = Pick<
   | 'amqp'
   | 'queues'
   | 'runners'
+  | 'barriers'
 >;
 
 /** The lease fields that report which membership changes this node has processed. */

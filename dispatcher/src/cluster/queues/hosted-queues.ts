@@ -90,8 +90,9 @@ export class HostedQueues {
    * Lets the consumers finish their messages, stores all changes and closes the queues. Clients of this node keep their
    * sessions, and continue at the next home.
    * @param timeout Time to wait for the last commits, in ms.
+   * @param lastWrites Called after the consumers have finished. The queues stay open until it resolves.
    */
-  async handOver(timeout: number): Promise<void> {
+  async handOver(timeout: number, lastWrites: () => Promise<void>): Promise<void> {
     const { host, queues, store } = this;
     const { core, queueMessages } = host;
     core.deliveriesPaused = true;
@@ -99,6 +100,7 @@ export class HostedQueues {
     const deadline = core.now() + host.drain();
     while (this.isServing && queues.inFlightCount > 0 && core.now() < deadline)
       await pause(core.context, DRAIN_POLL_MS);
+    await lastWrites();
     const closing = host.broker()?.shutDownLocal?.();
     if (closing !== undefined) await closing;
     this.stopServing();
@@ -144,6 +146,6 @@ export class HostedQueues {
   }
 }
 
-function pause({ timers }: SessionContext, ms: number): Promise<void> {
+export function pause({ timers }: SessionContext, ms: number): Promise<void> {
   return new Promise((resolve) => timers.start(new Timer({ onTimer: () => resolve() }), ms));
 }

@@ -280,15 +280,18 @@ export class MovingHome implements TimerOwner {
     this.move('standby');
   }
 
-  /** Hands the queues over if this node is their home. Afterwards, this node never takes them over. */
-  async leave(): Promise<void> {
+  /**
+   * Hands the queues over if this node is their home. Afterwards, this node never takes them over.
+   * @param lastWrites See `HostedQueues.handOver`.
+   */
+  async leave(lastWrites: () => Promise<void>): Promise<void> {
     const { hosted, role } = this;
     const { host, cluster } = this.parts;
     this.isLeaving = true;
     this.announce();
     if (hosted === undefined) return;
     if (role === 'home') {
-      await hosted.handOver(cluster.lease);
+      await hosted.handOver(cluster.lease, lastWrites);
       if (this.hosted === hosted) host.core.log.info({}, 'handed over the queues');
     } else this.abandon('this node is stopping');
     await this.close(hosted);

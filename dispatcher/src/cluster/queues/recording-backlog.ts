@@ -1,7 +1,15 @@
+import { Fifo } from '@trunkline/proto';
 import type { RecordDefinition } from '../../table/service.js';
 
 /** Heap size of a buffered response's objects, in bytes. */
 const RESPONSE_OVERHEAD = 256;
+/** Maximum size of the responses that wait for one home without backpressure, in bytes. */
+const MAX_BACKLOG = 16 * 1024 * 1024;
+
+export interface LossReason {
+  readonly code: string;
+  readonly message: string;
+}
 
 /** Consecutive responses of one stream on their way into a queue or exchange. */
 export interface RecordedBatch {
@@ -9,14 +17,25 @@ export interface RecordedBatch {
   readonly params: string;
   readonly record: RecordDefinition;
   readonly messages: readonly Uint8Array[];
+  /** Whether the batch holds tombstones that this node has derived from a stream of another owner. */
+  readonly isDerived: boolean;
+  /** The latest revision of the lease store that this node had read when the responses arrived. */
+  revision: number;
   /** Returns the provider's flow-control credit. Undefined once that has happened. */
   release: (() => void) | undefined;
+}
+
+export interface BacklogEvents {
+  /** Resolves with false if the batch has to be sent again. Never rejects. */
+  store(batch: RecordedBatch): Promise<boolean>;
+  /** Called when a batch has left the backlog, with a reason if it was discarded. */
+  removed(batch: RecordedBatch, loss: LossReason | undefined): void;
 }
 
 /**
  * - `flowing`: batches are sent as they come.
  * - `stalled`: the home has failed or moved, so they wait.
- * - `probing`: only the oldest has been sent, so that no other can overtake it at a home that is still opening.
+ * - `probing`: only the oldest is sent, so that no other can overtake it at a home that is still opening.
  */
 type State = 'flowing' | 'stalled' | 'probing';
 
@@ -24,58 +43,108 @@ const sizeOf = ({ messages }: RecordedBatch): number =>
   messages.reduce((sum, { length }) => sum + length + RESPONSE_OVERHEAD, 0);
 
 function release(batch: RecordedBatch): void {
-  batch.release?.();
+  const { release: returnCredit } = batch;
   batch.release = undefined;
+  returnCredit?.();
 }
 
 /** Keeps the recorded responses for one home in order until they are stored, and repeats them after a failure. */
 export class RecordingBacklog {
-  state: State = 'flowing';
-  bytes = 0;
+  state: State = 'probing';
   readonly batches = new Set<RecordedBatch>();
-  private inFlight = 0;
+  private bytes = 0;
+  /** The batches that the current attempt has yet to send. Those that have been discarded are skipped. */
+  private readonly unsent = new Fifo<RecordedBatch>();
+  /** The unanswered batches, each with a reason if it must not be repeated. */
+  private readonly inFlight = new Map<RecordedBatch, LossReason | undefined>();
+  private barrier = Number.POSITIVE_INFINITY;
 
-  /** @param store Resolves with false if the batch has to be sent again. Never rejects. */
-  constructor(private readonly store: (batch: RecordedBatch) => Promise<boolean>) {}
+  constructor(private readonly events: BacklogEvents) {}
+
+  /** While the home answers, backpressure bounds the backlog instead. */
+  get isFull(): boolean {
+    return this.state === 'stalled' && this.bytes >= MAX_BACKLOG;
+  }
+
+  /** Whether only the barrier keeps the backlog from being sent. */
+  get isHeldBack(): boolean {
+    return this.inFlight.size === 0 && this.unsent.size > 0;
+  }
 
   add(batch: RecordedBatch): void {
     this.batches.add(batch);
     this.bytes += sizeOf(batch);
-    if (this.state === 'flowing') void this.send(batch);
-    else if (this.state === 'stalled') release(batch);
+    if (this.state === 'stalled') {
+      release(batch);
+      return;
+    }
+    this.unsent.push(batch);
+    this.sendDue();
+    if (batch.revision > this.barrier && this.bytes < MAX_BACKLOG) release(batch);
   }
 
-  remove(batch: RecordedBatch): void {
-    if (this.batches.delete(batch)) this.bytes -= sizeOf(batch);
-    release(batch);
+  /** Holds back the batches that have arrived after the given revision. */
+  setBarrier(revision: number): void {
+    this.barrier = revision;
+    this.sendDue();
+  }
+
+  /** Gives a batch up. One that is in flight is lost only if that attempt fails. */
+  discard(batch: RecordedBatch, reason: LossReason): void {
+    if (this.inFlight.has(batch)) this.inFlight.set(batch, reason);
+    else this.remove(batch, reason);
   }
 
   /** A missing home must not slow the provider down, because live streams continue without it. */
   stall(): void {
     if (this.state === 'stalled') return;
     this.state = 'stalled';
+    this.unsent.take();
     for (const batch of this.batches) release(batch);
   }
 
   /** Tries again, unless answers of the previous attempt are outstanding. */
   resume(): void {
-    const [oldest] = this.batches;
-    if (this.state !== 'stalled' || this.inFlight > 0 || oldest === undefined) return;
+    if (this.state !== 'stalled' || this.inFlight.size > 0) return;
     this.state = 'probing';
-    void this.send(oldest);
+    for (const batch of this.batches) this.unsent.push(batch);
+    this.sendDue();
+  }
+
+  /** Gives up all batches, without waiting for answers. */
+  close(reason: LossReason): void {
+    for (const batch of this.batches) this.remove(batch, reason);
+  }
+
+  private remove(batch: RecordedBatch, loss?: LossReason): void {
+    if (!this.batches.delete(batch)) return;
+    this.bytes -= sizeOf(batch);
+    this.events.removed(batch, loss);
+    release(batch);
+  }
+
+  private sendDue(): void {
+    for (let next = this.unsent.peek(); next !== undefined; next = this.unsent.peek()) {
+      if (this.state === 'probing' && this.inFlight.size > 0) return;
+      const isWanted = this.batches.has(next);
+      if (isWanted && next.revision > this.barrier) return;
+      this.unsent.shift();
+      if (isWanted) void this.send(next);
+    }
   }
 
   private async send(batch: RecordedBatch): Promise<void> {
-    this.inFlight++;
-    const isSettled = await this.store(batch);
-    this.inFlight--;
+    this.inFlight.set(batch, undefined);
+    const isSettled = await this.events.store(batch);
+    const loss = this.inFlight.get(batch);
+    this.inFlight.delete(batch);
     if (!isSettled) {
       this.stall();
+      if (loss !== undefined) this.remove(batch, loss);
       return;
     }
+    if (this.state === 'probing') this.state = 'flowing';
     this.remove(batch);
-    if (this.state !== 'probing') return;
-    this.state = 'flowing';
-    for (const next of [...this.batches]) void this.send(next);
+    this.sendDue();
   }
 }

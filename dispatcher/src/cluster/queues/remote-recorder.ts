@@ -12,27 +12,29 @@ import type { Recording, RemoteRecording } from '../../streams/recorder.js';
 import type { Stream } from '../../streams/stream.js';
 import type { RecordDefinition } from '../../table/service.js';
 import type { ClusterHost } from '../cluster-node.js';
+import { spans } from '../membership/owner-table.js';
+import type { Lease, RecordingBarrier } from '../ports.js';
 import type { NodeCalls } from '../rpc/node-calls.js';
 import { unavailableError } from '../rpc/node-session.js';
-import type { StreamRouter } from '../streams/stream-router.js';
+import type { StreamRouter, UnstoredRecordings } from '../streams/stream-router.js';
+import { pause } from './hosted-queues.js';
 import { type RecordedBatch, RecordingBacklog } from './recording-backlog.js';
+import { RecordingOrder } from './recording-order.js';
 
 /** Interval at which the homes and owners of the recordings are reviewed, in ms. */
 const TICK_MS = 100;
-/** Maximum size of the responses that wait for one home, in bytes. */
-const MAX_BACKLOG = 16 * 1024 * 1024;
+/** Interval at which a stopping home checks whether its own responses are stored, in ms. */
+const STOP_POLL_MS = 10;
 
 const OVERFLOW = { code: 'DISCONNECTED', message: 'the home node is unavailable, and the buffer for it is full' };
-const SUPERSEDED = {
-  code: 'DISCONNECTED',
-  message: 'the home node is unavailable, and another node may own the stream now',
-};
+const CUT_OFF = { code: 'DISCONNECTED', message: 'responses may have been missed while this node had no lease' };
 const STOPPED = { code: 'SHUTTING_DOWN', message: 'this node has stopped before the home node stored the responses' };
 
 /** What this node knows about a fixed home, or about the home of the replicated queues. */
 interface Target {
   readonly name: string;
   readonly backlog: RecordingBacklog;
+  readonly order: RecordingOrder;
   /** The node that serves it, or undefined while none is reachable. */
   node: string | undefined;
   /** The last time at which it had moved, or was unreachable after having been reached. */
@@ -43,13 +45,15 @@ interface Target {
  * Carries recorded responses from the node that owns a stream to the home of the target queue. Both keep a configured
  * stream open, so its recording survives the loss of either.
  */
-export class RemoteRecorder implements RemoteRecording, TimerOwner {
+export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, TimerOwner {
   private readonly targets = new Map<string, Target>();
   /** The owner of each configured stream that has a provider, and when this node took over from another one. */
   private readonly owners = new WeakMap<Recording, string>();
   private readonly takenAt = new Map<Recording, number>();
   /** The reassignment of streams, and the state of the lease, at the last review of the owners. */
   private reviewed = { change: -1, isAlone: false };
+  /** Time after which a node that is shutting down no longer waits for a home, in ms. */
+  private deadline = Number.POSITIVE_INFINITY;
   private readonly timer = new Timer(this);
 
   constructor(
@@ -68,12 +72,22 @@ export class RemoteRecorder implements RemoteRecording, TimerOwner {
 
   private targetOf({ queue }: RecordDefinition): Target {
     const name = this.host.homes().assigned(queue) ?? this.router.self;
-    let target = this.targets.get(name);
-    if (target === undefined) {
-      const backlog = new RecordingBacklog((batch) => this.deliver(batch));
-      target = { name, backlog, node: this.reach(name), disturbedAt: Number.NEGATIVE_INFINITY };
-      this.targets.set(name, target);
-    }
+    return this.targets.get(name) ?? this.addTarget(name);
+  }
+
+  private addTarget(name: string): Target {
+    const { core, recorder } = this.host;
+    const backlog = new RecordingBacklog({
+      store: (batch) => this.deliver(batch),
+      removed: (batch, loss) => {
+        if (loss !== undefined) recorder.refused(batch.code, batch.messages.length, loss);
+        order.removed(batch);
+      },
+    });
+    const order: RecordingOrder = new RecordingOrder(name, backlog, this.router, () => core.now());
+    order.readBarriers();
+    const target = { name, backlog, order, node: this.reach(name), disturbedAt: Number.NEGATIVE_INFINITY };
+    this.targets.set(name, target);
     return target;
   }
 
@@ -87,28 +101,36 @@ export class RemoteRecorder implements RemoteRecording, TimerOwner {
    * a lease, another node may be recording it too.
    */
   keepsOpen({ code, params, record }: Recording): boolean {
-    return this.router.isHere(code, params) && !this.router.membership.isAlone && !isFull(this.targetOf(record));
+    return this.router.isHere(code, params) && !this.router.membership.isAlone && !this.targetOf(record).backlog.isFull;
+  }
+
+  opensForHome(recording: Recording): boolean {
+    const { node, disturbedAt } = this.targetOf(recording.record);
+    const isAway = node === undefined && Number.isFinite(disturbedAt);
+    return isAway && this.keepsOpen(recording) && this.router.hasProvider(recording.code);
   }
 
   // ---- Storing ----
 
   store(
-    { code, params }: Stream,
+    { code, params, upstreams }: Stream,
     record: RecordDefinition,
     messages: readonly Uint8Array[],
     release: () => void,
   ): void {
     const target = this.targetOf(record);
     this.follow(target);
-    if (isFull(target)) {
+    if (target.backlog.isFull) {
       this.host.recorder.refused(code, messages.length, OVERFLOW);
       release();
       return;
     }
-    target.backlog.add({ code, params, record, messages, release });
+    const { revision } = this.router.membership;
+    const isDerived = this.router.isRemote(upstreams[0]?.provider);
+    target.backlog.add({ code, params, record, messages, isDerived, revision, release });
     // An idle backlog has not tried a new home yet.
     if (target.node !== undefined && target.backlog.batches.size === 1) target.backlog.resume();
-    if (isFull(target)) this.recordingsChanged();
+    if (target.backlog.isFull) this.recordingsChanged();
   }
 
   private follow(target: Target): void {
@@ -117,6 +139,7 @@ export class RemoteRecorder implements RemoteRecording, TimerOwner {
     const hasLeft = target.node !== undefined && node !== target.node;
     if (hasLeft || (node === undefined && Number.isFinite(target.disturbedAt))) target.disturbedAt = core.now();
     if (hasLeft || node === undefined) target.backlog.stall();
+    if (hasLeft) this.recordingsChanged();
     target.node = node;
   }
 
@@ -172,38 +195,71 @@ export class RemoteRecorder implements RemoteRecording, TimerOwner {
     this.reviewed.change = -1;
   }
 
+  release(): void {
+    for (const { order } of this.targets.values()) order.release();
+  }
+
+  barriers(): RecordingBarrier[] {
+    return [...this.targets.values()].flatMap(({ name, order: { barrier } }) =>
+      barrier === undefined ? [] : { home: name, revision: barrier },
+    );
+  }
+
+  withheld(): RecordedBatch[] {
+    return [...this.targets.values()].flatMap(({ order }) => order.withheld);
+  }
+
+  leaseChanged(): void {
+    for (const target of this.targets.values()) {
+      this.follow(target);
+      target.order.readBarriers();
+    }
+  }
+
+  /** The backlog of a lost node is unknown, so the first remaining node counts one response per recorded service. */
+  nodeLost({ node, codes, barriers = [] }: Lease): void {
+    const { router, host } = this;
+    if ([...router.membership.nodes.others()].some((other) => other.node !== node && other.node < router.self)) return;
+    const message = `responses may have been missed because node ${node} was lost without a handover`;
+    for (const { definition } of host.registry.allServices()) {
+      const { record, from, to } = definition;
+      if (record === undefined) continue;
+      const wasServed = spans(codes, from) || codes.some((code) => code >= from && code <= to);
+      if (wasServed || barriers.length > 0) host.recorder.refused(from, 1, { code: 'DISCONNECTED', message });
+    }
+  }
+
   onTimer(): void {
     const { core, recorder } = this.host;
     core.context.timers.start(this.timer, TICK_MS);
     const { change, membership } = this.router;
     const hasChanged = this.reviewed.change !== change || this.reviewed.isAlone !== membership.isAlone;
-    for (const target of this.targets.values()) {
-      this.follow(target);
-      if (hasChanged || membership.isAlone || target.node !== undefined) this.dropSuperseded(target);
-      const [oldest] = target.backlog.batches;
-      // A reload may have given the queue another home.
-      if (oldest !== undefined && this.targetOf(oldest.record).node !== undefined) target.backlog.resume();
-    }
+    for (const target of this.targets.values()) this.reviewBacklog(target, hasChanged);
     if (hasChanged) this.reviewOwners();
     // The home reports a change of owner. It may have missed one within a lease of its own failure or move.
     for (const [recording, at] of this.takenAt) {
       const isUnseen = this.targetOf(recording.record).disturbedAt > at - this.lease;
-      if (isUnseen) recorder.moved(recording.code);
+      if (isUnseen) {
+        core.failures.note('interruption', '', recording.code);
+        recorder.moved(recording.code);
+      }
       if (isUnseen || core.now() > at + this.lease) this.takenAt.delete(recording);
     }
   }
 
-  /** Stored late, the responses of a previous owner would follow the newer values of the next one. */
-  private dropSuperseded({ backlog, node }: Target): void {
-    const { router } = this;
-    if (backlog.state !== 'stalled') return;
-    const isCutOff = router.membership.isAlone && node === undefined;
-    for (const batch of backlog.batches) {
-      const { code, params, messages } = batch;
-      if (!isCutOff && (router.isHere(code, params) || !router.hasProvider(code))) continue;
-      backlog.remove(batch);
-      this.host.recorder.refused(code, messages.length, SUPERSEDED);
-    }
+  private reviewBacklog(target: Target, hasChanged: boolean): void {
+    const { core, homes } = this.host;
+    const { isAlone, nodes } = this.router.membership;
+    this.follow(target);
+    const { name, node, backlog, order } = target;
+    if (hasChanged || isAlone || (backlog.state === 'stalled' && node !== undefined))
+      order.dropSuperseded(isAlone && node === undefined);
+    if (core.now() >= this.deadline) order.giveUp(STOPPED);
+    order.checkProgress(nodes.get(homes().resolve(name)) !== undefined, this.lease);
+    order.readBarriers();
+    const [oldest] = backlog.batches;
+    // A reload may have given the queue another home.
+    if (oldest !== undefined && this.targetOf(oldest.record).node !== undefined) backlog.resume();
   }
 
   private reviewOwners(): void {
@@ -215,8 +271,10 @@ export class RemoteRecorder implements RemoteRecording, TimerOwner {
       const { code, params, record } = recording;
       const [before, owner] = [owners.get(recording), router.ownerOf(code, params)];
       this.follow(this.targetOf(record));
-      const isTaken = before === router.self ? hasReturned : before !== undefined && owner === router.self;
-      if (isTaken) this.takenAt.set(recording, host.core.now());
+      if (before === router.self) {
+        const lacksHome = this.targetOf(record).disturbedAt > host.core.now() - this.lease;
+        if (hasReturned && lacksHome) host.recorder.refused(code, 1, CUT_OFF);
+      } else if (before !== undefined && owner === router.self) this.takenAt.set(recording, host.core.now());
       host.recorder.review(recording);
       if (owner === undefined) continue;
       if (router.hasProvider(code)) owners.set(recording, owner);
@@ -224,37 +282,40 @@ export class RemoteRecorder implements RemoteRecording, TimerOwner {
     }
   }
 
-  /** Waits up to `drain` until the responses so far have reached the homes that are available or have a successor. */
-  flush(): Promise<void> {
-    const { core, queuesHost } = this.host;
-    const deadline = core.now() + Math.min(this.lease, queuesHost.drain());
-    const lasts = [...this.targets.values()].map((target) => ({ target, last: [...target.backlog.batches].at(-1) }));
-    const isPending = ({ target, last }: (typeof lasts)[number]) =>
-      this.reach(target.name) === undefined ? this.hasSuccessor(target) : last && target.backlog.batches.has(last);
-    return new Promise((resolve) => {
-      const onTimer = () => {
-        if (core.now() < deadline && lasts.some(isPending)) core.context.timers.start(new Timer({ onTimer }), TICK_MS);
-        else resolve();
-      };
-      onTimer();
-    });
+  // ---- Shutdown ----
+
+  /** Limits the wait for the homes to `drain`, because this node begins to hand over its streams. */
+  limit(): void {
+    this.deadline = this.host.core.now() + this.host.queuesHost.drain();
   }
 
-  private hasSuccessor({ name }: Target): boolean {
-    const { membership } = this.router;
-    if (name !== this.host.homes().anyHome || !membership.isInContact) return false;
-    return [...membership.nodes.others()].some(({ replica }) =>
-      ['standby', 'opening', 'home'].includes(replica?.state ?? ''),
+  /** Whether any service is recorded into a queue or exchange of this node. */
+  get recordsLocally(): boolean {
+    return [...this.host.registry.allServices()].some(
+      ({ definition: { record } }) => record !== undefined && this.homeOf(record) === undefined,
     );
   }
 
+  /** Resolves when this node has released its streams and stored their responses in its own queues, or at the limit. */
+  async storedLocally(): Promise<void> {
+    const { core } = this.host;
+    const { membership, self } = this.router;
+    const ownsStreams = () => membership.state === 'leaving' && membership.nodes.get(self)?.lease.share !== 0;
+    const isPending = () => ownsStreams() || core.bulkTasks.behind || this.awaitedNodes().includes(self);
+    while (core.now() < this.deadline && isPending()) await pause(core.context, STOP_POLL_MS);
+  }
+
+  get isSending(): boolean {
+    return this.awaitedNodes().length > 0;
+  }
+
+  /** Returns the reachable homes for which this node has a backlog. */
+  private awaitedNodes(): string[] {
+    return [...this.targets.values()].flatMap(({ node, backlog }) => (backlog.batches.size > 0 ? (node ?? []) : []));
+  }
+
   close(): void {
-    const { core, recorder } = this.host;
-    core.context.timers.stop(this.timer);
-    for (const { backlog } of this.targets.values())
-      for (const { code, messages } of backlog.batches) recorder.refused(code, messages.length, STOPPED);
+    this.host.core.context.timers.stop(this.timer);
+    for (const { backlog } of this.targets.values()) backlog.close(STOPPED);
   }
 }
-
-/** While the home answers, backpressure bounds the backlog instead. */
-const isFull = ({ backlog }: Target): boolean => backlog.state === 'stalled' && backlog.bytes >= MAX_BACKLOG;

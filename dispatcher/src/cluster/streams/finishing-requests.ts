@@ -79,19 +79,23 @@ export class FinishingRequests implements TimerOwner {
     if (finished.length > 0) this.onFinished(finished);
   }
 
-  /**
-   * Returns the hashes of the requests, as ascending pairs of first and last hash. If there are too many requests for a
-   * lease, the ranges are widened, which only delays the handover of some other streams.
-   */
-  hashes(): readonly number[] {
-    const hashes = [...this.streams.keys()].map(({ code, params }) => requestHash(code, params));
-    for (let width = 1; ; width *= 4) {
-      const starts = new Set(hashes.map((hash) => hash - (hash % width)));
-      if (starts.size <= MAX_RANGES) return joinedRanges([...starts].map((from) => ({ from, to: from + width - 1 })));
-    }
+  requests(): Stream[] {
+    return [...this.streams.keys()];
   }
 
   stop(): void {
     this.core.context.timers.stop(this.timer);
+  }
+}
+
+/**
+ * Returns the hashes of the requests, as ascending pairs of first and last hash. If there are too many requests for a
+ * lease, the ranges are widened, which only delays the handover of some other streams.
+ */
+export function hashRanges(requests: readonly Pick<Stream, 'code' | 'params'>[]): readonly number[] {
+  const hashes = requests.map(({ code, params }) => requestHash(code, params));
+  for (let width = 1; ; width *= 4) {
+    const starts = new Set(hashes.map((hash) => hash - (hash % width)));
+    if (starts.size <= MAX_RANGES) return joinedRanges([...starts].map((from) => ({ from, to: from + width - 1 })));
   }
 }

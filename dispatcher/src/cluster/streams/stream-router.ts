@@ -17,10 +17,17 @@ import { Membership } from '../membership/membership.js';
 import { spans, WHOLE_SHARE } from '../membership/owner-table.js';
 import { RunnerLeases } from '../membership/runner-leases.js';
 import { ServedCodes, within } from '../membership/served-codes.js';
-import { type ClusterOptions, type Lease, NODE_PROTOCOL, type NodeRoute, type NodeState } from '../ports.js';
+import {
+  type ClusterOptions,
+  type Lease,
+  NODE_PROTOCOL,
+  type NodeRoute,
+  type NodeState,
+  type RecordingBarrier,
+} from '../ports.js';
 import { ClusterHistory } from './cluster-history.js';
 import { ClusteredStream, clustered } from './clustered-stream.js';
-import { FinishingRequests } from './finishing-requests.js';
+import { FinishingRequests, hashRanges } from './finishing-requests.js';
 import type { NodeLinkContext } from './node-link.js';
 import { NodeLinks } from './node-links.js';
 import { NodeProvider } from './node-provider.js';
@@ -33,6 +40,16 @@ const OWNER_CHANGE_TIMEOUT_MS = 1000;
 const POLL_MS = 1000;
 const NO_PROVIDERS: readonly Provider[] = [];
 
+/** The recorded responses that this node has yet to store, as far as they concern a handover. */
+export interface UnstoredRecordings {
+  /** Called before the lease announces that streams have been released. */
+  release(): void;
+  barriers(): RecordingBarrier[];
+  /** Returns the released streams that their new owners must not serve yet. */
+  withheld(): Pick<Stream, 'code' | 'params'>[];
+  nodeLost(lease: Lease): void;
+}
+
 /** Routes each stream's upstream subscription to its owner node, and maintains the links to the other nodes. */
 export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flushable {
   readonly membership: Membership;
@@ -44,8 +61,11 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   private readonly recorder: Recorder;
   private readonly links: NodeLinks;
   private readonly finishing: FinishingRequests;
-  /** The finishing requests as published in the lease. */
-  private finishingHashes: readonly number[] = [];
+  /** The finishing requests at the last release that the providers have confirmed. */
+  private finishingRequests: readonly Stream[] = [];
+  /** The remaining work for released streams, as published in the lease. */
+  private unfinished: Pick<Lease, 'finishing' | 'barriers'> = { finishing: [], barriers: [] };
+  recordings: UnstoredRecordings | undefined = undefined;
   /** Number of the latest reassignment of streams. */
   change = 0;
   /** Live streams that their new owner has not accepted yet, with the time of the owner change, oldest first. */
@@ -93,7 +113,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
         commit: cluster.commit,
         key,
         protocol: NODE_PROTOCOL,
-        finishing: this.finishingHashes,
+        ...this.unfinished,
         runners: runnerLeases.published,
       }),
       onOwners: (change) => {
@@ -105,6 +125,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
         this.leaseChanged();
       },
       onReleased: () => this.released(),
+      onLost: (lease) => this.recordings?.nodeLost(lease),
       onDisplaced,
     });
     const runnerLeases: RunnerLeases = new RunnerLeases(this.membership, cluster, () => core.now());
@@ -270,14 +291,27 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
       if (core.lines.get(stream.line) === stream) this.follow(stream);
     });
     core.bulkTasks.after(() => {
-      const hashes = this.finishing.hashes();
+      const requests = this.finishing.requests();
       this.cancels.wait(this.sessions.providers, () => {
-        const hasChanged = hashes.join() !== this.finishingHashes.join();
-        this.finishingHashes = hashes;
+        this.recordings?.release();
+        this.finishingRequests = requests;
+        const hasChanged = this.updateUnfinished();
         membership.confirmRelease(change);
         if (hasChanged) membership.rewriteLease();
       });
     });
+  }
+
+  announceUnfinished(): void {
+    if (this.updateUnfinished()) this.membership.rewriteLease();
+  }
+
+  /** Returns true if the lease has to be rewritten. */
+  private updateUnfinished(): boolean {
+    const { recordings, unfinished: before } = this;
+    const finishing = hashRanges([...this.finishingRequests, ...(recordings?.withheld() ?? [])]);
+    this.unfinished = { finishing, barriers: recordings?.barriers() ?? [] };
+    return JSON.stringify(this.unfinished) !== JSON.stringify(before);
   }
 
   /** Whether this node may complete requests that it no longer owns. Older nodes would not wait for them. */

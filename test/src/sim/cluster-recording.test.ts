@@ -1,0 +1,172 @@
+// The backlog of a pushed recording while nodes come and go. `cluster/recording.long` does the same with processes.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { singleMessage, Type } from '@trunkline/proto';
+import { ScriptedCluster, SETTLED } from './scripted-cluster.js';
+
+const STREAMS = Array.from({ length: 24 }, (_, index) => `${index}`);
+const DRAIN = 5000;
+const LEASE = 6000;
+
+/** Nodes b and c, which take posts while the home, node a, is stopped. */
+async function withoutHome({ seed = 1, older = [] as string[], linger = '1m' } = {}) {
+  const services = [
+    { code: 1, push: true, record: 2, linger },
+    { code: 2, kind: 'queue', storage: 'memory' },
+  ];
+  const system = new ScriptedCluster(services, false, seed);
+  const append = system.log.append.bind(system.log);
+  system.log.append = (node, lease, previous) => {
+    if (lease === undefined || !older.includes(node)) return append(node, lease, previous);
+    const { barriers: _, ...released } = lease;
+    return append(node, released, previous);
+  };
+  const counters: { unrecorded: number }[] = [];
+  const start = async (node: string) => {
+    await system.start(node);
+    const { dispatcher } = system.nodes.get(node)!;
+    counters.push(dispatcher.core.counters);
+    await system.world.until(SETTLED, 1, () => dispatcher.isMember);
+  };
+  for (const node of 'abc') await start(node);
+  await system.wait(SETTLED);
+  await system.stop('a');
+
+  const accepted = STREAMS.map((): number[] => []);
+  let round = 0;
+  /** Posts one event to each stream, and resolves with the number that were accepted. */
+  const post = async (timeout = 1000) => {
+    const number = ++round;
+    const { dispatcher } = [...system.nodes.values()].find((node) => node.process.alive && node.dispatcher.isMember)!;
+    const message = () => singleMessage({ type: Type.RESPONSE, code: 1 }, Buffer.from(`${number}`));
+    const events = STREAMS.map((params) => ({ params, message: message() }));
+    const outcomes = await dispatcher.pushes.router!.push(1, events, timeout);
+    const taken = accepted.filter((_, at) => outcomes[at] !== 'unowned' && !(outcomes[at] instanceof Error));
+    for (const numbers of taken) numbers.push(number);
+    return taken.length;
+  };
+  const postOnce = async (timeout = 1000) => {
+    let count: number | undefined;
+    void post(timeout).then((taken) => (count = taken));
+    await system.world.until(2 * timeout, 10, () => count !== undefined);
+    assert.equal(count, STREAMS.length);
+  };
+  const postDuring = async (changes: () => Promise<void>) => {
+    let isOver = false;
+    void (async () => {
+      // A post ends with the process of its node.
+      while (!isOver) await Promise.all([Promise.race([post(), system.sleep(1100)]), system.sleep(100)]);
+    })();
+    await changes();
+    isOver = true;
+  };
+  const stored = async () => {
+    const numbers = STREAMS.map((): number[] => []);
+    await system.wait(SETTLED);
+    system.client('a').client.consume(2, { group: 'g' }, (message) => {
+      numbers[Number(message.attrs.originParams)]!.push(Number(message.text()));
+    });
+    await system.wait(SETTLED);
+    return numbers;
+  };
+  const unrecorded = () => counters.reduce((sum, each) => sum + each.unrecorded, 0);
+  const assertComplete = async () => {
+    for (const [at, numbers] of (await stored()).entries()) {
+      assert.deepEqual(
+        numbers,
+        [...new Set([...numbers, ...accepted[at]!])].sort((a, b) => a - b),
+      );
+    }
+    assert.equal(unrecorded(), 0);
+  };
+  return { system, start, postOnce, postDuring, stored, unrecorded, assertComplete };
+}
+
+for (let seed = 1; seed <= Number(process.env.RECORDING_SEEDS ?? 2); seed++) {
+  test(`a recording is complete and ordered while nodes restart, join and leave, with seed ${seed}`, async () => {
+    const { system, start, postDuring, assertComplete } = await withoutHome({ seed });
+    await postDuring(async () => {
+      await system.wait(300);
+      await start('d');
+      await system.wait(system.world.dice.between(0, 2000));
+      await start('a');
+      for (const node of 'bc') {
+        await system.stop(node);
+        await start(node);
+      }
+      await system.stop('d');
+    });
+    await assertComplete();
+  });
+}
+
+test('streams move, take posts and expire during a long absence of the home, and are recorded in order', async () => {
+  const { system, start, postOnce, assertComplete } = await withoutHome({ linger: '1s' });
+  for (const node of 'dea') {
+    await postOnce();
+    await system.wait(5 * LEASE);
+    await start(node);
+  }
+  await postOnce();
+  await assertComplete();
+});
+
+test('a stopping owner waits for a home that returns within drain', async () => {
+  const { system, start, postOnce, assertComplete } = await withoutHome();
+  await postOnce();
+  void system.nodes.get('b')!.dispatcher.stop();
+  await system.wait(DRAIN / 2);
+  await postOnce();
+  await start('a');
+  await assertComplete();
+});
+
+test('drain bounds the wait for a home, and exactly the lost events are counted', async () => {
+  const { system, start, postOnce, stored, unrecorded } = await withoutHome();
+  await postOnce();
+  const before = system.world.now;
+  await system.stop('b');
+  assert.ok(system.world.now - before < DRAIN + 500);
+  await start('a');
+  assert.ok(unrecorded() > 0);
+  assert.equal((await stored()).flat().length + unrecorded(), STREAMS.length);
+});
+
+test('an old owner that cannot reach the home delays the recording for a limited time, and keeps its order', async () => {
+  const { system, start, postOnce, stored, unrecorded } = await withoutHome();
+  await postOnce();
+  system.network.block('a', 'b');
+  await start('a');
+  await system.wait(3 * LEASE);
+  assert.ok(unrecorded() > 0);
+  system.network.unblock('a', 'b', true);
+  await system.wait(3 * LEASE);
+  await postOnce();
+  const numbers = await stored();
+  assert.deepEqual(new Set(numbers.map(String)), new Set(['1,2', '2']));
+  assert.equal(numbers.flat().length + unrecorded(), 2 * STREAMS.length);
+});
+
+test('the crash of a node with a backlog is reported once, and does not hold the recording back', async () => {
+  const { system, start, postOnce, stored, unrecorded } = await withoutHome();
+  await postOnce();
+  await start('d');
+  await system.wait(SETTLED);
+  system.nodes.get('b')!.process.kill();
+  await system.wait(2 * LEASE);
+  await postOnce();
+  await start('a');
+  assert.deepEqual(new Set((await stored()).map(String)), new Set(['1,2', '2']));
+  assert.equal(unrecorded(), 1);
+});
+
+test('beside a node that ignores barriers, streams with a backlog wait for at most a lease', async () => {
+  const { system, start, postOnce, unrecorded } = await withoutHome({ older: ['d'] });
+  await postOnce();
+  await start('d');
+  await system.wait(SETTLED);
+  assert.ok([...'bc'].some((node) => system.log.newest(node)!.lease!.finishing!.length > 0));
+  assert.equal(unrecorded(), 0);
+  await postOnce(LEASE);
+  assert.ok(unrecorded() > 0);
+});
