@@ -6,7 +6,8 @@ import { ProcessSystem } from '../support/process-system.js';
 import { requires } from '../support/requirements.js';
 import { ContinuousPosts, recordedPushes, untilReady } from './recording.js';
 
-const settings = { session: {}, http: '127.0.0.1:0', services: recordedPushes };
+// The `drain` of `deploy/cluster`, because a busy machine may need more than the default for a takeover.
+const settings = { session: {}, drain: '20s', http: '127.0.0.1:0', services: recordedPushes };
 const LOSS = /failed to record|may have been missed/;
 
 const homes = { 'a fixed home': 'a', 'a moving home': ['a', 'b', 'c'], 'a replicated home without a standby': ['a'] };

@@ -26,8 +26,8 @@ export interface RecordedBatch {
 }
 
 export interface BacklogEvents {
-  /** Resolves with false if the batch has to be sent again. Never rejects. */
-  store(batch: RecordedBatch): Promise<boolean>;
+  /** Stores batches of one service. Resolves with false if they have to be sent again. Never rejects. */
+  store(batches: readonly RecordedBatch[]): Promise<boolean>;
   /** Called when a batch has left the backlog, with a reason if it was discarded. */
   removed(batch: RecordedBatch, loss: LossReason | undefined): void;
 }
@@ -35,7 +35,7 @@ export interface BacklogEvents {
 /**
  * - `flowing`: batches are sent as they come.
  * - `stalled`: the home has failed or moved, so they wait.
- * - `probing`: only the oldest is sent, so that no other can overtake it at a home that is still opening.
+ * - `probing`: only the oldest are sent, so that no other can overtake it at a home that is still opening.
  */
 type State = 'flowing' | 'stalled' | 'probing';
 
@@ -59,7 +59,11 @@ export class RecordingBacklog {
   private readonly inFlight = new Map<RecordedBatch, LossReason | undefined>();
   private barrier = Number.POSITIVE_INFINITY;
 
-  constructor(private readonly events: BacklogEvents) {}
+  /** @param maxRun The size up to which waiting batches are sent together, in bytes. */
+  constructor(
+    private readonly events: BacklogEvents,
+    private readonly maxRun: number,
+  ) {}
 
   /** While the home answers, backpressure bounds the backlog instead. */
   get isFull(): boolean {
@@ -124,27 +128,42 @@ export class RecordingBacklog {
   }
 
   private sendDue(): void {
-    for (let next = this.unsent.peek(); next !== undefined; next = this.unsent.peek()) {
-      if (this.state === 'probing' && this.inFlight.size > 0) return;
-      const isWanted = this.batches.has(next);
-      if (isWanted && next.revision > this.barrier) return;
-      this.unsent.shift();
-      if (isWanted) void this.send(next);
+    while (this.state === 'flowing' || this.inFlight.size === 0) {
+      const run = this.takeRun();
+      if (run.length === 0) return;
+      void this.send(run);
     }
   }
 
-  private async send(batch: RecordedBatch): Promise<void> {
-    this.inFlight.set(batch, undefined);
-    const isSettled = await this.events.store(batch);
-    const loss = this.inFlight.get(batch);
-    this.inFlight.delete(batch);
-    if (!isSettled) {
-      this.stall();
-      if (loss !== undefined) this.remove(batch, loss);
-      return;
+  /** Each post is a batch, and a call for each would make a long backlog outlast `drain`. */
+  private takeRun(): RecordedBatch[] {
+    const run: RecordedBatch[] = [];
+    let bytes = 0;
+    for (let next = this.unsent.peek(); next !== undefined; next = this.unsent.peek()) {
+      if (this.batches.has(next)) {
+        const [first] = run;
+        bytes += sizeOf(next);
+        const fits =
+          first === undefined || (first.code === next.code && first.record === next.record && bytes <= this.maxRun);
+        if (!fits || next.revision > this.barrier) break;
+        run.push(next);
+      }
+      this.unsent.shift();
     }
-    if (this.state === 'probing') this.state = 'flowing';
-    this.remove(batch);
+    return run;
+  }
+
+  private async send(run: readonly RecordedBatch[]): Promise<void> {
+    for (const batch of run) this.inFlight.set(batch, undefined);
+    const isSettled = await this.events.store(run);
+    if (!isSettled) this.stall();
+    else if (this.state === 'probing') this.state = 'flowing';
+    for (const batch of run) {
+      const loss = this.inFlight.get(batch);
+      if (isSettled) this.remove(batch);
+      else if (loss !== undefined) this.remove(batch, loss);
+      this.inFlight.delete(batch);
+    }
     this.sendDue();
   }
 }

@@ -18,13 +18,15 @@ import type { NodeCalls } from '../rpc/node-calls.js';
 import { unavailableError } from '../rpc/node-session.js';
 import type { StreamRouter, UnstoredRecordings } from '../streams/stream-router.js';
 import { pause } from './hosted-queues.js';
-import { type RecordedBatch, RecordingBacklog } from './recording-backlog.js';
+import { type BacklogEvents, type RecordedBatch, RecordingBacklog } from './recording-backlog.js';
 import { RecordingOrder } from './recording-order.js';
 
 /** Interval at which the homes and owners of the recordings are reviewed, in ms. */
 const TICK_MS = 100;
 /** Interval at which a stopping home checks whether its own responses are stored, in ms. */
 const STOP_POLL_MS = 10;
+/** Size up to which buffered responses share one call, in bytes. */
+const MAX_RUN = 64 * 1024;
 
 const OVERFLOW = { code: 'DISCONNECTED', message: 'the home node is unavailable, and the buffer for it is full' };
 const CUT_OFF = { code: 'DISCONNECTED', message: 'responses may have been missed while this node had no lease' };
@@ -77,13 +79,14 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
 
   private addTarget(name: string): Target {
     const { core, recorder } = this.host;
-    const backlog = new RecordingBacklog({
-      store: (batch) => this.deliver(batch),
+    const events: BacklogEvents = {
+      store: (batches) => this.deliver(batches),
       removed: (batch, loss) => {
         if (loss !== undefined) recorder.refused(batch.code, batch.messages.length, loss);
         order.removed(batch);
       },
-    });
+    };
+    const backlog = new RecordingBacklog(events, Math.min(MAX_RUN, core.context.limits.maxMessage));
     const order: RecordingOrder = new RecordingOrder(name, backlog, this.router, () => core.now());
     order.readBarriers();
     const target = { name, backlog, order, node: this.reach(name), disturbedAt: Number.NEGATIVE_INFINITY };
@@ -143,7 +146,9 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
     target.node = node;
   }
 
-  private async deliver({ code, record, messages }: RecordedBatch): Promise<boolean> {
+  private async deliver(batches: readonly RecordedBatch[]): Promise<boolean> {
+    const { code, record } = batches[0]!;
+    const messages = batches.flatMap((batch) => batch.messages);
     const home = this.homeOf(record);
     if (home === undefined) return this.storeHere(code, record, messages);
     const bytes = joinBytes(messages);
