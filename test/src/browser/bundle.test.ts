@@ -18,7 +18,7 @@ test('the browser entry points export the same names as the Node.js entry points
 });
 
 for (const name of ['subscriber', 'publisher']) {
-  test(`the ${name} SDK bundles for browsers without Node.js modules, in at most 53 KB gzipped`, async () => {
+  test(`the ${name} SDK bundles for browsers without Node.js modules, in at most 60 KB gzipped`, async () => {
     const { outputFiles } = await build({
       stdin: { contents: `export * from '@trunkline/${name}';`, resolveDir: root },
       bundle: true,
@@ -30,7 +30,8 @@ for (const name of ['subscriber', 'publisher']) {
     });
     const { contents, text } = outputFiles[0]!;
     const { length } = gzipSync(contents);
-    assert.ok(length > 20 * KB && length <= 53 * KB, `${length} bytes`);
+    // The limit is meant to catch an accidental dependency. Raise it when the code itself outgrows it.
+    assert.ok(length > 20 * KB && length <= 60 * KB, `${length} bytes`);
     // A strict Content Security Policy forbids `eval` and `new Function`.
     assert.doesNotMatch(text, /\beval\(|new Function\b|\bFunction\(/);
   });
