@@ -12,7 +12,7 @@ const MAX_NAMES = 100;
  */
 export class KnownOptions<Options extends object> {
   private readonly names: ReadonlySet<string>;
-  readonly #warned = new WeakMap<Log, Set<string>>();
+  private readonly warned = new WeakMap<Log, Set<string>>();
 
   /**
    * @param known An object with one key per valid option. The compiler reports an error if a key is missing.
@@ -58,9 +58,9 @@ export class KnownOptions<Options extends object> {
   }
 
   private isNew(name: string, log: Log): boolean {
-    const warned = this.#warned.get(log) ?? new Set();
+    const warned = this.warned.get(log) ?? new Set();
     if (warned.has(name) || warned.size >= MAX_NAMES) return false;
-    this.#warned.set(log, warned.add(name));
+    this.warned.set(log, warned.add(name));
     return true;
   }
 

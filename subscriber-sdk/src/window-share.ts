@@ -58,7 +58,7 @@ export class WindowShare implements CreditSink {
    * Whether this subscription's unprocessed messages are left out of the session's total, because the subscription is
    * throttled or closed.
    */
-  #isExcluded = false;
+  private isExcluded = false;
   /** Whether the `slow` event has been emitted. */
   isReported = false;
   /** Whether the subscription had no unprocessed messages at some point since the last periodic check. */
@@ -70,7 +70,7 @@ export class WindowShare implements CreditSink {
   /** Number of bytes that the dispatcher was last allowed to send to this throttled subscription. */
   private allowance = 0;
   private received = 0;
-  #isStopped = false;
+  private isStopped = false;
 
   constructor(
     private readonly window: SharedWindow,
@@ -84,7 +84,7 @@ export class WindowShare implements CreditSink {
       this.lent += bytes;
       this.window.lent += bytes;
     }
-    if (this.#isExcluded) this.#lend();
+    if (this.isExcluded) this.lend();
     else this.window.grow(this, bytes);
   }
 
@@ -98,22 +98,22 @@ export class WindowShare implements CreditSink {
     this.held -= bytes;
     this.lent -= bytes - back;
     this.window.lent -= bytes - back;
-    if (!this.#isExcluded) this.window.held -= bytes;
-    if (heir !== undefined) heir.#inherit(back);
+    if (!this.isExcluded) this.window.held -= bytes;
+    if (heir !== undefined) heir.inherit(back);
     else if (back > 0) this.window.session.consume(back);
     if (this.held === 0) this.wasIdle = true;
     if (!this.isSlow) return;
-    this.#renewAllowance();
+    this.renewAllowance();
     // If this throttled subscription has no unprocessed messages left, schedule a check of whether throttling can end.
     if (this.held === 0) this.window.watch();
   }
 
-  #inherit(bytes: number): void {
+  private inherit(bytes: number): void {
     const taken = Math.min(bytes, this.lent);
     this.lent -= taken;
     this.window.lent -= taken;
     if (bytes > taken) this.window.session.consume(bytes - taken);
-    if (this.#isExcluded) this.#lend();
+    if (this.isExcluded) this.lend();
   }
 
   /**
@@ -123,14 +123,14 @@ export class WindowShare implements CreditSink {
   arrived(bytes: number): void {
     if (!this.isSlow) return;
     this.received += bytes;
-    this.#renewAllowance();
+    this.renewAllowance();
   }
 
   /**
    * Returns the flow-control credit of unprocessed messages early, so that other subscriptions can continue. The total
    * returned early is limited per session.
    */
-  #lend(): void {
+  private lend(): void {
     const { window } = this;
     const bytes = Math.min(this.held - this.lent, window.maxLent - window.lent);
     // Do not return a slow subscription's flow-control credit early if the dispatcher cannot throttle that
@@ -142,7 +142,7 @@ export class WindowShare implements CreditSink {
   }
 
   throttle(): void {
-    this.#setExcluded(true);
+    this.setExcluded(true);
     this.isSlow = true;
     this.isReported = false;
     this.idleReviews = 0;
@@ -151,20 +151,20 @@ export class WindowShare implements CreditSink {
     this.received = 0;
     // Ask the dispatcher to throttle this subscription before returning its flow-control credit. The dispatcher then
     // uses that credit for other subscriptions.
-    this.#sendFlow(false);
-    this.#lend();
+    this.sendFlow(false);
+    this.lend();
   }
 
   unthrottle(): void {
     this.isSlow = false;
     this.window.slowCount--;
-    this.#setExcluded(false);
-    this.#sendFlow(true);
+    this.setExcluded(false);
+    this.sendFlow(true);
   }
 
-  #setExcluded(isExcluded: boolean): void {
-    if (this.#isExcluded === isExcluded) return;
-    this.#isExcluded = isExcluded;
+  private setExcluded(isExcluded: boolean): void {
+    if (this.isExcluded === isExcluded) return;
+    this.isExcluded = isExcluded;
     this.window.held += isExcluded ? -this.held : this.held;
   }
 
@@ -173,24 +173,24 @@ export class WindowShare implements CreditSink {
    * so only when half of the previous allowance has arrived and the subscription's backlog is at most half of its
    * maximum.
    */
-  #renewAllowance(): void {
+  private renewAllowance(): void {
     const { quota } = this.window;
     if (this.received < this.allowance / 2 || this.held > quota / 2) return;
     this.allowance = quota - this.held;
     this.received = 0;
-    this.#sendFlow(false);
+    this.sendFlow(false);
   }
 
   /** Asks the dispatcher to send nothing more. */
   stop(): void {
     this.allowance = 0;
-    this.#sendFlow(false);
-    this.#isStopped = true;
+    this.sendFlow(false);
+    this.isStopped = true;
   }
 
-  #sendFlow(open: boolean): void {
+  private sendFlow(open: boolean): void {
     const { session, canPause } = this.window;
-    if (!canPause || this.#isStopped) return;
+    if (!canPause || this.isStopped) return;
     const { allowance: room, held } = this;
     const { request, code } = this.user;
     session.send({ type: Type.FLOW, code }, payload.flow.encode({ request, room, held, open }));
@@ -204,8 +204,8 @@ export class WindowShare implements CreditSink {
     this.window.forget(this);
     if (this.isSlow) this.window.slowCount--;
     this.isSlow = false;
-    this.#setExcluded(true);
-    this.#lend();
+    this.setExcluded(true);
+    this.lend();
   }
 }
 
@@ -214,19 +214,19 @@ export class WindowShare implements CreditSink {
  * subscriptions have processed it.
  */
 export class SharedResponse {
-  readonly #holders = new Set<WindowShare>();
+  private readonly holders = new Set<WindowShare>();
 
   /**
    * Records that one more subscription is processing the response. Returns an object whose `consume` method must be
    * called when that subscription has finished.
    */
   hold(share: WindowShare, bytes: number): CreditSink {
-    share.hold(bytes, this.#holders.size > 0);
-    this.#holders.add(share);
+    share.hold(bytes, this.holders.size > 0);
+    this.holders.add(share);
     return {
       consume: () => {
-        this.#holders.delete(share);
-        const [heir] = this.#holders;
+        this.holders.delete(share);
+        const [heir] = this.holders;
         share.consume(bytes, heir);
       },
     };
@@ -241,8 +241,8 @@ export class SharedWindow implements TimerOwner {
   lent = 0;
   slowCount = 0;
   readonly maxLent: number;
-  readonly #shares = new Set<WindowShare>();
-  readonly #timer = new Timer(this);
+  private readonly shares = new Set<WindowShare>();
+  private readonly timer = new Timer(this);
 
   constructor(
     readonly session: Session,
@@ -265,26 +265,26 @@ export class SharedWindow implements TimerOwner {
     return this.context.limits.receiveWindow / Math.max(2, this.slowCount);
   }
 
-  #isMoreThan(part: number): boolean {
+  private isMoreThan(part: number): boolean {
     return this.held > this.context.limits.receiveWindow * part;
   }
 
   grow(share: WindowShare, bytes: number): void {
     // If these are the subscription's only unprocessed bytes, add it to the subscriptions that are checked for
     // slowness.
-    if (share.held === bytes) this.#shares.add(share);
+    if (share.held === bytes) this.shares.add(share);
     this.held += bytes;
-    if (!this.#isMoreThan(SOFT_LIMIT)) return;
+    if (!this.isMoreThan(SOFT_LIMIT)) return;
     this.watch();
-    if (this.#isMoreThan(HARD_LIMIT)) this.#throttle([...this.#shares].filter(({ isSlow }) => !isSlow));
+    if (this.isMoreThan(HARD_LIMIT)) this.throttle([...this.shares].filter(({ isSlow }) => !isSlow));
   }
 
   watch(): void {
-    if (!this.#timer.active && this.session.state === 'open') this.context.timers.start(this.#timer, REVIEW_INTERVAL);
+    if (!this.timer.active && this.session.state === 'open') this.context.timers.start(this.timer, REVIEW_INTERVAL);
   }
 
   forget(share: WindowShare): void {
-    this.#shares.delete(share);
+    this.shares.delete(share);
   }
 
   /**
@@ -294,23 +294,23 @@ export class SharedWindow implements TimerOwner {
   onTimer(): void {
     let isOpen = false;
     const busy: WindowShare[] = [];
-    for (const share of this.#shares) {
+    for (const share of this.shares) {
       const isIdle = share.held === 0;
       if (share.isSlow) {
-        if (this.#reviewSlow(share, isIdle)) isOpen = true;
-      } else if (isIdle) this.#shares.delete(share);
+        if (this.reviewSlow(share, isIdle)) isOpen = true;
+      } else if (isIdle) this.shares.delete(share);
       else if (!share.wasIdle) busy.push(share);
       share.wasIdle = isIdle;
     }
-    if (this.#isMoreThan(SOFT_LIMIT)) this.#throttle(busy);
-    if (isOpen || this.#isMoreThan(SOFT_LIMIT)) this.watch();
+    if (this.isMoreThan(SOFT_LIMIT)) this.throttle(busy);
+    if (isOpen || this.isMoreThan(SOFT_LIMIT)) this.watch();
   }
 
   /**
    * Checks whether a throttled subscription has caught up or should be reported as slow. Returns true if another check
    * is needed.
    */
-  #reviewSlow(share: WindowShare, isIdle: boolean): boolean {
+  private reviewSlow(share: WindowShare, isIdle: boolean): boolean {
     share.idleReviews = isIdle ? share.idleReviews + 1 : 0;
     if (share.idleReviews >= IDLE_REVIEWS) {
       share.unthrottle();
@@ -327,10 +327,10 @@ export class SharedWindow implements TimerOwner {
    * Throttles subscriptions, largest backlog first, until the unthrottled ones take up only a small part of the receive
    * window.
    */
-  #throttle(shares: WindowShare[]): void {
+  private throttle(shares: WindowShare[]): void {
     shares.sort((one, other) => other.held - one.held);
     for (const share of shares) {
-      if (!this.#isMoreThan(SOFT_LIMIT / 2)) break;
+      if (!this.isMoreThan(SOFT_LIMIT / 2)) break;
       share.throttle();
     }
     this.watch();
@@ -338,7 +338,7 @@ export class SharedWindow implements TimerOwner {
 
   /** Stops checking for slow subscriptions when the session ends. */
   close(): void {
-    this.context.timers.stop(this.#timer);
-    this.#shares.clear();
+    this.context.timers.stop(this.timer);
+    this.shares.clear();
   }
 }

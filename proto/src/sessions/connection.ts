@@ -113,89 +113,91 @@ export type ConnectionState = 'connecting' | 'open' | 'closed';
  * requests.
  */
 export class Connection implements TimerOwner {
-  /** @internal Keeps Vue from wrapping the connection in a proxy, which cannot read private names. */
+  /** @internal Keeps Vue from wrapping the connection in a proxy, which cannot read the private names of its timers. */
   readonly [Symbol.toStringTag] = 'Connection';
   /** @internal The connection itself, also if it is read through another proxy. */
   readonly self: Connection = this;
   state: ConnectionState = 'connecting';
   /** Nonce of the most recent open session. */
-  #previous: Uint8Array | undefined = undefined;
+  private previous: Uint8Array | undefined = undefined;
   session: Session | undefined = undefined;
   /** Reason why the connection closed. Undefined until then. */
   closedBy: TrunklineError | undefined = undefined;
 
-  readonly #roles: Role[] = [];
-  readonly #waiting = new Waiters();
-  #disposed: Promise<void> = Promise.resolve();
+  private readonly roles: Role[] = [];
+  private readonly waiting = new Waiters();
+  private disposed: Promise<void> = Promise.resolve();
   private link: Link | undefined = undefined;
-  #linkUp = false;
+  private linkUp = false;
   /** Runs while a call to the token function is pending. */
-  readonly #tokenTimer = new Timer(this);
+  private readonly tokenTimer = new Timer(this);
   /** The token in the latest HELLO. */
-  #token = '';
-  #renewal: TokenRenewal | undefined = undefined;
+  private token = '';
+  private renewal: TokenRenewal | undefined = undefined;
   /** Time of the latest rejected token since the last session. */
-  #rejectedAt: number | undefined = undefined;
+  private rejectedAt: number | undefined = undefined;
   /** The part of `REJECTION_PATIENCE` that has been used since the last session. */
-  #rejectedFor = 0;
-  #index = 0;
+  private rejectedFor = 0;
+  private index = 0;
   /** The length of the next attempt as a multiple of the option `attempt`, by address index. The default is 1. */
-  #attemptFactors: number[] = [];
+  private attemptFactors: number[] = [];
   /** Number of remaining connection attempts that use the short failover timeout instead of the normal timeout. */
-  #fastFailovers = 0;
-  readonly #failoverTimer = new Timer(this);
+  private fastFailovers = 0;
+  private readonly failoverTimer = new Timer(this);
   /** Start time of the attempt on the current address. */
-  #triedSince = 0;
+  private triedSince = 0;
   /** Number of consecutive failed attempts and short-lived sessions, which determines the backoff. */
-  #failures = 0;
-  #openedAt = 0;
+  private failures = 0;
+  private openedAt = 0;
   /** Addresses that refused the handshake since the last session. */
-  readonly #refusedBy = new Map<string, string>();
+  private readonly refusedBy = new Map<string, string>();
   /** Reason for the failure of each address tried since the last session. */
-  readonly #problems = new Map<string, string>();
+  private readonly problems = new Map<string, string>();
   /** Reason with which the peer at the current address rejected HELLO. */
-  #refusal = '';
+  private refusal = '';
   /** Delays the `waiting` event while there is no session. */
-  readonly #waitingTimer = new Timer(this);
-  readonly #attemptTimer = new Timer(this);
-  readonly #helloTimer = new Timer(this);
-  readonly #events: SessionEvents;
-  readonly #linkEvents: LinkEvents;
+  private readonly waitingTimer = new Timer(this);
+  private readonly attemptTimer = new Timer(this);
+  private readonly helloTimer = new Timer(this);
+  private readonly events: SessionEvents;
+  private readonly linkEvents: LinkEvents;
   /** The connections that look for a node in contact with its cluster, by address index. */
-  readonly #scouts: Connection[] = [];
+  private readonly scouts: Connection[] = [];
   /** Index of the address at which one has been found, until it is dialed. */
-  #refuge: number | undefined = undefined;
+  private refuge: number | undefined = undefined;
 
   constructor(private readonly options: ConnectionOptions) {
     if (options.addresses.length === 0) throw new TrunklineError('ADDRESS_INVALID', 'no address given');
-    this.#events = {
-      onOpen: (session) => this.#opened(session),
-      onControl: (session, type, batch, at) => this.#control(session, type, batch, at),
-      onData: (session, batch, start, end, count) => this.#data(session, batch, start, end, count),
+    // These hold the token, which must not show when a program logs its provider or connection.
+    Object.defineProperties(this, { token: { enumerable: false }, renewal: { enumerable: false } });
+    this.events = {
+      onOpen: (session) => this.opened(session),
+      onControl: (session, type, batch, at) => this.control(session, type, batch, at),
+      onData: (session, batch, start, end, count) => this.data(session, batch, start, end, count),
       onCredit: (session) => {
-        for (const role of [...this.#roles]) role.onCredit(session);
+        for (const role of [...this.roles]) role.onCredit(session);
       },
       onDelay: (session) => {
-        for (const role of [...this.#roles]) role.onDelay?.(session);
+        for (const role of [...this.roles]) role.onDelay?.(session);
       },
       onBusy: (session) => {
-        for (const role of [...this.#roles]) role.onBusy?.(session);
+        for (const role of [...this.roles]) role.onBusy?.(session);
       },
-      onClosed: (session, reason) => this.#sessionClosed(session, reason),
+      onClosed: (session, reason) => this.sessionClosed(session, reason),
     };
-    this.#linkEvents = {
-      onBatch: (link, batch) => this.#receive(link, batch),
-      onUp: (link) => this.#up(link),
-      onDown: (link, reason) => this.#down(link, reason),
+    this.linkEvents = {
+      onBatch: (link, batch) => this.receive(link, batch),
+      onUp: (link) => this.up(link),
+      onDown: (link, reason) => this.down(link, reason),
       onStepEnd: () => this.options.context.flusher.endStep(),
     };
-    if (options.order === 'shuffled') this.#fastFailovers = options.addresses.length - 1;
-    this.#dial();
-    options.context.timers.start(this.#waitingTimer, WAITING_DELAY);
+    if (options.order === 'shuffled') this.fastFailovers = options.addresses.length - 1;
+    this.dial();
+    options.context.timers.start(this.waitingTimer, WAITING_DELAY);
   }
 
   get address(): string {
-    return this.options.addresses[this.#index]!;
+    return this.options.addresses[this.index]!;
   }
 
   get context(): SessionContext {
@@ -203,7 +205,7 @@ export class Connection implements TimerOwner {
   }
 
   addRole(role: Role): void {
-    this.#roles.push(role);
+    this.roles.push(role);
     if (this.session?.state === 'open') role.onOpen(this.session);
   }
 
@@ -212,9 +214,9 @@ export class Connection implements TimerOwner {
    * released.
    */
   removeRole(role: Role): Promise<void> {
-    const at = this.#roles.indexOf(role);
-    if (at >= 0) this.#roles.splice(at, 1);
-    return this.#roles.length === 0 ? this.close() : Promise.resolve();
+    const at = this.roles.indexOf(role);
+    if (at >= 0) this.roles.splice(at, 1);
+    return this.roles.length === 0 ? this.close() : Promise.resolve();
   }
 
   /**
@@ -225,7 +227,7 @@ export class Connection implements TimerOwner {
   ready(signal?: AbortSignal, timeoutMs?: number): Promise<void> {
     if (this.state === 'open') return Promise.resolve();
     if (this.state === 'closed') return Promise.reject(this.closedBy!);
-    return this.#waiting.wait(
+    return this.waiting.wait(
       signal,
       timeoutMs === undefined
         ? undefined
@@ -239,35 +241,35 @@ export class Connection implements TimerOwner {
 
   /** Describes why there is no session, for example `no dispatcher at tcp://127.0.0.1:7400 (ECONNREFUSED)`. */
   get missing(): string {
-    this.#recordProblem();
-    const places = [...this.#problems].map(([address, trouble]) => `${address} (${trouble})`);
+    this.recordProblem();
+    const places = [...this.problems].map(([address, trouble]) => `${address} (${trouble})`);
     return `no ${this.options.seeks ?? 'dispatcher'} at ${places.join(', ')}`;
   }
 
   /** Records why the current address has not produced a session. */
-  #recordProblem(): void {
-    const unanswered = this.#linkUp ? 'connected, but no reply' : '';
-    const pending = this.#linkUp && this.#tokenTimer.active ? 'waiting for the token function to return' : '';
-    const trouble = this.#refusal || pending || unanswered || this.link?.trouble || this.lastDown || 'no connection';
-    this.#problems.set(this.address, trouble);
+  private recordProblem(): void {
+    const unanswered = this.linkUp ? 'connected, but no reply' : '';
+    const pending = this.linkUp && this.tokenTimer.active ? 'waiting for the token function to return' : '';
+    const trouble = this.refusal || pending || unanswered || this.link?.trouble || this.lastDown || 'no connection';
+    this.problems.set(this.address, trouble);
   }
 
   /** Emits the `waiting` event once per outage, or logs a warning if the application has no listener for the event. */
-  #reportWaiting(): void {
-    const yet = this.#openedAt === 0 ? ' yet' : '';
+  private reportWaiting(): void {
+    const yet = this.openedAt === 0 ? ' yet' : '';
     const waiting = { code: 'DISCONNECTED', message: `${this.missing}${yet}; still trying` } as const;
     let notified = false;
-    for (const role of [...this.#roles]) if (role.onWaiting?.(waiting)) notified = true;
+    for (const role of [...this.roles]) if (role.onWaiting?.(waiting)) notified = true;
     if (!notified) this.options.log.warn({ code: waiting.code }, waiting.message);
   }
 
-  #dial(): void {
-    this.#linkUp = false;
-    this.link = this.options.transport.dial(this.address, this.#linkEvents);
-    this.#startAttempt();
-    if (this.#fastFailovers === 0) return;
-    this.#fastFailovers--;
-    this.context.timers.start(this.#failoverTimer, FAST_FAILOVER);
+  private dial(): void {
+    this.linkUp = false;
+    this.link = this.options.transport.dial(this.address, this.linkEvents);
+    this.startAttempt();
+    if (this.fastFailovers === 0) return;
+    this.fastFailovers--;
+    this.context.timers.start(this.failoverTimer, FAST_FAILOVER);
   }
 
   /**
@@ -275,196 +277,196 @@ export class Connection implements TimerOwner {
    * only to detect a half-open connection, so it runs only while the link is up. The transport itself retries a link
    * that is down.
    */
-  #startAttempt(): void {
-    if (this.#single && !this.#linkUp) return;
+  private startAttempt(): void {
+    if (this.single && !this.linkUp) return;
     const { clock, timers } = this.options.context;
-    this.#triedSince = clock.now();
-    timers.start(this.#attemptTimer, this.#attempt);
+    this.triedSince = clock.now();
+    timers.start(this.attemptTimer, this.attempt);
   }
 
-  get #attempt(): number {
+  private get attempt(): number {
     const { attempt = 2000 } = this.options;
-    return attempt * (this.#single ? MAX_ATTEMPT_FACTOR : (this.#attemptFactors[this.#index] ?? 1));
+    return attempt * (this.single ? MAX_ATTEMPT_FACTOR : (this.attemptFactors[this.index] ?? 1));
   }
 
   /**
    * Called when an attempt has timed out. A silent address may be behind a slow link, so it gets more time in the next
    * round. One that has failed does not, because waiting for it would only delay the others.
    */
-  #adjustAttempt(): void {
-    const attemptFactors = this.#attemptFactors;
-    const index = this.#index;
-    const hasFailed = !this.#linkUp && this.link?.trouble;
+  private adjustAttempt(): void {
+    const attemptFactors = this.attemptFactors;
+    const index = this.index;
+    const hasFailed = !this.linkUp && this.link?.trouble;
     attemptFactors[index] = hasFailed ? 1 : Math.min(MAX_ATTEMPT_FACTOR, 2 * (attemptFactors[index] ?? 1));
   }
 
-  get #single(): boolean {
+  private get single(): boolean {
     return this.options.addresses.length === 1;
   }
 
-  #up(link: Link): void {
+  private up(link: Link): void {
     if (link !== this.link || this.state === 'closed') return;
-    this.#linkUp = true;
-    this.context.timers.stop(this.#failoverTimer);
-    if (this.#single && this.state === 'connecting') this.#startAttempt();
-    if (this.session === undefined) this.#scheduleHello();
+    this.linkUp = true;
+    this.context.timers.stop(this.failoverTimer);
+    if (this.single && this.state === 'connecting') this.startAttempt();
+    if (this.session === undefined) this.scheduleHello();
     else this.session.ping();
   }
 
-  #down(link: Link, reason: string): void {
+  private down(link: Link, reason: string): void {
     if (link !== this.link || this.state === 'closed') return;
-    this.#linkUp = false;
-    this.options.context.timers.stop(this.#helloTimer);
-    if (this.#single) this.options.context.timers.stop(this.#attemptTimer);
+    this.linkUp = false;
+    this.options.context.timers.stop(this.helloTimer);
+    if (this.single) this.options.context.timers.stop(this.attemptTimer);
     this.options.log.debug({ address: this.address, reason }, 'link down');
     this.lastDown = reason;
     this.session?.down(reason);
-    if (reason === HANDSHAKE_REFUSED) this.#refused();
+    if (reason === HANDSHAKE_REFUSED) this.refused();
   }
 
   /**
    * Reports a refused handshake once every address has refused. Otherwise a wrong key would look like an unreachable
    * peer.
    */
-  #refused(): void {
+  private refused(): void {
     const { addresses, log } = this.options;
     const reason = this.link?.trouble ?? '';
-    this.#refusedBy.set(this.address, reason === HANDSHAKE_REFUSED ? '' : reason);
+    this.refusedBy.set(this.address, reason === HANDSHAKE_REFUSED ? '' : reason);
     log.info({ address: this.address, reason }, 'the handshake was refused');
-    if (this.#refusedBy.size < new Set(addresses).size) {
-      this.#nextAddress();
+    if (this.refusedBy.size < new Set(addresses).size) {
+      this.nextAddress();
       return;
     }
-    const places = [...this.#refusedBy].map(([address, cause]) => (cause === '' ? address : `${address} (${cause})`));
+    const places = [...this.refusedBy].map(([address, cause]) => (cause === '' ? address : `${address} (${cause})`));
     const error = new TrunklineError('HANDSHAKE_REFUSED', `the handshake was refused by ${places.join(', ')}`);
-    const awaited = this.#waiting.size > 0;
-    this.#waiting.reject(error);
-    if (!awaited) for (const role of [...this.#roles]) role.onRefused?.(error);
+    const awaited = this.waiting.size > 0;
+    this.waiting.reject(error);
+    if (!awaited) for (const role of [...this.roles]) role.onRefused?.(error);
   }
 
   /** Human-readable reason that the transport last gave for a link going down. */
   lastDown = '';
 
   /** Sends HELLO immediately on the first attempt, and with jittered exponential backoff after failures. */
-  #scheduleHello(): void {
+  private scheduleHello(): void {
     const { clock, timers, random } = this.options.context;
-    if (this.#failures === 0) {
-      this.#begin();
+    if (this.failures === 0) {
+      this.begin();
       return;
     }
-    const max = (this.options.jitter ?? 100) * Math.min(32, 2 ** (this.#failures - 1));
+    const max = (this.options.jitter ?? 100) * Math.min(32, 2 ** (this.failures - 1));
     const wait = random.next() * max;
-    timers.start(this.#helloTimer, wait);
+    timers.start(this.helloTimer, wait);
     // Extend the timeout of this connection attempt by the backoff delay. Otherwise the timeout would often expire
     // before HELLO is sent. The extension does not accumulate if the link goes up and down repeatedly.
-    if (!this.#attemptTimer.active) return;
-    timers.start(this.#attemptTimer, Math.max(0, this.#triedSince + this.#attempt + wait - clock.now()));
+    if (!this.attemptTimer.active) return;
+    timers.start(this.attemptTimer, Math.max(0, this.triedSince + this.attempt + wait - clock.now()));
   }
 
-  #begin(): void {
+  private begin(): void {
     if (this.session !== undefined || this.link === undefined || this.state === 'closed') return;
     const { token = '' } = this.options;
-    if (typeof token === 'string') this.#sendHello(token);
-    else if (!this.#tokenTimer.active) this.#fetch(token);
+    if (typeof token === 'string') this.sendHello(token);
+    else if (!this.tokenTimer.active) this.fetch(token);
   }
 
   /**
    * Calls the token function. HELLO is sent once a token is available, on the link that is up at that time. If the
    * function is slow, it is called again, and the first token to arrive is used.
    */
-  #fetch(token: TokenFunction): void {
-    this.context.timers.start(this.#tokenTimer, TOKEN_TIMEOUT);
-    callTokenFunction(token, (result) => this.#fetched(result));
+  private fetch(token: TokenFunction): void {
+    this.context.timers.start(this.tokenTimer, TOKEN_TIMEOUT);
+    callTokenFunction(token, (result) => this.fetched(result));
   }
 
-  #fetched(result: string | Error): void {
-    this.context.timers.stop(this.#tokenTimer);
-    if (this.session !== undefined || !this.#linkUp || this.state === 'closed') return;
+  private fetched(result: string | Error): void {
+    this.context.timers.stop(this.tokenTimer);
+    if (this.session !== undefined || !this.linkUp || this.state === 'closed') return;
     if (typeof result === 'string') {
-      this.#sendHello(result);
+      this.sendHello(result);
       return;
     }
-    this.#refusal = `cannot obtain a token: ${result.message}`;
-    this.#failures++;
-    this.#scheduleHello();
+    this.refusal = `cannot obtain a token: ${result.message}`;
+    this.failures++;
+    this.scheduleHello();
   }
 
-  #sendHello(token: string): void {
+  private sendHello(token: string): void {
     if (this.link === undefined) return;
     const { context, prove } = this.options;
     const nonce = context.random.bytes(8);
-    this.#token = token;
+    this.token = token;
     const credentials = { token, ...prove?.(this.address, nonce) };
     // Assign the session before sending HELLO, because a simulated link can reply synchronously.
-    this.session = new Session(this.link, context, this.#events, nonce, credentials, this.#previous);
+    this.session = new Session(this.link, context, this.events, nonce, credentials, this.previous);
     this.session.hello();
   }
 
   onTimer(timer: Timer): void {
-    if (timer === this.#waitingTimer) {
-      this.#reportWaiting();
+    if (timer === this.waitingTimer) {
+      this.reportWaiting();
       return;
     }
-    if (timer === this.#helloTimer || timer === this.#tokenTimer) {
-      if (this.#linkUp) this.#begin();
+    if (timer === this.helloTimer || timer === this.tokenTimer) {
+      if (this.linkUp) this.begin();
       return;
     }
     if (this.state !== 'connecting') return;
-    if (timer === this.#attemptTimer) this.#adjustAttempt();
-    this.#nextAddress();
+    if (timer === this.attemptTimer) this.adjustAttempt();
+    this.nextAddress();
   }
 
-  #nextAddress(): void {
+  private nextAddress(): void {
     const { addresses, context } = this.options;
-    context.timers.stop(this.#helloTimer);
-    context.timers.stop(this.#failoverTimer);
+    context.timers.stop(this.helloTimer);
+    context.timers.stop(this.failoverTimer);
     const { session, link } = this;
     this.session = undefined;
     this.link = undefined;
-    this.#recordProblem();
-    this.#refusal = '';
+    this.recordProblem();
+    this.refusal = '';
     session?.lost('no reply');
     link?.close();
-    this.#index = this.#refuge ?? (this.#index + 1) % addresses.length;
-    this.#refuge = undefined;
-    this.#dial();
+    this.index = this.refuge ?? (this.index + 1) % addresses.length;
+    this.refuge = undefined;
+    this.dial();
   }
 
-  #receive(link: Link, batch: Uint8Array): void {
+  private receive(link: Link, batch: Uint8Array): void {
     if (link !== this.link) return;
     this.options.context.flusher.beginStep();
     this.session?.receive(batch);
   }
 
-  #opened(session: Session): void {
+  private opened(session: Session): void {
     if (this.session !== session) return;
     this.state = 'open';
-    this.#fastFailovers = 0;
-    this.#previous = session.nonce;
-    this.#openedAt = this.options.context.clock.now();
-    this.#rejectedAt = undefined;
-    this.#rejectedFor = 0;
-    this.#attemptFactors = [];
-    this.#refusedBy.clear();
-    this.#problems.clear();
-    this.#refusal = '';
-    this.options.context.timers.stop(this.#attemptTimer);
-    this.options.context.timers.stop(this.#waitingTimer);
+    this.fastFailovers = 0;
+    this.previous = session.nonce;
+    this.openedAt = this.options.context.clock.now();
+    this.rejectedAt = undefined;
+    this.rejectedFor = 0;
+    this.attemptFactors = [];
+    this.refusedBy.clear();
+    this.problems.clear();
+    this.refusal = '';
+    this.options.context.timers.stop(this.attemptTimer);
+    this.options.context.timers.stop(this.waitingTimer);
     this.options.log.info({ address: this.address, peer: session.peer.name }, 'connected');
-    for (const role of [...this.#roles]) if (session.state === 'open') role.onOpen(session);
-    this.#waiting.resolve();
+    for (const role of [...this.roles]) if (session.state === 'open') role.onOpen(session);
+    this.waiting.resolve();
   }
 
-  #control(session: Session, type: number, batch: Uint8Array, at: number): void {
+  private control(session: Session, type: number, batch: Uint8Array, at: number): void {
     if (type === Type.EXPIRY) {
-      this.#expires(session, session.decode(payload.expiry, batch, at));
+      this.expires(session, session.decode(payload.expiry, batch, at));
       return;
     }
     if (type === Type.AGAIN && readU32(batch, at + OFFSET.code) === 0) {
-      for (const index of this.options.addresses.keys()) void this.#scout(session, index);
+      for (const index of this.options.addresses.keys()) void this.scout(session, index);
       return;
     }
-    for (const role of this.#roles) if (role.onControl(session, type, batch, at)) return;
+    for (const role of this.roles) if (role.onControl(session, type, batch, at)) return;
     if (type !== Type.RESET) session.countFault('unexpected');
   }
 
@@ -472,122 +474,122 @@ export class Connection implements TimerOwner {
    * Leaves a node that is cut off if the node at an address is not (PROTOCOL.md §23.3). The current address counts too,
    * because it may be a load balancer.
    */
-  async #scout(session: Session, index: number): Promise<void> {
+  private async scout(session: Session, index: number): Promise<void> {
     const { dispose: _, ...options } = this.options;
-    if (this.#scouts[index]?.state === 'connecting') return;
+    if (this.scouts[index]?.state === 'connecting') return;
     const addresses = [options.addresses[index]!];
     const scout = new Connection({ ...options, addresses, log: silentLog });
-    this.#scouts[index] = scout;
+    this.scouts[index] = scout;
     await scout.ready(undefined, SCOUT_TIMEOUT).catch(() => {});
     const isRefuge = scout.session?.peerHas('move');
     void scout.close();
     if (!isRefuge || session.state !== 'open') return;
-    this.#refuge = index;
+    this.refuge = index;
     session.close('SESSION_LOST', 'the node is cut off from its cluster', true);
   }
 
-  #expires(session: Session, expiry: payload.Expiry | undefined): void {
+  private expires(session: Session, expiry: payload.Expiry | undefined): void {
     const { context, token, log } = this.options;
     if (expiry === undefined || typeof token !== 'function') return;
-    this.#renewal ??= new TokenRenewal(session, this.#token, { context, token, log });
-    this.#renewal.receive(expiry);
+    this.renewal ??= new TokenRenewal(session, this.token, { context, token, log });
+    this.renewal.receive(expiry);
   }
 
-  #data(session: Session, batch: Uint8Array, start: number, end: number, count: number): void {
-    for (const role of this.#roles) if (role.onData(session, batch, start, end, count)) return;
+  private data(session: Session, batch: Uint8Array, start: number, end: number, count: number): void {
+    for (const role of this.roles) if (role.onData(session, batch, start, end, count)) return;
     session.consume(end - start);
   }
 
-  #sessionClosed(session: Session, reason: TrunklineError): void {
+  private sessionClosed(session: Session, reason: TrunklineError): void {
     if (this.session !== session || this.state === 'closed') return;
     this.session = undefined;
-    this.#renewal?.stop();
-    this.#renewal = undefined;
+    this.renewal?.stop();
+    this.renewal = undefined;
     const wasOpen = this.state === 'open';
     // Reconnect after a lost session. A rejection by the peer is final unless the peer marks it as retryable.
-    const final = !reason.retryable && (wasOpen || !(this.#triesAnotherToken(reason) || this.#isTolerated(reason)));
+    const final = !reason.retryable && (wasOpen || !(this.triesAnotherToken(reason) || this.isTolerated(reason)));
     if (wasOpen || final) this.options.log.info({ address: this.address, reason: reason.message }, 'disconnected');
     if (final) {
-      const unaware = this.#previous !== undefined || this.#waiting.size === 0 ? [...this.#roles] : [];
-      this.#finish(reason);
+      const unaware = this.previous !== undefined || this.waiting.size === 0 ? [...this.roles] : [];
+      this.finish(reason);
       for (const role of unaware) role.onFailed?.(reason);
       return;
     }
     this.state = 'connecting';
-    this.#countFailure(wasOpen, reason);
-    this.#refusal = wasOpen || reason.code === 'SESSION_LOST' ? '' : reason.message;
+    this.countFailure(wasOpen, reason);
+    this.refusal = wasOpen || reason.code === 'SESSION_LOST' ? '' : reason.message;
     if (wasOpen) {
-      for (const role of [...this.#roles]) role.onLost(reason, false);
+      for (const role of [...this.roles]) role.onLost(reason, false);
       if (this.closedBy !== undefined) return;
-      this.#startAttempt();
-      this.options.context.timers.start(this.#waitingTimer, WAITING_DELAY);
+      this.startAttempt();
+      this.options.context.timers.start(this.waitingTimer, WAITING_DELAY);
       const { order, addresses } = this.options;
-      if (this.#refuge !== undefined) {
-        this.#nextAddress();
+      if (this.refuge !== undefined) {
+        this.nextAddress();
         return;
       }
-      if (!this.#single && (order === 'shuffled' || (order === undefined && session.peerFeatures.includes('node')))) {
-        this.#fastFailovers = addresses.length - 2;
-        this.#nextAddress();
+      if (!this.single && (order === 'shuffled' || (order === undefined && session.peerFeatures.includes('node')))) {
+        this.fastFailovers = addresses.length - 2;
+        this.nextAddress();
         return;
       }
-    } else if (!this.#single && this.#linkUp) {
+    } else if (!this.single && this.linkUp) {
       // This peer is reachable but rejected the session, so try the next address.
-      this.#nextAddress();
+      this.nextAddress();
       return;
     }
-    if (this.#linkUp && this.session === undefined) this.#scheduleHello();
+    if (this.linkUp && this.session === undefined) this.scheduleHello();
   }
 
   /**
    * Whether a rejected HELLO is retried with a new token. Before the first session, a pending `connect` fails at once.
    * Without one, as in React, the token function gets one more call, because its first token may have been cached.
    */
-  #triesAnotherToken({ code }: TrunklineError): boolean {
+  private triesAnotherToken({ code }: TrunklineError): boolean {
     const { token, context, hasFixedToken = false } = this.options;
     if (code !== 'UNAUTHENTICATED' || typeof token !== 'function') return false;
     const now = context.clock.now();
-    const isFirstRejection = this.#rejectedAt === undefined;
-    this.#rejectedFor += Math.min(MAX_REJECTION_INTERVAL, now - (this.#rejectedAt ?? now));
-    this.#rejectedAt = now;
-    if (this.#previous === undefined) return isFirstRejection && !hasFixedToken && this.#waiting.size === 0;
-    return this.#rejectedFor < REJECTION_PATIENCE;
+    const isFirstRejection = this.rejectedAt === undefined;
+    this.rejectedFor += Math.min(MAX_REJECTION_INTERVAL, now - (this.rejectedAt ?? now));
+    this.rejectedAt = now;
+    if (this.previous === undefined) return isFirstRejection && !hasFixedToken && this.waiting.size === 0;
+    return this.rejectedFor < REJECTION_PATIENCE;
   }
 
-  #isTolerated(reason: TrunklineError): boolean {
-    return reason.code === 'UNAUTHENTICATED' && this.#roles.some((role) => role.onUnauthenticated?.(reason));
+  private isTolerated(reason: TrunklineError): boolean {
+    return reason.code === 'UNAUTHENTICATED' && this.roles.some((role) => role.onUnauthenticated?.(reason));
   }
 
   /**
    * Updates the reconnect backoff after a session ends. If the peer resets a long-lived session, the client reconnects
    * immediately. Repeated resets increase the delay, which prevents a reconnect loop.
    */
-  #countFailure(wasOpen: boolean, reason: TrunklineError): void {
-    const steady = wasOpen && this.options.context.clock.now() - this.#openedAt >= STABLE_AFTER;
-    if (steady) this.#failures = 0;
-    if (!steady || !this.#linkUp || reason.code !== 'SESSION_LOST') this.#failures++;
+  private countFailure(wasOpen: boolean, reason: TrunklineError): void {
+    const steady = wasOpen && this.options.context.clock.now() - this.openedAt >= STABLE_AFTER;
+    if (steady) this.failures = 0;
+    if (!steady || !this.linkUp || reason.code !== 'SESSION_LOST') this.failures++;
   }
 
-  #finish(reason: TrunklineError): void {
+  private finish(reason: TrunklineError): void {
     if (this.state === 'closed') return;
     this.state = 'closed';
     this.closedBy = reason;
     const { timers } = this.options.context;
-    timers.stop(this.#attemptTimer);
-    timers.stop(this.#helloTimer);
-    timers.stop(this.#failoverTimer);
-    timers.stop(this.#waitingTimer);
-    timers.stop(this.#tokenTimer);
-    this.#renewal?.stop();
-    for (const scout of this.#scouts) void scout.close();
+    timers.stop(this.attemptTimer);
+    timers.stop(this.helloTimer);
+    timers.stop(this.failoverTimer);
+    timers.stop(this.waitingTimer);
+    timers.stop(this.tokenTimer);
+    this.renewal?.stop();
+    for (const scout of this.scouts) void scout.close();
     this.link?.close();
     this.link = undefined;
     this.session = undefined;
     // Start closing the transport before notifying clients and providers. If their `onLost` callback calls `close`,
     // that call then waits until the transport has closed.
-    this.#disposed = this.options.dispose?.() ?? Promise.resolve();
-    for (const role of [...this.#roles]) role.onLost(reason, true);
-    this.#waiting.reject(reason);
+    this.disposed = this.options.dispose?.() ?? Promise.resolve();
+    for (const role of [...this.roles]) role.onLost(reason, true);
+    this.waiting.reject(reason);
   }
 
   /**
@@ -599,8 +601,8 @@ export class Connection implements TimerOwner {
       const { session } = this;
       this.session = undefined;
       session?.close('CLOSED');
-      this.#finish(reason);
+      this.finish(reason);
     }
-    return this.#disposed;
+    return this.disposed;
   }
 }

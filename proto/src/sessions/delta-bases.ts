@@ -34,7 +34,7 @@ export class DeltaBases {
   step = 0;
   private line = 0;
   private slot = 0;
-  #baseSequence = 0;
+  private baseSequence = 0;
   private readonly lines = new Map<number, Map<number, Base>>();
   private bytes = 0;
 
@@ -42,7 +42,7 @@ export class DeltaBases {
   announce(batch: Uint8Array, at: number): void {
     this.line = readU32(batch, at + OFFSET.line);
     this.slot = readU53(batch, at + OFFSET.sequence);
-    this.#baseSequence = readU32(batch, at + OFFSET.code);
+    this.baseSequence = readU32(batch, at + OFFSET.code);
     this.step = readU32(batch, at + OFFSET.generation);
     if (this.step !== DeltaStep.DROP) return;
     this.step = 0;
@@ -68,7 +68,7 @@ export class DeltaBases {
     if (step === DeltaStep.APPLY) {
       const base = slots.get(slot);
       // After a lost batch the slot holds an earlier value, and the format's checksum is too weak to rule that out.
-      if (base?.sequence !== this.#baseSequence) return undefined;
+      if (base?.sequence !== this.baseSequence) return undefined;
       whole = applyDelta(base.body, response.subarray(body), body, maxMessage);
       if (whole === undefined) return undefined;
       whole.set(response.subarray(0, body));

@@ -15,12 +15,12 @@ export interface Flushable {
  */
 export class Flusher {
   private dirty: Flushable[] = [];
-  #inStep = false;
+  private inStep = false;
   private scheduled = false;
-  #flushing = false;
+  private flushing = false;
   private readonly run = () => {
     this.scheduled = false;
-    if (!this.#inStep) this.flush();
+    if (!this.inStep) this.flush();
   };
 
   /**
@@ -35,25 +35,25 @@ export class Flusher {
   /** Schedules a flush of `item`. Do not add the same item again before it has been flushed. */
   add(item: Flushable): void {
     this.dirty.push(item);
-    if (!this.#inStep && !this.scheduled) {
+    if (!this.inStep && !this.scheduled) {
       this.scheduled = true;
       this.defer(this.run);
     }
   }
 
   beginStep(): void {
-    this.#inStep = true;
+    this.inStep = true;
   }
 
   endStep(): void {
-    this.#inStep = false;
+    this.inStep = false;
     this.flush();
   }
 
   /** Flushes all scheduled items, even if some throw. A nested call during a flush does nothing. */
   flush(): void {
-    if (this.#flushing) return;
-    this.#flushing = true;
+    if (this.flushing) return;
+    this.flushing = true;
     const errors: unknown[] = [];
     while (this.dirty.length > 0) {
       const items = this.dirty;
@@ -66,7 +66,7 @@ export class Flusher {
         }
       }
     }
-    this.#flushing = false;
+    this.flushing = false;
     for (const error of errors) reportFault(this.onFault, error);
   }
 

@@ -46,23 +46,23 @@ export class Incoming implements Resumable {
   receivedBye = false;
   /** Number of batches received in this session. */
   private received = 0;
-  #dispatching = false;
+  private dispatching = false;
   /** The batch being processed. `at` is the offset of its next message. */
   private batch: Uint8Array | undefined = undefined;
   private at = 0;
   private first: DeferredBatch | undefined = undefined;
   private last: DeferredBatch | undefined = undefined;
-  #waitingBytes = 0;
+  private waitingBytes = 0;
   /** Created by the first DELTA message. */
-  #bases: DeltaBases | undefined = undefined;
+  private bases: DeltaBases | undefined = undefined;
   /**
    * Maximum size of the received batches that wait to be processed, in bytes. It is the most that flow control lets the
    * peer send: one receive window plus one message.
    */
-  readonly #maxWaitingBytes: number;
+  private readonly maxWaitingBytes: number;
 
   /** Maximum number of messages to process before checking the elapsed time again. */
-  #stretch = INITIAL_STRETCH;
+  private stretch = INITIAL_STRETCH;
   /**
    * Maximum number of messages to process before checking the elapsed time, when the next messages belong to a
    * different subscription than the previous ones.
@@ -74,19 +74,19 @@ export class Incoming implements Resumable {
    * Whether messages of several subscriptions were processed since the elapsed time was last checked. If so, that time
    * cannot be attributed to one subscription.
    */
-  #mixed = false;
+  private mixed = false;
 
   constructor(
     private readonly session: Session,
     private readonly context: SessionContext,
     private readonly events: SessionEvents,
   ) {
-    this.#maxWaitingBytes = context.limits.receiveWindow + context.limits.maxMessage;
+    this.maxWaitingBytes = context.limits.receiveWindow + context.limits.maxMessage;
   }
 
   /** Whether received messages are waiting to be processed in a later event-loop iteration. */
   get behind(): boolean {
-    return this.batch !== undefined && !this.#dispatching;
+    return this.batch !== undefined && !this.dispatching;
   }
 
   /** Whether no batch has arrived after the current one. */
@@ -112,23 +112,23 @@ export class Incoming implements Resumable {
     this.batch = batch;
     this.at = 0;
     this.number = number;
-    if (this.#dispatch(now, now + LONGEST_TURN)) this.context.turns.add(this);
+    if (this.dispatch(now, now + LONGEST_TURN)) this.context.turns.add(this);
   }
 
   private wait(entry: DeferredBatch, now: number): void {
     if (this.last === undefined) this.first = entry;
     else this.last.next = entry;
     this.last = entry;
-    this.#waitingBytes += entry.batch.length + ENTRY_BYTES;
+    this.waitingBytes += entry.batch.length + ENTRY_BYTES;
     if (entry.batch[OFFSET.type] === Type.BYE) this.receivedBye = true;
     // If too many batches are waiting, process the excess immediately. No input is read in the meantime, which applies
     // backpressure to the peer.
-    if (this.#waitingBytes > this.#maxWaitingBytes && !this.#dispatching && !this.#dispatch(now, now))
+    if (this.waitingBytes > this.maxWaitingBytes && !this.dispatching && !this.dispatch(now, now))
       this.context.turns.remove(this);
   }
 
   resume(until: number): boolean {
-    return this.#dispatch(this.context.clock.now(), until);
+    return this.dispatch(this.context.clock.now(), until);
   }
 
   /** Drops the unprocessed messages when the session ends. */
@@ -136,8 +136,8 @@ export class Incoming implements Resumable {
     this.batch = undefined;
     this.first = undefined;
     this.last = undefined;
-    this.#waitingBytes = 0;
-    this.#bases = undefined;
+    this.waitingBytes = 0;
+    this.bases = undefined;
     this.context.turns.remove(this);
   }
 
@@ -145,16 +145,16 @@ export class Incoming implements Resumable {
    * Processes received messages and ends the session if a callback throws. This is the only try/catch on the receive
    * path.
    */
-  #dispatch(now: number, until: number): boolean {
-    this.#dispatching = true;
+  private dispatch(now: number, until: number): boolean {
+    this.dispatching = true;
     try {
-      return this.#dispatchUntil(now, until);
+      return this.dispatchUntil(now, until);
     } catch (error) {
       this.clear();
       this.session.failed(error);
       return false;
     } finally {
-      this.#dispatching = false;
+      this.dispatching = false;
     }
   }
 
@@ -162,17 +162,17 @@ export class Incoming implements Resumable {
    * Processes messages until time `until`, or longer if the backlog exceeds its size limit. Returns true if messages
    * remain.
    */
-  #dispatchUntil(began: number, until: number): boolean {
+  private dispatchUntil(began: number, until: number): boolean {
     let now = began;
     for (let { batch } = this; batch !== undefined; batch = this.batch) {
       const before = this.messages;
-      this.#dispatchStretch(batch);
+      this.dispatchStretch(batch);
       if (this.batch === undefined) return false;
       if (this.at === batch.length) this.next();
       const then = now;
       now = this.context.clock.now();
-      this.#adaptStretch(now - then, this.messages - before);
-      if (now >= until && this.#waitingBytes <= this.#maxWaitingBytes) return this.batch !== undefined;
+      this.adaptStretch(now - then, this.messages - before);
+      if (now >= until && this.waitingBytes <= this.maxWaitingBytes) return this.batch !== undefined;
     }
     return false;
   }
@@ -183,15 +183,15 @@ export class Incoming implements Resumable {
     this.at = 0;
     if (entry === undefined) return;
     this.number = entry.number;
-    this.#waitingBytes -= entry.batch.length + ENTRY_BYTES;
+    this.waitingBytes -= entry.batch.length + ENTRY_BYTES;
     this.first = entry.next;
     if (this.first === undefined) this.last = undefined;
   }
 
-  #dispatchStretch(batch: Uint8Array): void {
-    let left = this.#mixed && this.#stretch > this.unknown ? this.unknown : this.#stretch;
+  private dispatchStretch(batch: Uint8Array): void {
+    let left = this.mixed && this.stretch > this.unknown ? this.unknown : this.stretch;
     const begin = this.at;
-    this.#mixed = false;
+    this.mixed = false;
     while (this.at < batch.length && left > 0 && this.batch === batch) {
       const { at } = this;
       const type = batch[at + OFFSET.type]!;
@@ -202,20 +202,19 @@ export class Incoming implements Resumable {
           if (at > begin) return;
           left = this.unknown;
         }
-        if (at > begin || line === CONTROL) this.#mixed = true;
+        if (at > begin || line === CONTROL) this.mixed = true;
         this.line = line;
       }
-      left -=
-        line === CONTROL ? this.#dispatchControl(batch, at, type) : this.#dispatchRun(batch, at, type, line, left);
+      left -= line === CONTROL ? this.dispatchControl(batch, at, type) : this.dispatchRun(batch, at, type, line, left);
     }
   }
 
-  #dispatchControl(batch: Uint8Array, at: number, type: number): number {
+  private dispatchControl(batch: Uint8Array, at: number, type: number): number {
     this.messages++;
     this.at = at + readU32(batch, at);
     if (type === Type.DELTA && this.session.isInitiator) {
-      this.#bases ??= new DeltaBases();
-      this.#bases.announce(batch, at);
+      this.bases ??= new DeltaBases();
+      this.bases.announce(batch, at);
     } else if (type >= Type.HELLO && type < Type.ACCEPTED) this.session.receiveOwn(batch, at, type);
     else if (type === Type.MARKED && this.session.transit !== undefined)
       this.session.transit.endProbe(this.context.clock.now());
@@ -227,10 +226,10 @@ export class Incoming implements Resumable {
    * Delivers up to `max` consecutive messages in one call, as long as their headers have the same type, line ID and
    * generation. Returns the number of messages delivered.
    */
-  #dispatchRun(batch: Uint8Array, start: number, type: number, line: number, max: number): number {
+  private dispatchRun(batch: Uint8Array, start: number, type: number, line: number, max: number): number {
     let end = start + readU32(batch, start);
-    if (this.#bases !== undefined && this.#bases.step !== 0)
-      return this.#dispatchRebuilt(this.#bases, batch.subarray(start, end));
+    if (this.bases !== undefined && this.bases.step !== 0)
+      return this.dispatchRebuilt(this.bases, batch.subarray(start, end));
     let count = 1;
     if ((batch[start + OFFSET.flags]! & BOUNDARY_FLAGS) === 0) {
       const generation = readU32(batch, start + OFFSET.generation);
@@ -252,7 +251,7 @@ export class Incoming implements Resumable {
     return count;
   }
 
-  #dispatchRebuilt(bases: DeltaBases, response: Uint8Array): number {
+  private dispatchRebuilt(bases: DeltaBases, response: Uint8Array): number {
     this.messages++;
     this.at += response.length;
     const whole = bases.take(response, this.context.limits.maxMessage);
@@ -265,10 +264,10 @@ export class Incoming implements Resumable {
    * Adjusts how many messages are processed before the elapsed time is checked again, given that the last `count`
    * messages took `elapsed` milliseconds.
    */
-  #adaptStretch(elapsed: number, count: number): void {
+  private adaptStretch(elapsed: number, count: number): void {
     const fits = elapsed > 0 ? Math.max(1, Math.floor((count * STRETCH) / elapsed)) : Number.POSITIVE_INFINITY;
-    if (fits < this.#stretch) this.#stretch = fits;
-    else if (count >= this.#stretch) this.#stretch = Math.min(fits, this.#stretch * GROWTH);
+    if (fits < this.stretch) this.stretch = fits;
+    else if (count >= this.stretch) this.stretch = Math.min(fits, this.stretch * GROWTH);
     // Adjust how many messages are processed between checks of the elapsed time. Lower that number immediately after
     // slow messages, but raise it gradually, because messages for fast and slow handlers may alternate.
     if (fits < this.unknown) this.unknown = fits;

@@ -53,15 +53,15 @@ export class Liveness implements TimerOwner {
    * Extra time added to the heartbeat timeout after the peer announces a large batch, in milliseconds. It applies until
    * the next batch arrives.
    */
-  #announced = 0;
-  #announcedAt = 0;
+  private announced = 0;
+  private announcedAt = 0;
   /** Time after the last batch that does not count as silence, in milliseconds. */
-  #paused = 0;
+  private paused = 0;
   /**
    * Whether the process behind this unresponsive session is active in another session. If so, this session's connection
    * is probably dead, and its timeout is not extended again.
    */
-  #doubted = false;
+  private doubted = false;
   private readonly timer = new Timer(this);
 
   constructor(
@@ -81,8 +81,8 @@ export class Liveness implements TimerOwner {
 
   /** Extends the timeout for a large batch that the peer has announced, because no heartbeat can overtake the batch. */
   expect(bytes: number): void {
-    this.#announced = bytes / MIN_SPEED;
-    this.#announcedAt = this.session.lastReceived;
+    this.announced = bytes / MIN_SPEED;
+    this.announcedAt = this.session.lastReceived;
   }
 
   /** Postpones all timeouts until `received`, and returns by how many milliseconds. Returns 0 if too little is gained. */
@@ -90,8 +90,8 @@ export class Liveness implements TimerOwner {
     const { livenessFactor, patience = 0 } = this.context.limits;
     const interval = this.allowed / livenessFactor;
     const ms = Math.floor(Math.min(MAX_LIVENESS, interval * MAX_PAUSE.heartbeats, patience * MAX_PAUSE.patience));
-    this.#paused = ms < this.allowed ? 0 : ms;
-    return this.#paused;
+    this.paused = ms < this.allowed ? 0 : ms;
+    return this.paused;
   }
 
   onTimer(): void {
@@ -100,10 +100,10 @@ export class Liveness implements TimerOwner {
     const { lastReceived, link } = session;
     const now = clock.now();
     const partSilence = link.partSilence?.();
-    const waits = this.#announcedAt === lastReceived && partSilence === undefined;
-    const allowed = this.allowed + (waits ? this.#announced : 0);
+    const waits = this.announcedAt === lastReceived && partSilence === undefined;
+    const allowed = this.allowed + (waits ? this.announced : 0);
     const { patience = 0 } = limits;
-    const silence = Math.min(now - lastReceived, partSilence ?? Number.POSITIVE_INFINITY) - this.#paused;
+    const silence = Math.min(now - lastReceived, partSilence ?? Number.POSITIVE_INFINITY) - this.paused;
     const grace = graceOf(allowed);
     if (silence < allowed - grace) {
       const isArriving = partSilence !== undefined && partSilence < now - lastReceived;
@@ -112,18 +112,18 @@ export class Liveness implements TimerOwner {
       if (untilLong <= 0) session.delayed?.();
     } else if (silence < allowed || now - timer.deadline >= grace) {
       timers.start(timer, grace);
-    } else if (silence < patience && !this.#doubted) {
+    } else if (silence < patience && !this.doubted) {
       timers.start(timer, patience - silence);
       session.becomeBusy();
     } else {
-      session.giveUp(`peer timed out after ${Math.round(silence + this.#paused)} ms`);
+      session.giveUp(`peer timed out after ${Math.round(silence + this.paused)} ms`);
     }
   }
 
   /** Starts the heartbeat timeout, when the session opens, or a paused or unresponsive peer sends again. */
   received(): void {
-    this.#doubted = false;
-    this.#paused = 0;
+    this.doubted = false;
+    this.paused = 0;
     this.context.timers.start(this.timer, this.allowed - graceOf(this.allowed));
   }
 
@@ -132,8 +132,8 @@ export class Liveness implements TimerOwner {
    * process is evidently running, so this session's connection is probably dead.
    */
   doubt(): void {
-    if (!this.session.busy || this.#doubted) return;
-    this.#doubted = true;
+    if (!this.session.busy || this.doubted) return;
+    this.doubted = true;
     this.context.timers.start(this.timer, graceOf(this.allowed));
   }
 

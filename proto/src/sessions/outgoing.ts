@@ -23,16 +23,16 @@ const zeroed = (bytes: number): Uint8Array => new Uint8Array(bytes);
  */
 export class Outgoing {
   /** The lists keep their size until `rest`, because growing them for every flush of many sessions is expensive. */
-  #buffers: Uint8Array[] = [NOTHING];
-  #starts: number[] = [0];
-  #ends: number[] = [0];
+  private buffers: Uint8Array[] = [NOTHING];
+  private starts: number[] = [0];
+  private ends: number[] = [0];
   private count = 0;
   private slab = NOTHING;
-  #slabView: DataView | undefined = undefined;
-  #slabUsed = 0;
-  #nextSlab = MIN_SLAB;
+  private slabView: DataView | undefined = undefined;
+  private slabUsed = 0;
+  private nextSlab = MIN_SLAB;
   /** Whether the current encoding buffer was allocated after the last flush. */
-  #fresh = false;
+  private fresh = false;
   /** Number of bytes waiting to be flushed. */
   bytes = 0;
 
@@ -40,13 +40,13 @@ export class Outgoing {
 
   append(buffer: Uint8Array, start: number, end: number): void {
     const last = this.count - 1;
-    if (last >= 0 && this.#buffers[last] === buffer && this.#ends[last] === start) {
-      this.#ends[last] = end;
+    if (last >= 0 && this.buffers[last] === buffer && this.ends[last] === start) {
+      this.ends[last] = end;
     } else {
       const next = this.count++;
-      this.#buffers[next] = buffer;
-      this.#starts[next] = start;
-      this.#ends[next] = end;
+      this.buffers[next] = buffer;
+      this.starts[next] = start;
+      this.ends[next] = end;
     }
     this.bytes += end - start;
   }
@@ -56,23 +56,23 @@ export class Outgoing {
    * message there before calling any other method.
    */
   reserve(length: number): number {
-    if (this.#slabUsed + length > this.slab.length) {
+    if (this.slabUsed + length > this.slab.length) {
       // The encoding buffer filled up between two flushes, so make the next buffer larger.
-      if (this.#fresh) this.#nextSlab = Math.min(MAX_SLAB, this.#nextSlab * 4);
-      this.slab = this.allocate(Math.max(this.#nextSlab, length));
-      this.#slabView = undefined;
-      this.#slabUsed = 0;
-      this.#fresh = true;
+      if (this.fresh) this.nextSlab = Math.min(MAX_SLAB, this.nextSlab * 4);
+      this.slab = this.allocate(Math.max(this.nextSlab, length));
+      this.slabView = undefined;
+      this.slabUsed = 0;
+      this.fresh = true;
     }
-    const at = this.#slabUsed;
-    this.#slabUsed += length;
+    const at = this.slabUsed;
+    this.slabUsed += length;
     this.append(this.slab, at, at + length);
     return at;
   }
 
   /** Encodes the next messages over the sent ones, whose memory is still in the CPU cache. Nothing may refer to them. */
   rewind(): void {
-    this.#slabUsed = 0;
+    this.slabUsed = 0;
   }
 
   /** The buffer in which the last `reserve` call allocated space. */
@@ -82,8 +82,8 @@ export class Outgoing {
 
   /** A DataView of `target`. */
   get view(): DataView {
-    this.#slabView ??= new DataView(this.slab.buffer, this.slab.byteOffset, this.slab.length);
-    return this.#slabView;
+    this.slabView ??= new DataView(this.slab.buffer, this.slab.byteOffset, this.slab.length);
+    return this.slabView;
   }
 
   /** @param size Length of the payload. Further bytes in the `payload` buffer are not sent. */
@@ -101,9 +101,9 @@ export class Outgoing {
     let first = 0;
     while (first < count) {
       let last = first;
-      let size = this.#ends[first]! - this.#starts[first]!;
+      let size = this.ends[first]! - this.starts[first]!;
       while (last + 1 < count && size < BATCH_BYTES) {
-        const next = this.#ends[last + 1]! - this.#starts[last + 1]!;
+        const next = this.ends[last + 1]! - this.starts[last + 1]!;
         if (size + next > BATCH_BYTES || next >= REFERENCE_BYTES || size >= REFERENCE_BYTES) break;
         size += next;
         last++;
@@ -122,29 +122,29 @@ export class Outgoing {
    */
   rest(): void {
     this.slab = NOTHING;
-    this.#slabView = undefined;
-    this.#slabUsed = 0;
-    this.#nextSlab = MIN_SLAB;
+    this.slabView = undefined;
+    this.slabUsed = 0;
+    this.nextSlab = MIN_SLAB;
     const size = Math.max(1, this.count);
-    if (this.#buffers.length === size) return;
+    if (this.buffers.length === size) return;
     // Setting `length` would keep spare capacity, about 200 bytes per session.
-    this.#buffers = this.#buffers.slice(0, size);
-    this.#starts = this.#starts.slice(0, size);
-    this.#ends = this.#ends.slice(0, size);
+    this.buffers = this.buffers.slice(0, size);
+    this.starts = this.starts.slice(0, size);
+    this.ends = this.ends.slice(0, size);
   }
 
   clear(): void {
-    while (this.count > 0) this.#buffers[--this.count] = NOTHING;
+    while (this.count > 0) this.buffers[--this.count] = NOTHING;
     this.bytes = 0;
-    this.#fresh = false;
+    this.fresh = false;
   }
 
   private join(first: number, last: number, size: number): Uint8Array {
-    if (first === last) return this.#range(first);
+    if (first === last) return this.range(first);
     const batch = this.allocate(size);
     let at = 0;
     for (let index = first; index <= last; index++) {
-      const part = this.#range(index);
+      const part = this.range(index);
       batch.set(part, at);
       at += part.length;
     }
@@ -152,10 +152,10 @@ export class Outgoing {
   }
 
   /** Avoids a view of a whole buffer, for which V8 would first move a small buffer out of the heap. */
-  #range(index: number): Uint8Array {
-    const buffer = this.#buffers[index]!;
-    const start = this.#starts[index]!;
-    const end = this.#ends[index]!;
+  private range(index: number): Uint8Array {
+    const buffer = this.buffers[index]!;
+    const start = this.starts[index]!;
+    const end = this.ends[index]!;
     return end - start === buffer.length ? buffer : buffer.subarray(start, end);
   }
 }

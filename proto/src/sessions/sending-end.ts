@@ -31,10 +31,10 @@ export abstract class SendingEnd implements Flushable {
   messagesOut = 0;
   bytesOut = 0;
   protected readonly outgoing: Outgoing;
-  #dirty = false;
+  private dirty = false;
   protected exhausted = false;
   /** Whether to call `onCredit` once more than half of the peer's receive window is free. */
-  #awaitsHalf = false;
+  private awaitsHalf = false;
   protected creditLimit = 0;
   protected initialCredit = 0;
   /** @internal */
@@ -46,7 +46,7 @@ export abstract class SendingEnd implements Flushable {
    * @internal
    */
   sendsTime = false;
-  #timeSentAt = 0;
+  private timeSentAt = 0;
 
   constructor(
     readonly link: Link,
@@ -58,19 +58,19 @@ export abstract class SendingEnd implements Flushable {
   /** Queues a control message, which needs no credit. */
   send(header: Header, bytes?: Uint8Array): void {
     if (this.state !== 'open') return;
-    this.#prepare(bytes?.length ?? 0);
+    this.prepare(bytes?.length ?? 0);
     this.outgoing.message(header, bytes);
     this.messagesOut++;
-    this.#touch();
+    this.touch();
   }
 
   /** Queues a control message whose payload is in a scratch buffer. */
   sendWritten(header: Header, { bytes, length }: payload.Written): void {
     if (this.state !== 'open') return;
-    this.#prepare(length);
+    this.prepare(length);
     this.outgoing.message(header, bytes, length);
     this.messagesOut++;
-    this.#touch();
+    this.touch();
   }
 
   /** Queues an encoded message in order, without waiting for credit. */
@@ -84,7 +84,7 @@ export abstract class SendingEnd implements Flushable {
     }
     this.outgoing.append(message, 0, message.length);
     this.messagesOut++;
-    this.#touch();
+    this.touch();
   }
 
   /**
@@ -94,7 +94,7 @@ export abstract class SendingEnd implements Flushable {
   sendData(buffer: Uint8Array, start: number, end: number, count: number, size = end - start): void {
     if (this.state !== 'open') return;
     this.outgoing.append(buffer, start, end);
-    this.#spend(size, count);
+    this.spend(size, count);
   }
 
   /**
@@ -106,9 +106,9 @@ export abstract class SendingEnd implements Flushable {
       this.exhausted = this.credit <= 0;
       return -1;
     }
-    this.#prepare(length);
+    this.prepare(length);
     const at = this.outgoing.reserve(length);
-    this.#spend(length, 1);
+    this.spend(length, 1);
     return at;
   }
 
@@ -124,11 +124,11 @@ export abstract class SendingEnd implements Flushable {
     writeResponseHeader(this.outgoing.view, at, length, header);
   }
 
-  #spend(bytes: number, count: number): void {
+  private spend(bytes: number, count: number): void {
     this.credit -= bytes;
     if (this.credit <= 0) this.exhausted = true;
     this.messagesOut += count;
-    this.#touch();
+    this.touch();
   }
 
   /** Size of the peer's receive window, in bytes. */
@@ -154,28 +154,28 @@ export abstract class SendingEnd implements Flushable {
    * Prepares the send buffer for `length` more bytes. Flushes early when much data is buffered, so that the peer can
    * work in parallel.
    */
-  #prepare(length: number): void {
+  private prepare(length: number): void {
     const { outgoing } = this;
     if (outgoing.bytes + length > MAX_WAITING && outgoing.bytes > 0) this.flush();
     if (outgoing.bytes === 0 && this.link.isDrained === true) outgoing.rewind();
   }
 
-  #touch(): void {
-    if (this.#dirty) return;
-    this.#dirty = true;
+  private touch(): void {
+    if (this.dirty) return;
+    this.dirty = true;
     this.context.flusher.add(this);
   }
 
   flush(): void {
-    this.#dirty = false;
+    this.dirty = false;
     if (this.state !== 'open' || this.outgoing.bytes === 0) return;
     if (this.isPaused) {
       this.sentInPause();
-      this.#appendTime();
+      this.appendTime();
     }
     const { bytes } = this.outgoing;
     this.bytesOut += bytes;
-    if (bytes >= LONG_BATCH) this.#announce();
+    if (bytes >= LONG_BATCH) this.announce();
     else this.batchesOut += this.outgoing.flush(this.link);
   }
 
@@ -191,22 +191,22 @@ export abstract class SendingEnd implements Flushable {
   protected abstract sentInPause(): void;
 
   /** An empty CREDIT can share a batch, whereas a heartbeat would cost another system call and a MARK an answer. */
-  #appendTime(): void {
-    if (!this.sendsTime || this.context.clock.now() - this.#timeSentAt < TIME_INTERVAL) return;
-    const message = singleMessage({ type: Type.CREDIT, generation: this.#timestamp() });
+  private appendTime(): void {
+    if (!this.sendsTime || this.context.clock.now() - this.timeSentAt < TIME_INTERVAL) return;
+    const message = singleMessage({ type: Type.CREDIT, generation: this.timestamp() });
     this.outgoing.append(message, 0, message.length);
   }
 
-  #timestamp(): number {
-    if (this.sendsTime) this.#timeSentAt = Math.floor(this.context.clock.now());
-    return this.#timeSentAt >>> 0;
+  private timestamp(): number {
+    if (this.sendsTime) this.timeSentAt = Math.floor(this.context.clock.now());
+    return this.timeSentAt >>> 0;
   }
 
   /** Flushes, announcing each large batch in a heartbeat so that the peer does not time out while receiving it. */
-  #announce(): void {
+  private announce(): void {
     this.outgoing.flush({
       send: (batch) => {
-        if (batch.length >= LONG_BATCH) this.#sendHeartbeat({ nextBytes: batch.length });
+        if (batch.length >= LONG_BATCH) this.sendHeartbeat({ nextBytes: batch.length });
         this.link.send(batch);
         this.batchesOut++;
       },
@@ -223,7 +223,7 @@ export abstract class SendingEnd implements Flushable {
 
   /** Requests an `onCredit` call once more than half of the peer's receive window is free. */
   awaitHalf(): void {
-    this.#awaitsHalf = true;
+    this.awaitsHalf = true;
   }
 
   /** Sends a heartbeat immediately, which makes the transport detect a disconnected peer. */
@@ -234,13 +234,13 @@ export abstract class SendingEnd implements Flushable {
   protected beat(fields?: Partial<payload.Heartbeat>): void {
     this.flush();
     if (this.isPaused) this.sentInPause();
-    this.#sendHeartbeat(fields);
+    this.sendHeartbeat(fields);
   }
 
-  #sendHeartbeat(fields?: Partial<payload.Heartbeat>): void {
+  private sendHeartbeat(fields?: Partial<payload.Heartbeat>): void {
     const bytes = payload.heartbeat.encode({ batches: this.batchesOut, ...fields });
     this.batchesOut++;
-    this.link.send(singleMessage({ type: Type.HEARTBEAT, generation: this.#timestamp() }, bytes));
+    this.link.send(singleMessage({ type: Type.HEARTBEAT, generation: this.timestamp() }, bytes));
   }
 
   /** Applies a new credit limit, in bytes since the session started. Returns true if `onCredit` should be called. */
@@ -249,9 +249,9 @@ export abstract class SendingEnd implements Flushable {
     if (bytes <= 0) return false;
     this.creditLimit = limit;
     this.credit += bytes;
-    const half = this.#awaitsHalf && this.isHalfFree;
+    const half = this.awaitsHalf && this.isHalfFree;
     if (!half && !(this.exhausted && this.credit > 0)) return false;
-    if (half) this.#awaitsHalf = false;
+    if (half) this.awaitsHalf = false;
     if (this.credit > 0) this.exhausted = false;
     return true;
   }

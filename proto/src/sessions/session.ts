@@ -52,7 +52,7 @@ const MAX_NAME = 256;
  * @internal
  */
 export class Session extends SendingEnd implements TimerOwner {
-  /** @internal Keeps Vue from wrapping the session of a reactive provider in a proxy, which cannot read private names. */
+  /** @internal Keeps Vue from wrapping the session in a proxy, which cannot read the private names of its timers. */
   readonly [Symbol.toStringTag] = 'Session';
   /** Identity of the peer. Empty until the session is open. */
   peer: Identity = { instance: new Uint8Array(0), name: '' };
@@ -65,7 +65,7 @@ export class Session extends SendingEnd implements TimerOwner {
   /** Whether this side has sent HELLO. */
   isInitiator = false;
   /** Reason for the BYE that this side sent, while the session is `leaving`. */
-  #leaveReason: TrunklineError | undefined = undefined;
+  private leaveReason: TrunklineError | undefined = undefined;
   /**
    * Whether all of the peer's in-flight messages have arrived during a graceful shutdown. Some of the messages may
    * still be unprocessed.
@@ -79,15 +79,16 @@ export class Session extends SendingEnd implements TimerOwner {
   bytesIn = 0;
 
   private readonly incoming: Incoming;
-  #helloWait: number;
-  #beatAfter: number;
+  private helloWait: number;
+  private beatAfter: number;
   /** @internal Exists once the peer has sent its time. */
   transit: Transit | undefined = undefined;
-  readonly #heartbeatTimer = new Timer(this);
+  private readonly heartbeatTimer = new Timer(this);
   readonly liveness: Liveness;
-  readonly #helloTimer = new Timer(this);
-  readonly #grants: Grants;
-  readonly #credentials: ShownCredentials;
+  private readonly helloTimer = new Timer(this);
+  private readonly grants: Grants;
+  /** A function, so that a logged session does not show the token. */
+  private readonly credentials: () => ShownCredentials;
 
   /** @param credentials The credentials to present in HELLO. A string is a token. */
   constructor(
@@ -100,12 +101,12 @@ export class Session extends SendingEnd implements TimerOwner {
     readonly previous: Uint8Array = NO_NONCE,
   ) {
     super(link, context);
-    this.#credentials = typeof credentials === 'string' ? { token: credentials } : credentials;
+    this.credentials = () => (typeof credentials === 'string' ? { token: credentials } : credentials);
     this.incoming = new Incoming(this, context, events);
     this.liveness = new Liveness(this, context);
-    this.#grants = new Grants(context, (limit) => this.send({ type: Type.CREDIT }, payload.credit.encode({ limit })));
-    this.#helloWait = context.limits.helloAfter;
-    this.#beatAfter = context.limits.heartbeat;
+    this.grants = new Grants(context, (limit) => this.send({ type: Type.CREDIT }, payload.credit.encode({ limit })));
+    this.helloWait = context.limits.helloAfter;
+    this.beatAfter = context.limits.heartbeat;
     this.lastReceived = context.clock.now();
   }
 
@@ -140,9 +141,9 @@ export class Session extends SendingEnd implements TimerOwner {
     if (this.state !== 'connecting') return;
     const { limits, random, timers } = this.context;
     this.isInitiator = true;
-    this.link.send(helloBatch(this.context, this, this.#credentials));
-    timers.start(this.#helloTimer, Math.min(MAX_DELAY, this.#helloWait * (0.75 + random.next() / 2)));
-    this.#helloWait = Math.min(limits.helloCap, this.#helloWait * 2);
+    this.link.send(helloBatch(this.context, this, this.credentials()));
+    timers.start(this.helloTimer, Math.min(MAX_DELAY, this.helloWait * (0.75 + random.next() / 2)));
+    this.helloWait = Math.min(limits.helloCap, this.helloWait * 2);
   }
 
   /** Sends WELCOME. Also called for a repeated HELLO, because the first WELCOME may have been lost. */
@@ -157,7 +158,7 @@ export class Session extends SendingEnd implements TimerOwner {
   receive(batch: Uint8Array): void {
     if (this.state === 'closed') return;
     if (!hasGoodHeaders(batch, this.context.limits.maxMessage)) {
-      this.#receiveFaulty(batch);
+      this.receiveFaulty(batch);
       return;
     }
     if (batch.length === 0) return;
@@ -166,11 +167,11 @@ export class Session extends SendingEnd implements TimerOwner {
       this.isPaused = false;
       this.liveness.received();
     }
-    if (this.busy && !this.#endBusy()) return;
+    if (this.busy && !this.endBusy()) return;
     const first = batch[OFFSET.type]!;
     if (this.state === 'connecting') {
       try {
-        this.#receiveConnecting(batch, first);
+        this.receiveConnecting(batch, first);
       } catch (error) {
         this.failed(error);
       }
@@ -184,7 +185,7 @@ export class Session extends SendingEnd implements TimerOwner {
    * Restores the flow-control credit when an unresponsive peer responds again. Returns false if a callback closed the
    * session.
    */
-  #endBusy(): boolean {
+  private endBusy(): boolean {
     this.busy = false;
     this.liveness.received();
     this.credit += this.withheld;
@@ -202,14 +203,14 @@ export class Session extends SendingEnd implements TimerOwner {
   }
 
   /** Drops a malformed batch and counts the fault of its first invalid header. */
-  #receiveFaulty(batch: Uint8Array): void {
+  private receiveFaulty(batch: Uint8Array): void {
     const { maxMessage } = this.context.limits;
     for (let at = 0; at < batch.length; at += readU32(batch, at)) {
       const fault = headerFault(batch, at, batch.length, maxMessage);
       if (fault === undefined) continue;
       this.countFault(fault);
       if (this.state === 'open') this.incoming.skip();
-      else if (fault === 'version' && at === 0) this.#receiveOtherVersion(batch);
+      else if (fault === 'version' && at === 0) this.receiveOtherVersion(batch);
       return;
     }
   }
@@ -261,19 +262,19 @@ export class Session extends SendingEnd implements TimerOwner {
     this.reset('a value could not be rebuilt from its delta, so whole values are requested');
   }
 
-  #receiveConnecting(batch: Uint8Array, type: number): void {
+  private receiveConnecting(batch: Uint8Array, type: number): void {
     if (type === Type.WELCOME) {
       const welcome = this.decode(payload.welcome, batch, 0);
       if (welcome === undefined || !sameBytes(welcome.nonce, this.nonce)) return;
       if (welcome.heartbeatMs > 0) this.open(welcome);
       else this.countFault('payload');
     } else if (type === Type.BYE) {
-      this.#receiveBye(batch, 0);
+      this.receiveBye(batch, 0);
     }
   }
 
   /** Handles a BYE in another protocol version. Only the version and type fields are at known offsets. */
-  #receiveOtherVersion(batch: Uint8Array): void {
+  private receiveOtherVersion(batch: Uint8Array): void {
     if (batch[OFFSET.type] !== Type.BYE) return;
     const version = batch[OFFSET.version];
     this.end(
@@ -290,24 +291,24 @@ export class Session extends SendingEnd implements TimerOwner {
     const hasTime = type === Type.MARK || (sentAt !== 0 && this.transit !== undefined);
     if (type === Type.HEARTBEAT) {
       const beat = this.decode(payload.heartbeat, batch, at);
-      if (beat !== undefined) this.#receiveHeartbeat(beat);
-      if (this.context.mayDelayTimers === true) this.#beatIfSoonDue();
+      if (beat !== undefined) this.receiveHeartbeat(beat);
+      if (this.context.mayDelayTimers === true) this.beatIfSoonDue();
     } else if (type === Type.CREDIT) {
       const credit = this.decode(payload.credit, batch, at);
       if (credit !== undefined && this.state === 'open' && this.addCredit(credit.limit)) this.events.onCredit(this);
     } else if (type === Type.MARK) {
       this.send({ type: Type.MARKED, sequence: readU53(batch, at + OFFSET.sequence) });
     } else if (type === Type.BYE) {
-      this.#receiveBye(batch, at);
+      this.receiveBye(batch, at);
     } else if (type === Type.RESET) {
       this.lost('the peer does not know the session');
     } else {
       this.countFault('unexpected');
     }
-    if (hasTime && this.isInitiator && this.state === 'open') this.#measureTransit(sentAt);
+    if (hasTime && this.isInitiator && this.state === 'open') this.measureTransit(sentAt);
   }
 
-  #measureTransit(sentAt: number): void {
+  private measureTransit(sentAt: number): void {
     const now = this.context.clock.now();
     const wasLate = this.isLate;
     this.transit ??= new Transit(sentAt, now);
@@ -329,19 +330,19 @@ export class Session extends SendingEnd implements TimerOwner {
     return (this.peerFeatures as readonly Feature[]).includes(feature);
   }
 
-  #receiveHeartbeat({ batches, nextBytes, pauseMs, received }: payload.Heartbeat): void {
+  private receiveHeartbeat({ batches, nextBytes, pauseMs, received }: payload.Heartbeat): void {
     // If the peer's count of sent batches differs from the number received, batches were lost or duplicated, and the
     // session must be reset (PROTOCOL.md §5.4).
     if (batches !== this.incoming.number) this.reset('batches were lost on the link');
     else if (nextBytes > 0) this.liveness.expect(nextBytes);
     else if (this.state !== 'open' || this.isPaused) return;
-    else if (!this.isInitiator) this.#grantPause();
+    else if (!this.isInitiator) this.grantPause();
     // A batch that the peer had not received yet has ended the pause.
-    else if (pauseMs > 0 && received === this.batchesOut) this.#takePause(pauseMs);
+    else if (pauseMs > 0 && received === this.batchesOut) this.takePause(pauseMs);
   }
 
   /** Reading and writing heartbeats would otherwise take most of the CPU time that a subscribing page costs. */
-  #grantPause(): void {
+  private grantPause(): void {
     const { incoming } = this;
     if (!this.peerFeatures.includes('pause') || !incoming.isLatest || this.events.mayPause?.(this) !== true) return;
     const pauseMs = this.liveness.pause();
@@ -351,20 +352,20 @@ export class Session extends SendingEnd implements TimerOwner {
     this.outgoing.rest();
   }
 
-  #takePause(ms: number): void {
+  private takePause(ms: number): void {
     const { timers, clock } = this.context;
-    const remaining = Math.max(0, this.#heartbeatTimer.deadline - clock.now());
-    timers.start(this.#heartbeatTimer, Math.min(MAX_DELAY, remaining + ms));
+    const remaining = Math.max(0, this.heartbeatTimer.deadline - clock.now());
+    timers.start(this.heartbeatTimer, Math.min(MAX_DELAY, remaining + ms));
     this.isPaused = true;
   }
 
   /** A batch of the connecting side ends the pause, whereas one of the accepting side replaces a heartbeat. */
   protected sentInPause(): void {
     this.isPaused = !this.isInitiator;
-    this.context.timers.start(this.#heartbeatTimer, this.#beatAfter);
+    this.context.timers.start(this.heartbeatTimer, this.beatAfter);
   }
 
-  #receiveBye(batch: Uint8Array, at: number): void {
+  private receiveBye(batch: Uint8Array, at: number): void {
     const bye = this.decode(payload.bye, batch, at);
     if (bye === undefined) return;
     // Flush first, because a peer that has sent BYE still processes in-flight messages.
@@ -396,7 +397,7 @@ export class Session extends SendingEnd implements TimerOwner {
    * sent in increments that are cheap but still small enough for the peer to measure a slow receiver.
    */
   consume(bytes: number): void {
-    this.#grants.consume(bytes);
+    this.grants.consume(bytes);
   }
 
   /**
@@ -405,8 +406,8 @@ export class Session extends SendingEnd implements TimerOwner {
    */
   beatOften(): void {
     if (this.state !== 'open') return;
-    this.#beatAfter = this.context.limits.heartbeat / FAST_HEARTBEAT_FACTOR;
-    this.context.timers.start(this.#heartbeatTimer, this.#beatAfter);
+    this.beatAfter = this.context.limits.heartbeat / FAST_HEARTBEAT_FACTOR;
+    this.context.timers.start(this.heartbeatTimer, this.beatAfter);
   }
 
   // ---- State transitions ----
@@ -435,26 +436,26 @@ export class Session extends SendingEnd implements TimerOwner {
     this.credit = peer.credit;
     this.exhausted = peer.credit === 0;
     this.initialCredit = peer.credit;
-    timers.stop(this.#helloTimer);
-    timers.start(this.#heartbeatTimer, this.#beatAfter);
+    timers.stop(this.helloTimer);
+    timers.start(this.heartbeatTimer, this.beatAfter);
     this.liveness.begin(peer.heartbeatMs);
     this.events.onOpen(this);
   }
 
   onTimer(timer: Timer): void {
-    if (timer === this.#helloTimer) {
+    if (timer === this.helloTimer) {
       this.hello();
     } else {
-      this.context.timers.start(timer, this.#beatAfter);
+      this.context.timers.start(timer, this.beatAfter);
       this.beat();
       this.outgoing.rest();
     }
   }
 
   /** A heartbeat that is due just after the peer's would otherwise wait for the peer's next one, a whole interval later. */
-  #beatIfSoonDue(): void {
-    const timer = this.#heartbeatTimer;
-    if (timer.active && timer.deadline - this.context.clock.now() < this.#beatAfter / 2) this.onTimer(timer);
+  private beatIfSoonDue(): void {
+    const timer = this.heartbeatTimer;
+    if (timer.active && timer.deadline - this.context.clock.now() < this.beatAfter / 2) this.onTimer(timer);
   }
 
   /** @internal */
@@ -492,7 +493,7 @@ export class Session extends SendingEnd implements TimerOwner {
   /** Ends the session without BYE, because the peer is gone or no longer knows the session. */
   lost(reason: string): void {
     if (this.state === 'closed') return;
-    this.end(this.#leaveReason ?? new TrunklineError('SESSION_LOST', reason, { retryable: true }));
+    this.end(this.leaveReason ?? new TrunklineError('SESSION_LOST', reason, { retryable: true }));
   }
 
   /**
@@ -503,14 +504,14 @@ export class Session extends SendingEnd implements TimerOwner {
    */
   leave(code: ErrorCode, accepted: boolean): void {
     if (this.state !== 'open') return;
-    this.#sendBye(code, '', true);
+    this.sendBye(code, '', true);
     if (accepted) this.beat();
     this.move('leaving');
-    this.#leaveReason = new TrunklineError(code, undefined, { retryable: true });
-    this.context.timers.stop(this.#heartbeatTimer);
+    this.leaveReason = new TrunklineError(code, undefined, { retryable: true });
+    this.context.timers.stop(this.heartbeatTimer);
   }
 
-  #sendBye(code: ErrorCode, message: string, retryable: boolean): void {
+  private sendBye(code: ErrorCode, message: string, retryable: boolean): void {
     this.flush();
     this.link.send(singleMessage({ type: Type.BYE }, payload.bye.encode({ code, message, retryable })));
   }
@@ -518,7 +519,7 @@ export class Session extends SendingEnd implements TimerOwner {
   /** Flushes, sends BYE and ends the session. Does nothing if the session is already closed. */
   close(code: ErrorCode = 'CLOSED', message = '', retryable = false): void {
     if (this.state === 'closed') return;
-    if (this.state !== 'leaving') this.#sendBye(code, message, retryable);
+    if (this.state !== 'leaving') this.sendBye(code, message, retryable);
     const text = message || (code === 'CLOSED' ? 'the session was closed locally' : undefined);
     this.end(new TrunklineError(code, text, { retryable }));
   }
@@ -526,10 +527,10 @@ export class Session extends SendingEnd implements TimerOwner {
   private end(reason: TrunklineError): void {
     if (!this.move('closed')) return;
     const { timers } = this.context;
-    timers.stop(this.#helloTimer);
-    timers.stop(this.#heartbeatTimer);
+    timers.stop(this.helloTimer);
+    timers.stop(this.heartbeatTimer);
     this.liveness.end();
-    this.#grants.stop();
+    this.grants.stop();
     this.incoming.clear();
     this.outgoing.clear();
     this.events.onClosed(this, reason);

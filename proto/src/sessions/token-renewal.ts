@@ -35,16 +35,16 @@ export function callTokenFunction(token: TokenFunction, done: (result: string | 
  * remaining time has passed, so there are several more attempts if one fails or returns a cached token.
  */
 export class TokenRenewal implements TimerOwner {
-  readonly #timer = new Timer(this);
+  private readonly timer = new Timer(this);
   /** Time at which the dispatcher ends the session. */
-  #deadline = 0;
+  private deadline = 0;
   private calls = 0;
   /** Number of the latest call whose token was used. The result of an earlier, slower call is outdated. */
-  #answered = 0;
+  private answered = 0;
   /** The token of the RENEW that the dispatcher has not answered yet. */
   private sent: string | undefined = undefined;
   /** Whether a failure has been logged since the last renewal. */
-  #warned = false;
+  private warned = false;
 
   /** @param current The token with which the session was opened. */
   constructor(
@@ -62,45 +62,45 @@ export class TokenRenewal implements TimerOwner {
       return;
     }
     this.current = sent ?? this.current;
-    this.#warned = false;
-    this.#deadline = this.options.context.clock.now() + remainingMs;
+    this.warned = false;
+    this.deadline = this.options.context.clock.now() + remainingMs;
     if (remainingMs === 0) this.stop();
-    else this.#schedule(MAX_DELAY);
+    else this.schedule(MAX_DELAY);
   }
 
   stop(): void {
-    this.options.context.timers.stop(this.#timer);
+    this.options.context.timers.stop(this.timer);
   }
 
   onTimer(): void {
     // The next attempt is scheduled first, so that it also happens if the token function never returns.
-    this.#schedule(TOKEN_TIMEOUT);
+    this.schedule(TOKEN_TIMEOUT);
     const call = ++this.calls;
-    callTokenFunction(this.options.token, (result) => this.#fetched(call, result));
+    callTokenFunction(this.options.token, (result) => this.fetched(call, result));
   }
 
-  #fetched(call: number, result: string | Error): void {
-    if (this.session.state !== 'open' || call < this.#answered || this.sent !== undefined) return;
+  private fetched(call: number, result: string | Error): void {
+    if (this.session.state !== 'open' || call < this.answered || this.sent !== undefined) return;
     if (result instanceof Error) {
       this.failed(result.message);
       return;
     }
-    this.#answered = call;
+    this.answered = call;
     if (result === this.current) {
-      this.#schedule(MAX_DELAY);
+      this.schedule(MAX_DELAY);
       return;
     }
     this.sent = result;
     this.session.send({ type: Type.RENEW }, payload.renew.encode({ token: result }));
   }
 
-  #schedule(maxDelay: number): void {
+  private schedule(maxDelay: number): void {
     const { clock, timers } = this.options.context;
-    timers.start(this.#timer, Math.min(maxDelay, Math.max(MIN_DELAY, (this.#deadline - clock.now()) / 2)));
+    timers.start(this.timer, Math.min(maxDelay, Math.max(MIN_DELAY, (this.deadline - clock.now()) / 2)));
   }
 
   private failed(reason: string): void {
-    if (!this.#warned) this.options.log.warn({ reason }, 'renewing the token failed; still trying');
-    this.#warned = true;
+    if (!this.warned) this.options.log.warn({ reason }, 'renewing the token failed; still trying');
+    this.warned = true;
   }
 }

@@ -19,41 +19,41 @@ const DRIFT = 0.01;
 /** Measures how long the dispatcher's timestamps take to arrive, compared with the quickest one (PROTOCOL.md §36). */
 export class Transit {
   isLate = false;
-  #delay = 0;
-  #sentAt: number;
-  #arrivedAt: number;
+  private delay = 0;
+  private sentAt: number;
+  private arrivedAt: number;
   /** When the client's own MARK was sent, while it is unanswered. */
-  #probedAt: number | undefined = undefined;
+  private probedAt: number | undefined = undefined;
 
   /** The arguments are those of `arrived`, for the first timestamp. */
   constructor(sentAt: number, now: number) {
-    this.#sentAt = sentAt;
-    this.#arrivedAt = now;
+    this.sentAt = sentAt;
+    this.arrivedAt = now;
   }
 
   /** @param sentAt The dispatcher's time in ms, modulo 2^32. It may be slightly before the previous one. */
   arrived(sentAt: number, now: number): void {
-    const between = (sentAt - this.#sentAt) | 0;
+    const between = (sentAt - this.sentAt) | 0;
     // The allowance for drift would in time excuse a lasting delay.
     const expected = this.isLate ? between : between * (1 + DRIFT);
-    this.#delay = Math.max(0, this.#delay + now - this.#arrivedAt - expected);
-    this.#sentAt = sentAt;
-    this.#arrivedAt = now;
-    this.isLate = this.#delay > (this.isLate ? CAUGHT_UP : BEHIND);
+    this.delay = Math.max(0, this.delay + now - this.arrivedAt - expected);
+    this.sentAt = sentAt;
+    this.arrivedAt = now;
+    this.isLate = this.delay > (this.isLate ? CAUGHT_UP : BEHIND);
   }
 
   /** Returns whether to send a MARK. A clock that has jumped or stopped looks like a delay, except in a round trip. */
   startProbe(now: number): boolean {
-    if (!this.isLate || this.#probedAt !== undefined) return false;
-    this.#probedAt = now;
+    if (!this.isLate || this.probedAt !== undefined) return false;
+    this.probedAt = now;
     return true;
   }
 
   endProbe(now: number): void {
-    if (this.#probedAt !== undefined && now - this.#probedAt < CAUGHT_UP) {
-      this.#delay = 0;
+    if (this.probedAt !== undefined && now - this.probedAt < CAUGHT_UP) {
+      this.delay = 0;
       this.isLate = false;
     }
-    this.#probedAt = undefined;
+    this.probedAt = undefined;
   }
 }

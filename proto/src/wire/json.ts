@@ -168,7 +168,7 @@ export class JsonReader {
     private readonly errorOf: ((fault: JsonFault, at: number) => Error) | undefined = undefined,
   ) {}
 
-  #fault(fault: JsonFault): Error {
+  private fault(fault: JsonFault): Error {
     return this.errorOf?.(fault, this.at) ?? new SyntaxError(`JSON: ${fault}, near character ${this.at}`);
   }
 
@@ -185,10 +185,10 @@ export class JsonReader {
         this.next();
         if (this.mark === ',') {
           this.next();
-          if (parent.end === '}') this.#readName(parent);
+          if (parent.end === '}') this.readName(parent);
           break;
         }
-        if (this.mark !== parent.end) throw this.#fault('syntax');
+        if (this.mark !== parent.end) throw this.fault('syntax');
         open.pop();
         value = parent.content;
       }
@@ -199,62 +199,62 @@ export class JsonReader {
   private begin(): unknown {
     const { mark, open } = this;
     if (mark === undefined) return this.value;
-    if (mark !== '[' && mark !== '{') throw this.#fault('syntax');
-    if (open.length === this.maxDepth) throw this.#fault('depth');
+    if (mark !== '[' && mark !== '{') throw this.fault('syntax');
+    if (open.length === this.maxDepth) throw this.fault('depth');
     const opened: Open = mark === '[' ? { content: [], end: ']', name: '' } : { content: {}, end: '}', name: '' };
     this.next();
     if (this.mark === opened.end) return opened.content;
     open.push(opened);
-    if (opened.end === '}') this.#readName(opened);
+    if (opened.end === '}') this.readName(opened);
     return OPENED;
   }
 
-  #readName(object: Open): void {
-    if (this.mark !== undefined || typeof this.value !== 'string') throw this.#fault('syntax');
+  private readName(object: Open): void {
+    if (this.mark !== undefined || typeof this.value !== 'string') throw this.fault('syntax');
     object.name = this.value;
     this.next();
-    if (this.mark !== ':') throw this.#fault('syntax');
+    if (this.mark !== ':') throw this.fault('syntax');
     this.next();
   }
 
   private ended(value: unknown): unknown {
     END.lastIndex = this.at;
-    if (!END.test(this.json)) throw this.#fault('syntax');
+    if (!END.test(this.json)) throw this.fault('syntax');
     return value;
   }
 
   private next(): void {
     TOKEN.lastIndex = this.at;
     const found = TOKEN.exec(this.json);
-    if (found === null) throw this.#fault('syntax');
+    if (found === null) throw this.fault('syntax');
     this.at = TOKEN.lastIndex;
     const [, mark, number, word] = found;
     this.mark = mark === '"' ? undefined : mark;
-    if (mark === '"') this.value = this.#readString();
+    if (mark === '"') this.value = this.readString();
     else if (number !== undefined) this.value = this.number(number);
     else if (word !== undefined) this.value = JSON.parse(word);
   }
 
   /** Reads a string whose opening quote has been consumed. */
-  #readString(): string {
+  private readString(): string {
     const start = this.at - 1;
     let quote = start;
     do {
       quote = this.json.indexOf('"', quote + 1);
-      if (quote < 0) throw this.#fault('syntax');
+      if (quote < 0) throw this.fault('syntax');
     } while (isEscaped(this.json, quote));
     this.at = quote + 1;
     try {
       return JSON.parse(this.json.slice(start, this.at));
     } catch {
-      throw this.#fault('syntax');
+      throw this.fault('syntax');
     }
   }
 
   protected number(literal: string): unknown {
     const value = exactNumber(literal);
     const beyond = typeof value === 'number' && !Number.isFinite(value);
-    if (beyond && this.errorOf !== undefined) throw this.#fault('range');
+    if (beyond && this.errorOf !== undefined) throw this.fault('range');
     return value;
   }
 }

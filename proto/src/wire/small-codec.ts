@@ -67,11 +67,11 @@ class SmallWriter {
     } else if (rule === 'repeated') {
       const list = value as unknown[];
       if (wireTypeOf(type) === BYTES) for (const item of list) this.value(id, type, item);
-      else if (list.length > 0) this.#packed(id, type, list);
+      else if (list.length > 0) this.packed(id, type, list);
     } else if (rule === 'always' || !isDefault(value)) this.value(id, type, value);
   }
 
-  #packed(id: number, type: string, list: readonly unknown[]): void {
+  private packed(id: number, type: string, list: readonly unknown[]): void {
     const writer = new SmallWriter();
     for (const item of list) writer.plain(type, item);
     this.block(id, writer.finish());

@@ -41,16 +41,16 @@ export class ConsumerTable {
 
   add(fields: ConsumeFields, handler: QueueHandler | undefined): Consumer {
     const { context, log } = this;
-    const consumer = new Consumer(fields, handler, { context, log, leave: () => this.#leave(entry) });
+    const consumer = new Consumer(fields, handler, { context, log, leave: () => this.leave(entry) });
     const request = this.reserve();
     const entry: ConsumerEntry = { request, consumer };
     this.entries.set(request, entry);
-    this.#send(entry);
+    this.send(entry);
     return consumer;
   }
 
   /** Sends the consumer's REQUEST. A REQUEST is never repeated within a session. */
-  #send(entry: ConsumerEntry): void {
+  private send(entry: ConsumerEntry): void {
     const { session } = this;
     if (session === undefined) return;
     const { fields } = entry.consumer;
@@ -62,7 +62,7 @@ export class ConsumerTable {
     const bytes = payload.request.encode(request);
     const length = HEADER_BYTES + bytes.length;
     if (length > session.peerMaxMessage) {
-      this.#remove(entry);
+      this.remove(entry);
       const text = `the request is ${length} bytes, but the dispatcher accepts at most ${session.peerMaxMessage}`;
       // End the consumer in a microtask, so that the caller of `consume` can add listeners first.
       Promise.resolve().then(() => entry.consumer.ended(new TrunklineError('MESSAGE_TOO_LARGE', text)));
@@ -71,21 +71,21 @@ export class ConsumerTable {
     session.send({ type: Type.REQUEST, code }, bytes);
   }
 
-  #remove(entry: ConsumerEntry): void {
+  private remove(entry: ConsumerEntry): void {
     this.entries.delete(entry.request);
     this.release(entry.request);
-    this.#closeLine(entry.consumer);
+    this.closeLine(entry.consumer);
   }
 
-  #closeLine({ target }: Consumer): void {
+  private closeLine({ target }: Consumer): void {
     if (target === undefined) return;
     this.lines.delete(target.line);
     target.share.close();
   }
 
   /** Removes a consumer that the application closed, and sends CANCEL to the dispatcher. */
-  #leave(entry: ConsumerEntry): void {
-    this.#remove(entry);
+  private leave(entry: ConsumerEntry): void {
+    this.remove(entry);
     if (this.session?.state !== 'open') return;
     const bytes = payload.cancel.encode({ request: entry.request });
     this.session.send({ type: Type.CANCEL, code: entry.consumer.code }, bytes);
@@ -95,7 +95,7 @@ export class ConsumerTable {
     this.session = session;
     this.window = window;
     for (const entry of [...this.entries.values()]) {
-      this.#send(entry);
+      this.send(entry);
     }
   }
 
@@ -114,7 +114,7 @@ export class ConsumerTable {
   close(error: TrunklineError, failed: boolean): void {
     this.session = undefined;
     for (const entry of [...this.entries.values()]) {
-      this.#remove(entry);
+      this.remove(entry);
       if (failed) entry.consumer.ended(error);
       else void entry.consumer.close();
     }
@@ -126,10 +126,10 @@ export class ConsumerTable {
     // If the client has no consumers, return before decoding. The message would otherwise be decoded twice, once here
     // and once by its actual recipient.
     if (this.entries.size === 0 && type !== Type.SETTLED && type !== Type.TIMESTAMP) return false;
-    if (type === Type.ACCEPTED) return this.#accepted(session, batch, at);
-    if (type === Type.REFUSED) return this.#refused(session, batch, at);
-    if (type === Type.AGAIN) return this.#again(session, batch, at);
-    if (type === Type.NOTICE) return this.#notice(session, batch, at);
+    if (type === Type.ACCEPTED) return this.accepted(session, batch, at);
+    if (type === Type.REFUSED) return this.refused(session, batch, at);
+    if (type === Type.AGAIN) return this.again(session, batch, at);
+    if (type === Type.NOTICE) return this.notice(session, batch, at);
     const consumer = this.lines.get(readU32(batch, at + OFFSET.line));
     if (type === Type.SETTLED) {
       const settled = session.decode(payload.settled, batch, at);
@@ -151,7 +151,7 @@ export class ConsumerTable {
       if (gap !== undefined) consumer.gap(gap);
     } else {
       const end = session.decode(payload.end, batch, at);
-      if (end !== undefined) this.#end(consumer, end.code, end.message);
+      if (end !== undefined) this.end(consumer, end.code, end.message);
     }
     return true;
   }
@@ -160,13 +160,13 @@ export class ConsumerTable {
    * Handles AGAIN, which means that the dispatcher lost contact with the cluster node that stores the queue. The
    * consumer subscribes again, as it would after a reconnect.
    */
-  #again(session: Session, batch: Uint8Array, at: number): boolean {
+  private again(session: Session, batch: Uint8Array, at: number): boolean {
     const entry = this.entries.get(session.decode(payload.again, batch, at)?.request ?? 0);
     if (entry?.consumer.target === undefined) return false;
-    this.#closeLine(entry.consumer);
+    this.closeLine(entry.consumer);
     entry.consumer.lost();
     // A state listener may have closed the consumer.
-    if (this.entries.get(entry.request) === entry) this.#send(entry);
+    if (this.entries.get(entry.request) === entry) this.send(entry);
     return true;
   }
 
@@ -174,7 +174,7 @@ export class ConsumerTable {
    * Handles a NOTICE, which explains why a consumer's request is still pending. Returns false if the NOTICE is not for
    * a consumer.
    */
-  #notice(session: Session, batch: Uint8Array, at: number): boolean {
+  private notice(session: Session, batch: Uint8Array, at: number): boolean {
     const { ranges = [], code = '', message = '' } = session.decode(payload.notice, batch, at) ?? {};
     const consumer = this.entries.get(ranges[0] ?? 0)?.consumer;
     if (consumer?.code !== readU32(batch, at + OFFSET.code)) return false;
@@ -182,12 +182,12 @@ export class ConsumerTable {
     return true;
   }
 
-  #end(consumer: Consumer, code: string, message: string): void {
-    for (const entry of this.entries.values()) if (entry.consumer === consumer) this.#remove(entry);
+  private end(consumer: Consumer, code: string, message: string): void {
+    for (const entry of this.entries.values()) if (entry.consumer === consumer) this.remove(entry);
     consumer.ended(new TrunklineError(knownCode(code, 'SERVICE_REMOVED'), message || undefined));
   }
 
-  #accepted(session: Session, batch: Uint8Array, at: number): boolean {
+  private accepted(session: Session, batch: Uint8Array, at: number): boolean {
     const answer = session.decode(payload.accepted, batch, at);
     if (answer === undefined) return true;
     const entry = this.entries.get(answer.request);
@@ -204,12 +204,12 @@ export class ConsumerTable {
     return true;
   }
 
-  #refused(session: Session, batch: Uint8Array, at: number): boolean {
+  private refused(session: Session, batch: Uint8Array, at: number): boolean {
     const answer = session.decode(payload.refused, batch, at);
     if (answer === undefined) return true;
     const entry = this.entries.get(answer.request);
     if (entry === undefined) return false;
-    this.#remove(entry);
+    this.remove(entry);
     const { code, message, retryable, position } = answer;
     const more = { retryable, position: position === 0 ? undefined : position };
     entry.consumer.ended(new TrunklineError(knownCode(code, 'REFUSED'), message || undefined, more));

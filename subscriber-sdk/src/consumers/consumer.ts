@@ -89,58 +89,58 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   readonly [SELF] = this;
   private readonly waiting = new Fifo<QueueMessage>();
   /** Messages whose processing has started and that are not yet acknowledged or rejected. */
-  readonly #unsettled = new Set<QueueMessage>();
+  private readonly unsettled = new Set<QueueMessage>();
   private readonly progress: ConsumerProgress = { begun: 0, received: 0 };
-  readonly #settlements: Settlements;
+  private readonly settlements: Settlements;
   /** Pending `accepted` calls. */
-  readonly #acceptance = new Waiters();
-  readonly #private: boolean;
+  private readonly acceptance = new Waiters();
+  private readonly private: boolean;
   /**
    * Highest sequence number received so far. A consumer without a group uses it to detect duplicates after a reconnect.
    */
-  #highestSequence = 0;
+  private highestSequence = 0;
   /**
    * Whether the dispatcher has accepted this consumer before. If so, a consumer without a group resumes from its last
    * position after a reconnect.
    */
-  #hasPosition = false;
+  private hasPosition = false;
   /**
    * ID of the queue's sequence numbering. It changes if the queue loses its messages and starts numbering again.
    * @internal
    */
   epoch: Uint8Array = NOTHING;
   /** The sequence number that the consumer sent as its resume position in its last request. */
-  #requestedAfter = 0;
+  private requestedAfter = 0;
   /** The unacknowledged messages of a consumer without a group, and the scheduled ones that it has passed. */
-  readonly #inFlight = new Set<number>();
+  private readonly inFlight = new Set<number>();
   /**
    * The first scheduled message that did not fit into `inFlight`. Undefined until the dispatcher has reported a
    * scheduled message, which release 1.0.0 never does.
    */
-  #untrackedFrom: number | undefined = undefined;
+  private untrackedFrom: number | undefined = undefined;
   /** Up to this sequence number, `inFlight` had all outstanding scheduled messages at the last reconnect. */
-  #trackedUpTo = 0;
-  #wasAccepted = false;
-  #running = 0;
+  private trackedUpTo = 0;
+  private wasAccepted = false;
+  private running = 0;
   /** Whether the dispatcher may still count a handler as occupied by a message that it has taken back. */
-  #owesIdleReport = false;
+  private owesIdleReport = false;
   /** Created only for the messages whose `signal` is read. */
-  readonly #controllers = new WeakMap<QueueMessage, AbortController>();
+  private readonly controllers = new WeakMap<QueueMessage, AbortController>();
   /**
    * The message that the body of the `for await` loop is processing. Like a handler, the body keeps running when the
    * message times out or its session ends.
    */
-  #iterated: QueueMessage | undefined = undefined;
+  private iterated: QueueMessage | undefined = undefined;
   private readonly slice: TimeSlice;
   private life = 0;
   private loop: MessageIterator<QueueMessage> | undefined = undefined;
   /** Reason why the consumer ended. */
-  #endedBy: TrunklineError | undefined = undefined;
+  private endedBy: TrunklineError | undefined = undefined;
   /** The error that a `for await` loop throws. Undefined if the application closed the consumer. */
-  #failure: TrunklineError | undefined = undefined;
-  #stopping: Promise<void> | undefined = undefined;
+  private failure: TrunklineError | undefined = undefined;
+  private stopping: Promise<void> | undefined = undefined;
   /** Set while `stop` waits for the messages in progress. */
-  #onFinished: (() => void) | undefined = undefined;
+  private onFinished: (() => void) | undefined = undefined;
 
   /** @internal Use `client.consume` to create a consumer. */
   constructor(
@@ -150,11 +150,11 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     private readonly side: ConsumerSide,
   ) {
     super(side.log);
-    this.#private = fields.group === '';
+    this.private = fields.group === '';
     this.slice = new TimeSlice(side.context, () => this.resume());
     const { flusher } = side.context;
     const report = (error: TrunklineError) => this.report(error);
-    this.#settlements = new Settlements(flusher, fields.code, () => this.target, this.progress, report);
+    this.settlements = new Settlements(flusher, fields.code, () => this.target, this.progress, report);
   }
 
   /** Service code of the queue. */
@@ -168,16 +168,16 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * @throws TrunklineError ABORTED, or the error with which the consumer was refused or ended.
    */
   get accepted(): CallablePromise {
-    const promise = unproxied(this).#untilAccepted();
+    const promise = this.untilAccepted();
     // Prevent an unhandled rejection if the caller never awaits this promise. The `end` event still reports a refusal.
     promise.catch(() => {});
-    return callablePromise(promise, (signal) => unproxied(this).#untilAccepted(signal));
+    return callablePromise(promise, (signal) => this.untilAccepted(signal));
   }
 
-  #untilAccepted(signal?: AbortSignal): Promise<void> {
-    if (this.#wasAccepted) return Promise.resolve();
-    if (this.#endedBy !== undefined) return Promise.reject(this.#endedBy);
-    return this.#acceptance.wait(signal);
+  private untilAccepted(signal?: AbortSignal): Promise<void> {
+    if (this.wasAccepted) return Promise.resolve();
+    if (this.endedBy !== undefined) return Promise.reject(this.endedBy);
+    return this.acceptance.wait(signal);
   }
 
   /** Number of received messages that have not yet been passed to the handler or loop. */
@@ -189,56 +189,56 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
 
   /** @internal */
   ack(message: QueueMessage): Promise<void> {
-    this.#finishIteration(message);
-    if (!this.#holds(message)) return Promise.reject(this.#notHeldError(message));
-    this.#inFlight.delete(message.sequence);
+    this.finishIteration(message);
+    if (!this.holds(message)) return Promise.reject(this.notHeldError(message));
+    this.inFlight.delete(message.sequence);
     this.release(message);
-    return this.#settlements.ack(message.sequence);
+    return this.settlements.ack(message.sequence);
   }
 
   /** @internal */
   async nack(message: QueueMessage, { delayMs, reason = '' }: NackOptions): Promise<void> {
-    this.#finishIteration(message);
-    if (!this.#holds(message)) throw this.#notHeldError(message);
+    this.finishIteration(message);
+    if (!this.holds(message)) throw this.notHeldError(message);
     this.release(message);
-    await this.#settlements.nack(message.sequence, delayMs, reason);
+    await this.settlements.nack(message.sequence, delayMs, reason);
   }
 
   /** @internal Extends the acknowledgement timeout. A `timeMs` of 0 selects the queue's `ackTimeout`. */
   async extend(message: QueueMessage, timeMs: number): Promise<void> {
-    if (!this.#holds(message)) throw this.#notHeldError(message);
-    const extended = this.#settlements.extend(message.sequence, timeMs);
-    this.#sendProgress(message);
+    if (!this.holds(message)) throw this.notHeldError(message);
+    const extended = this.settlements.extend(message.sequence, timeMs);
+    this.sendProgress(message);
     await extended;
   }
 
   /** @internal */
   signalOf(message: QueueMessage): AbortSignal {
-    const controller = this.#controllers.get(message) ?? new AbortController();
-    this.#controllers.set(message, controller);
-    if (message.life === 0 || (!message.settled && !this.#holds(message))) this.abort(message);
+    const controller = this.controllers.get(message) ?? new AbortController();
+    this.controllers.set(message, controller);
+    if (message.life === 0 || (!message.settled && !this.holds(message))) this.abort(message);
     return controller.signal;
   }
 
   private abort(message: QueueMessage): void {
-    this.#controllers.get(message)?.abort(this.#notHeldError(message));
+    this.controllers.get(message)?.abort(this.notHeldError(message));
   }
 
   /** Tells the dispatcher about free handlers after a timeout, because it sends nothing while it counts all as occupied. */
-  #reportIdle(): void {
-    if (!this.#owesIdleReport || this.waiting.size > 0) return;
+  private reportIdle(): void {
+    if (!this.owesIdleReport || this.waiting.size > 0) return;
     const { concurrency } = this.fields;
-    const idle = this.handler === undefined ? (this.loop?.pending ?? 0) : concurrency - this.#running;
+    const idle = this.handler === undefined ? (this.loop?.pending ?? 0) : concurrency - this.running;
     if (idle === 0) return;
-    this.#owesIdleReport = idle + this.#unsettled.size < concurrency;
-    this.#settlements.reportIdle(idle);
+    this.owesIdleReport = idle + this.unsettled.size < concurrency;
+    this.settlements.reportIdle(idle);
   }
 
-  #holds(message: QueueMessage): boolean {
+  private holds(message: QueueMessage): boolean {
     return this.target !== undefined && message.life === this.life;
   }
 
-  #notHeldError({ sequence, life }: QueueMessage): TrunklineError {
+  private notHeldError({ sequence, life }: QueueMessage): TrunklineError {
     const reason = life === 0 ? 'exceeded the acknowledgement timeout' : 'was delivered in a session that has ended';
     return notHeld(sequence, `${reason} and will be redelivered`);
   }
@@ -247,9 +247,9 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * Records that the handler has started processing a message. The next flush reports this progress to the dispatcher.
    */
   private begin(message: QueueMessage): void {
-    if (message.settled || !this.#holds(message)) return;
-    this.#unsettled.add(message);
-    this.#settlements.report();
+    if (message.settled || !this.holds(message)) return;
+    this.unsettled.add(message);
+    this.settlements.report();
   }
 
   /**
@@ -257,45 +257,45 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * or end the process, and the dispatcher would then blame the previous message. A burst shares one write, so its
    * messages can be blamed wrongly, but only on their first delivery.
    */
-  #sendProgress(message: QueueMessage): void {
+  private sendProgress(message: QueueMessage): void {
     if (this.slice.isBurst && !message.redelivered) return;
     this.flush();
     this.target?.session.flushNow();
   }
 
   private release(message: QueueMessage): void {
-    this.#unsettled.delete(message);
-    this.#checkFinished();
+    this.unsettled.delete(message);
+    this.checkFinished();
   }
 
-  #finishIteration(message: QueueMessage): void {
-    if (this.#iterated !== message) return;
-    this.#iterated = undefined;
-    this.#checkFinished();
+  private finishIteration(message: QueueMessage): void {
+    if (this.iterated !== message) return;
+    this.iterated = undefined;
+    this.checkFinished();
   }
 
-  #checkFinished(): void {
-    if (this.#onFinished === undefined || this.#iterated !== undefined) return;
-    if (this.#running + this.#unsettled.size === 0) this.#onFinished();
+  private checkFinished(): void {
+    if (this.onFinished === undefined || this.iterated !== undefined) return;
+    if (this.running + this.unsettled.size === 0) this.onFinished();
   }
 
-  #settleFor(message: QueueMessage, failure: TrunklineError | undefined): void {
+  private settleFor(message: QueueMessage, failure: TrunklineError | undefined): void {
     if (message.settled) return;
     message.settled = true;
-    if (!this.#holds(message)) {
-      if (message.life === 0) this.#warnOfTimeout(message);
+    if (!this.holds(message)) {
+      if (message.life === 0) this.warnOfTimeout(message);
       return;
     }
-    if (this.#unsettled.size > 0) this.release(message);
+    if (this.unsettled.size > 0) this.release(message);
     if (failure === undefined) {
-      this.#inFlight.delete(message.sequence);
-      this.#settlements.ackSilently(message.sequence);
+      this.inFlight.delete(message.sequence);
+      this.settlements.ackSilently(message.sequence);
     } else {
-      this.#settlements.nackSilently(message.sequence, failure.message.slice(0, MAX_REASON));
+      this.settlements.nackSilently(message.sequence, failure.message.slice(0, MAX_REASON));
     }
   }
 
-  #warnOfTimeout({ sequence }: QueueMessage): void {
+  private warnOfTimeout({ sequence }: QueueMessage): void {
     const cause = "it exceeded the queue's ackTimeout, or an operator redelivered it";
     const text = `the outcome of message ${sequence} is ignored: ${cause}. For long jobs, raise ackTimeout or call message.extend()`;
     this.side.log.warn({ code: this.code, sequence }, text);
@@ -312,13 +312,13 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     }
     const share = this.target?.share;
     let bytes = 0;
-    while (this.#running < this.fields.concurrency && this.waiting.size > 0 && this.slice.admit()) {
+    while (this.running < this.fields.concurrency && this.waiting.size > 0 && this.slice.admit()) {
       const message = this.waiting.shift()!;
       bytes += message.length;
       this.call(handler, message);
     }
     if (bytes > 0) share?.consume(bytes);
-    this.#reportIdle();
+    this.reportIdle();
   }
 
   /** @internal Continues after the consumer has yielded to the event loop. */
@@ -330,43 +330,43 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   private call(handler: QueueHandler, message: QueueMessage): void {
     const auto = this.fields.auto;
     this.progress.begun = message.place;
-    this.#sendProgress(message);
+    this.sendProgress(message);
     let pending: Promise<unknown> | undefined;
     try {
       const result = handler(message);
       if (isThenable(result)) pending = Promise.resolve(result);
     } catch (error) {
-      this.#handlerFailed(message, error);
+      this.handlerFailed(message, error);
       return;
     }
     if (pending === undefined) {
-      if (auto) this.#settleFor(message, undefined);
+      if (auto) this.settleFor(message, undefined);
       else this.begin(message);
       return;
     }
     this.begin(message);
-    this.#running++;
+    this.running++;
     pending.then(
       () => {
-        if (auto) this.#settleFor(message, undefined);
-        this.#handlerEnded();
+        if (auto) this.settleFor(message, undefined);
+        this.handlerEnded();
       },
       (error: unknown) => {
-        this.#handlerFailed(message, error);
-        this.#handlerEnded();
+        this.handlerFailed(message, error);
+        this.handlerEnded();
       },
     );
   }
 
-  #handlerEnded(): void {
-    this.#running--;
-    this.#checkFinished();
+  private handlerEnded(): void {
+    this.running--;
+    this.checkFinished();
     this.drain();
   }
 
-  #handlerFailed(message: QueueMessage, error: unknown): void {
+  private handlerFailed(message: QueueMessage, error: unknown): void {
     this.failed(error, 'message');
-    this.#settleFor(message, new TrunklineError('HANDLER_FAILED', reasonOf(error), { cause: error }));
+    this.settleFor(message, new TrunklineError('HANDLER_FAILED', reasonOf(error), { cause: error }));
   }
 
   // ---- Iteration ----
@@ -377,15 +377,15 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * @throws TrunklineError STATE_INVALID if the consumer already has a handler or another loop.
    */
   [Symbol.asyncIterator](): MessageIterator<QueueMessage> {
-    return unproxied(this).#iterate();
+    return unproxied(this).iterate();
   }
 
-  #iterate(): MessageIterator<QueueMessage> {
+  private iterate(): MessageIterator<QueueMessage> {
     if (this.handler !== undefined || this.loop !== undefined) {
       throw new TrunklineError('STATE_INVALID', 'the consumer already has a handler or a for-await loop');
     }
     this.loop = new MessageIterator<QueueMessage>(this.source, this.waiting);
-    if (this.state === 'ended' || this.#stopping !== undefined) this.loop.end(this.#failure);
+    if (this.state === 'ended' || this.stopping !== undefined) this.loop.end(this.failure);
     return this.loop;
   }
 
@@ -393,26 +393,26 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   private readonly source: LoopSource<QueueMessage> = {
     acknowledges: true,
     admit: () => this.slice.admit(),
-    caughtUp: () => this.#reportIdle(),
+    caughtUp: () => this.reportIdle(),
     take: (message) => {
       this.target?.share.consume(message.length);
       try {
         this.progress.begun = message.place;
-        this.#sendProgress(message);
+        this.sendProgress(message);
         // Reading `meta` decodes the metadata and throws if it is malformed.
         const readable = message.meta !== undefined;
         this.begin(message);
-        if (readable) this.#iterated = message;
+        if (readable) this.iterated = message;
         return readable;
       } catch (error) {
-        this.#handlerFailed(message, error);
+        this.handlerFailed(message, error);
         return false;
       }
     },
     done: (message, left) => {
       if (this.fields.auto)
-        this.#settleFor(message, left ? new TrunklineError('ABORTED', 'the for-await loop exited') : undefined);
-      this.#finishIteration(message);
+        this.settleFor(message, left ? new TrunklineError('ABORTED', 'the for-await loop exited') : undefined);
+      this.finishIteration(message);
     },
     leave: () => {
       const closed = this.close();
@@ -429,22 +429,22 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * @internal
    */
   resumeAfter(): number | undefined {
-    if (!this.#private || !this.#hasPosition) return undefined;
-    let after = Math.min(this.#highestSequence, (this.#untrackedFrom ?? Number.POSITIVE_INFINITY) - 1);
-    if (this.#untrackedFrom !== undefined) this.#trackedUpTo = after;
-    for (const sequence of this.#inFlight) after = Math.min(after, sequence - 1);
-    this.#requestedAfter = after;
+    if (!this.private || !this.hasPosition) return undefined;
+    let after = Math.min(this.highestSequence, (this.untrackedFrom ?? Number.POSITIVE_INFINITY) - 1);
+    if (this.untrackedFrom !== undefined) this.trackedUpTo = after;
+    for (const sequence of this.inFlight) after = Math.min(after, sequence - 1);
+    this.requestedAfter = after;
     return after;
   }
 
   /** @internal */
   receive(batch: Uint8Array, at: number): void {
     const message = new QueueMessage(this, this.life, ++this.progress.received, batch, at);
-    if (this.#unsettled.size > 0 && message.redelivered) this.replace(message.sequence);
-    if (this.#private && !this.#isNew(message)) {
+    if (this.unsettled.size > 0 && message.redelivered) this.replace(message.sequence);
+    if (this.private && !this.isNew(message)) {
       this.target?.share.consume(message.length);
       message.settled = true;
-      this.#settlements.ackSilently(message.sequence);
+      this.settlements.ackSilently(message.sequence);
       return;
     }
     this.waiting.push(message);
@@ -455,7 +455,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * no effect.
    */
   private replace(sequence: number): void {
-    for (const message of this.#unsettled) if (message.sequence === sequence) this.takeBack(message);
+    for (const message of this.unsettled) if (message.sequence === sequence) this.takeBack(message);
   }
 
   private takeBack(message: QueueMessage): void {
@@ -483,9 +483,9 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
       this.target?.share.consume(message.length);
       return false;
     });
-    for (const message of this.#unsettled) if (isRecalled(message)) this.takeBack(message);
-    this.#owesIdleReport ||= ranges.length > 0;
-    this.#reportIdle();
+    for (const message of this.unsettled) if (isRecalled(message)) this.takeBack(message);
+    this.owesIdleReport ||= ranges.length > 0;
+    this.reportIdle();
   }
 
   /** Returns the buffered messages to the group. A dispatcher that cannot take them now does so on `close`. */
@@ -494,7 +494,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     const messages = this.waiting.take();
     for (const { length } of messages) share.consume(length);
     if (!session.peerFeatures.includes('recall') || (stop && !session.peerFeatures.includes('flow'))) return;
-    this.#settlements.handBack(
+    this.settlements.handBack(
       messages.map(({ sequence }) => sequence),
       stop,
     );
@@ -505,12 +505,12 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * the oldest unacknowledged message onwards. A scheduled message arrives after later ones, so it is a duplicate only
    * if the dispatcher has reported all outstanding ones.
    */
-  #isNew(message: QueueMessage): boolean {
+  private isNew(message: QueueMessage): boolean {
     const { sequence } = message;
-    const isPassed = sequence <= this.#highestSequence && !this.#inFlight.has(sequence);
-    if (isPassed && (sequence <= this.#trackedUpTo || !isScheduled(message))) return false;
-    this.#highestSequence = Math.max(this.#highestSequence, sequence);
-    this.#inFlight.add(sequence);
+    const isPassed = sequence <= this.highestSequence && !this.inFlight.has(sequence);
+    if (isPassed && (sequence <= this.trackedUpTo || !isScheduled(message))) return false;
+    this.highestSequence = Math.max(this.highestSequence, sequence);
+    this.inFlight.add(sequence);
     return true;
   }
 
@@ -519,7 +519,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * @internal
    */
   received(): void {
-    if (this.#stopping !== undefined) this.handBack(true);
+    if (this.stopping !== undefined) this.handBack(true);
     else this.drain();
   }
 
@@ -529,9 +529,9 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     this.target = target;
     this.publishedAt = undefined;
     Object.assign(this.progress, { begun: 0, received: 0 });
-    if (this.#private) this.#checkHistory(accepted.epoch, accepted.sequence);
-    this.#wasAccepted = true;
-    this.#acceptance.resolve();
+    if (this.private) this.checkHistory(accepted.epoch, accepted.sequence);
+    this.wasAccepted = true;
+    this.acceptance.resolve();
     if (this.hasListener('accepted')) this.emit('accepted', { ...accepted, epoch: accepted.epoch.slice() });
     this.move('active');
   }
@@ -540,41 +540,41 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * Checks after a reconnect whether the queue has restarted its sequence numbering. If so, the consumer resets its
    * position and reports a gap. Only consumers without a group need this check.
    */
-  #checkHistory(epoch: Uint8Array, position: number): void {
-    const other = this.#hasPosition && !sameBytes(this.epoch, epoch);
-    const restarted = other || position < this.#requestedAfter;
+  private checkHistory(epoch: Uint8Array, position: number): void {
+    const other = this.hasPosition && !sameBytes(this.epoch, epoch);
+    const restarted = other || position < this.requestedAfter;
     this.epoch = epoch.slice();
-    if (this.#hasPosition && !restarted) return;
-    this.#requestedAfter = 0;
-    this.#highestSequence = position;
-    this.#inFlight.clear();
-    this.#untrackedFrom = undefined;
-    this.#trackedUpTo = 0;
-    if (!this.#hasPosition) this.#hasPosition = true;
+    if (this.hasPosition && !restarted) return;
+    this.requestedAfter = 0;
+    this.highestSequence = position;
+    this.inFlight.clear();
+    this.untrackedFrom = undefined;
+    this.trackedUpTo = 0;
+    if (!this.hasPosition) this.hasPosition = true;
     else this.gap({ count: 0, first: 0, last: 0, reason: 'history lost' });
   }
 
   /** @internal */
   settledBy(settled: payload.Settled): void {
-    if (this.#private) this.#reopen(settled.failed);
-    this.#settlements.settled(settled);
+    if (this.private) this.reopen(settled.failed);
+    this.settlements.settled(settled);
   }
 
   /**
    * Marks messages whose acknowledgement failed as in flight again, so that their redelivery is not dropped as a
    * duplicate.
    */
-  #reopen(failed: readonly number[]): void {
+  private reopen(failed: readonly number[]): void {
     for (let index = 0; index + 1 < failed.length; index += 2) {
-      const last = Math.min(failed[index + 1]!, this.#highestSequence, failed[index]! + this.fields.window);
-      for (let sequence = failed[index]!; sequence <= last; sequence++) this.#inFlight.add(sequence);
+      const last = Math.min(failed[index + 1]!, this.highestSequence, failed[index]! + this.fields.window);
+      for (let sequence = failed[index]!; sequence <= last; sequence++) this.inFlight.add(sequence);
     }
   }
 
   /** @internal */
   gap(gap: GapEvent): void {
     if (gap.count === 0 && gap.reason === 'scheduled') {
-      this.#trackScheduled(gap);
+      this.trackScheduled(gap);
       return;
     }
     if (gap.reason === 'deleted') {
@@ -583,9 +583,9 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     }
     const covers = (sequence: number) => sequence >= gap.first && sequence <= gap.last;
     // Stop tracking the lost messages as in flight, so that the consumer does not ask for them again after a reconnect.
-    for (const sequence of gap.first === gap.last ? [gap.first] : this.#inFlight)
-      if (covers(sequence)) this.#inFlight.delete(sequence);
-    if (this.#untrackedFrom !== undefined && covers(this.#untrackedFrom)) this.#untrackedFrom = gap.last + 1;
+    for (const sequence of gap.first === gap.last ? [gap.first] : this.inFlight)
+      if (covers(sequence)) this.inFlight.delete(sequence);
+    if (this.untrackedFrom !== undefined && covers(this.untrackedFrom)) this.untrackedFrom = gap.last + 1;
     // Emit no `gap` event for dead-lettered messages. The dispatcher reports them as a gap that has a sequence range
     // but a count of 0.
     if (gap.count > 0 || gap.first === 0) this.emit('gap', gap);
@@ -593,8 +593,8 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
 
   /** Reports the messages after the resume position that are gone, without those that this consumer has finished. */
   private deleted({ first, last }: GapEvent): void {
-    const inFlight = this.#inFlight;
-    const known = Math.min(last, this.#highestSequence, (this.#untrackedFrom ?? Number.POSITIVE_INFINITY) - 1);
+    const inFlight = this.inFlight;
+    const known = Math.min(last, this.highestSequence, (this.untrackedFrom ?? Number.POSITIVE_INFINITY) - 1);
     let from = Math.max(first, known + 1);
     let count = last - from + 1;
     const candidates =
@@ -608,11 +608,11 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   }
 
   /** Keeps the resume position before scheduled messages that later ones are about to overtake. */
-  #trackScheduled({ first, last }: GapEvent): void {
+  private trackScheduled({ first, last }: GapEvent): void {
     let sequence = first;
-    while (sequence <= last && this.#inFlight.size < MAX_TRACKED) this.#inFlight.add(sequence++);
-    this.#untrackedFrom ??= Number.POSITIVE_INFINITY;
-    if (sequence <= last) this.#untrackedFrom = Math.min(this.#untrackedFrom, sequence);
+    while (sequence <= last && this.inFlight.size < MAX_TRACKED) this.inFlight.add(sequence++);
+    this.untrackedFrom ??= Number.POSITIVE_INFINITY;
+    if (sequence <= last) this.untrackedFrom = Math.min(this.untrackedFrom, sequence);
   }
 
   /** @internal */
@@ -623,36 +623,36 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   /** @internal Called when the session is lost. The dispatcher redelivers the unacknowledged messages. */
   lost(): void {
     if (this.state === 'ended') return;
-    if (this.#stopping !== undefined) {
+    if (this.stopping !== undefined) {
       this.end();
       return;
     }
-    this.#resetSession();
+    this.resetSession();
     if (this.state === 'active') this.move('disconnected');
   }
 
-  #resetSession(): void {
+  private resetSession(): void {
     const share = this.target?.share;
     this.target = undefined;
     this.life++;
     for (const message of this.waiting.take()) share?.consume(message.length);
     this.slice.stop();
     // A listener may close the consumer, so it must not run in the middle of this change of state.
-    for (const message of this.#unsettled) void Promise.resolve().then(() => this.abort(message));
-    this.#unsettled.clear();
-    this.#owesIdleReport = false;
-    this.#settlements.lost();
-    this.#checkFinished();
+    for (const message of this.unsettled) void Promise.resolve().then(() => this.abort(message));
+    this.unsettled.clear();
+    this.owesIdleReport = false;
+    this.settlements.lost();
+    this.checkFinished();
   }
 
   /** @internal Ends the consumer because of a refusal or failure. */
   ended(error: TrunklineError): void {
     if (this.state === 'ended') return;
-    this.#resetSession();
-    this.#endedBy = error;
-    this.#failure = error;
+    this.resetSession();
+    this.endedBy = error;
+    this.failure = error;
     this.move('ended');
-    this.#acceptance.reject(error);
+    this.acceptance.reject(error);
     this.loop?.end(error);
     if (!this.emit('end', error)) this.report(error);
   }
@@ -671,26 +671,26 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * Do not await the result in the consumer's own handler or loop, which would wait for itself.
    */
   stop(): Promise<void> {
-    return unproxied(this).#stop();
+    return unproxied(this).beginStop();
   }
 
-  #stop(): Promise<void> {
-    this.#stopping ??= Promise.resolve().then(() => this.#closeWhenFinished());
+  private beginStop(): Promise<void> {
+    this.stopping ??= Promise.resolve().then(() => this.closeWhenFinished());
     if (this.target === undefined) void this.close();
     else {
       this.target.share.stop();
       this.handBack(true);
       this.loop?.end(undefined);
     }
-    return this.#stopping;
+    return this.stopping;
   }
 
-  async #closeWhenFinished(): Promise<void> {
+  private async closeWhenFinished(): Promise<void> {
     await new Promise<void>((resolve) => {
-      this.#onFinished = resolve;
-      this.#checkFinished();
+      this.onFinished = resolve;
+      this.checkFinished();
     });
-    await this.#settlements.confirmed();
+    await this.settlements.confirmed();
     await this.close();
   }
 
@@ -700,22 +700,22 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    */
   async close(): Promise<void> {
     if (this.state === 'ended') return;
-    unproxied(this).flush();
+    this.flush();
     unproxied(this).end();
   }
 
   private end(): void {
     this.side.leave(this);
-    this.#resetSession();
-    this.#endedBy = new TrunklineError('CLOSED', 'the consumer was closed');
+    this.resetSession();
+    this.endedBy = new TrunklineError('CLOSED', 'the consumer was closed');
     this.move('ended');
-    this.#acceptance.reject(this.#endedBy);
+    this.acceptance.reject(this.endedBy);
     this.loop?.end(undefined);
   }
 
   /** @internal Sends the pending acknowledgements. */
   flush(): void {
-    if (this.target !== undefined) this.#settlements.flush();
+    if (this.target !== undefined) this.settlements.flush();
   }
 
   /** Closes the consumer at the end of an `await using` block. */

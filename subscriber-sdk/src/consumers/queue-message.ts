@@ -81,7 +81,7 @@ export class QueueMessage extends DataMessage {
    * when an operator redelivers it, or when the session or the consumer ends. Pass it to the calls of a job.
    */
   get signal(): AbortSignal {
-    return unproxied(this)[CONSUMER].signalOf(unproxied(this));
+    return this[CONSUMER].signalOf(unproxied(this));
   }
 
   // Programs written for earlier releases may attach a signal of their own.
@@ -119,7 +119,7 @@ export class QueueMessage extends DataMessage {
       () => (timeMs === undefined ? 0 : duration('timeMs', timeMs, 1)),
       async (time) => {
         if (this.settled) throw notHeld(this.sequence);
-        await unproxied(this)[CONSUMER].extend(unproxied(this), time);
+        await this[CONSUMER].extend(this, time);
       },
     );
   }

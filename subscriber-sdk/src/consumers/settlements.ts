@@ -55,10 +55,10 @@ export interface ConsumerProgress {
 export class Settlements implements Flushable {
   private calls: SettleCall[] = [];
   private readonly waiting = new Map<number, readonly SettleWaiter[]>();
-  #lastCall = 0;
+  private lastCall = 0;
   private dirty = false;
   /** Index of the last message that a handler has started processing, as most recently reported to the dispatcher. */
-  #reported = 0;
+  private reported = 0;
 
   constructor(
     private readonly flusher: Flusher,
@@ -168,18 +168,18 @@ export class Settlements implements Flushable {
     }
     const { session, line } = target;
     const { begun, received } = this.progress;
-    if (calls.length === 0 && begun !== this.#reported && session.peerFeatures.includes('recall')) {
+    if (calls.length === 0 && begun !== this.reported && session.peerFeatures.includes('recall')) {
       session.send(
         { type: Type.EXTEND, code: this.code, line },
         payload.settle.encode({ begun, received, reportsIdle: true }),
       );
     }
-    this.#reported = begun;
+    this.reported = begun;
     for (const { terms, ranges, waiters } of calls) {
       let call = 0;
       if (waiters.length > 0) {
-        this.#lastCall = (this.#lastCall % 0xffffffff) + 1;
-        call = this.#lastCall;
+        this.lastCall = (this.lastCall % 0xffffffff) + 1;
+        call = this.lastCall;
         this.waiting.set(call, waiters);
       }
       const { type, delayMs = 0, reason, handBack = false, stop = false } = terms;
@@ -223,7 +223,7 @@ export class Settlements implements Flushable {
 
   /** Rejects all pending calls because the session was lost. */
   lost(): void {
-    this.#reported = 0;
+    this.reported = 0;
     const waiting = [...this.waiting.values()];
     this.waiting.clear();
     for (const waiters of waiting) for (const waiter of waiters) waiter.reject(disconnectedError());

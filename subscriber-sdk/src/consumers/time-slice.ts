@@ -11,9 +11,9 @@ export class TimeSlice implements TimerOwner, Resumable {
   /** Whether the message that was admitted last has closely followed the one before it. */
   isBurst = false;
   private readonly timer = new Timer(this);
-  #began = 0;
-  #lastStart = Number.NEGATIVE_INFINITY;
-  #isUsedUp = false;
+  private began = 0;
+  private lastStart = Number.NEGATIVE_INFINITY;
+  private isUsedUp = false;
 
   constructor(
     private readonly context: SessionContext,
@@ -23,28 +23,28 @@ export class TimeSlice implements TimerOwner, Resumable {
 
   /** Returns whether another message may start now. */
   admit(): boolean {
-    if (this.#isUsedUp) return false;
+    if (this.isUsedUp) return false;
     const { clock, timers } = this.context;
     const now = clock.now();
     if (!this.timer.active) {
-      this.#began = now;
+      this.began = now;
       timers.start(this.timer, LONGEST_TURN / 2);
-    } else if (now - this.#began >= LONGEST_TURN) {
-      this.#isUsedUp = true;
+    } else if (now - this.began >= LONGEST_TURN) {
+      this.isUsedUp = true;
       return false;
     }
-    this.isBurst = now - this.#lastStart < BURST_GAP;
-    this.#lastStart = now;
+    this.isBurst = now - this.lastStart < BURST_GAP;
+    this.lastStart = now;
     return true;
   }
 
   onTimer(): void {
     // Timers run before input is read. One more turn lets a RECALL arrive before the next message starts.
-    if (this.#isUsedUp) this.context.turns.add(this);
+    if (this.isUsedUp) this.context.turns.add(this);
   }
 
   resume(): boolean {
-    this.#isUsedUp = false;
+    this.isUsedUp = false;
     this.onResume();
     return false;
   }
@@ -52,6 +52,6 @@ export class TimeSlice implements TimerOwner, Resumable {
   stop(): void {
     this.context.timers.stop(this.timer);
     this.context.turns.remove(this);
-    this.#isUsedUp = false;
+    this.isUsedUp = false;
   }
 }

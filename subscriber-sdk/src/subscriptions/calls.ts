@@ -53,10 +53,10 @@ class Call implements SubscriptionInput {
   private readonly waiters = new Set<Waiter>();
   /** Replaced if the request is sent again. */
   private entry!: SubscriptionEntry;
-  #sentAt = 0;
+  private sentAt = 0;
   /** The outgoing batch with the last REQUEST or SYNC, and the last one that is known to have reached this stream. */
-  #askedIn = 0;
-  #confirmedIn = 0;
+  private askedIn = 0;
+  private confirmedIn = 0;
   private state = 'pending';
   private staleReason = '';
   private last: Message | undefined = undefined;
@@ -71,15 +71,15 @@ class Call implements SubscriptionInput {
 
   send(): void {
     const { table } = this.calls;
-    this.#sentAt = this.calls.clock.now();
+    this.sentAt = this.calls.clock.now();
     this.state = 'pending';
     this.last = undefined;
     this.doubt = undefined;
     this.entry = table.add(this.fields);
     this.entry.makeCall();
     this.entry.attach(this, undefined);
-    this.#askedIn = table.batch;
-    this.#confirmedIn = this.#askedIn;
+    this.askedIn = table.batch;
+    this.confirmedIn = this.askedIn;
     table.send(this.entry);
   }
 
@@ -87,14 +87,14 @@ class Call implements SubscriptionInput {
   private add(waiter: Waiter): void {
     const { table } = this.calls;
     const { batch } = table;
-    if (batch > this.#askedIn && table.sync(this.entry, batch)) this.#askedIn = batch;
+    if (batch > this.askedIn && table.sync(this.entry, batch)) this.askedIn = batch;
     waiter.call = this;
-    waiter.batch = this.#askedIn;
+    waiter.batch = this.askedIn;
     this.waiters.add(waiter);
   }
 
   confirmed(batch: number): void {
-    this.#confirmedIn = batch;
+    this.confirmedIn = batch;
   }
 
   wait(timeout: number, signal: AbortSignal | undefined): Promise<Message> {
@@ -107,7 +107,7 @@ class Call implements SubscriptionInput {
   }
 
   get age(): number {
-    return this.calls.clock.now() - this.#sentAt;
+    return this.calls.clock.now() - this.sentAt;
   }
 
   /** The call may hang, so later callers get a new one, here and at the dispatcher. */
@@ -121,7 +121,7 @@ class Call implements SubscriptionInput {
     const { calls, waiters } = this;
     calls.stopSharing(this);
     for (const waiter of waiters) {
-      if (waiter.batch <= this.#confirmedIn) continue;
+      if (waiter.batch <= this.confirmedIn) continue;
       waiters.delete(waiter);
       if (waiters.size === 0) {
         calls.size--;
@@ -181,8 +181,8 @@ class Call implements SubscriptionInput {
   disconnected(reason: string): void {
     this.status('disconnected', reason);
     // The next session's REQUEST stands for all callers.
-    this.#askedIn = 0;
-    this.#confirmedIn = 0;
+    this.askedIn = 0;
+    this.confirmedIn = 0;
     for (const waiter of this.waiters) waiter.batch = 0;
   }
 

@@ -23,17 +23,17 @@ const LOOP_PATIENCE = 2000;
 export abstract class Delivery implements LoopSource<Message> {
   /** Buffered messages and events. Created on first use. */
   private queue: Fifo<Message | (() => void)> | undefined = undefined;
-  #iterators: readonly MessageIterator[] = NONE;
+  private iterators: readonly MessageIterator[] = NONE;
   /**
    * Whether the next message must wait, because a handler is running or, in ordered mode, its promise is still pending.
    */
   private busy = false;
-  #stopped = false;
+  private stopped = false;
   /** Whether a `message` listener was ever added. While false, the hot path skips the listener lookup. */
-  #hadListener = false;
+  private hadListener = false;
   private end: { readonly error: TrunklineError | undefined } | undefined = undefined;
   /** Runs while events wait for a loop. Created on first use. */
-  #patience: Timer | undefined = undefined;
+  private patience: Timer | undefined = undefined;
 
   constructor(
     private readonly handler: MessageHandler | undefined,
@@ -60,7 +60,7 @@ export abstract class Delivery implements LoopSource<Message> {
   protected abstract abandoned(): void;
 
   protected get hasConsumer(): boolean {
-    return this.handler !== undefined || this.#iterators.length > 0 || (this.#hadListener && this.hasListeners());
+    return this.handler !== undefined || this.iterators.length > 0 || (this.hadListener && this.hasListeners());
   }
 
   private get waits(): boolean {
@@ -68,7 +68,7 @@ export abstract class Delivery implements LoopSource<Message> {
   }
 
   protected get hasLoopBehind(): boolean {
-    return this.#iterators.length > 0 && this.#iterators.some((iterator) => iterator.isBehind);
+    return this.iterators.length > 0 && this.iterators.some((iterator) => iterator.isBehind);
   }
 
   protected get firstBuffered(): Message | undefined {
@@ -83,7 +83,7 @@ export abstract class Delivery implements LoopSource<Message> {
 
   /** @param sequence The message's sequence number, which the caller has already decoded. */
   protected deliver(message: Message, sequence: number): void {
-    if (this.#stopped) return;
+    if (this.stopped) return;
     if (this.busy || this.waits || !this.hasConsumer) {
       hold(message);
       this.push(message);
@@ -100,22 +100,22 @@ export abstract class Delivery implements LoopSource<Message> {
     if (this.immediate) event();
     else {
       this.push(event);
-      if (this.hasLoopBehind) this.#waitForLoops();
+      if (this.hasLoopBehind) this.waitForLoops();
     }
   }
 
-  #waitForLoops(): void {
-    this.#patience ??= new Timer({ onTimer: () => this.drain(true) });
-    if (!this.#patience.active) this.timers?.start(this.#patience, LOOP_PATIENCE);
+  private waitForLoops(): void {
+    this.patience ??= new Timer({ onTimer: () => this.drain(true) });
+    if (!this.patience.active) this.timers?.start(this.patience, LOOP_PATIENCE);
   }
 
-  #stopWaiting(): void {
-    if (this.#patience !== undefined) this.timers?.stop(this.#patience);
+  private stopWaiting(): void {
+    if (this.patience !== undefined) this.timers?.stop(this.patience);
   }
 
   /** Whether an event can be emitted now without overtaking a message. */
   get immediate(): boolean {
-    if (this.#stopped) return true;
+    if (this.stopped) return true;
     return !this.busy && (!this.hasConsumer || !(this.waits || this.hasLoopBehind));
   }
 
@@ -132,16 +132,16 @@ export abstract class Delivery implements LoopSource<Message> {
   }
 
   /** Emits the buffered events and keeps the messages, because nothing reads the messages yet. */
-  #emitEvents(): void {
+  private emitEvents(): void {
     const items = this.queue?.take() ?? [];
     for (const item of items) if (item instanceof Message) this.push(item);
-    for (const item of items) if (!(item instanceof Message) && !this.#stopped) item();
+    for (const item of items) if (!(item instanceof Message) && !this.stopped) item();
   }
 
   private call(message: Message, sequence: number): void {
     let pending: Promise<unknown> | undefined;
     this.busy = true;
-    if (this.#iterators.length > 0) this.#pushToLoops(message);
+    if (this.iterators.length > 0) this.pushToLoops(message);
     else this.reached(message, sequence);
     if (this.handler !== undefined) {
       try {
@@ -151,14 +151,14 @@ export abstract class Delivery implements LoopSource<Message> {
         this.handlerFailed(error);
       }
     }
-    if (pending === undefined && !this.#hadListener) this.busy = false;
-    else this.#afterHandler(message, pending);
+    if (pending === undefined && !this.hadListener) this.busy = false;
+    else this.afterHandler(message, pending);
   }
 
   /** Separate from `call`, which then needs no closures and is small enough for V8 to inline. */
-  #afterHandler(message: Message, result: Promise<unknown> | undefined): void {
+  private afterHandler(message: Message, result: Promise<unknown> | undefined): void {
     const handled = result?.catch((error) => this.handlerFailed(error));
-    const listened = this.#hadListener && this.hasListeners() ? this.callListeners(message) : undefined;
+    const listened = this.hadListener && this.hasListeners() ? this.callListeners(message) : undefined;
     const pending = handled && listened ? Promise.all([handled, listened]) : (handled ?? listened);
     if (pending === undefined) {
       this.busy = false;
@@ -169,8 +169,8 @@ export abstract class Delivery implements LoopSource<Message> {
     pending.then(() => this.settled(message));
   }
 
-  #pushToLoops(message: Message): void {
-    for (const iterator of this.#iterators) {
+  private pushToLoops(message: Message): void {
+    for (const iterator of this.iterators) {
       if (iterator.over) continue;
       hold(message);
       iterator.push(message);
@@ -188,7 +188,7 @@ export abstract class Delivery implements LoopSource<Message> {
   private drain(overtakes = false): void {
     while (!this.busy && this.waits && this.hasConsumer) {
       if (!overtakes && !(this.queue!.peek() instanceof Message) && this.hasLoopBehind) {
-        this.#waitForLoops();
+        this.waitForLoops();
         return;
       }
       const item = this.queue!.shift()!;
@@ -199,20 +199,20 @@ export abstract class Delivery implements LoopSource<Message> {
         item();
       }
     }
-    this.#stopWaiting();
-    if (!this.busy && this.waits) this.#emitEvents();
+    this.stopWaiting();
+    if (!this.busy && this.waits) this.emitEvents();
   }
 
   /** Called when a `message` listener is added. Buffered messages are delivered in a microtask. */
   listened(): void {
-    this.#hadListener = true;
+    this.hadListener = true;
     if (this.waits) Promise.resolve().then(() => this.drain());
   }
 
   iterate(): MessageIterator {
     const iterator = new MessageIterator<Message>(this);
     const first = !this.hasConsumer;
-    this.#iterators = [...this.#iterators, iterator];
+    this.iterators = [...this.iterators, iterator];
     if (first) this.drain();
     if (this.end !== undefined) this.finish();
     return iterator;
@@ -236,7 +236,7 @@ export abstract class Delivery implements LoopSource<Message> {
 
   done(message: Message): void {
     release(message);
-    if (this.#patience?.active) this.timers?.start(this.#patience, LOOP_PATIENCE);
+    if (this.patience?.active) this.timers?.start(this.patience, LOOP_PATIENCE);
   }
 
   caughtUp(): void {
@@ -245,8 +245,8 @@ export abstract class Delivery implements LoopSource<Message> {
 
   async leave(iterator: MessageIterator<Message>): Promise<void> {
     for (const message of iterator.drop()) release(message);
-    if (!this.#iterators.includes(iterator)) return;
-    this.#iterators = this.#iterators.filter((other) => other !== iterator);
+    if (!this.iterators.includes(iterator)) return;
+    this.iterators = this.iterators.filter((other) => other !== iterator);
     if (this.hasConsumer) this.drain();
     else this.abandoned();
   }
@@ -268,18 +268,18 @@ export abstract class Delivery implements LoopSource<Message> {
 
   private finish(): void {
     const { end } = this;
-    const iterators = this.#iterators;
-    this.#iterators = NONE;
+    const iterators = this.iterators;
+    this.iterators = NONE;
     for (const iterator of iterators) iterator.end(end?.error);
   }
 
   /** Stops delivery immediately and drops the buffered messages. */
   stop(error: TrunklineError | undefined): void {
-    if (this.#stopped) return;
-    this.#stopped = true;
-    this.#stopWaiting();
+    if (this.stopped) return;
+    this.stopped = true;
+    this.stopWaiting();
     for (const item of this.queue?.take() ?? []) if (item instanceof Message) release(item);
-    for (const iterator of this.#iterators) for (const message of iterator.drop()) release(message);
+    for (const iterator of this.iterators) for (const message of iterator.drop()) release(message);
     this.end ??= { error };
     this.finish();
   }

@@ -68,7 +68,7 @@ export class Line {
    * The subscriptions, if several share this line ID. Removing one creates a new array, so that a loop over the old
    * array is not disturbed.
    */
-  #many: SubscriptionEntry[] | undefined = undefined;
+  private many: SubscriptionEntry[] | undefined = undefined;
 
   constructor(
     readonly id: number,
@@ -83,11 +83,11 @@ export class Line {
   }
 
   get entries(): readonly SubscriptionEntry[] {
-    return this.#many ?? (this.only === undefined ? [] : [this.only]);
+    return this.many ?? (this.only === undefined ? [] : [this.only]);
   }
 
   get empty(): boolean {
-    return this.#many === undefined && this.only === undefined;
+    return this.many === undefined && this.only === undefined;
   }
 
   /**
@@ -101,19 +101,19 @@ export class Line {
   }
 
   add(entry: SubscriptionEntry): void {
-    if (this.#many === undefined) this.#many = [...this.entries, entry];
-    else this.#many.push(entry);
+    if (this.many === undefined) this.many = [...this.entries, entry];
+    else this.many.push(entry);
     this.only = undefined;
   }
 
   remove(entry: SubscriptionEntry): void {
     if (this.joining === entry) this.joining = undefined;
     if (this.only === entry) this.only = undefined;
-    if (this.#many === undefined) return;
-    this.#many = this.#many.filter((other) => other !== entry);
-    if (this.#many.length > 1) return;
-    this.only = this.#many[0];
-    this.#many = undefined;
+    if (this.many === undefined) return;
+    this.many = this.many.filter((other) => other !== entry);
+    if (this.many.length > 1) return;
+    this.only = this.many[0];
+    this.many = undefined;
   }
 }
 
@@ -137,7 +137,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
    * Sequence numbers of the responses received ahead of the resume position. They are used to detect duplicates when
    * responses can arrive out of order.
    */
-  #ahead: Set<number> | undefined = undefined;
+  private ahead: Set<number> | undefined = undefined;
   /**
    * Number of responses counted up to the loss of the session, or 0 if unknown. After the reconnect, the dispatcher
    * uses this number to compute how many responses the subscription missed.
@@ -156,8 +156,8 @@ export class SubscriptionEntry implements SubscriptionOwner {
   /** What a table needs to resume, besides its position (PROTOCOL.md §37). Undefined for other subscriptions. */
   private rows: { copy: string; base: number } | undefined = undefined;
   /** Removes the abort listener. Undefined if the subscription has no signal. */
-  #unlisten: (() => void) | undefined = undefined;
-  #inside: SubscriptionInput | undefined = undefined;
+  private unlisten: (() => void) | undefined = undefined;
+  private inside: SubscriptionInput | undefined = undefined;
 
   readonly code: number;
   readonly params: Uint8Array | string;
@@ -201,7 +201,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
   }
 
   /** Whether the last REQUEST carried a resume position. */
-  get #resuming(): boolean {
+  private get resuming(): boolean {
     return (this.flags & FLAG_RESUMING) !== 0;
   }
 
@@ -219,7 +219,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
    * previous session.
    */
   private get floor(): number {
-    return this.#resuming && this.late && (this.flags & FLAG_NODE_BEHIND) === 0 ? 0 : this.joined;
+    return this.resuming && this.late && (this.flags & FLAG_NODE_BEHIND) === 0 ? 0 : this.joined;
   }
 
   private set(bit: number, on: boolean): void {
@@ -283,13 +283,13 @@ export class SubscriptionEntry implements SubscriptionOwner {
 
   /** @param signal Aborting this signal ends the subscription. */
   attach(input: SubscriptionInput, signal: AbortSignal | undefined): void {
-    this.#inside = input;
+    this.inside = input;
     if (signal === undefined) return;
-    this.#unlisten = onAbort(signal, () => input.dropped(aborted(signal), true));
+    this.unlisten = onAbort(signal, () => input.dropped(aborted(signal), true));
   }
 
   get input(): SubscriptionInput {
-    return this.#inside!;
+    return this.inside!;
   }
 
   get subscription(): Subscription {
@@ -303,8 +303,8 @@ export class SubscriptionEntry implements SubscriptionOwner {
   ended(): void {
     // Remove the abort listener here instead of when the stream ends, because the signal must still be able to stop the
     // delivery of buffered messages.
-    this.#unlisten?.();
-    this.#unlisten = undefined;
+    this.unlisten?.();
+    this.unlisten = undefined;
   }
 
   /**
@@ -345,7 +345,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
         this.rows = { copy, base: this.joined };
         this.epoch = '';
         this.resume = NO_POSITION;
-        this.#ahead = undefined;
+        this.ahead = undefined;
       }
     }
     if (answer) this.set(FLAG_ANSWER, true);
@@ -354,9 +354,9 @@ export class SubscriptionEntry implements SubscriptionOwner {
     const epochChanged = this.epoch !== '' && this.epoch !== epoch;
     // Report no gap if the stream was empty before the reconnect and is still empty, because nothing is known to be
     // lost.
-    const empty = this.resume !== NO_POSITION && !this.#hasBegun && this.joined === 0;
+    const empty = this.resume !== NO_POSITION && !this.hasBegun && this.joined === 0;
     if (epochChanged) {
-      this.#ahead = undefined;
+      this.ahead = undefined;
       this.resume = NO_POSITION;
     }
     let known = true;
@@ -368,13 +368,13 @@ export class SubscriptionEntry implements SubscriptionOwner {
       this.since = resumes ? sequence : this.joined;
     }
     // After a failover, the new node may lag behind the previous one and send responses that were already received.
-    const isBehind = this.#resuming && !epochChanged && this.resume > this.joined;
+    const isBehind = this.resuming && !epochChanged && this.resume > this.joined;
     this.set(FLAG_NODE_BEHIND, isBehind);
     if (isBehind) this.joined = this.resume;
     if (!snapshot) this.resume = this.joined;
     this.epoch = epoch;
     this.set(FLAG_LATE, late);
-    this.set(FLAG_GAP_DUE, !empty && (epochChanged || (this.#resuming && !resumed)));
+    this.set(FLAG_GAP_DUE, !empty && (epochChanged || (this.resuming && !resumed)));
     return this.gapDue && (epochChanged || !known);
   }
 
@@ -385,14 +385,14 @@ export class SubscriptionEntry implements SubscriptionOwner {
       if (sequence > this.resume) this.resume = sequence;
       return true;
     }
-    return this.#takeAhead(sequence);
+    return this.takeAhead(sequence);
   }
 
   /** Records a snapshot response, and returns false for a duplicate. Snapshot responses arrive in sequence order. */
   takeSnapshot(sequence: number): boolean {
     this.since = Math.min(this.since, sequence);
-    const awaitsDelayed = this.late && this.#resuming;
-    const isNew = !awaitsDelayed || this.#takeAhead(sequence);
+    const awaitsDelayed = this.late && this.resuming;
+    const isNew = !awaitsDelayed || this.takeAhead(sequence);
     // `moveTo` would scan `ahead` for each response. The POSITION after the snapshot cleans it up.
     if (awaitsDelayed) this.resume = Math.max(this.resume, Math.min(sequence, this.line!.snapshotLimit));
     else this.moveTo(sequence);
@@ -400,10 +400,10 @@ export class SubscriptionEntry implements SubscriptionOwner {
     return isNew;
   }
 
-  #takeAhead(sequence: number): boolean {
-    this.#ahead ??= new Set();
-    if (this.#ahead.has(sequence)) return false;
-    if (this.#ahead.size < MAX_AHEAD) this.#ahead.add(sequence);
+  private takeAhead(sequence: number): boolean {
+    this.ahead ??= new Set();
+    if (this.ahead.has(sequence)) return false;
+    if (this.ahead.size < MAX_AHEAD) this.ahead.add(sequence);
     return true;
   }
 
@@ -412,21 +412,21 @@ export class SubscriptionEntry implements SubscriptionOwner {
    * still arrive.
    */
   complete(): void {
-    if (!this.late || !this.#resuming) this.moveTo(this.joined);
+    if (!this.late || !this.resuming) this.moveTo(this.joined);
   }
 
   /** Whether the stream is known to have produced at least one response. */
-  get #hasBegun(): boolean {
-    return this.resume > 0 || this.#ahead !== undefined;
+  private get hasBegun(): boolean {
+    return this.resume > 0 || this.ahead !== undefined;
   }
 
   /** Advances the resume position. Every response up to `sequence` has been received or reported as a gap. */
   moveTo(sequence: number): void {
     if (sequence < this.resume) return;
     this.resume = sequence;
-    if (this.#ahead === undefined) return;
-    for (const each of this.#ahead) if (each <= sequence) this.#ahead.delete(each);
-    if (this.#ahead.size === 0) this.#ahead = undefined;
+    if (this.ahead === undefined) return;
+    for (const each of this.ahead) if (each <= sequence) this.ahead.delete(each);
+    if (this.ahead.size === 0) this.ahead = undefined;
   }
 
   /**
@@ -452,7 +452,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
   private lacks({ count, first, last, reason }: payload.Gap): GapEvent | undefined {
     const from = Math.max(first, this.since + 1);
     let had = 0;
-    for (const each of this.#ahead ?? []) if (each >= from && each <= last) had++;
+    for (const each of this.ahead ?? []) if (each >= from && each <= last) had++;
     this.moveTo(last);
     if (had > last - from) return undefined;
     // The gap may include responses from before this subscription started. In that case, the subscription's own loss is

@@ -46,12 +46,12 @@ export class SubscriptionTable implements EntryOwner {
    * (PROTOCOL.md §18.4).
    */
   private exact = false;
-  #lastRequest = 0;
-  #wrapped = false;
+  private lastRequest = 0;
+  private wrapped = false;
   /** Runs while one large batch holds up the responses of all subscriptions. */
-  #delay: Timer | undefined = undefined;
+  private delay: Timer | undefined = undefined;
   /** Request IDs reserved by queue consumers. */
-  readonly #reserved = new Set<number>();
+  private readonly reserved = new Set<number>();
   readonly unanswered = new Unanswered();
   /**
    * For each service code, the dispatcher's latest explanation of why requests are pending. The entry is removed when a
@@ -76,29 +76,29 @@ export class SubscriptionTable implements EntryOwner {
 
   /** Registers a subscription. The caller calls `send` once it is ready to handle replies. */
   add(fields: RequestFields): SubscriptionEntry {
-    const entry = new SubscriptionEntry(this, this.#freeRequest(), fields, this.unanswered.add());
+    const entry = new SubscriptionEntry(this, this.freeRequest(), fields, this.unanswered.add());
     this.entries.set(entry.request, entry);
     return entry;
   }
 
-  #freeRequest(): number {
+  private freeRequest(): number {
     // Until the 32-bit request ID counter wraps around, there is no need to check whether the next ID is in use.
-    if (!this.#wrapped && this.#lastRequest < 0xffffffff) return ++this.#lastRequest;
-    this.#wrapped = true;
-    do this.#lastRequest = (this.#lastRequest % 0xffffffff) + 1;
-    while (this.entries.has(this.#lastRequest) || this.#reserved.has(this.#lastRequest));
-    return this.#lastRequest;
+    if (!this.wrapped && this.lastRequest < 0xffffffff) return ++this.lastRequest;
+    this.wrapped = true;
+    do this.lastRequest = (this.lastRequest % 0xffffffff) + 1;
+    while (this.entries.has(this.lastRequest) || this.reserved.has(this.lastRequest));
+    return this.lastRequest;
   }
 
   /** Reserves a request ID for a queue consumer, until `release` is called. */
   reserve(): number {
-    const request = this.#freeRequest();
-    this.#reserved.add(request);
+    const request = this.freeRequest();
+    this.reserved.add(request);
     return request;
   }
 
   release(request: number): void {
-    this.#reserved.delete(request);
+    this.reserved.delete(request);
   }
 
   /**
@@ -113,9 +113,9 @@ export class SubscriptionTable implements EntryOwner {
     const length = HEADER_BYTES + written.length;
     if (length > session.peerMaxMessage) {
       const text = `the request is ${length} bytes, but the dispatcher accepts at most ${session.peerMaxMessage}`;
-      this.#refuseLocally(entry, new TrunklineError('MESSAGE_TOO_LARGE', text));
+      this.refuseLocally(entry, new TrunklineError('MESSAGE_TOO_LARGE', text));
     } else if (terms.removals && !session.peerFeatures.includes('tables')) {
-      this.#refuseLocally(
+      this.refuseLocally(
         entry,
         new TrunklineError('OPTION_INVALID', 'the dispatcher is too old for tables and the option removals'),
       );
@@ -139,7 +139,7 @@ export class SubscriptionTable implements EntryOwner {
     return true;
   }
 
-  #refuseLocally(entry: SubscriptionEntry, error: TrunklineError): void {
+  private refuseLocally(entry: SubscriptionEntry, error: TrunklineError): void {
     this.remove(entry, false);
     // Refuse in a microtask, so that the caller of `subscribe` can add listeners first.
     Promise.resolve().then(() => entry.input.refused(error));
@@ -149,9 +149,9 @@ export class SubscriptionTable implements EntryOwner {
   remove(entry: SubscriptionEntry, notify: boolean): void {
     if (entry.over) return;
     entry.end();
-    this.#answered(entry);
+    this.answered(entry);
     this.entries.delete(entry.request);
-    this.#leave(entry);
+    this.leave(entry);
     entry.share?.close();
     if (notify && this.session?.state === 'open') {
       const bytes = payload.cancel.encode({ request: entry.request });
@@ -159,13 +159,13 @@ export class SubscriptionTable implements EntryOwner {
     }
   }
 
-  #answered(entry: SubscriptionEntry): void {
+  private answered(entry: SubscriptionEntry): void {
     if (entry.unanswered === undefined) return;
     this.unanswered.answered(entry.unanswered);
     entry.unanswered = undefined;
   }
 
-  #leave(entry: SubscriptionEntry): void {
+  private leave(entry: SubscriptionEntry): void {
     const { line } = entry;
     if (line === undefined) return;
     entry.line = undefined;
@@ -187,32 +187,32 @@ export class SubscriptionTable implements EntryOwner {
     let hasArrived = session.isLate;
     const onTimer = () => {
       if (hasArrived && !session.isLate) {
-        this.#stopDelay();
-        this.#reportDelay();
+        this.stopDelay();
+        this.reportDelay();
         return;
       }
       hasArrived ||= session.lastReceived !== lastReceived;
-      this.timers.start(this.#delay!, DELAY_CHECK);
+      this.timers.start(this.delay!, DELAY_CHECK);
     };
-    this.#stopDelay();
-    this.#delay = new Timer({ onTimer });
-    this.timers.start(this.#delay, DELAY_CHECK);
-    this.#reportDelay();
+    this.stopDelay();
+    this.delay = new Timer({ onTimer });
+    this.timers.start(this.delay, DELAY_CHECK);
+    this.reportDelay();
   }
 
-  #stopDelay(): void {
-    if (this.#delay !== undefined) this.timers.stop(this.#delay);
-    this.#delay = undefined;
+  private stopDelay(): void {
+    if (this.delay !== undefined) this.timers.stop(this.delay);
+    this.delay = undefined;
   }
 
-  #reportDelay(): void {
+  private reportDelay(): void {
     for (const entry of [...this.entries.values()]) {
-      if (entry.line !== undefined) entry.input.behind?.(this.#delay !== undefined || entry.line.isBehind);
+      if (entry.line !== undefined) entry.input.behind?.(this.delay !== undefined || entry.line.isBehind);
     }
   }
 
   lost(reason: string): void {
-    this.#stopDelay();
+    this.stopDelay();
     this.session = undefined;
     this.missing.clear();
     this.lines.clear();
@@ -226,7 +226,7 @@ export class SubscriptionTable implements EntryOwner {
 
   /** Ends all subscriptions locally. If `failed` is true, their `for await` loops throw the error. */
   close(error: TrunklineError, failed: boolean): void {
-    this.#stopDelay();
+    this.stopDelay();
     for (const entry of [...this.entries.values()]) entry.input.dropped(error, failed);
     this.session = undefined;
     this.lines.clear();
@@ -236,16 +236,16 @@ export class SubscriptionTable implements EntryOwner {
   control(session: Session, type: number, batch: Uint8Array, at: number): boolean {
     switch (type) {
       case Type.ACCEPTED:
-        this.#accepted(session, batch, at);
+        this.accepted(session, batch, at);
         return true;
       case Type.REFUSED:
-        return this.#refused(session, batch, at);
+        return this.refused(session, batch, at);
       case Type.STATUS: {
         const status = session.decode(payload.status, batch, at);
         if (status === undefined) return true;
         const generation = readU32(batch, at + OFFSET.generation);
         const state = status.state === 'stale' ? 'stale' : 'live';
-        this.#each(batch, at, (entry) => {
+        this.each(batch, at, (entry) => {
           if (status.restart) entry.restarted();
           entry.input.status(state, status.reason, generation);
         });
@@ -255,7 +255,7 @@ export class SubscriptionTable implements EntryOwner {
         const gap = session.decode(payload.gap, batch, at);
         if (gap === undefined) return true;
         if (gap.reason !== 'history') this.lines.get(readU32(batch, at + OFFSET.line))?.missed(gap);
-        this.#each(batch, at, (entry) => {
+        this.each(batch, at, (entry) => {
           const own = entry.concerned(gap);
           // Report responses lost during a reconnect exactly once. Normally the dispatcher reports them, with a count,
           // in a gap whose reason is `history`. If a gap with another reason arrives first, report the loss now,
@@ -268,7 +268,7 @@ export class SubscriptionTable implements EntryOwner {
       }
       case Type.POSITION: {
         const sequence = readU53(batch, at + OFFSET.sequence);
-        this.#each(batch, at, (entry) => {
+        this.each(batch, at, (entry) => {
           // Do not advance the resume position of a subscription that is still receiving its snapshot.
           if (entry.line?.joining !== entry) entry.moveTo(sequence);
         });
@@ -277,7 +277,7 @@ export class SubscriptionTable implements EntryOwner {
       case Type.LOAD: {
         const phase = readU53(batch, at + OFFSET.sequence);
         if (phase !== LoadPhase.RETURNED && phase <= LoadPhase.ASSUMED)
-          this.#each(batch, at, (entry) => entry.input.load(phase));
+          this.each(batch, at, (entry) => entry.input.load(phase));
         return true;
       }
       case Type.BEHIND: {
@@ -285,9 +285,9 @@ export class SubscriptionTable implements EntryOwner {
         const isBehind = (flags & BEHIND_LATE) !== 0;
         const line = this.lines.get(readU32(batch, at + OFFSET.line));
         if (line !== undefined) line.isBehind = isBehind;
-        this.#each(batch, at, ({ input }) => {
+        this.each(batch, at, ({ input }) => {
           input.round?.((flags & BEHIND_ROUND) !== 0);
-          input.behind?.(isBehind || this.#delay !== undefined);
+          input.behind?.(isBehind || this.delay !== undefined);
         });
         return true;
       }
@@ -300,12 +300,12 @@ export class SubscriptionTable implements EntryOwner {
         return request !== 0;
       }
       case Type.NOTICE:
-        return this.#notice(session, batch, at);
+        return this.notice(session, batch, at);
       case Type.END: {
         // Every FINAL response is followed by an END, for a line that the response has already closed.
         if (!this.lines.has(readU32(batch, at + OFFSET.line))) return true;
         const end = session.decode(payload.end, batch, at);
-        if (end !== undefined) this.#each(batch, at, (entry) => this.#end(entry, endError(end), end.hidden));
+        if (end !== undefined) this.each(batch, at, (entry) => this.end(entry, endError(end), end.hidden));
         return true;
       }
       default:
@@ -317,7 +317,7 @@ export class SubscriptionTable implements EntryOwner {
    * Handles a NOTICE that requests are pending, for example because the service has no provider. Returns false if the
    * NOTICE is not for subscriptions.
    */
-  #notice(session: Session, batch: Uint8Array, at: number): boolean {
+  private notice(session: Session, batch: Uint8Array, at: number): boolean {
     const notice = session.decode(payload.notice, batch, at);
     // Leave a NOTICE whose header has no service code to the provider that shares this connection. Such a NOTICE is not
     // about a subscription.
@@ -326,7 +326,7 @@ export class SubscriptionTable implements EntryOwner {
     if (this.missing.size >= MAX_MISSING) this.missing.delete(this.missing.keys().next().value!);
     this.missing.set(readU32(batch, at + OFFSET.code), notice.message);
     let unnoticed = 0;
-    for (const entry of this.#within(notice.ranges)) if (!entry.input.waiting(waiting)) unnoticed++;
+    for (const entry of this.within(notice.ranges)) if (!entry.input.waiting(waiting)) unnoticed++;
     if (unnoticed > 0) this.onWaiting(waiting, unnoticed);
     return true;
   }
@@ -335,7 +335,7 @@ export class SubscriptionTable implements EntryOwner {
    * Yields the subscriptions whose request IDs lie in the given ranges. For a range larger than the table, the table is
    * scanned instead, so that a huge range from the peer stays cheap.
    */
-  *#within(ranges: readonly number[]): Generator<SubscriptionEntry> {
+  private *within(ranges: readonly number[]): Generator<SubscriptionEntry> {
     for (let index = 0; index + 1 < ranges.length; index += 2) {
       const [first, last] = [ranges[index]!, ranges[index + 1]!];
       if (last - first > this.entries.size) {
@@ -351,13 +351,13 @@ export class SubscriptionTable implements EntryOwner {
     }
   }
 
-  #each(batch: Uint8Array, at: number, call: (entry: SubscriptionEntry) => void): void {
+  private each(batch: Uint8Array, at: number, call: (entry: SubscriptionEntry) => void): void {
     const line = this.lines.get(readU32(batch, at + OFFSET.line));
     if (line === undefined) return;
     for (const entry of [...line.entries]) if (!entry.over) call(entry);
   }
 
-  #end(entry: SubscriptionEntry, error: TrunklineError, isHidden = false): void {
+  private end(entry: SubscriptionEntry, error: TrunklineError, isHidden = false): void {
     entry.reportGap();
     if (!entry.over && isSuccess(error)) entry.reportPartialAnswer();
     if (entry.over) return;
@@ -365,7 +365,7 @@ export class SubscriptionTable implements EntryOwner {
     entry.input.ended((isSuccess(error) && entry.incompleteness) || error, isHidden);
   }
 
-  #accepted(session: Session, batch: Uint8Array, at: number): void {
+  private accepted(session: Session, batch: Uint8Array, at: number): void {
     const answer = session.decode(payload.keyedAccepted, batch, at);
     if (answer === undefined) return;
     const id = readU32(batch, at + OFFSET.line);
@@ -377,7 +377,7 @@ export class SubscriptionTable implements EntryOwner {
       // When a subscription is slow, the dispatcher stops sharing its responses with identical subscriptions, so that
       // they are not delayed. It announces this with a second ACCEPTED, which carries a new ID for the subscription's
       // responses.
-      this.#move(entry, id, sequence, answer.snapshot);
+      this.move(entry, id, sequence, answer.snapshot);
       entry.input.behind?.(false);
       return;
     }
@@ -387,10 +387,10 @@ export class SubscriptionTable implements EntryOwner {
       entry.input.refused(new TrunklineError('OPTION_INVALID', text));
       return;
     }
-    this.#answered(entry);
+    this.answered(entry);
     if (this.missing.size > 0) this.missing.delete(entry.code);
     const { epoch } = answer;
-    this.#join(entry, id, sequence, answer.snapshot);
+    this.join(entry, id, sequence, answer.snapshot);
     entry.line!.count = answer.count;
     entry.line!.snapshotLimit = answer.position ?? 0;
     if (entry.begin(answer) || (entry.gapDue && !this.exact)) Promise.resolve().then(() => entry.reportGap());
@@ -410,16 +410,16 @@ export class SubscriptionTable implements EntryOwner {
    * Changes the ID (`line` in the message header) under which a subscription's responses arrive. `reading` is true if
    * the rest of the subscription's snapshot will arrive under the new ID.
    */
-  #move(entry: SubscriptionEntry, id: number, sequence: number, reading: boolean): void {
+  private move(entry: SubscriptionEntry, id: number, sequence: number, reading: boolean): void {
     const { joined, snapshotCount: keptCount } = entry;
-    this.#join(entry, id, sequence, reading);
+    this.join(entry, id, sequence, reading);
     if (!reading) return;
     entry.joined = joined;
     entry.snapshotCount = keptCount;
   }
 
-  #join(entry: SubscriptionEntry, id: number, sequence: number, snapshot: boolean): void {
-    this.#leave(entry);
+  private join(entry: SubscriptionEntry, id: number, sequence: number, snapshot: boolean): void {
+    this.leave(entry);
     const known = this.lines.get(id);
     const joining = snapshot ? entry : undefined;
     entry.joined = sequence;
@@ -434,13 +434,13 @@ export class SubscriptionTable implements EntryOwner {
     known.joining = joining;
   }
 
-  #refused(session: Session, batch: Uint8Array, at: number): boolean {
+  private refused(session: Session, batch: Uint8Array, at: number): boolean {
     const answer = session.decode(payload.refused, batch, at);
     if (answer === undefined) return true;
     const entry = this.entries.get(answer.request);
     // Handle a refusal that matches no subscription. If this client issued the request ID, the subscription has since
     // been cancelled, so ignore the refusal. Otherwise, leave the message to a provider that shares the connection.
-    if (entry === undefined) return answer.request > 0 && answer.request <= this.#lastRequest;
+    if (entry === undefined) return answer.request > 0 && answer.request <= this.lastRequest;
     this.remove(entry, false);
     const { message, retryable, position } = answer;
     const more = { retryable, position: position === 0 ? undefined : position };
@@ -456,20 +456,20 @@ export class SubscriptionTable implements EntryOwner {
     const line = this.lines.get(readU32(batch, start + OFFSET.line));
     if (line === undefined) return false;
     const flags = batch[start + OFFSET.flags]!;
-    if ((flags & (Flag.SNAPSHOT | Flag.SNAPSHOT_END)) !== 0) this.#snapshot(session, line, batch, start, flags);
+    if ((flags & (Flag.SNAPSHOT | Flag.SNAPSHOT_END)) !== 0) this.snapshot(session, line, batch, start, flags);
     else {
       if (line.count > 0) line.count += count;
-      this.#live(session, line, batch, start, end);
+      this.live(session, line, batch, start, end);
     }
     if ((flags & Flag.FINAL) !== 0) {
-      for (const entry of [...line.entries]) if (!entry.over) this.#end(entry, COMPLETED);
+      for (const entry of [...line.entries]) if (!entry.over) this.end(entry, COMPLETED);
     }
     return true;
   }
 
-  #live(session: Session, line: Line, batch: Uint8Array, start: number, end: number): void {
+  private live(session: Session, line: Line, batch: Uint8Array, start: number, end: number): void {
     if (line.only !== undefined) {
-      this.#liveOf(session, line.only, batch, start, end);
+      this.liveOf(session, line.only, batch, start, end);
       return;
     }
     const { entries } = line;
@@ -490,7 +490,7 @@ export class SubscriptionTable implements EntryOwner {
         entry.input.message(own, sequence, generation);
         if (settle(own)) continue;
         shared ??= new SharedResponse();
-        charge(own, shared.hold(this.#shareOf(entry), next - at));
+        charge(own, shared.hold(this.shareOf(entry), next - at));
         if (entry.over) entry.share?.close();
       }
       if (shared === undefined) done += next - at;
@@ -499,7 +499,7 @@ export class SubscriptionTable implements EntryOwner {
     for (let index = 0; index < count; index++) entries[index]!.share?.arrived(end - start);
   }
 
-  #shareOf(entry: SubscriptionEntry): WindowShare {
+  private shareOf(entry: SubscriptionEntry): WindowShare {
     entry.share ??= new WindowShare(this.window!, entry);
     return entry.share;
   }
@@ -507,8 +507,8 @@ export class SubscriptionTable implements EntryOwner {
   /**
    * Counts a message that is still buffered or being handled against the subscription's share of the receive window.
    */
-  #hold(entry: SubscriptionEntry, message: Message): void {
-    const share = this.#shareOf(entry);
+  private hold(entry: SubscriptionEntry, message: Message): void {
+    const share = this.shareOf(entry);
     charge(message, share);
     share.hold(message.length);
     // The handler may have closed the subscription.
@@ -519,7 +519,7 @@ export class SubscriptionTable implements EntryOwner {
    * Delivers consecutive live responses in the common case that they have only one recipient. A subscription that a
    * handler creates during this call receives none of them.
    */
-  #liveOf(session: Session, entry: SubscriptionEntry, batch: Uint8Array, start: number, end: number): void {
+  private liveOf(session: Session, entry: SubscriptionEntry, batch: Uint8Array, start: number, end: number): void {
     let done = 0;
     entry.reportGap();
     const generation = readU32(batch, start + OFFSET.generation);
@@ -529,13 +529,13 @@ export class SubscriptionTable implements EntryOwner {
       const sequence = readU53(batch, at + OFFSET.sequence);
       if (!entry.over && entry.take(sequence)) entry.input.message(message, sequence, generation);
       if (settle(message)) done += next - at;
-      else this.#hold(entry, message);
+      else this.hold(entry, message);
     }
     if (done > 0) session.consume(done);
     entry.share?.arrived(end - start);
   }
 
-  #snapshot(session: Session, line: Line, batch: Uint8Array, at: number, flags: number): void {
+  private snapshot(session: Session, line: Line, batch: Uint8Array, at: number, flags: number): void {
     const entry = line.joining;
     if ((flags & Flag.SNAPSHOT_END) !== 0) {
       line.joining = undefined;
@@ -552,7 +552,7 @@ export class SubscriptionTable implements EntryOwner {
       if (!entry.over && entry.takeSnapshot(sequence)) entry.input.message(message, sequence, generation);
     }
     if (settle(message)) session.consume(message.length);
-    else if (entry !== undefined) this.#hold(entry, message);
+    else if (entry !== undefined) this.hold(entry, message);
     entry?.share?.arrived(message.length);
   }
 }

@@ -35,11 +35,11 @@ class BrowserLink implements Link {
   private socket: BrowserSocket | undefined = undefined;
   private parts = new PartJoiner();
   /** Time at which the last part arrived, from `performance.now()`. */
-  #partAt = 0;
-  #up = false;
+  private partAt = 0;
+  private up = false;
   private closed = false;
   /** Number of connection attempts since the link was last up. */
-  #attempts = 0;
+  private attempts = 0;
   private timer: ReturnType<typeof setTimeout> | undefined = undefined;
 
   constructor(
@@ -57,7 +57,7 @@ class BrowserLink implements Link {
   }
 
   partSilence(): number | undefined {
-    return this.parts.isJoining ? performance.now() - this.#partAt : undefined;
+    return this.parts.isJoining ? performance.now() - this.partAt : undefined;
   }
 
   close(): void {
@@ -67,7 +67,7 @@ class BrowserLink implements Link {
   }
 
   abandon(): void {
-    if (!this.#up || this.closed) return;
+    if (!this.up || this.closed) return;
     this.drop();
     this.down('the connection is unresponsive');
     this.dial();
@@ -92,22 +92,22 @@ class BrowserLink implements Link {
       const socket = new browser.WebSocket(this.label, SUBPROTOCOL);
       this.socket = socket;
       socket.binaryType = 'arraybuffer';
-      socket.onopen = () => this.#opened();
+      socket.onopen = () => this.opened();
       socket.onmessage = ({ data }) => this.receive(data);
       socket.onclose = ({ code }) => this.ended(code);
       this.timer = setTimeout(() => this.ended(NO_CONNECTION), HANDSHAKE_MS);
     } catch (error) {
       // Creating the WebSocket can throw, for example if the page's security policy forbids the connection.
       this.trouble = (error as Error).message;
-      this.#scheduleReconnect();
+      this.scheduleReconnect();
     }
   }
 
-  #opened(): void {
+  private opened(): void {
     clearTimeout(this.timer);
-    this.#attempts = 0;
+    this.attempts = 0;
     this.trouble = '';
-    this.#up = true;
+    this.up = true;
     this.parts = new PartJoiner();
     this.receivedAt = Date.now();
     this.wake();
@@ -118,7 +118,7 @@ class BrowserLink implements Link {
   private receive(data: unknown): void {
     this.receivedAt = Date.now();
     const batch = data instanceof ArrayBuffer ? this.parts.add(new Uint8Array(data)) : undefined;
-    if (batch === undefined) this.#partAt = performance.now();
+    if (batch === undefined) this.partAt = performance.now();
     else {
       this.events.onBatch(this, batch);
       this.events.onStepEnd?.();
@@ -131,21 +131,21 @@ class BrowserLink implements Link {
     this.drop();
     this.wake();
     this.trouble = code === NO_CONNECTION ? 'no connection' : `closed with code ${code}`;
-    this.#scheduleReconnect();
-    if (this.#up) this.down('connection lost');
+    this.scheduleReconnect();
+    if (this.up) this.down('connection lost');
   }
 
   private down(reason: string): void {
-    this.#up = false;
+    this.up = false;
     this.events.onDown?.(this, reason);
     this.events.onStepEnd?.();
   }
 
   /** Schedules a reconnect. The first retry is immediate, because a 100 ms timer can take a minute in a hidden page. */
-  #scheduleReconnect(): void {
+  private scheduleReconnect(): void {
     if (this.closed) return;
-    const pause = this.#attempts === 0 ? 0 : reconnectPause(this.#attempts, pauses);
-    this.#attempts++;
+    const pause = this.attempts === 0 ? 0 : reconnectPause(this.attempts, pauses);
+    this.attempts++;
     if (pause === 0) queueMicrotask(() => this.dial());
     else this.timer = setTimeout(() => this.dial(), pause);
   }
@@ -153,7 +153,7 @@ class BrowserLink implements Link {
 
 /** Transport for outgoing connections over the browser's WebSocket. */
 export class BrowserTransport implements Transport {
-  readonly #links = new Set<BrowserLink>();
+  private readonly links = new Set<BrowserLink>();
 
   /** @param wake Called on every socket event to run due timers, because a hidden page can delay timers by a minute. */
   constructor(private readonly wake: () => void) {}
@@ -170,27 +170,27 @@ export class BrowserTransport implements Transport {
         `a browser can connect only to ws:// and wss:// addresses, not "${address}"`,
       );
     }
-    const link = new BrowserLink(formatAddress(target), events, this.wake, (closed) => this.#links.delete(closed));
-    this.#links.add(link);
+    const link = new BrowserLink(formatAddress(target), events, this.wake, (closed) => this.links.delete(closed));
+    this.links.add(link);
     return link;
   }
 
   /** Runs all scheduled reconnects immediately. */
   reconnectNow(): void {
-    for (const link of this.#links) link.dial();
+    for (const link of this.links) link.dial();
   }
 
   /** Time of the last data received on any link, from `Date.now()`. */
   get receivedAt(): number {
-    return Math.max(0, ...[...this.#links].map((link) => link.receivedAt));
+    return Math.max(0, ...[...this.links].map((link) => link.receivedAt));
   }
 
   /** Drops the current connections and reconnects. */
   renew(): void {
-    for (const link of this.#links) link.abandon();
+    for (const link of this.links) link.abandon();
   }
 
   async close(): Promise<void> {
-    for (const link of this.#links) link.close();
+    for (const link of this.links) link.close();
   }
 }
