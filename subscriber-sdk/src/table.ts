@@ -58,7 +58,9 @@ const LONGEST_DELAY = 30_000;
 const STABLE_AFTER = 10_000;
 /** Time for which a table waits for an end-of-keys marker that the dispatcher does not expect, in milliseconds. */
 const MARK_WAIT = 60_000;
-const LOADING = 'waiting for the provider to send the current state';
+const MARKER_HINT = '(a handler of provide completes it with loaded())';
+const LOADING = `waiting for the provider to send the current state ${MARKER_HINT}`;
+const RELOADING = `waiting for the current state ${MARKER_HINT}`;
 const LOST = 'responses were lost, or the dispatcher does not retain all keys';
 const UNDECODED = 'some values cannot be decoded';
 
@@ -143,7 +145,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     if (this.#outage !== '') return this.#outage;
     if (this.#hasGap || this.#hasHadGap) return LOST;
     if (!this.#hasLoaded) return LOADING;
-    if (this.#target !== this.#rows) return 'waiting for the current state';
+    if (this.#target !== this.#rows) return RELOADING;
     return this.#undecoded.size === 0 ? '' : UNDECODED;
   }
 

@@ -35,7 +35,9 @@ STABLE_AFTER = 10
 # Seconds for which a table waits for an end-of-keys marker that the dispatcher does not expect.
 MARK_WAIT = 60
 
-LOADING = "waiting for the provider to send the current state"
+MARKER_HINT = "(a handler of provide completes it with loaded(), in Python SnapshotEnd())"
+LOADING = f"waiting for the provider to send the current state {MARKER_HINT}"
+RELOADING = f"waiting for the current state {MARKER_HINT}"
 LOST = "responses were lost, or the dispatcher does not retain all keys"
 UNDECODED = "some values cannot be decoded"
 
@@ -315,7 +317,7 @@ class TableState:
         elif has_loss:
             self.status = ("stale", LOST)
         elif self._target is not self.rows:
-            self.status = ("stale", "waiting for the current state")
+            self.status = ("stale", RELOADING)
         else:
             self.status = ("stale", UNDECODED) if self._undecoded else ("live", "")
         self._changed.set()

@@ -13,6 +13,7 @@ import {
   Type,
 } from '@trunkline/proto';
 import { ResumePosition } from '../../streams/delivery/resume-position.js';
+import { LOADING_REASON } from '../../streams/retained/load.js';
 import type { HttpResponder } from '../responses.js';
 import { endingOf, errorFields, isSuccess, refusalOf } from './errors.js';
 import type { EventCache, EventFormat } from './event-formats.js';
@@ -22,7 +23,6 @@ import type { LocalSession, SessionListener } from './local-session.js';
 
 /** Time for which the status line is held back, so that a refusal can still be an error status, in ms. */
 const ANSWER_MS = 1000;
-const LOADING = 'waiting for the current state';
 const BEHIND: Status = { state: 'stale', reason: 'the client is more than 5 seconds behind the stream' };
 const MID_ROUND: Status = { state: 'stale', reason: 'the client is behind the stream, and some rows are missing' };
 const SNAPSHOT_FLAGS = Flag.SNAPSHOT | Flag.SNAPSHOT_END;
@@ -203,7 +203,7 @@ export class StreamResponse implements SessionListener {
     const isComplete = !this.isLoading && !this.awaitsRows;
     if (isComplete) this.hasLoaded = true;
     if (status.state !== 'live') this.event('status', status);
-    else if (!isComplete) this.event('status', { state: this.hasLoaded ? 'stale' : 'pending', reason: LOADING });
+    else if (!isComplete) this.event('status', { state: this.hasLoaded ? 'stale' : 'pending', reason: LOADING_REASON });
     else this.event('status', this.behind ?? status);
   }
 

@@ -1,6 +1,7 @@
 import { Flag, hiddenResult, LoadPhase, messageKey, OFFSET, type payload, readU53, Type } from '@trunkline/proto';
 import { selectsOneKey } from '../../protocol/direct-reads.js';
 import { LOAD_WAIT } from '../../streams/options.js';
+import { LOADING_REASON } from '../../streams/retained/load.js';
 import type { Stream } from '../../streams/stream.js';
 import type { StreamMessage } from './event-formats.js';
 import type { LocalSession } from './local-session.js';
@@ -148,6 +149,7 @@ export class ValueAnswer extends SingleAnswer {
   /** Why a live stream has no value, unless its provider has sent none. */
   private get explanation(): string | undefined {
     if (this.hasGap) return 'responses were lost, or the service has more keys than "keep" and "limits.maxKept" allow';
+    if (this.isTable && this.phase === LoadPhase.LOADING) return LOADING_REASON;
     return this.isFiltered ? 'no response passes the filter of the request or role' : undefined;
   }
 }

@@ -1,6 +1,7 @@
 // Infers when the state is complete for providers that need not report it: handlers registered with `provide`, and
 // upstream dispatchers that are older or retain no keys (PROTOCOL.md §31.2). Released providers depend on these rules.
 // Add none: a provider that they do not suit should use `provideTable`.
+import { Timer } from '@trunkline/proto';
 import type { Upstream } from '../../providers/upstream.js';
 import { LOAD_WAIT } from '../options.js';
 import type { Stream } from '../stream.js';
@@ -27,6 +28,8 @@ const MAX_MARKINGS = 10_000;
 
 const ADVICE =
   'the provider has not reported when its table is complete: use provideTable, or call loaded() in every call of the handler and set "loadWait" above the longest load, or set "loadWait": "0s" if it sends only changes';
+const EARLY_RETURN =
+  'a handler has returned without rows or loaded(), so its table is still loading: call loaded() on every path, also if there are no rows, or use provideTable; if the rows follow later, set "loadWait" above the longest load';
 
 /** How handlers have marked the end of their keys: by calling `loaded()`, or only by returning after a key. */
 type Marking = 'called' | 'implied';
@@ -34,7 +37,7 @@ type Marking = 'called' | 'implied';
 /** What a service remembers of the earlier calls of its handlers. */
 export class Markings {
   private readonly byCode = new Map<number, Marking>();
-  private hasAdvised = false;
+  private advised: readonly string[] = [];
 
   of(code: number): Marking | undefined {
     return this.byCode.get(code);
@@ -49,10 +52,11 @@ export class Markings {
     this.byCode.delete(code);
   }
 
-  /** Logs once that the service depends on the inference. */
-  advise({ core, code }: Stream): void {
-    if (!this.hasAdvised) core.log.warn({ service: code }, ADVICE);
-    this.hasAdvised = true;
+  /** Logs each advice once. */
+  advise({ core, code }: Stream, advice: string): void {
+    if (this.advised.includes(advice)) return;
+    this.advised = [...this.advised, advice];
+    core.log.warn({ service: code }, advice);
   }
 }
 
@@ -85,6 +89,8 @@ export class InferredLoad extends Load {
   private checkedAt = 0;
   /** Number of keys that had arrived at the last check, or -1. */
   private keys = -1;
+  /** Runs after a handler has returned without a response. */
+  private returnTimer: Timer | undefined = undefined;
 
   constructor(
     stream: Stream,
@@ -138,6 +144,20 @@ export class InferredLoad extends Load {
     this.hasReturned = true;
     this.isAnnounced = false;
     this.retime();
+    if (this.hasResponses) return;
+    this.returnTimer ??= new Timer({ onTimer: () => this.checkEarlyReturn() });
+    this.stream.core.context.timers.start(this.returnTimer, this.wait || LOAD_WAIT);
+  }
+
+  /** Only warns, because "has no rows" and "the rows follow" look the same. */
+  private checkEarlyReturn(): void {
+    if (this.upstream.state !== 'live' || this.isSourceDown) return;
+    if (this.phase === 'loading' && this.isAwaited && !this.hasResponses) this.advise(EARLY_RETURN);
+  }
+
+  override close(): void {
+    super.close();
+    if (this.returnTimer !== undefined) this.stream.core.context.timers.stop(this.returnTimer);
   }
 
   override break(isTorn: boolean, delay: number): void {
@@ -193,10 +213,10 @@ export class InferredLoad extends Load {
     else owner.assume(this);
   }
 
-  private advise(): void {
+  private advise(advice = ADVICE): void {
     const { stream, upstream } = this;
     if (stream.isTable && upstream.servedBy === 'handler' && !sendsOnlyChanges(stream))
-      stream.service.markings.advise(stream);
+      stream.service.markings.advise(stream, advice);
   }
 
   /** Counts one step of `loadWait`, and returns whether the wait continues. */

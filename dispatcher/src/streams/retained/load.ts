@@ -5,6 +5,8 @@ import type { Stream } from '../stream.js';
 /** Interval for checking whether a provider that has reported a loss is available again, in ms. */
 const REPAIR_POLL = 3000;
 
+export const LOADING_REASON = 'waiting for the current state (a handler of provide completes it with loaded())';
+
 /**
  * - `loading`: the provider is sending its state.
  * - `assumed`: a wait has expired, here or upstream. The end-of-keys marker may still arrive.
