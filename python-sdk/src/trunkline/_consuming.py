@@ -7,7 +7,7 @@ import inspect
 import weakref
 from collections.abc import AsyncIterator, Callable
 from datetime import UTC, datetime
-from typing import Self
+from typing import Any, Self
 
 from ._content import REDELIVERED
 from ._deliveries import Deliveries, Delivery, extend_settlement, nack_settlement
@@ -167,7 +167,8 @@ class Consumer:
         source = self._reading()
         await run_handlers(source, lambda delivery: handler(QueueMessage(source, delivery)), in_loop=is_async(handler))
 
-    def stop(self) -> OptionalWait:
+    # Only `Any` lets a program both await the result and pass the method as a `Callable[[], None]`.
+    def stop(self) -> Any:
         """Starts a graceful shutdown: prefetched messages return to the group, and those in progress can be settled.
 
         Any thread may call this method. Awaiting the result is optional: it waits for the running handlers and the
