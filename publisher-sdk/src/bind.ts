@@ -29,6 +29,11 @@ export interface BindOptions {
   /** Maximum number of connected dispatchers. Default: 64. */
   readonly maxSessions?: number;
   /**
+   * Time after the end of a subscription for which the request's next handler waits for the old one to stop, in
+   * milliseconds, or `Infinity`. The stream is stale meanwhile. Default: 4000.
+   */
+  readonly cleanupTimeoutMs?: number | undefined;
+  /**
    * Enables ZeroMQ CURVE encryption with this key pair (see docs/security.md). `allowedKeys` lists the dispatchers that
    * may connect. Without that list, any dispatcher that knows the public key may connect. Default: no encryption.
    */
@@ -45,6 +50,7 @@ const known = new KnownOptions<BindOptions>(
     log: true,
     limits: true,
     maxSessions: true,
+    cleanupTimeoutMs: true,
     curve: true,
     transport: true,
   },
@@ -67,7 +73,7 @@ export function bind<Services extends ServiceTypes<Services> = never, Target ext
   options?: BindOptions,
 ): Promise<Opened<Services, Target, TypedProvider<Services>, Provider>>;
 export async function bind(address: string, options: BindOptions = {}): Promise<Provider> {
-  const { token, maxSessions } = options;
+  const { token, maxSessions, cleanupTimeoutMs } = options;
   if (typeof address !== 'string') throw new TrunklineError('ADDRESS_INVALID', 'an address must be a string');
   if (token !== undefined) text('token', token);
   if (maxSessions !== undefined && !(Number.isInteger(maxSessions) && maxSessions > 0)) {
@@ -83,8 +89,8 @@ export async function bind(address: string, options: BindOptions = {}): Promise<
     knownToCurve.check(curve, log);
     checkCurveAddresses([address]);
   }
+  const provider = new Provider({ log, cleanupTimeoutMs, dispose: () => transport.close() });
   const transport = options.transport ?? openTransport({ log, curve });
-  const provider = new Provider({ log, dispose: () => transport.close() });
   const host = provider.host(nodeContext(options), {
     ...(maxSessions === undefined ? {} : { maxSessions }),
     ...(token === undefined ? {} : { authenticate: (hello) => refusal(hello, token) }),

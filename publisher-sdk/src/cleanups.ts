@@ -1,12 +1,15 @@
-import { type Log, Timer, type Timers } from '@trunkline/proto';
+import { integer, type Log, MAX_DELAY, Timer, type Timers } from '@trunkline/proto';
+import { LateHandlers } from './late-handlers.js';
 import type { ProviderSubscription } from './provider-subscription.js';
 
-/** Time after the end of a subscription for which the request's next handler waits for its handler, in milliseconds. */
-const RESTART_TIMEOUT = 4000;
-const CLOSE_TIMEOUT = 5000;
-const OVERDUE =
-  'the previous handler of the request has not stopped yet; starting the new one anyway, although a late cleanup ' +
-  'can undo its setup: pass subscription.signal to everything that the handler awaits';
+/** Default of the option `cleanupTimeoutMs`. */
+const CLEANUP_TIMEOUT = 4000;
+/** A shorter wait, in milliseconds, is part of a normal start and does not make the stream stale. */
+const STALE_AFTER = 250;
+/** Time for which `close` waits for handlers, in milliseconds. Test runners allow a hook 5 seconds. */
+const CLOSE_TIMEOUT = 4000;
+/** Additional time for a cleanup that the SDK has started. */
+const CLOSE_EXTENSION = 1000;
 
 /** The handlers of one request. */
 interface Handover {
@@ -15,6 +18,7 @@ interface Handover {
   /** Subscriptions whose handler has not been called yet. */
   readonly waiting: Set<ProviderSubscription>;
   readonly timer: Timer;
+  readonly staleTimer: Timer;
   readonly timers: Timers;
 }
 
@@ -25,7 +29,17 @@ export class Cleanups {
   /** Set while `drained` waits. */
   private draining: { readonly pending: Set<ProviderSubscription>; done(): void } | undefined = undefined;
 
-  constructor(private readonly log: Log) {}
+  private readonly late: LateHandlers;
+
+  /** @throws TrunklineError OPTION_INVALID */
+  constructor(
+    log: Log,
+    private readonly timeout = CLEANUP_TIMEOUT,
+  ) {
+    if (timeout !== Number.POSITIVE_INFINITY)
+      integer('cleanupTimeoutMs, unless it is Infinity,', timeout, 0, MAX_DELAY);
+    this.late = new LateHandlers(log);
+  }
 
   private of(subscription: ProviderSubscription): Handover | undefined {
     return this.handovers.size === 0 ? undefined : this.handovers.get(subscription.identity);
@@ -34,27 +48,42 @@ export class Cleanups {
   /** Calls a subscription's handler now, or when the earlier handlers of its request have finished. */
   start(subscription: ProviderSubscription): void {
     const handover = this.of(subscription);
-    if (handover === undefined) subscription.start();
-    else handover.waiting.add(subscription);
+    if (handover === undefined) this.run(subscription);
+    else {
+      handover.waiting.add(subscription);
+      if (!handover.staleTimer.active) handover.timers.start(handover.staleTimer, STALE_AFTER);
+    }
+  }
+
+  private run(subscription: ProviderSubscription): void {
+    this.late.started(subscription);
+    subscription.start();
+  }
+
+  isWaiting(subscription: ProviderSubscription): boolean {
+    return this.of(subscription)?.waiting.has(subscription) === true;
   }
 
   /** Records that a subscription has ended while its handler or cleanup still runs. */
   stopping(subscription: ProviderSubscription, timers: Timers): void {
     if (this.isClosed || this.of(subscription)?.stopping.has(subscription)) return;
+    this.late.ended(subscription);
     const { identity } = subscription;
     const handover = this.handovers.get(identity) ?? {
       stopping: new Set(),
       waiting: new Set(),
       timer: new Timer({ onTimer: () => this.timedOut(identity) }),
+      staleTimer: new Timer({ onTimer: () => this.reportWaiting(identity) }),
       timers,
     };
     this.handovers.set(identity, handover);
     handover.stopping.add(subscription);
-    handover.timers.start(handover.timer, RESTART_TIMEOUT);
+    if (Number.isFinite(this.timeout)) handover.timers.start(handover.timer, this.timeout);
   }
 
   /** Records that a subscription has ended, and that nothing of its handler runs. */
   stopped(subscription: ProviderSubscription): void {
+    this.late.stopped(subscription);
     if (this.draining?.pending.delete(subscription) && this.draining.pending.size === 0) this.draining.done();
     const handover = this.of(subscription);
     if (handover === undefined) return;
@@ -63,16 +92,20 @@ export class Cleanups {
     if (handover.stopping.size === 0) this.release(subscription.identity, handover);
   }
 
+  private reportWaiting(identity: string): void {
+    for (const subscription of this.handovers.get(identity)!.waiting) subscription.reportWaiting();
+  }
+
   private timedOut(identity: string): void {
     const handover = this.handovers.get(identity)!;
-    for (const { code } of handover.waiting) this.log.warn({ service: code }, OVERDUE);
+    for (const subscription of handover.stopping) this.late.outlasted(subscription);
     this.release(identity, handover);
   }
 
-  private release(identity: string, { waiting, timer, timers }: Handover): void {
+  private release(identity: string, handover: Handover): void {
     this.handovers.delete(identity);
-    timers.stop(timer);
-    for (const subscription of waiting) if (!subscription.over) subscription.start();
+    stopTimers(handover);
+    for (const subscription of handover.waiting) if (!subscription.over) this.run(subscription);
   }
 
   /** Resolves when the handlers that are stopping now have finished, or after the timeout. */
@@ -84,9 +117,16 @@ export class Cleanups {
     return new Promise((resolve) => {
       const done = () => {
         timers.stop(timer);
+        timers.stop(extension);
         resolve();
       };
-      const timer = new Timer({ onTimer: done });
+      const extend = () => {
+        for (const subscription of pending) if (!subscription.isCleaning) pending.delete(subscription);
+        if (pending.size === 0) done();
+        else timers.start(extension, CLOSE_EXTENSION);
+      };
+      const timer = new Timer({ onTimer: extend });
+      const extension = new Timer({ onTimer: done });
       timers.start(timer, CLOSE_TIMEOUT);
       this.draining = { pending, done };
     });
@@ -94,8 +134,14 @@ export class Cleanups {
 
   close(): void {
     this.isClosed = true;
-    for (const { timer, timers } of this.handovers.values()) timers.stop(timer);
+    this.late.close();
+    for (const handover of this.handovers.values()) stopTimers(handover);
     this.handovers.clear();
     this.draining?.done();
   }
+}
+
+function stopTimers({ timer, staleTimer, timers }: Handover): void {
+  timers.stop(timer);
+  timers.stop(staleTimer);
 }

@@ -10,6 +10,11 @@ export interface OfferOptions {
    * reconnect. Default: false.
    */
   readonly everywhere?: boolean;
+  /**
+   * Time after the end of a subscription for which the request's next handler waits for the old one to stop, in
+   * milliseconds, or `Infinity`. The stream is stale meanwhile. Default: 4000.
+   */
+  readonly cleanupTimeoutMs?: number | undefined;
 }
 
 /** Options that control the wait for the first session. */
@@ -31,8 +36,8 @@ export async function openProvider<Options extends ProviderOpening>(
   given: Options & OfferOptions,
   log: Log,
 ): Promise<Provider> {
-  const { everywhere, ...rest } = given;
-  const options = everywhere === undefined ? given : (rest as unknown as Options);
+  const { everywhere, cleanupTimeoutMs, ...rest } = given;
+  const options = everywhere === undefined && !('cleanupTimeoutMs' in given) ? given : (rest as unknown as Options);
   const { signal, timeoutMs, onWaiting, transport } = options;
   if (everywhere === true && typeof target !== 'string' && !Array.isArray(target)) {
     const text = 'the option everywhere has no effect on a shared connection: pass the addresses instead';
@@ -45,7 +50,7 @@ export async function openProvider<Options extends ProviderOpening>(
       'the options everywhere and transport cannot be combined: a custom transport serves only one connection',
     );
   }
-  const provider = new Provider({ log });
+  const provider = new Provider({ log, cleanupTimeoutMs });
   const connections = [open(first, options)];
   provider.attach(connections[0]!);
   if (onWaiting !== undefined) provider.on('waiting', onWaiting);

@@ -1,4 +1,5 @@
 import {
+  type Clock,
   DataMessage,
   FIRST_APPLICATION_TYPE,
   HEADER_BYTES,
@@ -96,6 +97,7 @@ export class ProviderSession {
     readonly session: Session,
     private readonly side: ProviderSide,
     readonly timers: Timers,
+    readonly clock: Clock,
   ) {
     this.backlogs = new Backlogs(session);
   }
@@ -310,7 +312,7 @@ export class ProviderSession {
     const before = this.subscriptions.get(line);
     if (before !== undefined && isNewerGeneration(before.generation, generation)) return;
     if (before !== undefined && before.generation === generation) {
-      if (type === Type.PROBE) before.answerProbe();
+      if (type === Type.PROBE) this.answerProbe(before);
       else if (before.accepted) this.send(Type.ACCEPTED, before);
       return;
     }
@@ -334,7 +336,13 @@ export class ProviderSession {
     this.subscriptions.set(line, subscription);
     this.side.counted(code, 1);
     this.side.cleanups.start(subscription);
-    if (type === Type.PROBE && !subscription.over) subscription.answerProbe();
+    if (type === Type.PROBE && !subscription.over) this.answerProbe(subscription);
+  }
+
+  private answerProbe(subscription: ProviderSubscription): void {
+    // The reply alone would make the stream live.
+    if (this.side.cleanups.isWaiting(subscription)) subscription.reportWaiting();
+    subscription.answerProbe();
   }
 
   private receiveCancel(batch: Uint8Array, at: number): void {

@@ -58,11 +58,16 @@ const Fact = {
   HAD_OUTAGE: 1 << 16,
   /** A table has lost responses without its handler's knowledge, so only a new call sends all keys. */
   TORN: 1 << 17,
+  /** The stream was reported as stale while the handler waited for the previous one. */
+  DELAYED: 1 << 18,
 } as const;
 
 /** Maximum number of codes of a range for which a handler's end-of-keys markers are remembered. */
 const MAX_MARKED_CODES = 10_000;
 const MAX_REASON = 256;
+/** The `sequence` of a STATUS that leaves the request subject to the service's deadline (PROTOCOL.md §26). */
+const NOT_ACCEPTED = 1;
+const WAITING = 'waiting for the previous handler to stop and the new one to start';
 /** The usual end of a request. Capturing a stack trace for each would take a third of the time of a call. */
 const COMPLETED = new TrunklineError('COMPLETED');
 
@@ -149,6 +154,10 @@ export class ProviderSubscription implements Subscription {
     return !this.has(Fact.DETACHED) && (this.has(Fact.CLEANING) || !this.has(Fact.ANSWERED));
   }
 
+  get isCleaning(): boolean {
+    return this.has(Fact.CLEANING);
+  }
+
   // ---- Lifecycle ----
 
   private move(next: State): void {
@@ -156,6 +165,17 @@ export class ProviderSubscription implements Subscription {
       throw new TrunklineError('STATE_INVALID', `invalid subscription state transition from ${this.state} to ${next}`);
     }
     this.state = next;
+  }
+
+  /** Makes the stream stale until the handler accepts the request. The handler can still refuse it. */
+  reportWaiting(): void {
+    if (this.has(Fact.DELAYED) || !this.peer.takes('source')) return;
+    this.flags |= Fact.DELAYED;
+    this.sendControl(
+      { type: Type.STATUS, sequence: NOT_ACCEPTED },
+      payload.status.encode({ state: 'stale', reason: WAITING }),
+    );
+    this.announceLoad();
   }
 
   start(): void {
@@ -264,6 +284,7 @@ export class ProviderSubscription implements Subscription {
     if (this.state !== 'starting') return;
     this.move('accepted');
     if (status !== undefined) this.peer.send(Type.STATUS, this, status);
+    else if (this.has(Fact.DELAYED)) this.peer.send(Type.STATUS, this, payload.status.encode({ state: 'live' }));
     // The declaration of a table is its acceptance, so that the dispatcher never starts to infer its load.
     else if (!this.registration.declaresTable) this.peer.send(Type.ACCEPTED, this);
     this.announceLoad();

@@ -65,6 +65,11 @@ export interface ProviderEvents {
 export interface ProviderOptions {
   /** Logger for unhandled events. Default: no logging. */
   readonly log?: Log;
+  /**
+   * Time after the end of a subscription for which the request's next handler waits for the old one to stop, in
+   * milliseconds, or `Infinity`. The stream is stale meanwhile. Default: 4000.
+   */
+  readonly cleanupTimeoutMs?: number | undefined;
   /** Called when the provider closes, to release resources that only this provider uses. */
   readonly dispose?: () => Promise<void>;
 }
@@ -144,7 +149,7 @@ export class Provider implements AsyncDisposable {
     this.events = new Emitter<ProviderEvents>((cause, name) => this.listenerFailed(cause, name));
     const { events } = this;
     this.side = {
-      cleanups: new Cleanups(this.log),
+      cleanups: new Cleanups(this.log, options.cleanupTimeoutMs),
       log: this.log,
       find: (code) => (this.state === 'closed' ? undefined : this.registrations.find(code)),
       report: (error) => this.report(error),
@@ -430,8 +435,8 @@ export class Provider implements AsyncDisposable {
     return host;
   }
 
-  private opened(session: Session, { timers }: SessionContext): void {
-    const provided = new ProviderSession(session, this.side, timers);
+  private opened(session: Session, { timers, clock }: SessionContext): void {
+    const provided = new ProviderSession(session, this.side, timers, clock);
     this.sessions.set(session, provided);
     this.observer?.opened(session);
     provided.offer(this.registrations.all());
@@ -496,7 +501,7 @@ export class Provider implements AsyncDisposable {
 
   /**
    * Closes the provider: ends all subscriptions, sends their buffered responses, withdraws all handlers and rejects
-   * unconfirmed publishes. Waits up to 5 seconds for unfinished handlers and their cleanup.
+   * unconfirmed publishes. Waits up to 4 seconds for unfinished handlers, and 5 for a cleanup function or generator.
    * The connection closes unless a client shares it. Never rejects, may be called in any state,
    * and leaves nothing that keeps the process alive.
    */

@@ -158,6 +158,7 @@ export class ProviderMessages {
     const fields = upstream && peer.session.decode(payload.status, batch, at);
     if (upstream === undefined || fields === undefined) return;
     const { lastReceived } = peer.session;
+    upstream.awaitsHandler = fields.state === 'stale' && readU53(batch, at + OFFSET.sequence) === 1;
     if (fields.state === 'stale') reportSource(streamOf(upstream), upstream, fields.reason);
     else streamOf(upstream).source?.heard(lastReceived, upstream);
     upstream.answerReceived(lastReceived);

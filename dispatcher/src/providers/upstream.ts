@@ -135,6 +135,8 @@ export class Upstream extends Timer {
   askedAt = NOT_PENDING;
   private sent = false;
   private isDeclared = false;
+  /** Whether the provider has answered only that its handler has yet to start (PROTOCOL.md §26). */
+  awaitsHandler = false;
   private deadlineTimer: Timer | undefined = undefined;
   /** Number of REQUEST or PROBE messages sent since the provider last answered. */
   private attempts = 0;

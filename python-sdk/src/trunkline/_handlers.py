@@ -30,6 +30,8 @@ class Handler:
         self.is_async = is_async(function)
         # The codes for which the handler has yielded `SnapshotEnd()` after its initial keys (M-178).
         self.marked_codes: set[int] = set()
+        # When a call that stopped late was last logged, by log level.
+        self.logged_at: dict[int, float] = {}
         self._function = function
         self._raw = read_flag("raw", raw)
         signature = signature_of(function, follow_wrapped=not raw)

@@ -1,11 +1,12 @@
 """Providers: runs one handler for each upstream subscription (PROTOCOL.md §7.4 and §26)."""
 
 import asyncio
-from time import monotonic
+import math
 
-from . import _cancellation
 from . import _payloads as payloads
-from ._errors import MAX_U32, TrunklineError, check_integer, log
+from ._cleanups import Cleanups
+from ._connection import ConnectOptions
+from ._errors import MAX_U32, TrunklineError, check_integer, check_seconds, log
 from ._handlers import Handler
 from ._messages import Request
 from ._session import Session, decode
@@ -18,7 +19,7 @@ from ._wire import Frame, Route, Type
 MAX_ENDED_LINES = 1024
 # Most plain functions and generators that run at once, each in its own thread.
 MAX_THREADS = 1024
-# Seconds after the end of a stream for which the request's next handler waits for its handler.
+# Default of the option `cleanup_timeout`.
 CLEANUP_TIMEOUT = 4
 # The `sequence` of a REQUEST or PROBE for a table (PROTOCOL.md §31.2), and of a CANCEL for a detached stream (M-186).
 TABLE = DETACHED = 1
@@ -37,15 +38,15 @@ def _is_newer(generation: int, other: int) -> bool:
 
 
 class Provider:
-    def __init__(self) -> None:
+    def __init__(self, options: ConnectOptions) -> None:
+        timeout = options.get("cleanup_timeout", CLEANUP_TIMEOUT)
+        self.cleanups = Cleanups(math.inf if timeout in (None, math.inf) else check_seconds("cleanup_timeout", timeout))
         self._session: Session | None = None
         self._by_code: dict[int, Handler] = {}
         self._by_range: list[Handler] = []
         self._upstreams: dict[int, Upstream] = {}
         # The last generation of each line that this provider has ended.
         self._ended: dict[int, int] = {}
-        # The handlers whose streams have ended and that have not finished their cleanup.
-        self._stopping: dict[Request, set[Upstream]] = {}
         self._credit = asyncio.Event()
         self._threads = 0
 
@@ -112,12 +113,6 @@ class Provider:
     def on_credit(self) -> None:
         self._credit.set()
 
-    def running(self) -> list[asyncio.Future[None]]:
-        """Returns what `close` waits for. A handler that closes the client cannot wait for itself."""
-        caller = _cancellation.current.get()
-        stopping = [each for same in self._stopping.values() for each in same]
-        return [each.closing() for each in stopping if each.cancellation is not caller]
-
     def on_frame(self, frame: Frame) -> None:
         """Handles REQUEST, PROBE and CANCEL (M-64 and M-67)."""
         route = frame.route._replace(sequence=0)
@@ -133,6 +128,9 @@ class Provider:
             return
         current = current or self._start(route, frame)
         if current is not None and frame.type == Type.PROBE:
+            if not current.has_started and self.cleanups.is_delayed(current.request):
+                # The reply alone would make the stream live.
+                current.report_waiting()
             current.answer(Type.PROBE_REPLY)
         elif current is not None and current.is_accepted:
             current.send(Type.ACCEPTED)
@@ -154,21 +152,6 @@ class Provider:
         return upstream
 
     # ---- Calls from upstream subscriptions ----
-
-    def stopping(self, request: Request) -> list[Upstream]:
-        """Returns the earlier handlers of a request that still run, except those of detached calls."""
-        return [each for each in self._stopping.get(request, ()) if not each.is_detached]
-
-    def on_stopping(self, upstream: Upstream) -> None:
-        def forget(_: object) -> None:
-            same.remove(upstream)
-            if not same:
-                del self._stopping[upstream.request]
-
-        upstream.awaited_until = monotonic() + CLEANUP_TIMEOUT
-        same = self._stopping.setdefault(upstream.request, set())
-        same.add(upstream)
-        upstream.finished.add_done_callback(forget)
 
     def on_interrupted(self, upstream: Upstream) -> None:
         """Gives up a stream without ending it, so that the dispatcher requests it again (M-66)."""

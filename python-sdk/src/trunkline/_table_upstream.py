@@ -14,7 +14,6 @@ from ._table_rows import TableTooLargeError
 from ._table_sender import TableSender
 from ._threads import Worker, call_anywhere, post
 from ._upstream import MAX_REASON, Upstream
-from ._wire import Type
 
 REFUSALS = ("REFUSED", "PARAMS_INVALID", "FORBIDDEN")
 
@@ -58,8 +57,7 @@ class TableUpstream(Upstream):
             self._on_error(error)
             self._task.cancel()
 
-    def answer(self, kind: Type) -> None:
-        self.send(kind)
+    def _on_answered(self) -> None:
         if self._is_table and not self.is_over and not self.sender.has_answered:
             self.sender.announce_load()
 

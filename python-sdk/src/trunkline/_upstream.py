@@ -27,10 +27,9 @@ if TYPE_CHECKING:
 MAX_MARKED_CODES = 10_000
 MAX_REASON = 256
 MAX_ERROR_MESSAGE = 900
-OVERDUE = (
-    "the previous handler of the request has not stopped yet; starting the new one anyway, although a late cleanup "
-    "can undo its setup: see trunkline.cancellation()"
-)
+# The `sequence` of a STATUS that leaves the request subject to the service's deadline.
+NOT_ACCEPTED = 1
+WAITING = payloads.Status("stale", "waiting for the previous handler to stop and the new one to start")
 
 Output: TypeAlias = Content | Stale | Live | Gap | SnapshotEnd
 
@@ -75,8 +74,7 @@ class Upstream:
         self.is_over = False
         # Whether the handler may hang, so that the next handler of the request does not wait for it.
         self.is_detached = False
-        # The time until which the next handler waits for this one.
-        self.awaited_until = 0.0
+        self.has_started = False
         self.cancellation = _cancellation.Cancellation()
         # Resolves when the handler's task and threads have ended.
         self.finished: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -88,7 +86,23 @@ class Upstream:
         self._keys: Literal["loading", "complete", "interrupted"] = "loading"
         self._turn = Turn()
         self._running = 0
-        self._is_blocking_generator = False
+        # Whether the stream was reported as stale while the handler waited for the previous one.
+        self._is_delayed = False
+        self._generator_worker: Worker | None = None
+        self._callback_worker: Worker | None = None
+
+    @property
+    def is_blocking_generator(self) -> bool:
+        return self._generator_worker is not None
+
+    @property
+    def is_cleaning(self) -> bool:
+        """Whether a cleanup that the SDK has started still runs: a cancelled task, a callback or a generator's end."""
+        if self._callback_worker is not None and not self._callback_worker.exited.done():
+            return True
+        if self._generator_worker is not None:
+            return self._generator_worker.is_closing_generator
+        return self.handler.is_async or not self._task.done()
 
     def start(self, handler: Handler) -> None:
         self.handler = handler
@@ -111,27 +125,33 @@ class Upstream:
         if not self.is_over:
             self._session.send(kind, payload, self.route)
 
-    def _accept(self) -> None:
+    def report_waiting(self) -> None:
+        """Makes the stream stale until the handler accepts the request. The handler can still refuse it."""
+        if not (self._is_delayed or self.is_over) and self._session.supports("source"):
+            self._is_delayed = True
+            self._session.send(Type.STATUS, WAITING, self.route._replace(sequence=NOT_ACCEPTED))
+            self._on_answered()
+
+    def _accept(self, *, is_stale: bool = False) -> None:
         if not self.is_accepted:
             self.is_accepted = True
-            self.answer(Type.ACCEPTED)
+            if not self._is_delayed:
+                self.answer(Type.ACCEPTED)
+            elif not is_stale:
+                self.send(Type.STATUS, payloads.Status("live"))
 
     def answer(self, kind: Type) -> None:
-        """Sends ACCEPTED or PROBE_REPLY. With the first of them, the dispatcher starts to wait for a table's keys."""
+        """Sends ACCEPTED or PROBE_REPLY."""
         self.send(kind)
+        self._on_answered()
+
+    def _on_answered(self) -> None:
+        """With the first answer, the dispatcher starts to wait for a table's keys."""
         is_first, self._is_answered = not self._is_answered, True
         # A dispatcher that has not seen this handler's marker, such as a restarted one, would stop waiting for it.
         will_mark = self._is_table and self.route.code in self.handler.marked_codes
         if is_first and will_mark and not self.is_over and self._session.supports("load"):
             self._session.send(Type.LOAD, None, self.route._replace(sequence=LoadPhase.LOADING))
-
-    async def wait_until_finished(self) -> None:
-        """Waits for a stopped handler, but not beyond the limit, because it may sleep or hang."""
-        await asyncio.wait([self.finished], timeout=self.awaited_until - monotonic())
-
-    def closing(self) -> asyncio.Future[None]:
-        """Returns what `close` waits for. A blocking generator that wakes up would first start its next step."""
-        return asyncio.create_task(self.wait_until_finished()) if self._is_blocking_generator else self.finished
 
     def cancel(self) -> None:
         self._task.cancel()
@@ -140,9 +160,10 @@ class Upstream:
     def stop(self) -> None:
         """Marks the stream as ended, and tells the handler's thread."""
         self.is_over = True
-        self._provider.on_stopping(self)
+        self._provider.cleanups.on_stopping(self)
         if callbacks := self.cancellation._set():
             with contextlib.closing(Worker()) as worker:
+                self._callback_worker = worker
                 self._track(worker.exited)
                 try:
                     worker.submit(functools.partial(_cancellation.run_callbacks, callbacks))
@@ -154,7 +175,8 @@ class Upstream:
         _cancellation.current.set(self.cancellation)
         try:
             call = self.handler.bind(self.request)
-            await self._wait_for_previous_handlers()
+            await self._provider.cleanups.wait_for_previous(self)
+            self.has_started = True
             if self.handler.is_async:
                 await self._run(call, None)
             else:
@@ -183,14 +205,6 @@ class Upstream:
             log.error("the handler of service %d failed", code, exc_info=error)
             self._fail(_handler_failed())
 
-    async def _wait_for_previous_handlers(self) -> None:
-        """Keeps the cleanup of an old handler from undoing what the new one sets up for the same request."""
-        previous = self._provider.stopping(self.request)
-        for each in previous:
-            await each.wait_until_finished()
-        if not all(each.finished.done() for each in previous):
-            log.warning("service %d: %s", self.route.code, OVERDUE)
-
     async def _run(self, call: Callable[[], object], worker: Worker | None) -> None:
         result = await call_anywhere(call, worker)
         if isinstance(result, AsyncIterable):
@@ -198,7 +212,7 @@ class Upstream:
                 worker.close()
             await self._stream(result, _encode)
         elif isinstance(result, Iterator) and worker is not None:
-            self._is_blocking_generator = True
+            self._generator_worker = worker
             await self._stream(worker.iterate(result, _encode), None)
         elif isinstance(answer := _encode(result), Content):
             await self._respond(answer._replace(flags=answer.flags | FINAL))
@@ -264,7 +278,7 @@ class Upstream:
                 self._provider.on_ended(self)
 
     def _report(self, event: Stale | Live | Gap | SnapshotEnd) -> None:
-        self._accept()
+        self._accept(is_stale=isinstance(event, Stale))
         self._has_gap |= isinstance(event, Gap)
         if self._is_table:
             self._follow_keys(event)

@@ -14,6 +14,7 @@ export function missedDeadline(stream: Stream, upstream: Upstream): Ending | und
 
 function isUnfinished(stream: Stream, upstream: Upstream): boolean {
   if (upstream.state !== 'live' && upstream.state !== 'stale') return upstream.state === 'requested';
+  if (upstream.awaitsHandler) return true;
   if (stream.isTable) return stream.completeness!.awaits(upstream);
   if (stream.answerLog !== undefined) return true;
   // A read of a retained value counts as a call too, but its stream need not end.

@@ -59,6 +59,7 @@ export class WireLedger {
     const { type, line, generation, batch, at } = message;
     switch (type) {
       case Type.ACCEPTED:
+      case Type.STATUS:
       case Type.RESPONSE:
       case Type.PROBE_REPLY:
       case Type.PROBE:
