@@ -108,7 +108,7 @@ const PARAMS_OVERHEAD = 6;
 const RELAY_OVERHEAD = 128;
 
 /** Returns the exponential backoff from `resendAfter` to `resendCap`, plus up to 20% jitter, in ms. */
-export function resendDelay({ core, service }: UpstreamOwner, attempts: number): number {
+export function requestBackoff({ core, service }: UpstreamOwner, attempts: number): number {
   const { resendAfter, resendCap } = service.definition;
   const wait = exponentialDelay(resendAfter, resendCap, Math.min(attempts, 30));
   return Math.min(MAX_DELAY, wait * (1 + core.context.random.next() / 5));
@@ -248,8 +248,7 @@ export class Upstream extends Timer {
     this.stream.service.demand?.requested(this);
     this.sent = true;
     // Relays need no resends: another dispatcher never drops a request without closing the session.
-    if (this.provider.relay === undefined)
-      this.core.context.timers.start(this, resendDelay(this.stream, this.attempts++));
+    if (this.provider.relay === undefined) this.core.context.timers.start(this, this.resendDelay());
   }
 
   /** The reason why the request cannot be sent to the provider, or undefined if it can be sent. */
@@ -285,6 +284,10 @@ export class Upstream extends Timer {
       { type, code: stream.code, line: stream.line, generation, sequence },
       payload.writeUpstream(stream.params),
     );
+  }
+
+  private resendDelay(): number {
+    return requestBackoff(this.stream, this.attempts++);
   }
 
   /** Records that ACCEPTED, a response, PROBE or PROBE_REPLY arrived for this subscription at time `at`, in ms. */
@@ -332,7 +335,7 @@ export class Upstream extends Timer {
     if (!this.move('waiting')) return;
     if (was !== 'requested') this.attempts = 0;
     this.leaveWindow();
-    this.core.context.timers.start(this, resendDelay(this.stream, this.attempts++));
+    this.core.context.timers.start(this, this.resendDelay());
     if (was === 'requested') this.events.waits(this);
     else this.events.stale(this, 'provider has no handler', false);
   }

@@ -5,7 +5,7 @@
 // 3. The next round begins after a backoff. A provider that connects, recovers or offers the code is tried at once.
 import { type ErrorCode, Timer, type TimerOwner } from '@trunkline/proto';
 import type { Provider } from '../../providers/provider.js';
-import { type Ending, resendDelay, type Upstream } from '../../providers/upstream.js';
+import { type Ending, requestBackoff, type Upstream } from '../../providers/upstream.js';
 import type { Stream } from '../stream.js';
 
 /** The codes with which the configuration of an upstream dispatcher rules out a request. */
@@ -51,7 +51,7 @@ export class Failover implements TimerOwner {
       this.move(upstream, [...tried.keys()]);
       return;
     }
-    if (!timer.active) stream.core.context.timers.start(timer, resendDelay(stream, this.rounds++));
+    if (!timer.active) stream.core.context.timers.start(timer, requestBackoff(stream, this.rounds++));
     const place = responsive.find((each) => each === this.waitsAt && tried.get(each) === 'unserved') ?? fallback;
     if (place !== upstream.provider) this.move(upstream, stream.service.candidates(stream.code, [place]));
   }
