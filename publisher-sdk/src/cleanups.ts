@@ -34,9 +34,10 @@ export class Cleanups {
   /** @throws TrunklineError OPTION_INVALID */
   constructor(
     log: Log,
-    private readonly timeout = CLEANUP_TIMEOUT,
+    /** The option `cleanupTimeoutMs`. Without it, a request stays unanswered while its handler waits. */
+    private readonly timeout: number | undefined,
   ) {
-    if (timeout !== Number.POSITIVE_INFINITY)
+    if (timeout !== undefined && timeout !== Number.POSITIVE_INFINITY)
       integer('cleanupTimeoutMs, unless it is Infinity,', timeout, 0, MAX_DELAY);
     this.late = new LateHandlers(log);
   }
@@ -51,7 +52,8 @@ export class Cleanups {
     if (handover === undefined) this.run(subscription);
     else {
       handover.waiting.add(subscription);
-      if (!handover.staleTimer.active) handover.timers.start(handover.staleTimer, STALE_AFTER);
+      if (this.timeout !== undefined && !handover.staleTimer.active)
+        handover.timers.start(handover.staleTimer, STALE_AFTER);
     }
   }
 
@@ -78,7 +80,8 @@ export class Cleanups {
     };
     this.handovers.set(identity, handover);
     handover.stopping.add(subscription);
-    if (Number.isFinite(this.timeout)) handover.timers.start(handover.timer, this.timeout);
+    const { timeout = CLEANUP_TIMEOUT } = this;
+    if (Number.isFinite(timeout)) handover.timers.start(handover.timer, timeout);
   }
 
   /** Records that a subscription has ended, and that nothing of its handler runs. */

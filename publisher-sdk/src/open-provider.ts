@@ -12,7 +12,7 @@ export interface OfferOptions {
   readonly everywhere?: boolean;
   /**
    * Time after the end of a subscription for which the request's next handler waits for the old one to stop, in
-   * milliseconds, or `Infinity`. The stream is stale meanwhile. Default: 4000.
+   * milliseconds, or `Infinity`. If the option is set, the stream is stale meanwhile. Default: 4000.
    */
   readonly cleanupTimeoutMs?: number | undefined;
 }

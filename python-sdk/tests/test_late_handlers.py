@@ -88,6 +88,20 @@ async def test_the_stream_is_stale_during_an_unlimited_wait(address, n, kind, ti
 
 
 @in_loop
+async def test_without_the_option_a_request_stays_unanswered_during_the_wait(address, n, monkeypatch):
+    monkeypatch.setattr("trunkline._cleanups.STALE_AFTER", 0)
+    monkeypatch.setattr("trunkline._providing.CLEANUP_TIMEOUT", 0.5)
+    reports = []
+    monkeypatch.setattr("trunkline._upstream.Upstream.report_waiting", lambda upstream: reports.append(upstream))
+    async with trunkline.connect(address) as client, late_provider("asyncio", address, PLAIN + n) as (provider, _):
+        for _ in range(2):
+            async with client.subscribe(PLAIN + n) as subscription:
+                await subscription.receive()
+            await until(lambda: not provider._upstreams)
+    assert reports == []
+
+
+@in_loop
 async def test_a_table_is_live_once_the_handler_that_has_waited_sends_its_rows(address, n):
     released = asyncio.Event()
 

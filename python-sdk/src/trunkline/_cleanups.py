@@ -73,8 +73,9 @@ class _Stopping:
 
 
 class Cleanups:
-    def __init__(self, timeout: float) -> None:
+    def __init__(self, timeout: float, *, reports_stale: bool) -> None:
         self._timeout = timeout
+        self._stale_after = STALE_AFTER if reports_stale else None
         self._stopping: dict[Request, set[_Stopping]] = {}
 
     def on_stopping(self, upstream: "Upstream") -> None:
@@ -93,7 +94,7 @@ class Cleanups:
         """Keeps the cleanup of an old handler from undoing what the new one sets up. Detached calls may hang."""
         previous = [each for each in self._stopping.get(upstream.request, ()) if not each.upstream.is_detached]
         if awaited := [each.released for each in previous if not each.released.done()]:
-            _, pending = await asyncio.wait(awaited, timeout=STALE_AFTER)
+            _, pending = await asyncio.wait(awaited, timeout=self._stale_after)
             if pending:
                 upstream.report_waiting()
                 await asyncio.wait(pending)

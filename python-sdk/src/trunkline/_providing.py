@@ -40,7 +40,9 @@ def _is_newer(generation: int, other: int) -> bool:
 class Provider:
     def __init__(self, options: ConnectOptions) -> None:
         timeout = options.get("cleanup_timeout", CLEANUP_TIMEOUT)
-        self.cleanups = Cleanups(math.inf if timeout in (None, math.inf) else check_seconds("cleanup_timeout", timeout))
+        seconds = math.inf if timeout in (None, math.inf) else check_seconds("cleanup_timeout", timeout)
+        # Without the option, a request stays unanswered while its handler waits.
+        self.cleanups = Cleanups(seconds, reports_stale="cleanup_timeout" in options)
         self._session: Session | None = None
         self._by_code: dict[int, Handler] = {}
         self._by_range: list[Handler] = []

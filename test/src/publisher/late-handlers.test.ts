@@ -63,7 +63,6 @@ for (const [kind, handlerOf] of Object.entries(kinds)) {
 
   test(`the stream is stale while its handler waits for a ${kind}, up to cleanupTimeoutMs`, async () => {
     for (const [options, wait] of [
-      [{}, 4000],
       [{ cleanupTimeoutMs: 1000 }, 1000],
       [UNLIMITED, 60_000],
     ] as const) {
@@ -79,6 +78,20 @@ for (const [kind, handlerOf] of Object.entries(kinds)) {
       await system.advance(200);
       assert.deepEqual([seen, logged], [['stale', 'live', 'value'], options === UNLIMITED ? [] : ['warn']]);
     }
+  });
+
+  test(`without cleanupTimeoutMs, a request stays pending while its handler waits 4 seconds for a ${kind}`, async () => {
+    const { system, provider, client, visit } = await start();
+    provider.provide(
+      1,
+      handlerOf(() => system.sleep(60_000)),
+    );
+    await visit();
+    const seen = record(client.subscribe(1));
+    await system.advance(3900);
+    assert.deepEqual(seen, []);
+    await system.advance(200);
+    assert.deepEqual(seen, ['live', 'value']);
   });
 
   test(`close waits for a ${kind} for a fixed time, whatever cleanupTimeoutMs is`, async () => {
@@ -101,7 +114,7 @@ for (const [kind, handlerOf] of Object.entries(kinds)) {
 }
 
 test('a handler that stops promptly causes neither a stale stream nor a log line', async () => {
-  const { system, provider, client, logged, visit } = await start();
+  const { system, provider, client, logged, visit } = await start(UNLIMITED);
   provider.provide(1, async ({ live, signal }) => {
     live();
     await once(signal, 'abort');
@@ -133,7 +146,7 @@ test('a handler that has waited can stay quiet, answer, refuse or report an outa
     [({ stale }) => stale('down'), ['stale', 'stale']],
   ];
   for (const [next, expected] of outcomes) {
-    const { system, provider, client, logged, visit } = await start();
+    const { system, provider, client, logged, visit } = await start(UNLIMITED);
     let calls = 0;
     provider.provide(1, (subscription) => (calls++ === 0 ? () => system.sleep(1000) : next(subscription)));
     await visit();
@@ -179,7 +192,7 @@ test('the deadline applies until the handler that has waited accepts the request
     [new Promise(() => {}), 'end TIMEOUT'],
     [undefined, 'live'],
   ] as const) {
-    const { system, provider, client, visit } = await start({}, { deadline: '10s' });
+    const { system, provider, client, visit } = await start(UNLIMITED, { deadline: '10s' });
     let calls = 0;
     provider.provide(1, () => (calls++ === 0 ? () => system.sleep(1000) : result));
     await visit();
