@@ -41,7 +41,8 @@ export function adoptService(
   adoptCache(stream);
   adoptRetention(stream);
   const changed = rehandled.has(service) || rehandled.has(previous) || previous.sendHandler !== service.sendHandler;
-  if (changed && !service.sendHandler.joins) keepOneUpstream(stream);
+  if (service.sendHandler.joins) stream.failover?.close();
+  else if (changed) keepOneUpstream(stream);
   const outdated = stream.upstreams.filter((upstream) => adoption.outdated.includes(upstream));
   for (const upstream of outdated) stream.leaveUpstream(upstream, true);
   if (outdated.length > 0) providerLost(stream, 'provider removed from the table', outdated[0]!.provider.label);

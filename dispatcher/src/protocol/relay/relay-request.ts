@@ -80,6 +80,11 @@ export class RelayRequest {
     return { from: isState || (isNew && mode === 'ring') ? KEPT : LIVE, sequence: 0, epoch: NO_EPOCH, count: 0 };
   }
 
+  /** Whether the upstream stream has no provider and does not continue this one, so that its state may be older. */
+  isUnrelatedAndStale({ status, source, epoch }: payload.KeyedAccepted): boolean {
+    return status === 'stale' && !source && epoch !== this.position.epoch;
+  }
+
   /** Handles the upstream dispatcher's acceptance of the request. */
   begin({ epoch, snapshot, status, source, count }: payload.KeyedAccepted, joined: number): Continuation {
     const { position } = this;

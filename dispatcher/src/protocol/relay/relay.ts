@@ -371,6 +371,8 @@ export class Relay implements RelayPort {
     }
     const { upstream } = request;
     const stream = streamOf(upstream);
+    if (request.isUnrelatedAndStale(answer) && stream.failover?.skip(upstream)) return;
+    stream.failover?.choose(upstream);
     const isNew = stream.status === 'pending';
     const joined = readU53(batch, at + OFFSET.sequence);
     request.line = line;

@@ -1,8 +1,10 @@
 // When a stream leaves a connected provider or relay that cannot serve it (PROTOCOL.md §7.4).
 //
 // 1. The stream moves at once to a provider that it has not tried in this round, as chosen by the send handler.
-// 2. When none is left, it waits at the first one that had no handler or provider, or else where it is.
-// 3. The next round begins after a backoff. A provider that connects, recovers or offers the code is tried at once.
+// 2. A stale subscription at a relay is kept until another provider serves the stream. It has the newest state, and
+//    the position from which that dispatcher continues without a gap.
+// 3. When no provider is left, the stream waits there, or else at the first one that had no handler or provider.
+// 4. The next round begins after a backoff. A provider that connects, recovers or offers the code is tried at once.
 import { type ErrorCode, Timer, type TimerOwner } from '@trunkline/proto';
 import type { Provider } from '../../providers/provider.js';
 import { type Ending, requestBackoff, type Upstream } from '../../providers/upstream.js';
@@ -17,48 +19,73 @@ const NOT_CONFIGURED: readonly ErrorCode[] = [
   'OVERFLOW_NOT_ALLOWED',
 ];
 
+/** Number of times that the backoff doubles. It stays short, because a relay does not report a new provider. */
+const MAX_DOUBLINGS = 2;
+
 /** A stream's search for a provider. It exists from the first failure until the stream has been served for a while. */
 export class Failover implements TimerOwner {
-  /** The providers that have failed in this round. The stream cannot wait at one that has rejected it. */
-  private readonly tried = new Map<Provider, 'unserved' | 'rejected'>();
+  /** The providers that have failed in this round. */
+  private readonly tried = new Map<Provider, 'unserved' | 'skipped'>();
   private waitsAt: Provider | undefined = undefined;
+  private lastKept: Upstream | undefined = undefined;
   private rounds = 0;
   private readonly timer = new Timer(this);
 
   constructor(private readonly stream: Stream) {}
 
+  /** The stale subscription that the stream keeps while it asks one other provider at a time. */
+  get kept(): Upstream | undefined {
+    return this.lastKept?.state === 'closed' ? undefined : this.lastKept;
+  }
+
   /** @param isWaiting Whether the request is pending at the provider, as opposed to a subscription that is stale. */
   unserved(upstream: Upstream, isWaiting: boolean): void {
     const { provider } = upstream;
+    const isOnly = this.stream.upstreams.length === 1;
+    if (upstream === this.kept && !isOnly) return;
+    if (isOnly && upstream.servedBy === 'dispatcher' && upstream.state === 'stale') this.lastKept = upstream;
     if (isWaiting) this.waitsAt ??= provider;
     this.tried.set(provider, 'unserved');
     this.advance(upstream, provider);
   }
 
-  /** Returns false if the stream has nowhere else to wait, so that the rejection ends it. */
-  rejected(upstream: Upstream): boolean {
-    this.tried.set(upstream.provider, 'rejected');
-    const other = responsiveProviders(this.stream).find((provider) => this.tried.get(provider) !== 'rejected');
+  /** Leaves a provider at which the stream cannot wait. Returns false if there is no other. */
+  skip(upstream: Upstream): boolean {
+    const { stream, tried, kept } = this;
+    if (upstream === kept || !mayMove(stream, upstream)) return false;
+    tried.set(upstream.provider, 'skipped');
+    const other = kept?.provider ?? responsiveProviders(stream).find((provider) => tried.get(provider) !== 'skipped');
     if (other !== undefined) this.advance(upstream, other);
     return other !== undefined;
   }
 
   /** @param fallback Where to wait between rounds if `waitsAt` is unavailable. */
   private advance(upstream: Upstream, fallback: Provider): void {
-    const { stream, tried, timer } = this;
+    const { stream, tried, timer, kept } = this;
+    if (kept !== undefined) tried.set(kept.provider, 'unserved');
     const responsive = responsiveProviders(stream);
     if (responsive.some((provider) => !tried.has(provider))) {
       this.move(upstream, [...tried.keys()]);
       return;
     }
-    if (!timer.active) stream.core.context.timers.start(timer, requestBackoff(stream, this.rounds++));
-    const place = responsive.find((each) => each === this.waitsAt && tried.get(each) === 'unserved') ?? fallback;
+    if (!timer.active) {
+      stream.core.context.timers.start(timer, requestBackoff(stream, Math.min(this.rounds++, MAX_DOUBLINGS)));
+    }
+    const waitsAt = responsive.find((each) => each === this.waitsAt && tried.get(each) === 'unserved');
+    const place = kept?.provider ?? waitsAt ?? fallback;
     if (place !== upstream.provider) this.move(upstream, stream.service.candidates(stream.code, [place]));
   }
 
   private move(upstream: Upstream, without: readonly Provider[]): void {
-    this.stream.leaveUpstream(upstream, true);
+    if (upstream !== this.kept) this.stream.leaveUpstream(upstream, true);
     this.stream.assign(without);
+  }
+
+  /** Decides between the kept subscription and the other one, and cancels the loser. */
+  choose(upstream: Upstream): void {
+    if (this.kept === undefined) return;
+    this.lastKept = undefined;
+    for (const other of this.stream.upstreams) if (other !== upstream) this.stream.leaveUpstream(other, true);
   }
 
   /** Makes a provider eligible again in this round. */
@@ -67,8 +94,9 @@ export class Failover implements TimerOwner {
   }
 
   /** The round continues for a while, because providers that answer and then fail at once would cause a busy loop. */
-  served(): void {
+  served(upstream: Upstream): void {
     const { core, service } = this.stream;
+    this.choose(upstream);
     this.waitsAt = undefined;
     core.context.timers.start(this.timer, service.definition.resendAfter);
   }
@@ -112,7 +140,8 @@ export function failOver(stream: Stream, upstream: Upstream, isWaiting = false):
  */
 export function reviewFailover(stream: Stream, available?: Provider): void {
   if (available !== undefined) stream.failover?.forget(available);
-  const { upstreams } = stream;
+  const all = stream.upstreams;
+  const upstreams = all.length > 1 ? all.filter((upstream) => upstream !== stream.failover?.kept) : all;
   for (const upstream of upstreams) {
     // If a send handler has chosen several providers, it wants each of them once that has a handler.
     if (upstreams.length === 1 && upstream.isUnserved) failOver(stream, upstream, true);
@@ -128,5 +157,5 @@ export function reviewFailover(stream: Stream, available?: Provider): void {
 export function skipsRejection(stream: Stream, upstream: Upstream, { code }: Ending): boolean {
   const { failover } = stream;
   if (failover === undefined || upstream.servedBy !== 'dispatcher' || upstream.state !== 'requested') return false;
-  return NOT_CONFIGURED.includes(code) && mayMove(stream, upstream) && failover.rejected(upstream);
+  return NOT_CONFIGURED.includes(code) && failover.skip(upstream);
 }

@@ -18,10 +18,10 @@ export const upstreamEvents: UpstreamEvents = {
     const stream = streamOf(upstream);
     const isAdded = joinsProviders(stream) && upstream.provider.relay === undefined;
     if (isNewRun) stream.completeness?.begin(upstream);
+    stream.failover?.served(upstream);
     const isRestart = isNewRun && !isAdded && beginRun(stream);
     const event = isRestart ? RESTART : stream.generation === upstream.generation ? ANSWERED : BOUNDARY;
     stream.generation = upstream.generation;
-    stream.failover?.served();
     watchSource(stream);
     updateStatus(stream, event);
   },
@@ -44,6 +44,7 @@ export const upstreamEvents: UpstreamEvents = {
   lost(upstream, reason) {
     const stream = streamOf(upstream);
     const { provider } = upstream;
+    const isSearching = stream.failover?.kept !== undefined;
     // Send CANCEL, because a provider that withdrew the code may still be running the handler.
     stream.leaveUpstream(upstream, true);
     if (joinsProviders(stream) && provider.relay === undefined) breakAnswer(stream);
@@ -52,7 +53,8 @@ export const upstreamEvents: UpstreamEvents = {
       stream.service.lostProviderAt = stream.core.roughNow();
     }
     providerLost(stream, reason, provider.label);
-    stream.assign([provider]);
+    if (isSearching && stream.served) reviewFailover(stream);
+    else stream.assign([provider]);
   },
 
   ended(upstream, ending, isFinal) {
@@ -78,6 +80,7 @@ export const upstreamEvents: UpstreamEvents = {
 function end(upstream: Upstream, ending: Ending, isFinal: boolean, wantsRetry: boolean): void {
   const stream = streamOf(upstream);
   const { service } = stream;
+  stream.failover?.choose(upstream);
   if (!isFinal && isSuccess(ending)) stream.completeness?.ending(upstream, false);
   const hasMadeRoom = service.leftovers.makeRoomAtProvider(stream, upstream, ending);
   stream.leaveUpstream(upstream, false);

@@ -4,8 +4,10 @@ import { test } from 'node:test';
 import { payload, TrunklineError, Type } from '@trunkline/proto';
 import { Provider, type Subscription } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
+import fc from '../../support/fast-check.js';
 import type { MemoryLink } from '../../support/memory-link.js';
 import { MemoryRelays, relayTo } from '../../support/memory-relays.js';
+import { record } from '../../support/memory-system.js';
 
 const EDGE = 'tcp://127.0.0.1:7400';
 const [A, B, C] = ['tcp://127.0.0.1:7401', 'tcp://127.0.0.1:7402', 'tcp://127.0.0.1:7403'];
@@ -82,10 +84,10 @@ for (const kind of ['relay', 'static'] as const) {
       const { world, client, serve, runs, moves } = await start(kind);
       const subscription = client.subscribe(1);
       await world.advance(100_000);
-      // Rounds of three moves begin after 0, 2, 6, 14, 30, 60 and 90 seconds, plus jitter.
-      assert.ok(moves() >= 18 && moves() <= 21, `${moves()} moves`);
+      // Rounds of three moves begin after 0, 2 and 6 seconds and then every 8, plus jitter.
+      assert.ok(moves() >= 36 && moves() <= 42, `${moves()} moves`);
       await serve(address);
-      if (kind === 'relay' && address !== A) await world.advance(36_000);
+      if (kind === 'relay' && address !== A) await world.advance(10_000);
       assert.equal(subscription.state, 'live');
       await world.advance(60_000);
       assert.deepEqual(runs, [address]);
@@ -178,10 +180,72 @@ test('a table backs off between stale central dispatchers, keeps its rows, and r
   for (const { provider } of providers) void provider.close();
   await world.advance(60_000);
   assert.deepEqual([table.status, [...table.keys()]], ['stale', ['old']]);
-  assert.ok(moves() <= 15, `${moves()} moves`);
+  assert.ok(moves() <= 18, `${moves()} moves`);
   await serve(B, load('new'));
-  await world.advance(36_000);
+  await world.advance(10_000);
   assert.deepEqual([table.status, [...table.keys()]], ['live', ['new']]);
+});
+
+for (const keep of ['last', 'lastPerKey', { ring: 10 }]) {
+  test(`with keep ${JSON.stringify(keep)}, the older state of another stale dispatcher is not delivered`, async () => {
+    const { world, client, serve } = await start('relay', { keep }, { keep });
+    const send = (text: string) => (run: Subscription) => void run.respond(text, { key: 'k' });
+    const first = await serve(A, send('old'));
+    new Client(world.dial(A)).subscribe(1);
+    const seen = record(client.subscribe(1));
+    const second = await serve(B, send('new'));
+    void first.provider.close();
+    await world.advance(5000);
+    assert.equal(seen.splice(0).at(-1), 'new');
+    void second.provider.close();
+    await world.advance(60_000);
+    await serve(B, send('newest'));
+    assert.deepEqual(seen, ['stale', 'live', 'newest']);
+  });
+}
+
+test('a silent link loses no response if no other dispatcher has a provider', async () => {
+  const keep = { keep: { ring: 10 } };
+  const { world, client, serve, runs } = await start('relay', keep, keep);
+  const link = world.network.links(A)[0]!;
+  const handlers: Subscription[] = [];
+  await serve(A, (run) => void handlers.push(run));
+  const seen = record(client.subscribe(1));
+  await world.advance(10);
+  for (const end of [link, link.peer!]) end.pause();
+  await world.advance(20_000);
+  handlers[0]!.respond('missed');
+  for (const end of [link, link.peer!]) end.resume();
+  await world.advance(50);
+  assert.deepEqual([seen, runs], [['live', 'stale', 'live', 'missed'], [A]]);
+});
+
+test('a stream that has waited is left with one upstream subscription, whichever dispatcher fails or recovers', async () => {
+  const events: [string, (system: Awaited<ReturnType<typeof start>>) => Promise<unknown>][] = [
+    [A, ({ serve }) => serve(A)],
+    [C, ({ world }) => world.kill(B)],
+    [B, ({ world }) => world.kill(A)],
+    [B, async () => {}],
+  ];
+  for (const [expected, event] of events) {
+    const system = await start('relay');
+    const { world, client, serve } = system;
+    const { provider } = await serve(A);
+    const slow: Subscription[] = [];
+    await serve(B, (run) => new Promise(() => slow.push(run)));
+    await serve(C);
+    const subscription = client.subscribe(1);
+    await world.advance(10);
+    void provider.close();
+    await world.advance(20_000);
+    await event(system);
+    await world.advance(50);
+    slow[0]!.live();
+    await world.advance(50);
+    const [stream] = world.dispatchers.get(EDGE)!.registry.allStreams();
+    const labels = stream!.upstreams.map(({ provider }) => provider.label);
+    assert.deepEqual([subscription.state, labels, slow.length], ['live', [expected], 1]);
+  }
 });
 
 for (const atEdge of [{}, { cache: '1m' }]) {
@@ -209,7 +273,9 @@ test('old and new streams leave a central dispatcher whose provider is unrespons
   await serve(B);
   const later = client.subscribe(1, { params: { id: 2 } });
   await world.advance(50);
-  assert.deepEqual([old.state, later.state], ['live', 'live']);
+  assert.equal(later.state, 'live');
+  await world.advance(10_000);
+  assert.equal(old.state, 'live');
 });
 
 test('a report of a missing provider passes through a chain at once', async () => {
@@ -249,4 +315,54 @@ test('providers that accept a request and then report no handler cause no busy l
     }
   }
   assert.equal(requests, 2);
+});
+
+test('after any failures of links and providers, a table is current and has one upstream subscription', async () => {
+  const entry = fc.constantFrom(A, B, C);
+  const event = fc.constantFrom('serve', 'serve', 'leave', 'hang', 'subscribe', 'silence', 'cut', 'repair');
+  const steps = fc.array(fc.tuple(event, entry, fc.constantFrom(0, 5, 2100, 7000)), { minLength: 6, maxLength: 20 });
+  const property = fc.asyncProperty(steps, entry, async (steps, last) => {
+    const keep = { keep: 'lastPerKey' };
+    const { world, client, serve } = await start('relay', keep, keep);
+    world.runtime.latency = 1;
+    const links = new Map([A, B, C].map((address) => [address, world.network.links(address)[0]!]));
+    const served = new Map<string, Awaited<ReturnType<typeof serve>>>();
+    const load = (key: string) => (run: Subscription) => {
+      run.respond(1, { key });
+      run.loaded();
+    };
+    const leave = (address: string) => {
+      served.get(address)?.link?.resume();
+      void served.get(address)?.provider.close();
+    };
+    const repair = (address: string) => {
+      for (const link of world.network.links(address)) for (const end of [link, link.peer]) end?.resume();
+      world.network.restore(address);
+    };
+    const table = client.table(1);
+    const sizes = new Set<number>();
+    table.on('status', (status) => status === 'live' && sizes.add(table.size));
+    for (const [index, [event, address, pause]] of steps.entries()) {
+      const link = links.get(address)!;
+      if (event === 'serve' || event === 'leave') leave(address);
+      if (event === 'serve') served.set(address, await serve(address, load(`${index}`)));
+      if (event === 'hang') served.get(address)?.link?.pause();
+      if (event === 'subscribe') new Client(world.dial(address)).table(1);
+      if (event === 'silence') for (const end of [link, link.peer]) end?.pause();
+      if (event === 'cut') link.cut();
+      if (event === 'repair') repair(address);
+      await world.advance(pause);
+    }
+    for (const address of [A, B, C]) {
+      repair(address);
+      leave(address);
+    }
+    await world.advance(1000);
+    await serve(last, load('last'));
+    await world.advance(30_000);
+    const [stream] = world.dispatchers.get(EDGE)!.registry.allStreams();
+    assert.deepEqual([table.status, [...table.keys()], stream!.upstreams.length], ['live', ['last'], 1]);
+    assert.deepEqual([[...sizes], [...world.errors.values()].flat()], [[1], []]);
+  });
+  await fc.assert(property, { numRuns: 40 });
 });
