@@ -230,6 +230,7 @@ export class Queue {
 
   /** Catches up with the deadlines that have passed during the downtime. See `Queues.start`. */
   start(): void {
+    this.retention.started();
     if (this.isStopped) return;
     this.ids?.sweep();
     this.lazyReclaimer?.start();

@@ -8,6 +8,8 @@ const MIN_AGE_CHECK = 50;
 const MAX_AGE_CHECK = 60_000;
 /** The scheduled messages are read again no sooner than after this many times the duration of the last check. */
 const RESCAN_SPACING = 20;
+/** Maximum time after a start for which `maxAge` spares expired messages that await dead-lettering, in ms. */
+const MAX_DEAD_LETTER_GRACE = 600_000;
 
 export interface QueueSize {
   readonly messages: number;
@@ -23,10 +25,11 @@ export const sizeLimitOf = ({ maxMessages, maxBytes }: Required<QueueOptions>): 
 export class Retention {
   private timer: Timer | undefined = undefined;
   private checking = false;
-  /** Up to this sequence number, only messages with a delay remain. Their age counts from the end of the delay. */
+  /** Up to this sequence number, only messages with a delay or a grace period remain. See `dropTime`. */
   private checkedUpTo = 0;
   /** The time at which those messages must be checked again. */
   private rescanAt = Number.POSITIVE_INFINITY;
+  private startedAt = 0;
 
   /** Whether the queue was restored with messages whose age has not been checked since. */
   private isUnchecked = false;
@@ -37,6 +40,10 @@ export class Retention {
 
   restored(): void {
     this.isUnchecked = true;
+  }
+
+  started(): void {
+    this.startedAt = this.queue.time();
   }
 
   /**
@@ -203,17 +210,29 @@ export class Retention {
     let first = Math.max(this.checkedUpTo, queue.floor) + 1;
     let next = Math.max(first, chunk.first);
     for (; next <= chunk.last; next++) {
-      const { stored, due } = timesOf(chunk.bytes, chunk.offsetOf(next), 0, now);
+      const { stored, due, expires } = timesOf(chunk.bytes, chunk.offsetOf(next), queue.options.messageTtl, now);
       if (now < stored + ageLimit) break;
-      if (now >= due + ageLimit || queue.removed.has(next)) continue;
+      const dropAt = this.dropTime(next, due + ageLimit, expires);
+      if (now >= dropAt || queue.removed.has(next)) continue;
       this.dropAged(first, next - 1);
       first = next + 1;
-      this.rescanAt = Math.min(this.rescanAt, due + ageLimit);
+      this.rescanAt = Math.min(this.rescanAt, dropAt);
     }
     if (next === chunk.first) return false;
     this.dropAged(first, next - 1);
     this.checkedUpTo = next - 1;
     return next > chunk.last;
+  }
+
+  /**
+   * Returns the time at which a message is dropped. Groups have the time between its expiry and its age limit to
+   * dead-letter it. A downtime may have used up that time, so they get it again after a start.
+   */
+  private dropTime(sequence: number, agedAt: number, expires: number): number {
+    const { hasDeadLetters, groups, groupSet } = this.queue;
+    const graceEnd = this.startedAt + Math.min(agedAt - expires, MAX_DEAD_LETTER_GRACE);
+    if (graceEnd <= agedAt || !hasDeadLetters || groups.size === 0) return agedAt;
+    return sequence > groupSet.consumedUpTo() ? graceEnd : agedAt;
   }
 
   private dropAged(first: number, last: number): void {

@@ -181,3 +181,37 @@ test('messages that have exceeded maxAge during a downtime are not delivered', a
   await world.advance(100);
   assert.deepEqual([worker.got.map(({ body }) => body), worker.lost.length], [['young'], 1]);
 });
+
+/** Restarts a queue whose 3,000 messages have exceeded both their TTL and `maxAge` during the downtime. */
+async function afterBothDeadlines(messageTtl: number, maxAge: number, deadLetterOptions = {}) {
+  const world = await MemoryQueueEngine.start({ messageTtl, maxAge, deadLetter: 4002 }, deadLetterOptions);
+  world.consume('g').member.leave(false);
+  world.publish(bodies(3000), 1, new Confirms());
+  await world.advance(100);
+  world.queue.stopTimers();
+  for (const group of world.queue.allGroups()) group.close();
+  await world.advance(messageTtl + maxAge);
+  world.manualStart = true;
+  await world.crash();
+  world.queues.start();
+  return { world, worker: world.consume('g') };
+}
+
+test('after a downtime, messages whose TTL ended before maxAge are dead-lettered', async () => {
+  const { world, worker } = await afterBothDeadlines(4000, 12_000);
+  await world.advance(3000);
+  assert.deepEqual([worker.got.length, world.queue.depth, world.second.depth], [0, 0, 3000]);
+});
+
+for (const [maxAge, grace] of [
+  [12_000, 8000],
+  [3_600_000, 600_000],
+] as const) {
+  test(`a full dead letter queue postpones a maxAge of ${maxAge} ms by ${grace} ms after a start`, async () => {
+    const { world, worker } = await afterBothDeadlines(4000, maxAge, { maxMessages: 10 });
+    await world.advance(grace * 0.9);
+    assert.equal(world.queue.depth, 2990);
+    await world.advance(grace * 0.3);
+    assert.deepEqual([worker.got.length, world.queue.depth, world.second.depth], [0, 0, 10]);
+  });
+}
