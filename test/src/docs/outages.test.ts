@@ -1,18 +1,19 @@
 // Runs the manual's code against systems that are down. outages.long.ts has the configurations and other programs.
 import assert from 'node:assert/strict';
 import { on } from 'node:events';
+import { createServer } from 'node:http';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect } from '@trunkline/publisher';
-import WebSocket from 'ws';
+import WebSocket, { WebSocketServer } from 'ws';
 import { connectClient, observe, statesOf } from '../sources/harness.js';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
-import { codeBlocks, exampleAt, failingApi, OUTAGES, runExample } from './failing-system.js';
+import { codeBlocks, exampleAt, failingApi, OUTAGES, runExample, withOutage } from './failing-system.js';
 import { filesUnder, read, root } from './repository.js';
 
 const WORKERS = ['await bill(', 'fetch(url'];
@@ -149,6 +150,47 @@ for (const outage of OUTAGES) {
     });
   }
 }
+
+test('the fetch worker keeps a job that is redirected to a login page', async (t) => {
+  const requests: string[] = [];
+  const server = createServer(({ method, url }, response) => {
+    if (requests.push(`${method} ${url}`) === 1) response.writeHead(302, { location: '/login' });
+    response.end();
+  });
+  const { url, port } = await withOutage(t, server, undefined);
+  const { provider, client } = await start(t, { code: 4001, kind: 'queue', storage: 'memory' });
+  await provider.publish(4001, { order: 7 });
+  await runExample(exampleAt(port, 'docs/queues.md', 'fetch(url'), { client, url });
+  await until(async () => (await client.queues.list())[0]!.messages === 0, 'the job is acknowledged');
+  assert.deepEqual(requests, ['POST /', 'POST /']);
+});
+
+test('the polled table names a network error in its reason', async (t) => {
+  const { port } = await failingApi(t, 'refuses connections', () => {});
+  const { provider, client } = await start(t, { code: 1100, keep: 'lastPerKey' });
+  await runExample(exampleAt(port, 'docs/tables.md', 'shop.example'), { provider, sleep });
+  const seen = observe(client, 1100);
+  await until(() => seen.reasons.length > 0, 'the outage is reported');
+  assert.match(seen.reasons.join(), /ECONNREFUSED/);
+});
+
+test('the feed table reconnects if its peer is silent during or after the handshake', async (t) => {
+  const server = createServer();
+  let attempts = 0;
+  const feeds = new WebSocketServer({
+    server,
+    verifyClient: ({ req }, accept) => (++attempts > 1 ? accept(true) : t.after(() => void req.socket.destroy())),
+  });
+  feeds.on('connection', (socket) =>
+    socket.on('error', () => {}).send(JSON.stringify({ type: 'snapshot', orders: ROWS })),
+  );
+  const { port } = await withOutage(t, server, undefined);
+  const { provider, client } = await start(t, { code: 1100, keep: 'lastPerKey', retry: { initialDelay: '20ms' } });
+  const scope = { provider, on, WebSocket, setTimeout: (run: () => void) => setTimeout(run, 200) };
+  await runExample(exampleAt(port, 'docs/tables.md', 'new WebSocket'), scope);
+  const states = statesOf(client.table(1100));
+  await until(() => /live a.*stale a.*live a/.test(states.join()), 'the table has recovered from the silence');
+});
 
 function fetchEventSource(): string {
   const files = ['parse', 'fetch'].map((name) =>
