@@ -362,10 +362,12 @@ export class MemoryBudget implements Flushable {
     this.refusesStreams = this.shortfall > this.retained.rings.oldBytes;
   }
 
-  /** Shortens the rings if a new stream that retains responses would otherwise be refused. Returns whether it may open. */
+  /** Shortens the rings if that is needed and enough for a new stream that retains responses. Returns whether it may open. */
   makeRoomForStream(): boolean {
-    if (this.shortfall > 0) this.shortenRings(this.excessOver(ADMIT_STREAMS_AT));
+    const { shortfall } = this;
     if (this.refusesStreams) this.reviewAdmission();
+    if (shortfall > 0 && shortfall <= this.retained.rings.oldBytes)
+      this.shortenRings(this.excessOver(ADMIT_STREAMS_AT));
     return !this.refusesStreams;
   }
 

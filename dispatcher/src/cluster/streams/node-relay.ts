@@ -172,6 +172,7 @@ class NodeRequest extends RelayRequest {
     const { stream, state } = this;
     if (last === 0) {
       if (this.reading && stream.isTable) stream.history!.markIncomplete(this.joined);
+      else if (this.reading && this.requestedAfter === 0) stream.history?.markShortened();
       reportUnknownGap(stream);
       return !this.reading;
     }

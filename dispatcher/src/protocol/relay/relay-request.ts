@@ -124,6 +124,7 @@ export class RelayRequest {
     if (!this.reading || last > 0 || stream.status !== 'pending') return reason !== 'source';
     // The first snapshot is incomplete, and a second one would be too.
     if (stream.isTable) stream.history!.markIncomplete(stream.sequence);
+    else stream.history?.markShortened();
     return false;
   }
 

@@ -303,6 +303,8 @@ function isIncomplete(member: StreamMember, resuming: boolean): boolean {
   const { stream } = member.lane;
   const history = stream.history!;
   if (history.isState) return history.isIncomplete && (!resuming || isNode(member));
+  // Another node always resumes, and the range of its loss does not show whether the ring is merely full.
+  if (history.isShortened) return !resuming || isNode(member);
   if (resuming) return false;
   // A ring may span responses that never reached the dispatcher, or a move to another cluster node.
   const oldest = history.firstAbove(0)?.sequence ?? Number.POSITIVE_INFINITY;

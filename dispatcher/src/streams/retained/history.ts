@@ -110,6 +110,14 @@ export abstract class History implements ResponseSource {
     return this.incompleteAt > 0;
   }
 
+  /** Whether a ring lacks old responses that its configured size would still hold. */
+  get isShortened(): boolean {
+    return false;
+  }
+
+  /** Records that a ring is being copied from an incomplete snapshot. */
+  markShortened(): void {}
+
   /** Whether any value is retained. */
   get hasValues(): boolean {
     return this.size > 0;

@@ -24,6 +24,8 @@ export class RingHistory extends History implements Ring {
   /** Number of retained and held responses above `MAX_ON_HEAP`. */
   private offHeap = 0;
   private reportedNative = 0;
+  /** Size of the response before the oldest, if it was given up for memory, or else 0. */
+  private missingBytes = 0;
 
   constructor(
     keep: Keep,
@@ -36,6 +38,21 @@ export class RingHistory extends History implements Ring {
 
   override get showsRemovals(): boolean {
     return true;
+  }
+
+  override get isShortened(): boolean {
+    return this.missingBytes > 0 && this.size < this.capacity && this.bytes + this.missingBytes <= this.maxBytes;
+  }
+
+  override markShortened(): void {
+    // The size of the missing response is unknown.
+    this.missingBytes = 1;
+  }
+
+  override inherit(before: History | undefined, sequence: number): void {
+    super.inherit(before, sequence);
+    if (before instanceof RingHistory && before.isShortened && this.evictedUpTo === 0)
+      this.missingBytes = before.missingBytes;
   }
 
   /** Ignores a memory shortage, in which the budget takes the growth from the largest ring. */
@@ -53,6 +70,7 @@ export class RingHistory extends History implements Ring {
   private evictOldest(): void {
     const oldest = this.oldestRetained!;
     this.drop(oldest);
+    this.missingBytes = 0;
     this.evictedUpTo = oldest.sequence;
     // Later responses may have been lost before they reached the ring.
     this.dropped = Math.max(this.dropped, this.evictedUpTo);
@@ -60,7 +78,10 @@ export class RingHistory extends History implements Ring {
 
   discardOldest(): void {
     const oldest = this.firstAbove(0)!;
-    if (oldest.isRetained) this.evictOldest();
+    if (oldest.isRetained) {
+      this.evictOldest();
+      this.missingBytes = oldest.message.length;
+    }
     this.readers?.discardOldest();
     this.discardedUpTo = oldest.sequence;
     this.report(this.account!, this.footprint);

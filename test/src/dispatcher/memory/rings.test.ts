@@ -11,6 +11,8 @@ import { relayTo } from '../../support/memory-relays.js';
 import { CENTRE, CODE, dial, EDGE, observe, standalone, type Topology, topologyOf } from '../../support/topologies.js';
 
 const RING = { keep: { ring: 1000 } };
+const FIVE = { keep: { ring: 5 } };
+const GAP = 'gap 0 history';
 const TABLE = 8;
 /** A response takes about 1% of this limit. */
 const LIMIT = 1_048_000;
@@ -41,7 +43,13 @@ async function limited(topology: Topology, { core: { memory }, registry }: Dispa
     if (subscription.state === 'live') await send(feed, 1, count);
     return { subscription, seen, feed };
   };
-  return { ...topology, memory, streams, lengths, send, open };
+  /** Returns what a new subscriber of the first stream receives. */
+  const join = async (options = {}) => {
+    const seen = observe(topology.client().subscribe(CODE, { params: 0, ...options }));
+    await topology.advance(300);
+    return content(seen);
+  };
+  return { ...topology, memory, feeds, streams, lengths, send, open, join };
 }
 
 async function single(options: object = RING) {
@@ -49,14 +57,15 @@ async function single(options: object = RING) {
   return { ...(await limited(topology, system.dispatchers.get(CENTRE)!)), system };
 }
 
-async function relay() {
-  const { system, ...centre } = await standalone(RING);
-  const edge = await system.start(EDGE, [{ code: CODE, ...RING, providers: [relayTo(CENTRE)] }]);
-  return limited({ ...centre, client: () => new Client(dial(system, EDGE)) }, edge);
+async function relay(options: object = RING) {
+  const { system, ...centre } = await standalone(options);
+  const edge = await system.start(EDGE, [{ code: CODE, ...options, providers: [relayTo(CENTRE)] }]);
+  const topology = await limited({ ...centre, client: () => new Client(dial(system, EDGE)) }, edge);
+  return { ...topology, origin: { client: centre.client, dispatcher: system.dispatchers.get(CENTRE)! } };
 }
 
-async function nonOwner() {
-  const cluster = new ClusterSimulation(1, { requests: 1, services: [{ code: CODE, ...RING }] });
+async function nonOwner(options: object = RING) {
+  const cluster = new ClusterSimulation(1, { requests: 1, services: [{ code: CODE, ...options }] });
   await cluster.converge();
   const advance = async (ms: number) => void (await cluster.world.until(ms, 10, () => false));
   const topology = topologyOf(
@@ -64,7 +73,8 @@ async function nonOwner() {
     () => cluster.dial('b'),
     advance,
   );
-  return limited(topology, cluster.nodes.get('b')!.dispatcher);
+  const origin = { client: () => new Client(cluster.dial('a')), dispatcher: cluster.nodes.get('a')!.dispatcher };
+  return { ...(await limited(topology, cluster.nodes.get('b')!.dispatcher)), origin };
 }
 
 for (const [where, start] of [
@@ -85,13 +95,97 @@ for (const [where, start] of [
     await advance(500);
     assert.deepEqual(content(resumed), ['gap 3 history', ...range(6, 83)]);
   });
+
+  for (const [limit, options] of [
+    ['keep', FIVE],
+    ['maxKept', { ...RING, limits: { maxKept: '54KiB' } }],
+  ] as const) {
+    test(`${where} reports a gap to new subscribers until a shortened ring has reached "${limit}"`, async () => {
+      const { open, send, join, memory } = await start(options);
+      const { feed, seen } = await open(7);
+      assert.deepEqual(await join(), range(3, 7));
+      memory.retained.rings.shorten(LIMIT);
+      assert.deepEqual(await join(), [GAP, '7']);
+      assert.deepEqual(await join({ start: 'live' }), []);
+      await send(feed, 8, 10);
+      assert.deepEqual(await join(), [GAP, ...range(7, 10)]);
+      await send(feed, 11, 11);
+      assert.deepEqual(await join(), range(7, 11));
+      assert.deepEqual(content(seen), range(1, 11));
+    });
+  }
 }
 
-test('a stream is refused only once every ring is down to its newest response', async () => {
+for (const [where, start] of [
+  ['a relay', relay],
+  ['a non-owner node', nonOwner],
+] as const) {
+  const shortenedUpstream = async () => {
+    const topology = await start(FIVE);
+    const { origin, advance, send, feeds } = topology;
+    observe(origin.client().subscribe(CODE, { params: 0 }));
+    await advance(300);
+    await send(feeds[0]!, 1, 3);
+    origin.dispatcher.core.memory.retained.rings.shorten(LIMIT);
+    return { ...topology, feed: feeds[0]! };
+  };
+
+  test(`${where} that copies a shortened ring reports a gap until its copy is full`, async () => {
+    const { join, send, feed } = await shortenedUpstream();
+    assert.deepEqual(await join(), [GAP, '3']);
+    assert.deepEqual(await join({ start: 'live' }), []);
+    await send(feed, 4, 6);
+    assert.deepEqual(await join(), [GAP, ...range(3, 6)]);
+    await send(feed, 7, 7);
+    assert.deepEqual(await join(), range(3, 7));
+  });
+
+  test(`a shortened ring fails no call at ${where} or upstream`, async () => {
+    const { client, origin, advance, feed } = await shortenedUpstream();
+    const calls = Promise.all([client(), origin.client()].map((each) => each.request(CODE, { params: 0 })));
+    await advance(300);
+    feed.respond('4');
+    feed.end();
+    await advance(300);
+    assert.deepEqual(
+      (await calls).map((answer) => answer.json()),
+      [4, 4],
+    );
+  });
+}
+
+test('a ring stays shortened across a reload, unless it fills its new size', async () => {
+  const { system, open, join, memory } = await single(FIVE);
+  await open(3);
+  memory.retained.rings.shorten(1);
+  for (const [ring, gaps] of [
+    [9, [GAP]],
+    [2, []],
+    [9, []],
+  ] as const) {
+    await system.reload(CENTRE, [{ code: CODE, keep: { ring } }]);
+    assert.deepEqual(await join(), [...gaps, '2', '3']);
+  }
+});
+
+test('no ring is shortened for a stream that is refused anyway', async () => {
+  const { open, lengths, advance, memory } = await single();
+  await open(2);
+  // Growth that the budget has not reviewed yet counts too.
+  memory.retained.add(LIMIT);
+  memory.makeRoomForStream();
+  memory.retained.add(-LIMIT);
+  (await open(0)).feed.respond(new Uint8Array(0.91 * LIMIT));
+  await advance(300);
+  assert.deepEqual((await open(1)).seen, ['end LIMIT_EXCEEDED retryable']);
+  assert.deepEqual(lengths(), [2, 1]);
+});
+
+test('a stream is refused only once the rings have too few old responses to make room', async () => {
   const { open, lengths, system } = await single();
   for (let count = 0; count < 92; count++) assert.deepEqual(content((await open(2)).seen), ['1', '2']);
   assert.deepEqual((await open(1)).seen, ['end LIMIT_EXCEEDED retryable']);
-  assert.deepEqual(lengths(), Array(92).fill(1));
+  assert.deepEqual(lengths(), [...Array(91).fill(1), 2]);
   assert.equal(system.warnings.filter((line) => line.startsWith('shortened the largest rings')).length, 1);
 });
 

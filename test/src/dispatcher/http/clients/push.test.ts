@@ -230,6 +230,8 @@ test('a long ring without subscribers is shortened before a stream is closed, an
   await postLines(url('publish'), [eventFor('ada', 1), eventFor('ada', 2), ...flood]);
   assert.ok(memory.retained.bytes > 900_000 && memory.retained.bytes < 1_000_000, `${memory.retained.bytes}`);
   assert.equal((await read('ada')).messages.length, 2);
+  assert.deepEqual([(await read('ada')).named('gap').length, (await read('busy')).named('gap').length], [0, 1]);
+  assert.equal((await fetch(url('value?params.user=busy'))).status, 200);
   for (const { history } of local.dispatcher.registry.allStreams())
     history!.visit(0, (message) => assert.equal(message.buffer.byteLength, message.length));
 });
