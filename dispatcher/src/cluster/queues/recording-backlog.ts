@@ -50,7 +50,7 @@ function release(batch: RecordedBatch): void {
 
 /** Keeps the recorded responses for one home in order until they are stored, and repeats them after a failure. */
 export class RecordingBacklog {
-  state: State = 'probing';
+  state: State = 'flowing';
   readonly batches = new Set<RecordedBatch>();
   private bytes = 0;
   /** The batches that the current attempt has yet to send. Those that have been discarded are skipped. */
