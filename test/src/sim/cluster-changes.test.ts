@@ -100,7 +100,7 @@ test('a request that never finishes delays neither other streams nor the shutdow
   );
 });
 
-test('a handover is reported as one gap before the next response, and counts as an interruption', async () => {
+test('a handover is reported as one gap before the next response, and counts as unrecorded', async () => {
   const params = range(10);
   const queue = { code: 2, kind: 'queue', storage: 'memory' };
   const system = await started([{ code: 1, keep: 'last', record: { queue: 2, params } }, queue], ['a']);
@@ -118,9 +118,7 @@ test('a handover is reported as one gap before the next response, and counts as 
     const changes = events.filter((event, index) => /^(run|gap)/.test(event) && event !== events[index - 1]);
     assert.match(changes.join(), /^run \d+(,gap 0 history,run \d+)*$/);
   }
-  const { counters, failures } = system.nodes.get('a')!.dispatcher.core;
-  assert.equal(counters.unrecorded, 0);
-  assert.equal(failures.all().find(({ name }) => name === 'interruption')!.total, runs - params.length);
+  assert.equal(system.nodes.get('a')!.dispatcher.core.counters.unrecorded, runs - params.length);
 });
 
 test('a new subscriber gets a gap if the ring spans a handover', async () => {

@@ -244,10 +244,7 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
     // The home reports a change of owner. It may have missed one within a lease of its own failure or move.
     for (const [recording, at] of this.takenAt) {
       const isUnseen = this.targetOf(recording.record).disturbedAt > at - this.lease;
-      if (isUnseen) {
-        core.failures.note('interruption', '', recording.code);
-        recorder.moved(recording.code);
-      }
+      if (isUnseen) recorder.moved(recording.code);
       if (isUnseen || core.now() > at + this.lease) this.takenAt.delete(recording);
     }
   }
