@@ -214,9 +214,14 @@ export class Service {
     }
     // With at most one provider available, there is no need to ask the routing policy (send handler).
     if (up.length <= 1) return up;
+    const chosen = this.askSendHandler(request, up);
+    return chosen.length > 0 ? chosen : up.slice(0, 1);
+  }
+
+  /** @internal Returns those of the given providers that the send handler selects, which may be none. */
+  askSendHandler(request: RequestView, up: readonly Provider[]): readonly Provider[] {
     const views: readonly ProviderView[] = up;
     const chosen = this.core.guard('send handler', () => this.sendHandler.choose(request, views), views.slice(0, 1));
-    const valid = up.filter((provider) => Array.isArray(chosen) && chosen.includes(provider));
-    return valid.length > 0 ? valid : up.slice(0, 1);
+    return up.filter((provider) => Array.isArray(chosen) && chosen.includes(provider));
   }
 }

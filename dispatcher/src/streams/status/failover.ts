@@ -14,6 +14,7 @@ import type { Stream } from '../stream.js';
 const NOT_CONFIGURED: readonly ErrorCode[] = [
   'UNKNOWN_SERVICE',
   'FORBIDDEN',
+  'LIMIT_EXCEEDED',
   'CONFIG_INVALID',
   'RETURN_HANDLER_NOT_ALLOWED',
   'OVERFLOW_NOT_ALLOWED',
@@ -64,21 +65,26 @@ export class Failover implements TimerOwner {
     const { stream, tried, timer, kept } = this;
     if (kept !== undefined) tried.set(kept.provider, 'unserved');
     const responsive = responsiveProviders(stream);
-    if (responsive.some((provider) => !tried.has(provider))) {
-      this.move(upstream, [...tried.keys()]);
+    const untried = responsive.filter((provider) => !tried.has(provider));
+    const waitsAt = responsive.find((each) => each === this.waitsAt && tried.get(each) === 'unserved');
+    // A send handler that pins requests to providers declines the others, and the request then keeps waiting.
+    const mayDecline = waitsAt !== undefined && kept === undefined && untried.length > 0;
+    const next = mayDecline ? stream.service.askSendHandler(stream, untried) : untried;
+    if (next.length > 0) {
+      this.move(upstream, next);
       return;
     }
     if (!timer.active) {
       stream.core.context.timers.start(timer, requestBackoff(stream, Math.min(this.rounds++, MAX_DOUBLINGS)));
     }
-    const waitsAt = responsive.find((each) => each === this.waitsAt && tried.get(each) === 'unserved');
     const place = kept?.provider ?? waitsAt ?? fallback;
-    if (place !== upstream.provider) this.move(upstream, stream.service.candidates(stream.code, [place]));
+    if (place !== upstream.provider) this.move(upstream, [place]);
   }
 
-  private move(upstream: Upstream, without: readonly Provider[]): void {
-    if (upstream !== this.kept) this.stream.leaveUpstream(upstream, true);
-    this.stream.assign(without);
+  private move(upstream: Upstream, eligible: readonly Provider[]): void {
+    const { stream } = this;
+    if (upstream !== this.kept) stream.leaveUpstream(upstream, true);
+    stream.assign(stream.service.candidates(stream.code, eligible));
   }
 
   /** Decides between the kept subscription and the other one, and cancels the loser. */

@@ -1,10 +1,12 @@
 // A stream tries the other entries of `providers` when its own cannot serve it (docs/providers.md).
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { SendHandler } from '@trunkline/dispatcher';
 import { payload, TrunklineError, Type } from '@trunkline/proto';
 import { Provider, type Subscription } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import fc from '../../support/fast-check.js';
+import { configure, noHandlers } from '../../support/memory-dispatcher.js';
 import type { MemoryLink } from '../../support/memory-link.js';
 import { MemoryRelays, relayTo } from '../../support/memory-relays.js';
 import { record } from '../../support/memory-system.js';
@@ -78,6 +80,24 @@ for (const kind of ['relay', 'static'] as const) {
     assert.deepEqual(outcomes[0], outcomes[1]);
     assert.deepEqual(new Set(outcomes[0]!.map(({ outcome }) => outcome)), new Set([B, C]));
   });
+
+  for (const count of [2, 3]) {
+    test(`${kind}: a send handler can pin a request to one of ${count} entries`, async () => {
+      const { world, serve, call, providers } = await start(kind);
+      const pinned: SendHandler = { choose: (_, up) => up.filter(({ id }) => id.endsWith(A)) };
+      const services = [{ code: 1, sendHandler: 'pinned', providers: providers.slice(0, count) }];
+      const configuration = configure(services, {
+        listen: [EDGE],
+        modules: { sendHandlers: { pinned: { path: './pinned.mjs' } } },
+      });
+      world.dispatchers.get(EDGE)!.reload(configuration, { ...noHandlers, send: new Map([['pinned', pinned]]) });
+      await serve(B, () => 'other shard');
+      const result = call();
+      await world.advance(20_000);
+      await serve(A, () => 'answer');
+      assert.equal(result.outcome, 'answer');
+    });
+  }
 
   for (const address of [A, B, C]) {
     test(`${kind}: an unserved stream backs off, and finds a handler that appears at ${address}`, async () => {
@@ -294,6 +314,16 @@ test('a dispatcher without the service, or in a loop, does not end a request tha
   await world.reload(C, [{ code: 1, providers: [relayTo(EDGE)] }]);
   const result = call();
   await world.advance(20_000);
+  await serve(A, () => 'answer');
+  assert.equal(result.outcome, 'answer');
+});
+
+test('a dispatcher at its limit does not end a request that can wait elsewhere', async () => {
+  const { world, serve, call } = await start('relay', {}, { limits: { maxStreams: 1 } });
+  new Client(world.dial(B)).subscribe(1);
+  await world.advance(10);
+  const result = call();
+  await world.advance(1000);
   await serve(A, () => 'answer');
   assert.equal(result.outcome, 'answer');
 });
