@@ -164,7 +164,7 @@ export class Dispatcher implements AdminContext {
 
   /** Whether the dispatcher accepts sessions: startup has finished and shutdown has not begun. */
   get isReady(): boolean {
-    return this.modules.started && !this.core.stopping;
+    return this.modules.started && !this.core.isDraining;
   }
 
   /** Whether the dispatcher is standalone, or is a cluster member that may own streams. */

@@ -9,11 +9,15 @@ import {
   type TrunklineError,
   Type,
 } from '@trunkline/proto';
+import { NODE } from './access/access.js';
 import { answerAdmin } from './admin/code-zero.js';
 import type { Modules } from './modules.js';
 import type { Peer } from './peers/peer.js';
 import { receiveFlow } from './protocol/flow.js';
 import { isPassive } from './protocol/passive-peers.js';
+
+/** Once a shutdown has ignored a session's publishes to this many queues, it ignores all of them. */
+const MAX_IGNORED_QUEUES = 1024;
 
 /** Passes the events and messages of each session to the modules that handle them. */
 export class MessageRouter {
@@ -27,7 +31,8 @@ export class MessageRouter {
     onClosed: (session, reason) => this.closed(session, reason),
   };
 
-  private ignoresPublishes = false;
+  /** The queues for which a shutdown has ignored a session's publish, which later ones must not overtake. */
+  private readonly ignored = new WeakMap<Peer, Set<number>>();
 
   constructor(private readonly modules: Modules) {}
 
@@ -130,9 +135,12 @@ export class MessageRouter {
         if (readU32(batch, at + OFFSET.code) === 0) sourceRunners.report(peer, batch, at);
         else if (!sourceRunners.demand.receive(peer, batch, at)) providers.control(peer, type, batch, at);
         return;
+      case Type.AGAIN:
+        if (readU32(batch, at + OFFSET.code) === 0) this.modules.departures?.foundRefuge(peer);
+        else clustering.control(peer, type, batch, at);
+        return;
       case Type.SHARE:
       case Type.POSITION:
-      case Type.AGAIN:
         clustering.control(peer, type, batch, at);
         return;
       case Type.ACK:
@@ -153,7 +161,7 @@ export class MessageRouter {
       return;
     }
     if (type === Type.PUBLISH) {
-      if (core.stopping) this.publishesInShutdown(peer, batch, start, end);
+      if (core.isDraining) this.publishesInShutdown(peer, batch, start, end);
       else if (!clustering.turnsAway(peer)) queueMessages.publishes(peer, batch, start, end);
       return;
     }
@@ -166,26 +174,46 @@ export class MessageRouter {
     peer.session.consume(end - start);
   }
 
-  /**
-   * Accepts publishes while the shutdown waits for jobs, which may have to publish before they can finish. The others are
-   * ignored, including those that an in-memory queue would lose, and the publisher resends them after reconnecting.
-   */
+  /** Accepts the publishes to queues that survive the shutdown. The publisher resends the others after reconnecting. */
   private publishesInShutdown(peer: Peer, batch: Uint8Array, start: number, end: number): void {
-    const { queues, queueMessages, clustering, drain } = this.modules;
-    // Once a publish has been ignored, a later one must not overtake it.
-    this.ignoresPublishes ||= drain?.isOver === true || queueMessages.inFlightCount === 0;
-    if (this.ignoresPublishes || clustering.turnsAway(peer)) return;
-    for (let at = start; at < end && peer.session.state === 'open'; at += readU32(batch, at)) {
-      if (queues.find(readU32(batch, at + OFFSET.code))?.durable)
-        queueMessages.publishes(peer, batch, at, at + readU32(batch, at));
+    const { queueMessages, clustering, drain } = this.modules;
+    if (drain?.isOver || clustering.turnsAway(peer)) return;
+    const ignored = this.ignored.get(peer) ?? new Set();
+    for (let at = start, next = at; at < end && peer.session.state === 'open'; at = next) {
+      const code = readU32(batch, at + OFFSET.code);
+      while (next < end && readU32(batch, next + OFFSET.code) === code) next += readU32(batch, next);
+      if (ignored.size >= MAX_IGNORED_QUEUES) return;
+      if (!ignored.has(code) && this.takesPublishes(code)) queueMessages.publishes(peer, batch, at, next);
+      else {
+        this.ignored.set(peer, ignored.add(code));
+        // The session's responses and other publishes need the credit.
+        if (!this.modules.core.stopping) peer.session.consume(next - at);
+      }
     }
+  }
+
+  private takesPublishes(code: number): boolean {
+    const { core, queues, queueMessages } = this.modules;
+    if (this.modules.homeOf(code) !== undefined) return true;
+    return queues.find(code)?.durable === true && (!core.stopping || queueMessages.inFlightCount > 0);
+  }
+
+  /** Whether a stopping dispatcher leaves a request unanswered. The client repeats it after the BYE that follows. */
+  private defers(peer: Peer, isQueue: boolean): boolean {
+    // Another node must learn that this one no longer owns the stream.
+    return isQueue || peer.session.state !== 'open' || (this.modules.core.stopping && peer.principal !== NODE);
   }
 
   private request(peer: Peer, batch: Uint8Array, at: number): void {
     const { core, clustering, admin, queueMessages, subscriptions } = this.modules;
-    // Ignore requests during shutdown and after a revocation. The subscriber resubscribes after the BYE that follows.
-    if (core.stopping || peer.revocation !== undefined) return;
+    // The subscriber resubscribes after the BYE that follows a revocation.
+    if (peer.revocation !== undefined) return;
     const code = readU32(batch, at + OFFSET.code);
+    const isQueue = code !== 0 && (this.modules.isQueue(code) || clustering.mayBeRemoteQueue(peer, code, batch, at));
+    if (core.isDraining && this.defers(peer, isQueue)) {
+      if (!isQueue && peer.isDownstream) sendUnavailable(peer.session, code, payload.requestId(batch, at));
+      return;
+    }
     if (code !== 0 && clustering.turnsAway(peer)) return;
     const refused = peer.countRequest();
     if (refused !== undefined) {
@@ -194,8 +222,13 @@ export class MessageRouter {
       return;
     }
     if (code === 0) answerAdmin(admin, peer, batch, at);
-    else if (this.modules.isQueue(code) || clustering.mayBeRemoteQueue(peer, code, batch, at))
-      queueMessages.request(peer, batch, at);
+    else if (isQueue) queueMessages.request(peer, batch, at);
     else subscriptions.request(peer, batch, at, clustering.admissionFor(peer));
   }
+}
+
+/** Lets a relay take a request to another upstream dispatcher. */
+function sendUnavailable(session: Session, code: number, request: number): void {
+  const notice = { ranges: [request, request], code: 'DISCONNECTED', message: 'the dispatcher is shutting down' };
+  session.send({ type: Type.NOTICE, code }, payload.notice.encode(notice));
 }

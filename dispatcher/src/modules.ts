@@ -16,6 +16,7 @@ import type { Drain } from './peers/drain.js';
 import type { Peer } from './peers/peer.js';
 import { PeerTable } from './peers/peer-table.js';
 import { ApplicationMessages } from './protocol/application.js';
+import type { Departures } from './protocol/departures.js';
 import { admit, unauthenticatedSubject } from './protocol/hello.js';
 import { OfferMessages } from './protocol/offer-messages.js';
 import { ProviderMessages } from './protocol/provider-messages.js';
@@ -74,6 +75,7 @@ export class Modules {
   started = false;
   broker: OperatedBroker | undefined = undefined;
   drain: Drain | undefined = undefined;
+  departures: Departures | undefined = undefined;
   private readonly events = new MessageRouter(this).events;
 
   constructor(private readonly options: DispatcherOptions) {
@@ -156,7 +158,7 @@ export class Modules {
       context: {
         ...context,
         isNode: cluster !== undefined,
-        isRefuge: () => this.clustering.router?.isRefuge() === true,
+        isRefuge: () => !this.core.isDraining && this.clustering.router?.isRefuge() !== false,
         onMalformed,
       },
       events: this.events,

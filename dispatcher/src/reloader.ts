@@ -215,7 +215,7 @@ export class Reloader implements ConfigurationState {
    */
   check(configuration: Configuration, options: ReloadOptions = {}): { diff: ConfigurationDiff; effects: Effect[] } {
     const { core, queues } = this.parts;
-    if (core.stopping) throw new TrunklineError('CLOSED', 'the dispatcher is stopping');
+    if (core.isDraining) throw new TrunklineError('CLOSED', 'the dispatcher is stopping');
     const { conflicts, effects } = this.checkQueues({ ...options, running: this.active, next: configuration });
     queues().checkConfiguration(this.localAmong(withoutConflicts(configuration, queues(), conflicts)));
     const diff = diffConfigurations(this.active, configuration);

@@ -1,6 +1,12 @@
+import { Timer } from '@trunkline/proto';
+import type { Core } from './core/core.js';
 import type { Modules } from './modules.js';
-import { Drain } from './peers/drain.js';
+import { Drain, LAST_PART } from './peers/drain.js';
+import { Departures } from './protocol/departures.js';
 import { providersOfCalls } from './streams/answers/calls.js';
+
+/** Interval for checking whether the jobs have finished, in ms. */
+const POLL_MS = 10;
 
 /** The work that was unfinished when graceful shutdown timed out. */
 export interface StopReport {
@@ -10,42 +16,75 @@ export interface StopReport {
   readonly unacknowledged: number;
 }
 
-/** Finishes the work in progress for up to `drain` ms, and then closes the modules. Never rejects. */
+/**
+ * Finishes the work in progress, and then closes the modules. Never rejects.
+ *
+ * 1. Deliveries end, and the running jobs finish. A job may need any service, so streams and calls are still served.
+ * 2. A cluster node hands over its queues, sources and streams.
+ * 3. The dispatcher takes no more sessions or requests, and `Drain` completes the calls and delivers the responses.
+ *
+ * Throughout, `Departures` sends away the clients that have no reason to stay.
+ */
 export async function shutDown(modules: Modules): Promise<StopReport> {
   const { core, peers, clustering, sourceRunners, queueMessages, host } = modules;
-  // Use `await` only if there are streams to hand over to other nodes, so that a standalone dispatcher starts
-  // rejecting new work synchronously.
-  const callsUntil = core.now() + modules.configuration.drain;
   const { amqpEndpoint } = modules.daemon;
+  const { drain: limit } = modules.configuration;
+  const cluster = clustering.router && clustering;
+  const jobsUntil = core.now() + limit;
+  const end = cluster === undefined ? jobsUntil : jobsUntil + limit;
+  const hasJobs = () =>
+    core.now() < jobsUntil && (queueMessages.inFlightCount > 0 || amqpEndpoint?.isForwarding === true);
   core.isDraining = true;
+  clustering.retire();
   for (const peer of peers.values()) clustering.wake(peer);
   amqpEndpoint?.drain();
+  modules.queues.recallPrefetched();
+  const isSourceRunner = sourceRunners.has.bind(sourceRunners);
+  modules.departures = new Departures({ core, peers, cluster, hasJobs, isSourceRunner });
+  // Use `await` only if there is something to wait for, so that an idle dispatcher rejects new work synchronously.
+  if (hasJobs()) await waitWhile(core, () => hasJobs() && core.now() < end - limit * LAST_PART);
+
+  const callsUntil = core.now() + limit;
   // Another node starts this node's sources as soon as it has left, and needs their latest state by then.
-  const recalling = clustering.router && sourceRunners.recall();
+  const recalling = cluster && sourceRunners.recall();
   if (recalling !== undefined) await recalling;
   const leaving = clustering.leave();
   if (leaving !== undefined) await leaving;
+
   core.stopping = true;
   host.refuseNew();
   // Do not send queued requests to providers any more.
-  for (const { provider } of peers.values()) if (provider !== undefined) provider.pacer.paused = true;
-  for (const peer of peers.values()) clustering.wake(peer);
-  modules.queues.recallPrefetched();
+  for (const { provider } of peers.values()) if (provider?.isNode === false) provider.pacer.paused = true;
   // The handover in a cluster has already used part of the time for recordings and calls.
-  const isRecording = () => core.now() < callsUntil && modules.recorder.isBusy;
-  const inFlight = () => queueMessages.inFlightCount > 0 || amqpEndpoint?.isForwarding === true || isRecording();
+  const inFlight = () => hasJobs() || (core.now() < callsUntil && modules.recorder.isBusy);
   const working = () => {
     const providers = providersOfCalls(core.now() < callsUntil ? peers.values() : []);
     return new Set([...providers, ...sourceRunners.unsaved(providers)]);
   };
-  const drain = new Drain(core, peers, modules.configuration.drain, inFlight, working);
+  const remaining = Math.min(limit, Math.max(end - core.now(), limit * LAST_PART));
+  const drain = new Drain(core, peers, remaining, inFlight, working);
   modules.drain = drain;
   await drain.done();
+  modules.departures.close();
   const report = {
     sessions: drain.undelivered.sessions,
     undeliveredBytes: drain.undelivered.bytes,
     unacknowledged: queueMessages.inFlightCount,
   };
+  await closeModules(modules);
+  return report;
+}
+
+function waitWhile({ context: { timers } }: Core, condition: () => boolean): Promise<void> {
+  return new Promise((resolve) => {
+    const timer: Timer = new Timer({ onTimer: () => (condition() ? timers.start(timer, POLL_MS) : resolve()) });
+    timers.start(timer, POLL_MS);
+  });
+}
+
+async function closeModules(modules: Modules): Promise<void> {
+  const { core, clustering, sourceRunners, host } = modules;
+  const { amqpEndpoint } = modules.daemon;
   if (amqpEndpoint !== undefined) await amqpEndpoint.close();
   const saving = sourceRunners.recall();
   if (saving !== undefined) await saving;
@@ -65,5 +104,4 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
   await modules.queues.close();
   modules.recorder.logLosses();
   core.memory.close();
-  return report;
 }

@@ -10,6 +10,7 @@ export const standalone: Cluster = {
   isMember: true,
   isDisplaced: false,
   open() {},
+  retire() {},
   leave: () => undefined,
   async close() {},
   checkReload() {},

@@ -51,6 +51,8 @@ export function answerAdmin(admin: Admin, peer: Peer, batch: Uint8Array, at: num
       })
       .catch(refuse)
       .catch((error) => peer.core.log.error({ failure: 'internal', error: String(error) }, 'an admin request failed'));
+    peer.owedReplies++;
+    void answered.then(() => peer.owedReplies--);
     if (isReload(params)) void peer.awaitReload(answered);
   } catch (error) {
     refuse(error);

@@ -125,6 +125,10 @@ export class ClusterNode implements Cluster {
     this.recordings.onTimer();
   }
 
+  retire(): void {
+    this.movingHome?.retire();
+  }
+
   async leave(): Promise<void> {
     const { movingHome, recordings, router } = this;
     let leaving: Promise<void> | undefined;
@@ -132,8 +136,8 @@ export class ClusterNode implements Cluster {
       recordings.limit();
       return router.leave();
     };
-    // The consumers finish first, because their jobs may need this node's providers. A home that records then releases
-    // its streams before its queues, because no successor may be ready to store their last responses.
+    // A home that records releases its streams before its queues, because no successor may be ready to store their
+    // last responses.
     if (movingHome !== undefined) {
       await movingHome.leave(async () => {
         if (!recordings.recordsLocally) return;

@@ -76,11 +76,11 @@ export class Core implements Flushable {
   readonly memory: MemoryBudget;
   readonly deltas: DeltaStore;
   readonly stalls: StallWatch;
-  /** True from the start of a shutdown, which in a cluster precedes `stopping` by the handover. */
+  /** True from the start of a shutdown, when deliveries end. Running jobs and a handover precede `stopping`. */
   isDraining = false;
   /** True during shutdown, when no more requests are sent to providers. */
   stopping = false;
-  /** True while this node hands its replicated queues over. Local queues then deliver no more messages. */
+  /** True while this node hands its replicated queues over. */
   deliveriesPaused = false;
   /** Time of the last message loss for any subscriber or consumer, in ms. Undefined if nothing has been lost. */
   lostAt: number | undefined = undefined;

@@ -138,7 +138,7 @@ export class HttpServer {
   /** Clients of earlier releases expect the code SHUTTING_DOWN in each of these cases. */
   private notReady(): TrunklineError {
     const { core, isDisplaced } = this.subject;
-    const isStopping = core.stopping || this.otherListeners === 'closing';
+    const isStopping = core.isDraining || this.otherListeners === 'closing';
     const state = isStopping
       ? 'is shutting down'
       : isDisplaced
@@ -175,16 +175,18 @@ export class HttpServer {
     if (request.url?.replace(/\?.*/s, '') !== path) {
       return { status: '404 Not Found', message: `WebSocket connections must use the path ${path}` };
     }
-    const error = this.sessionRefusal(request);
+    // As over TCP, a job that a shutdown waits for can still connect.
+    const { isDraining, stopping } = this.subject.core;
+    const error = this.sessionRefusal(request, isDraining ? !stopping : this.isReady);
     if (error === undefined) return undefined;
     return { status: error.retryable ? '503 Service Unavailable' : '403 Forbidden', message: error.message };
   }
 
   /** Returns the reason why a connection must not carry a session, if there is one. */
-  private sessionRefusal(request: IncomingMessage): TrunklineError | undefined {
+  private sessionRefusal(request: IncomingMessage, isReady = this.isReady): TrunklineError | undefined {
     if (!this.port.mayStayOpen(request.socket))
       return new TrunklineError('DISCONNECTED', AT_FILE_LIMIT, { retryable: true });
-    if (!this.isReady) return this.notReady();
+    if (!isReady) return this.notReady();
     // If authentication is configured, allow remote connections too, because the session then authenticates the client.
     const { tokens, access } = this.subject.configuration;
     if (tokens.length > 0 || access !== undefined || this.proxies.isLocal(request)) return undefined;

@@ -1,5 +1,6 @@
 import { Timer, type TimerOwner } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
+import { DataInFlight } from './data-in-flight.js';
 import type { Peer } from './peer.js';
 
 /** Interval for polling whether work is still in flight, in ms. */
@@ -8,17 +9,7 @@ const POLL_MS = 10;
  * In this last fraction of the graceful shutdown timeout, providers are disconnected even if they have unanswered
  * requests.
  */
-const LAST_PART = 0.1;
-/**
- * During shutdown, a subscriber that returns no flow-control credit for this long is assumed to have received
- * everything, in ms.
- */
-const SETTLED_AFTER = 1000;
-
-interface SeenCredit {
-  readonly credit: number;
-  readonly since: number;
-}
+export const LAST_PART = 0.1;
 
 /**
  * Waits up to `limit` ms for in-flight work during graceful shutdown. Each provider is disconnected once it has
@@ -28,7 +19,7 @@ interface SeenCredit {
 export class Drain implements TimerOwner {
   private readonly end: number;
   private readonly timer = new Timer(this);
-  private readonly seen = new Map<Peer, SeenCredit>();
+  private readonly data = new DataInFlight();
   private resolve: () => void = () => {};
   /** Number of sessions that were closed with undelivered data, and the total size of that data. */
   readonly undelivered = { sessions: 0, bytes: 0 };
@@ -60,7 +51,7 @@ export class Drain implements TimerOwner {
   count(peer: Peer): void {
     const { outbox, waitingBytes, session, requests } = peer;
     // Count the bytes in the socket buffers as undelivered, because they may be lost when the connection closes.
-    const taking = requests.size > 0 && session.state === 'open' && this.isReading(peer, this.core.now());
+    const taking = requests.size > 0 && session.state === 'open' && this.data.isReading(peer, this.core.now());
     const sent = Math.max(session.link.unsent ?? 0, taking ? session.outstanding : 0);
     const bytes = waitingBytes + outbox.lateBytes + sent;
     if (bytes === 0) return;
@@ -79,39 +70,24 @@ export class Drain implements TimerOwner {
     const working = this.working();
     let busy = this.dismiss(late, false, working);
     if (!busy || late) busy = this.dismiss(late, true, working) || busy;
-    for (const peer of this.peers.values()) busy = this.hasDataInFlight(peer, now) || busy;
+    for (const peer of this.peers.values()) busy = this.data.has(peer, now) || busy;
     return busy || this.inFlight();
   }
 
   /** Sends BYE to providers that have answered all requests. Returns true if any provider has yet to disconnect. */
   private dismiss(late: boolean, subscribing: boolean, working: ReadonlySet<object>): boolean {
     let busy = false;
+    // A client that waits for a call keeps the streams that other nodes own.
+    const keepsNodes = working.size > 0 || [...this.peers.values()].some(({ provider }) => provider?.pacer.unanswered);
     for (const peer of this.peers.values()) {
       const { provider, session, requests } = peer;
       if (provider === undefined || !provider.isAsked || session.hasLeft) continue;
       if (requests.size > 0 !== subscribing) continue;
       busy = true;
       const owes = provider.pacer.unanswered > 0 || peer.waiting || working.has(provider) || peer.hasUnacknowledged;
-      if (late || !owes) session.leave('SHUTTING_DOWN', provider.address !== undefined);
+      const stays = owes || (provider.isNode && keepsNodes);
+      if (late || !stays) session.leave('SHUTTING_DOWN', provider.address !== undefined);
     }
     return busy;
-  }
-
-  /** Whether any data is in flight to or from the peer. */
-  private hasDataInFlight(peer: Peer, now: number): boolean {
-    const { session } = peer;
-    if (session.state !== 'open') return session.behind;
-    return peer.waiting || session.behind || (session.link.unsent ?? 0) > 0 || this.isReading(peer, now);
-  }
-
-  /** Whether the peer is still reading data that was sent to it, judging by the credit that it returns. */
-  private isReading(peer: Peer, now: number): boolean {
-    const { session } = peer;
-    if (!session.hasBacklog || session.busy) return false;
-    const { credit } = session;
-    const before = this.seen.get(peer);
-    if (before?.credit === credit) return now - before.since < SETTLED_AFTER;
-    this.seen.set(peer, { credit, since: now });
-    return true;
   }
 }

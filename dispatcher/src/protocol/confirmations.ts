@@ -1,4 +1,4 @@
-import { type Flushable, payload, type Session, Type } from '@trunkline/proto';
+import { type Flushable, payload, Type } from '@trunkline/proto';
 import type { Peer } from '../peers/peer.js';
 import type { Confirm, PublishRefusal } from '../queues/index.js';
 
@@ -68,10 +68,12 @@ export class Confirmations implements Flushable, Confirm {
 export class PublishCreditHold implements Confirm {
   constructor(
     private readonly to: Confirm,
-    private readonly session: Session,
+    private readonly peer: Peer,
     private readonly bytes: number,
     private left: number,
-  ) {}
+  ) {
+    peer.owedReplies++;
+  }
 
   stored(number: number, count: number, sequence: number): void {
     this.to.stored(number, count, sequence);
@@ -86,6 +88,8 @@ export class PublishCreditHold implements Confirm {
   private done(count: number): void {
     if (this.left <= 0) return;
     this.left -= count;
-    if (this.left <= 0) this.session.consume(this.bytes);
+    if (this.left > 0) return;
+    this.peer.owedReplies--;
+    this.peer.session.consume(this.bytes);
   }
 }

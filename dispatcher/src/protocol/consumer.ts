@@ -15,7 +15,7 @@ const MAX_RECALLED = 512;
  * handler may need a response from a service before it can acknowledge.
  */
 export function sessionCapacity({ peer: { session, outbox, core } }: Consumer): number {
-  if (session.state !== 'open' || outbox.congested || core.stopping || core.deliveriesPaused) return 0;
+  if (session.state !== 'open' || outbox.congested || core.isDraining) return 0;
   if (session.isHalfFree) return Number.POSITIVE_INFINITY;
   session.awaitHalf();
   return 0;
@@ -78,7 +78,7 @@ export class Consumer implements MemberPort, QueueReader, Contender {
 
   get isShuttingDown(): boolean {
     const { isInterrupted, core } = this.peer;
-    return isInterrupted || core.isDraining || core.deliveriesPaused;
+    return isInterrupted || core.isDraining;
   }
 
   deliver(bytes: Uint8Array, start: number, end: number, { count, delivery, redelivered }: DeliveryTerms): void {

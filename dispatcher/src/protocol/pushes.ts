@@ -2,7 +2,7 @@ import { OFFSET, TrunklineError, writeU32 } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 import { MIB } from '../options/units.js';
 import { checkMemoryFor } from '../streams/memory-shortage.js';
-import { EVICT_TO } from '../streams/pushed.js';
+import { EVICT_TO, takesPosts } from '../streams/pushed.js';
 import type { Registry } from '../streams/registry.js';
 import type { Service } from '../streams/services.js';
 import type { Stream } from '../streams/stream.js';
@@ -63,7 +63,7 @@ export class Pushes {
     const service = this.registry.service(code);
     if (!service?.definition.push) return notPushed(code);
     if (service.placement?.isHere(code, event.params) === false) return 'unowned';
-    if (this.core.stopping) return new TrunklineError('SHUTTING_DOWN', undefined, { retryable: true });
+    if (!takesPosts(service)) return new TrunklineError('SHUTTING_DOWN', undefined, { retryable: true });
     try {
       const backlog = this.backlogOf(service);
       const stream = this.registry.find(code, event.params) ?? this.open(service, code, event.params);

@@ -269,8 +269,13 @@ export class Upstream extends Timer {
     this.send(Type.PROBE);
   }
 
+  /** A stopping dispatcher starts no work at providers, but still follows its streams to their new owner nodes. */
+  private get isSuspended(): boolean {
+    return this.core.stopping && !this.provider.isNode;
+  }
+
   private send(type: number): void {
-    if (this.core.stopping) return;
+    if (this.isSuspended) return;
     const { stream, generation } = this;
     const { relay } = this.provider;
     if (relay !== undefined) {
@@ -353,7 +358,7 @@ export class Upstream extends Timer {
   onTimer(): void {
     // Do nothing during shutdown or while the provider is down. The subscriptions of a provider that is down are about
     // to be closed.
-    if (!this.provider.up || this.core.stopping) return;
+    if (!this.provider.up || this.isSuspended) return;
     if (this.state === 'requested') this.resend();
     else if (this.state === 'waiting') this.enqueueAgain();
     else if (this.state === 'live' || this.state === 'stale') this.checkSilence();
@@ -422,6 +427,11 @@ export class Upstream extends Timer {
     }
     if (this.state === 'live') this.move('stale');
     this.events.stale(this, 'provider silent', false);
+  }
+
+  /** @internal */
+  markStale(reason: string): void {
+    if (this.state === 'live' && this.move('stale')) this.events.stale(this, reason, false);
   }
 
   /** Called when an unresponsive provider recovers. Probes a stale subscription, or restarts the resend timer. */

@@ -22,6 +22,10 @@ const STREAM_BYTES = 1536;
  */
 export const EVICT_TO = 255 / 256;
 
+/** A stopping dispatcher refuses HTTP requests, but posts reach a node through the others until its handover. */
+export const takesPosts = ({ core, placement }: Stream['service']): boolean =>
+  !(placement === undefined ? core.isDraining : core.stopping);
+
 /** Makes a stream live, because this dispatcher takes its posts from now on. */
 export function beginPush(stream: Stream): void {
   if (stream.isPushed) return;

@@ -2,7 +2,7 @@ import { TrunklineError } from '../errors.js';
 import { HANDSHAKE_REFUSED, type Link, type LinkEvents, type Log, silentLog, type Transport } from '../ports.js';
 import { Timer, type TimerOwner } from '../timers.js';
 import { Waiters } from '../waiters.js';
-import { OFFSET, readU32, Type } from '../wire/header.js';
+import { OFFSET, readU32, readU53, Type } from '../wire/header.js';
 import * as payload from '../wire/payload.js';
 import type { ShownCredentials } from './greeting.js';
 import { Session } from './session.js';
@@ -161,7 +161,7 @@ export class Connection implements TimerOwner {
   private readonly helloTimer = new Timer(this);
   private readonly events: SessionEvents;
   private readonly linkEvents: LinkEvents;
-  /** The connections that look for a node in contact with its cluster, by address index. */
+  /** The connections that look for another dispatcher to move to, by address index. */
   private readonly scouts: Connection[] = [];
   /** Index of the address at which one has been found, until it is dialed. */
   private refuge: number | undefined = undefined;
@@ -463,7 +463,8 @@ export class Connection implements TimerOwner {
       return;
     }
     if (type === Type.AGAIN && readU32(batch, at + OFFSET.code) === 0) {
-      for (const index of this.options.addresses.keys()) void this.scout(session, index);
+      const isStopping = readU53(batch, at + OFFSET.sequence) !== 0;
+      for (const index of this.options.addresses.keys()) void this.scout(session, index, isStopping);
       return;
     }
     for (const role of this.roles) if (role.onControl(session, type, batch, at)) return;
@@ -471,21 +472,23 @@ export class Connection implements TimerOwner {
   }
 
   /**
-   * Leaves a node that is cut off if the node at an address is not (PROTOCOL.md §23.3). The current address counts too,
-   * because it may be a load balancer.
+   * Leaves a dispatcher that is cut off or stopping if the one at an address is not (PROTOCOL.md §23.3 and §23.4). The
+   * current address counts too, because it may be a load balancer.
    */
-  private async scout(session: Session, index: number): Promise<void> {
+  private async scout(session: Session, index: number, isStopping: boolean): Promise<void> {
     const { dispose: _, ...options } = this.options;
     if (this.scouts[index]?.state === 'connecting') return;
     const addresses = [options.addresses[index]!];
     const scout = new Connection({ ...options, addresses, log: silentLog });
     this.scouts[index] = scout;
     await scout.ready(undefined, SCOUT_TIMEOUT).catch(() => {});
-    const isRefuge = scout.session?.peerHas('move');
+    const isRefuge = scout.session?.peerHas('move') || (isStopping && scout.session?.peerHas('leave'));
     void scout.close();
     if (!isRefuge || session.state !== 'open') return;
-    this.refuge = index;
-    session.close('SESSION_LOST', 'the node is cut off from its cluster', true);
+    this.refuge ??= index;
+    // A stopping dispatcher ends the session itself, once no work is in progress.
+    if (isStopping) session.send({ type: Type.AGAIN });
+    else session.close('SESSION_LOST', 'the node is cut off from its cluster', true);
   }
 
   private expires(session: Session, expiry: payload.Expiry | undefined): void {
@@ -525,6 +528,7 @@ export class Connection implements TimerOwner {
       this.options.context.timers.start(this.waitingTimer, WAITING_DELAY);
       const { order, addresses } = this.options;
       if (this.refuge !== undefined) {
+        for (const scout of this.scouts) void scout.close();
         this.nextAddress();
         return;
       }

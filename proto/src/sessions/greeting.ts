@@ -40,10 +40,11 @@ export const FEATURES = [
   'parts',
   'pause',
   'move',
+  'leave',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 /** The features in the released type of `Session.peerFeatures`, which must not widen. Test others with `peerHas`. */
-export type ReleasedFeature = Exclude<Feature, 'callers' | 'move'>;
+export type ReleasedFeature = Exclude<Feature, 'callers' | 'move' | 'leave'>;
 
 /** The session that sends a HELLO or WELCOME. */
 interface Greeter {
@@ -72,7 +73,8 @@ export const withoutDeltas = new WeakSet<SessionContext>();
 
 function isListed(feature: Feature, context: SessionContext, { link, isInitiator }: Greeter): boolean {
   if (feature === 'node') return context.isNode === true;
-  if (feature === 'move') return isInitiator || context.isRefuge?.() === true;
+  if (feature === 'move') return isInitiator || (context.isNode === true && context.isRefuge?.() === true);
+  if (feature === 'leave') return isInitiator || context.isRefuge?.() === true;
   if (feature === 'parts') return link.needsParts === true;
   if (feature === 'marks') return context.isRelay !== true;
   if (feature === 'delta') return isInitiator && !withoutDeltas.has(context);

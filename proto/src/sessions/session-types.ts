@@ -70,7 +70,7 @@ export interface SessionContext {
   readonly limits: SessionLimits;
   /** Whether to announce this process as a cluster node, so that clients can fail over quickly to another node. */
   readonly isNode?: boolean;
-  /** @internal Whether this node takes the clients of nodes that are cut off (PROTOCOL.md §23.3). */
+  /** @internal Whether this dispatcher takes the clients of those that are cut off or stopping (PROTOCOL.md §23.3). */
   readonly isRefuge?: () => boolean;
   /** Whether the session is a relay's, which measures the delay of its link instead of being paced. */
   readonly isRelay?: boolean;

@@ -30,7 +30,7 @@ from ._zmtp import open_zmtp
 
 FEATURES = (
     "notice known verbs recall handback position keys source flow ids timestamp renew sync again answers tables calls"
-    " load detach move"
+    " load detach move leave"
 )
 
 # Times in seconds.
@@ -110,7 +110,8 @@ class Attempt:
         self.ended = asyncio.Event()
         self.on_cut_off: Callable[[Attempt], None] = lambda _: None
         self.scouts: dict[int, asyncio.Task[None]] = {}
-        """The tasks that look for a node in contact with its cluster, by address index."""
+        """The tasks that look for another dispatcher to move to, by address index."""
+        self.is_peer_stopping = False
         self.refuge: int | None = None
         """The index of the address at which one has been found."""
         self._roles = roles
@@ -149,6 +150,7 @@ class Attempt:
 
     def on_message(self, item: Frame | Run) -> None:
         if isinstance(item, Frame) and item.type == Type.AGAIN and item.route.code == 0:
+            self.is_peer_stopping = item.route.sequence != 0
             self.on_cut_off(self)
         elif isinstance(item, Run) or item.type != Type.EXPIRY:
             self._roles.on_message(item)
@@ -308,7 +310,7 @@ class Connection:
                 current.scouts[index] = asyncio.create_task(self._scout(current, index), name="trunkline-scout")
 
     async def _scout(self, current: Attempt, index: int) -> None:
-        """Leaves a node that is cut off if the node at an address is not (PROTOCOL.md §23.3)."""
+        """Leaves a dispatcher that is cut off or stopping if the one at an address is not (PROTOCOL.md §23.3)."""
         hello = self._hello()
         hello.previous = b""
         scout = Attempt(NoRoles(), hello, "")
@@ -321,7 +323,13 @@ class Connection:
             return
         finally:
             await scout.release()
-        if scout.opened_at is not None and scout.session.supports("move"):
+        if scout.opened_at is None or current.refuge is not None:
+            return
+        if current.is_peer_stopping and (scout.session.supports("leave") or scout.session.supports("move")):
+            # A stopping dispatcher ends the session itself, once no work is in progress.
+            current.refuge = index
+            current.session.send(Type.AGAIN)
+        elif scout.session.supports("move"):
             current.refuge = index
             current.session.close(session_lost("the node is cut off from its cluster"))
 

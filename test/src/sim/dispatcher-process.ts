@@ -118,7 +118,7 @@ export class SimDispatcher {
       if (reload < this.applied) return;
       this.applied = reload;
       // Skip the reload during shutdown. The next process starts with the scenario's configuration.
-      if (!dispatcher!.core.stopping) dispatcher!.reload(configuration, noHandlers);
+      if (!dispatcher!.core.isDraining) dispatcher!.reload(configuration, noHandlers);
     };
     this.world.later(0, run, process);
   }

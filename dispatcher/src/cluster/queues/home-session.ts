@@ -13,7 +13,7 @@ import type { Peer } from '../../peers/peer.js';
 import type { QueueMessages } from '../../protocol/queue-messages.js';
 import { type NodeNetwork, NodeSession, type NodeSessionEvents } from '../rpc/node-session.js';
 import { SendQueue } from '../rpc/send-queue.js';
-import { RemoteConsumer } from './remote-consumer.js';
+import { DRAIN_CALL, RemoteConsumer } from './remote-consumer.js';
 import { RemotePublishers, sendAgain, unavailableMessage } from './remote-publishers.js';
 
 /** Minimum receive window of a session, in bytes. */
@@ -92,11 +92,13 @@ export class HomeSession implements NodeSessionEvents {
   wake(): void {
     const { session, core } = this.peer;
     this.waiting.drain(session);
-    const paused = session.busy || core.stopping || !this.waiting.isEmpty;
+    const paused = session.busy || core.isDraining || !this.waiting.isEmpty;
     if (paused !== this.paused) for (const consumer of this.consumers.values()) consumer.pause(paused);
     this.paused = paused;
-    if (core.isDraining) for (const consumer of this.consumers.values()) consumer.reportDrain();
-    if (core.stopping) this.recallPrefetched();
+    if (core.isDraining) {
+      for (const consumer of this.consumers.values()) consumer.reportDrain();
+      this.recallPrefetched();
+    }
     if (this.owed === 0 || paused) return;
     if (session.isHalfFree) {
       this.home.session?.consume(this.owed);
@@ -211,6 +213,7 @@ export class HomeSession implements NodeSessionEvents {
     if (type === Type.SETTLED || type === Type.END) {
       const settled = type === Type.SETTLED ? home.decode(payload.settled, message, 0) : undefined;
       if (settled !== undefined) consumer.answered(settled);
+      if (settled?.call === DRAIN_CALL && this.peer.core.isDraining) return;
       if (type === Type.END) consumer.forget();
       // Send this reply ahead of buffered deliveries, because the client's handler may wait for the reply before it
       // accepts the next message.

@@ -10,8 +10,6 @@ import { sendAgain } from './remote-publishers.js';
 import type { RemoteQueues } from './remote-queues.js';
 import type { HomeStore } from './replica.js';
 
-/** Interval at which a hand-over checks whether the consumers have finished, in ms. */
-const DRAIN_POLL_MS = 10;
 const MOVED = 'the queues have moved to another node';
 
 /** Starts and stops the AMQP broker of a node whose queues come and go. */
@@ -87,19 +85,15 @@ export class HostedQueues {
   }
 
   /**
-   * Lets the consumers finish their messages, stores all changes and closes the queues. Clients of this node keep their
+   * Stores all changes and closes the queues. Clients of this node keep their
    * sessions, and continue at the next home.
    * @param timeout Time to wait for the last commits, in ms.
-   * @param lastWrites Called after the consumers have finished. The queues stay open until it resolves.
+   * @param lastWrites The queues stay open until it resolves.
    */
   async handOver(timeout: number, lastWrites: () => Promise<void>): Promise<void> {
     const { host, queues, store } = this;
     const { core, queueMessages } = host;
     core.deliveriesPaused = true;
-    queues.recallPrefetched();
-    const deadline = core.now() + host.drain();
-    while (this.isServing && queues.inFlightCount > 0 && core.now() < deadline)
-      await pause(core.context, DRAIN_POLL_MS);
     await lastWrites();
     const closing = host.broker()?.shutDownLocal?.();
     if (closing !== undefined) await closing;

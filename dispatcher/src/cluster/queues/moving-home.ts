@@ -280,6 +280,12 @@ export class MovingHome implements TimerOwner {
     this.move('standby');
   }
 
+  /** Keeps this node from taking the queues over. */
+  retire(): void {
+    this.isLeaving = true;
+    this.announce();
+  }
+
   /**
    * Hands the queues over if this node is their home. Afterwards, this node never takes them over.
    * @param lastWrites See `HostedQueues.handOver`.
@@ -287,8 +293,7 @@ export class MovingHome implements TimerOwner {
   async leave(lastWrites: () => Promise<void>): Promise<void> {
     const { hosted, role } = this;
     const { host, cluster } = this.parts;
-    this.isLeaving = true;
-    this.announce();
+    this.retire();
     if (hosted === undefined) return;
     if (role === 'home') {
       await hosted.handOver(cluster.lease, lastWrites);

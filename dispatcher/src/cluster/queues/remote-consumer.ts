@@ -4,6 +4,8 @@ import type { Peer, QueueReader } from '../../peers/peer.js';
 import type { NodeSession } from '../rpc/node-session.js';
 
 const OPEN = { room: 0, held: 0, open: true };
+/** The call ID with which this node reports its shutdown. Clients count theirs up from 1. */
+export const DRAIN_CALL = 0xffff_ffff;
 
 /** Proxy for a consumer whose queue is stored on another node. That node holds all delivery state. */
 export class RemoteConsumer extends ReaderFlow implements QueueReader {
@@ -102,8 +104,10 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
   reportDrain(): void {
     if (this.hasReportedDrain || this.homeLine === 0) return;
     this.hasReportedDrain = true;
+    // The reply follows the deliveries that are still on their way, so the shutdown waits for it as for a job.
+    this.unanswered++;
     const header = { type: Type.EXTEND, code: this.code, line: this.homeLine };
-    this.home.session?.send(header, payload.settle.encode({ draining: true }));
+    this.home.session?.send(header, payload.settle.encode({ call: DRAIN_CALL, draining: true }));
   }
 
   delivered(count: number): void {

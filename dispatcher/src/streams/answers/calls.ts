@@ -50,6 +50,18 @@ export function hasOnlyCalls(stream: Stream, except?: StreamMember): boolean {
   return true;
 }
 
+/** Whether a provider is working on a peer's call, or on its first answer to one of the peer's requests. */
+export function awaitsProvider(peer: Peer): boolean {
+  for (const member of peer.requests.values()) {
+    if (!(member instanceof StreamMember)) continue;
+    const { stream } = member.lane;
+    if (stream.messagesIn > 0) continue;
+    if (stream.upstreams.some((each) => each.state === 'requested' && each.provider.up && !each.isUnserved))
+      return true;
+  }
+  return providersOfCalls([peer]).size > 0;
+}
+
 /** Returns the providers that have accepted a call of these peers and not completed it. */
 export function providersOfCalls(peers: Iterable<Peer>): Set<Provider> {
   const providers = new Set<Provider>();
