@@ -11,6 +11,11 @@ import type { Range } from './ranges.js';
 const MAX_GROUPS = 10_000;
 const NO_GROUPS: ReadonlySet<Group> = new Set();
 
+/** The filters whose inheritance has been logged. */
+const inherited = new WeakSet<MessageFilter>();
+
+const sizeOf = (ranges: readonly Range[]) => ranges.reduce((sum, { first, last }) => sum + last - first + 1, 0);
+
 /** Manages a queue's consumer groups and tracks the position of the slowest group. */
 export class QueueGroups {
   readonly named = new Map<string, Group>();
@@ -75,6 +80,8 @@ export class QueueGroups {
     const group = name === '' ? undefined : this.named.get(name);
     if (group !== undefined) {
       this.refilter(group, text);
+      // A consumer with a selector cannot state the group's filter.
+      if (text === '' && terms.selector === undefined) this.warnOfInheritance(group);
       return group.join(port, terms);
     }
     if (this.named.size >= MAX_GROUPS) {
@@ -117,12 +124,23 @@ export class QueueGroups {
     }
   }
 
+  private warnOfInheritance({ name, filter }: Group): void {
+    if (filter === undefined || filter.text === 'true' || inherited.has(filter)) return;
+    inherited.add(filter);
+    this.queue.host.warn(
+      this.queue,
+      { group: name, filter: filter.text },
+      'a consumer without a filter inherits the filter of its group, which skips all other messages: to clear it, stop the consumers of the group and start one with the filter "true"',
+    );
+  }
+
   private refilter(group: Group, text: string): void {
     const { filter } = group;
     if (text !== '' && text !== filter?.text) {
       if (group.members.length > 0) {
         const other = filter === undefined ? 'no filter' : `the filter ${filter.text}`;
-        throw new TrunklineError('FILTER_INVALID', `the group ${group.name} has ${other}`);
+        const remedy = 'to change that, stop all its consumers before you start this one, or use another group';
+        throw new TrunklineError('FILTER_INVALID', `the group ${group.name} has ${other}: ${remedy}`);
       }
       group.setFilter(this.queue.host.compile(text));
     }
@@ -133,6 +151,7 @@ export class QueueGroups {
   open(name: string, filter: MessageFilter | undefined, after: number): Group {
     const { queue } = this;
     const position = Math.min(queue.last, Math.max(queue.floor, after));
+    if (name !== '' && this.named.size === 0) queue.noteDeleting('the first group started after them', 1, position);
     // If the consumer asked to start at a message that has been deleted, report the missing messages as a gap.
     const lost = after < queue.floor ? { count: queue.floor - after, first: after + 1, last: queue.floor } : undefined;
     return this.add(name, filter, newGroup(position, lost));
@@ -241,6 +260,14 @@ export class QueueGroups {
     return settled;
   }
 
+  /** Counts the stored messages of a range that some group has not settled, or that wait for the first group. */
+  countUnprocessed(first: number, last: number): number {
+    const from = Math.max(first, this.queue.floor + 1, this.readUpTo() + 1);
+    if (from > last) return 0;
+    const stored = [...this.queue.removed.holes(from, last)];
+    return sizeOf(stored) - sizeOf(this.settledIn(stored));
+  }
+
   /** Like `consumedUpTo`, but without a named group, the position of the slowest consumer without a group. */
   readUpTo(): number {
     if (this.named.size > 0) return this.consumedUpTo();
@@ -275,6 +302,9 @@ export class QueueGroups {
       const message = `the group ${name} is shared with AMQP clients and cannot be deleted: purge or delete the queue instead`;
       throw new TrunklineError('OPTION_INVALID', message);
     }
+    // A queue that loses its last group keeps the messages for the next one.
+    if (this.named.size > 1)
+      this.queue.host.noteDeleted(this.queue, group.waitingCount + group.inFlightCount, 'the group was deleted', name);
     for (const { port } of group.members) port.ended(`the group ${name} was deleted`);
     this.close(group);
     return true;

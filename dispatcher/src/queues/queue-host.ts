@@ -22,6 +22,10 @@ export interface QueueHost {
   fault(error: unknown): void;
   /** Notes rejected or lost messages for the problem list and the metrics. */
   noteFailure(cause: FailureName, queue: Queue, count: number, detail?: string): void;
+  /** Logs unprocessed messages that a queue, or one of its groups, has lost without a dead letter. See `DeletionLog`. */
+  noteDeleted(queue: Queue, count: number, cause: string, group?: string): void;
+  /** Logs a warning with the queue's name and code. */
+  warn(queue: Queue, fields: object, text: string): void;
   /** Allocates a buffer that may be uninitialized. */
   allocate(bytes: number): Uint8Array;
   /**

@@ -297,6 +297,11 @@ export class Queue {
 
   // ---- Deletion ----
 
+  /** Logs the unprocessed messages of a range that is about to be deleted. */
+  noteDeleting(cause: string, first = 1, last = this.last): void {
+    this.host.noteDeleted(this, this.groupSet.countUnprocessed(first, last), cause);
+  }
+
   /** Deletes the messages that every group has consumed. */
   trimConsumed(): void {
     const consumed = this.groupSet.consumedUpTo();
@@ -382,6 +387,7 @@ export class Queue {
   /** Deletes all messages and returns their number. */
   purge(): number {
     const count = this.depth;
+    this.noteDeleting('the queue was purged');
     this.raiseFloor(this.last, 'purged');
     for (const group of this.allGroups()) for (const member of group.members) member.purged();
     if (this.damage !== undefined) {
@@ -395,9 +401,11 @@ export class Queue {
   /**
    * Removes one message for all consumer groups. A consumer that has already started the message can still acknowledge
    * it.
+   * @param cause Why the message is lost. Omitted for one that has moved to another queue.
    */
-  remove(sequence: number): boolean {
+  remove(sequence: number, cause?: string): boolean {
     if (sequence <= this.floor || sequence > this.last || this.removed.has(sequence)) return false;
+    if (cause !== undefined) this.noteDeleting(cause, sequence, sequence);
     this.removed.add(sequence, sequence);
     this.chunkSizes.free(sequence, sequence);
     this.reclaimer.removed(sequence, sequence);

@@ -14,6 +14,7 @@ import { Failures } from '../core/failures.js';
 import type { Allocator } from '../core/slabs.js';
 import { MemoryBudget } from '../memory/budget.js';
 import { Declaration, type QueueDeclaration } from './declaration.js';
+import { DeletionLog } from './deletion-log.js';
 import type { Group } from './groups/group.js';
 import type { MessageFilter } from './options.js';
 import type { Confirm, Publisher, PublishRefusal } from './publish/publisher.js';
@@ -116,6 +117,7 @@ export class Queues implements QueueHost {
   private nextId = 1;
   private phase: 'restoring' | 'running' = 'running';
   private readonly queueTime: QueueTime;
+  private readonly deletions: DeletionLog;
   private readonly timeTimer = new Timer({ onTimer: () => this.checkTime() });
 
   constructor(private readonly options: QueuesOptions) {
@@ -125,6 +127,7 @@ export class Queues implements QueueHost {
     this.log = log;
     this.failures = options.failures ?? new Failures(clock);
     this.store = store;
+    this.deletions = new DeletionLog(log, timers);
     this.memory = options.memory ?? new MemoryBudget(options, log);
     this.memory.measureStates = () => this.stateBytes();
     this.queueTime = new QueueTime(options);
@@ -153,6 +156,15 @@ export class Queues implements QueueHost {
 
   noteFailure(cause: FailureName, queue: Queue, count: number, detail = ''): void {
     this.failures.note(cause, detail, this.entries.of(queue)?.declaration.code, count);
+  }
+
+  noteDeleted(queue: Queue, count: number, cause: string, group?: string): void {
+    this.deletions.add(this.entries.of(queue)?.declaration, count, cause, group);
+  }
+
+  warn(queue: Queue, fields: object, text: string): void {
+    const { name, code } = this.entries.of(queue)?.declaration ?? {};
+    this.log.warn({ queue: name, code, ...fields }, text);
   }
 
   allocate(bytes: number): Uint8Array {
@@ -571,6 +583,7 @@ export class Queues implements QueueHost {
 
   private forget(entry: QueueEntry, reason: string, keepsBindings = false): void {
     const { queue, served, recorded } = entry;
+    queue.noteDeleting(reason);
     this.entries.delete(entry);
     const groups = [...queue.groups.values()];
     queue.close(reason);
@@ -617,6 +630,7 @@ export class Queues implements QueueHost {
 
   /** Releases the memory of all queues without changing the store, for a process that outlives its queues. */
   discard(reason: string): void {
+    this.deletions.close();
     this.timers.stop(this.timeTimer);
     this.committer.close();
     this.backups.close();
@@ -642,6 +656,9 @@ export class Queues implements QueueHost {
     const discarded = [...this.entries].filter(
       ({ declaration, queue }) => declaration.options.storage === 'memory' && queue.depth > 0,
     );
+    for (const { queue } of discarded)
+      queue.noteDeleting('the queue is in memory, and its dispatcher has stopped serving it');
+    this.deletions.close();
     if (discarded.length === 0) return;
     const messages = discarded.reduce((sum, { queue }) => sum + queue.depth, 0);
     const names = discarded.slice(0, MAX_LOGGED_NAMES).map(({ declaration }) => declaration.name);

@@ -126,7 +126,7 @@ export class MemoryQueueEngine {
   /** Converts AMQP messages to the native message format. */
   readNative: NativeReader | undefined = undefined;
   /** Callback for every log message at level info or higher. */
-  onLog: (text: string) => void = () => {};
+  onLog: (text: string, fields: Readonly<Record<string, unknown>>) => void = () => {};
   /** Receives the internal errors of engines that are opened afterwards. Without it, they are thrown. */
   onFault: ((error: unknown) => void) | undefined = undefined;
   /** Whether engines that are opened afterwards wait for `start`. */
@@ -150,7 +150,7 @@ export class MemoryQueueEngine {
   async open(store: Store = this.disk.attach()): Promise<void> {
     const { clock, timers } = this.runtime;
     const { life } = this;
-    const say = (_fields: object, text: string) => this.onLog(text);
+    const say = (fields: object, text: string) => this.onLog(text, { ...fields });
     this.queues = new Queues({
       clock,
       timers,

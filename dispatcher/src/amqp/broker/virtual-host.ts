@@ -340,11 +340,11 @@ export class VirtualHost {
   }
 
   /** Removes a queue and its bindings, without checking permissions. */
-  removeQueue(queue: AmqpQueue): void {
+  removeQueue(queue: AmqpQueue, reason?: string): void {
     if (this.queues.get(queue.name) !== queue) return;
     this.queues.delete(queue.name);
     const sources = [...queue.bindings].map((binding) => this.removeBinding(binding));
-    queue.close();
+    queue.close(reason);
     if (sources.length === 0) return;
     this.router.changed();
     this.deleteUnused(sources);
@@ -403,7 +403,8 @@ export class VirtualHost {
 
   /** Deletes all queues, exchanges and policies, including their stored records. */
   clear(): void {
-    for (const queue of [...this.queues.values()]) this.removeQueue(queue);
+    for (const queue of [...this.queues.values()])
+      this.removeQueue(queue, 'the queue was deleted with its virtual host');
     for (const exchange of [...this.exchanges.values()]) this.removeExchange(exchange);
     for (const policy of [...this.policies]) this.context.record(policyRecord(this.name, policy), null);
   }

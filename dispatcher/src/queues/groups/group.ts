@@ -21,6 +21,13 @@ import { StallGrace } from './stall-grace.js';
 const MAX_DUE_AT_ONCE = 4096;
 /** Maximum number of messages whose interrupted deliveries are counted. Every commit of the group writes the counts. */
 const MAX_INTERRUPTED = 1024;
+
+const DELETION_CAUSES = new Map([
+  ['expired', 'their TTL expired'],
+  ['maxlen', 'the queue exceeded x-max-length or x-max-length-bytes'],
+  ['rejected', 'a consumer rejected them'],
+  ['delivered too often', 'they reached maxDeliveries or x-delivery-limit'],
+]);
 /**
  * A consumer group: consumers that share one read position in a queue. Each message is unread, in flight to a consumer,
  * waiting (for redelivery, a delay or dead-lettering), or settled (finished).
@@ -422,7 +429,10 @@ export class Group implements TimerOwner {
   /** Drops up to `count` of the oldest ready messages. Returns the number dropped. */
   dropReady(count: number, reason: 'purged' | 'maxlen'): number {
     let dropped = this.readyMessages.drop(count, reason);
-    if (reason === 'purged') for (const member of this.members) dropped += this.purgePrefetched(member);
+    if (reason === 'purged') {
+      for (const member of this.members) dropped += this.purgePrefetched(member);
+      this.noteDeleted(dropped, 'the queue was purged');
+    }
     this.pump();
     return dropped;
   }
@@ -517,6 +527,11 @@ export class Group implements TimerOwner {
   noteDiscarded(count: number, reason: string): void {
     const cause = reason === 'maxlen' ? 'queue_overflow' : reason === 'expired' ? 'queue_expired' : 'queue_discarded';
     this.queue.host.noteFailure(cause, this.queue, count);
+    this.noteDeleted(count, DELETION_CAUSES.get(reason) ?? reason);
+  }
+
+  private noteDeleted(count: number, cause: string): void {
+    this.queue.host.noteDeleted(this.queue, count, cause, this.name);
   }
 
   /**
@@ -568,6 +583,7 @@ export class Group implements TimerOwner {
     }
     this.changed();
     if (lost <= 0) return;
+    if (reason === 'damaged') this.noteDeleted(lost, 'the store cannot read them');
     for (const { port } of this.members) port.lost(lost, unread, to, reason);
     if (this.members.length === 0) this.addUnreported(lost, unread, to);
   }

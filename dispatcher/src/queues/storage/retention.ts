@@ -144,7 +144,16 @@ export class Retention {
     queue.counters.dropped += upTo - queue.floor - queue.removed.countIn(queue.floor + 1, upTo);
     const read = Math.max(queue.floor, queue.groupSet.readUpTo());
     if (upTo > read) queue.host.noteFailure(cause, queue, upTo - read - queue.removed.countIn(read + 1, upTo));
+    queue.noteDeleting(
+      cause === 'queue_overflow' ? 'the queue exceeded maxMessages or maxBytes' : this.ageCause,
+      1,
+      upTo,
+    );
     queue.raiseFloor(upTo);
+  }
+
+  private get ageCause(): string {
+    return this.ageLimit === this.queue.options.maxAge ? 'they exceeded maxAge' : 'their TTL expired';
   }
 
   /** The age at which a message is dropped, or 0. A group expires messages itself, because it dead-letters them. */
@@ -248,6 +257,7 @@ export class Retention {
       const lost = range.last - range.first + 1 - settled;
       queue.counters.dropped += lost;
       if (lost > 0) queue.host.noteFailure('queue_expired', queue, lost);
+      queue.host.noteDeleted(queue, lost, this.ageCause);
       for (const group of queue.allGroups()) group.skipTo(range.first, range.last, 'retention');
       queue.discard(range.first, range.last);
     }

@@ -116,7 +116,7 @@ test('maxAge still applies to messages that follow damaged messages', async () =
   assert.equal(world.queue.floor, 20);
   await world.advance(1_200_000);
   assert.equal(world.queue.depth, 0);
-  assert.deepEqual(said, []);
+  assert.deepEqual(said, Array(2).fill('deleted unprocessed messages without a dead letter'));
 });
 
 test('a damaged queue delivers its readable messages and rejects publishes until it is purged', async () => {

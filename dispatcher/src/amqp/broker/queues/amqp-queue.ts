@@ -192,14 +192,14 @@ export class AmqpQueue implements QueueDestination {
   }
 
   /** Deletes the messages and cancels the consumers. Called after the queue is removed from its virtual host. */
-  close(): void {
+  close(reason = 'the queue was deleted'): void {
     this.closed = true;
     this.stopExpiry();
     const { context } = this.host;
     for (const { priority, code } of this.levels) {
       if (priority === 0 && this.durable && !this.configured) context.record(queueTermsRecord(code), null);
       context.owners.delete(code);
-      if (!this.configured) this.engine.remove(code, 'the queue was deleted');
+      if (!this.configured) this.engine.remove(code, reason);
     }
     this.owner?.owned.delete(this);
     for (const consumer of [...this.consumers]) consumer.ended();
@@ -286,7 +286,7 @@ export class AmqpQueue implements QueueDestination {
     if (this.consumers.size > 0 || this.engine.isRestoring) this.lastUse = now;
     const left = this.lastUse + this.args.expires! - now;
     this.expiry ??= new Timer({ onTimer: () => this.checkUse() });
-    if (left <= 0) this.host.removeQueue(this);
+    if (left <= 0) this.host.removeQueue(this, 'the queue was deleted by x-expires');
     else this.engine.timers.start(this.expiry, Math.min(MAX_DELAY, left));
   }
 
@@ -332,6 +332,17 @@ export class AmqpQueue implements QueueDestination {
 
   get consumerCount(): number {
     return this.main?.consumerCount ?? 0;
+  }
+
+  /** Whether the publishes that the length limit rejects become dead letters. */
+  get deadLettersOverflow(): boolean {
+    return this.args.overflow === 'reject-publish-dlx' && this.args.deadLetterExchange !== undefined;
+  }
+
+  /** Logs messages that are lost without a dead letter. */
+  noteDeleted(count: number, cause: string): void {
+    const { main } = this;
+    if (main !== undefined) this.engine.noteDeleted(main.queue, count, cause);
   }
 
   /** Deletes all ready messages, and returns their number. */
@@ -463,7 +474,8 @@ export class AmqpQueue implements QueueDestination {
     if (!this.consumers.delete(consumer)) return;
     this.touch();
     if (this.closed) return;
-    if (this.autoDelete && this.consumers.size === 0) this.host.removeQueue(this);
+    if (this.autoDelete && this.consumers.size === 0)
+      this.host.removeQueue(this, 'the queue was deleted with its last consumer (auto-delete)');
     else if (wasActive) this.activateNext();
   }
 

@@ -21,6 +21,10 @@ import { AtLeastOnce } from './at-least-once.js';
 
 const DEATHS = 'x-death';
 
+const NO_EXCHANGE = 'the dead letter exchange does not exist';
+const NO_ROUTE = 'the dead letter exchange routes them to no queue';
+const CYCLE = 'dead-lettering them would form a cycle';
+
 interface Death {
   readonly reason: string;
   readonly queue: string;
@@ -74,6 +78,7 @@ export class DeadLetters {
     const wanted = found.filter((target) => reason === 'rejected' || !this.isCycle(target, dead));
     if (wanted.length === 0 && !args.deadLettersAtLeastOnce) {
       host.context.queues.failures.note('dead_letter', 'no queue accepts it, so it was dropped', queue.levels[0]?.code);
+      queue.noteDeleted(1, exchange === undefined ? NO_EXCHANGE : found.length === 0 ? NO_ROUTE : CYCLE);
       confirm.assigned?.();
       confirm.stored(0, 1, 0);
       return;
@@ -95,21 +100,19 @@ export class DeadLetters {
       return;
     }
     const shared = wanted.length === 1 ? confirm : new SharedConfirm(wanted.length, 0, 1, confirm);
-    for (const target of wanted) target.publish(published, new DeadLetterConfirm(shared));
+    for (const target of wanted) target.publish(published, new DeadLetterConfirm(shared, queue, target));
   }
 
   /**
    * Whether dead-lettering would loop forever. That is the case if the message has been in the target queue before and
    * no consumer has rejected it since.
    */
-  private isCycle({ name, place }: AmqpQueue, headers: FieldTable): boolean {
+  private isCycle({ name }: AmqpQueue, headers: FieldTable): boolean {
     const deaths = headers.get(DEATHS);
     if (deaths?.type !== 'A') return false;
     for (const death of deaths.value) {
       if (death.type !== 'F' || death.value.get('reason')?.value === 'rejected') return false;
-      if (textOf(death.value.get('queue')) !== name) continue;
-      this.log.debug({ queue: place }, 'dead letter cycle detected, message dropped');
-      return true;
+      if (textOf(death.value.get('queue')) === name) return true;
     }
     return false;
   }
@@ -126,7 +129,11 @@ function reasonOf({ reason, count }: DeadLetter, deliveryLimit: number): string 
  * the source queue. A failure is reported only if the store itself fails.
  */
 class DeadLetterConfirm implements Confirm {
-  constructor(private readonly confirm: Confirm) {}
+  constructor(
+    private readonly confirm: Confirm,
+    private readonly origin: AmqpQueue,
+    private readonly target: AmqpQueue,
+  ) {}
 
   assigned(): void {
     this.confirm.assigned?.();
@@ -141,6 +148,8 @@ class DeadLetterConfirm implements Confirm {
       this.confirm.refused(number, count, reason);
       return;
     }
+    if (reason.code !== 'QUEUE_FULL' || !this.target.deadLettersOverflow)
+      this.origin.noteDeleted(count, `a dead letter queue refused them with ${reason.code}`);
     this.confirm.assigned?.();
     this.confirm.stored(number, count, 0);
   }

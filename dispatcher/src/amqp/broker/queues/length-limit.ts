@@ -125,7 +125,7 @@ export class LengthLimit {
 
   private refuse(bytes: Uint8Array, at: number): void {
     const { queue } = this;
-    if (queue.args.overflow !== 'reject-publish-dlx' || queue.args.deadLetterExchange === undefined) return;
+    if (!queue.deadLettersOverflow) return;
     const dead = { bytes, at, group: '', sequence: 0, count: 0, reason: 'maxlen' };
     queue.host.context.deadLetters.send(queue, dead, IGNORE_CONFIRM);
   }
