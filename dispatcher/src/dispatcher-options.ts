@@ -13,8 +13,10 @@ import type { Configuration } from './table/configuration.js';
 
 /** The AMQP listener's part in a graceful shutdown. */
 export interface DrainingEndpoint {
-  /** Stops delivering messages. Clients can still connect, acknowledge and publish. */
+  /** Stops delivering from the queues that survive. Clients can still connect, acknowledge and publish. */
   drain(): void;
+  /** Called repeatedly while the shutdown waits for calls, so that the other queues keep working meanwhile. */
+  postponeWindDown?(): void;
   /** Whether clients whose connections lead to another node are still finishing their messages. */
   readonly isForwarding?: boolean;
   close(): Promise<void>;

@@ -1,7 +1,9 @@
-import { Timer, type Timers } from '@trunkline/proto';
+import { Timer } from '@trunkline/proto';
 import type { Tunnel } from '../cluster/rpc/tunnels.js';
 import { hex } from '../core/hex.js';
-import type { AmqpConnection } from './connection/connection.js';
+import type { Queues } from '../queues/index.js';
+import { AmqpDrain } from './broker/drain.js';
+import { AmqpConnection } from './connection/connection.js';
 import type { AmqpListener } from './connection/listener.js';
 import { EntryAccess } from './entry-access.js';
 import type { ClientOrigin } from './gateway.js';
@@ -13,12 +15,12 @@ const POLL_MS = 10;
 /** The AMQP connections that other cluster nodes forward to the local broker. */
 export class ForwardedConnections {
   private readonly connections = new Map<AmqpConnection, { readonly node: string; readonly tunnel: Tunnel }>();
-  private readonly stoppingNodes = new Set<string>();
+  private readonly stoppingNodes = new Map<string, AmqpDrain>();
   private readonly timer = new Timer({ onTimer: () => this.closeFinished() });
 
   constructor(
     private readonly listener: AmqpListener,
-    private readonly timers: Timers,
+    private readonly queues: Queues,
   ) {}
 
   accept(tunnel: Tunnel, about: string): void {
@@ -40,23 +42,27 @@ export class ForwardedConnections {
   }
 
   private drain(connection: AmqpConnection, node: string): void {
-    connection.drain();
-    this.stoppingNodes.add(node);
-    if (!this.timer.active) this.timers.start(this.timer, POLL_MS);
+    const drain = this.stoppingNodes.get(node) ?? new AmqpDrain(this.queues, 'node');
+    this.stoppingNodes.set(node, drain);
+    connection.drain(drain);
+    if (!this.timer.active) this.queues.timers.start(this.timer, POLL_MS);
   }
 
   /** Closes the connections of a node together, because a job may publish on another connection than it came from. */
   private closeFinished(): void {
-    for (const stopping of this.stoppingNodes) {
+    for (const [stopping, drain] of this.stoppingNodes) {
+      drain.windDown();
       const connections = [...this.connections].filter(([, { node }]) => node === stopping);
       if (connections.some(([{ hasUnacknowledged }]) => hasUnacknowledged)) continue;
       this.stoppingNodes.delete(stopping);
-      for (const [connection] of connections) connection.shutDown();
+      drain.close();
+      AmqpConnection.shutDownAll(connections.map(([connection]) => connection));
     }
-    if (this.stoppingNodes.size > 0) this.timers.start(this.timer, POLL_MS);
+    if (this.stoppingNodes.size > 0) this.queues.timers.start(this.timer, POLL_MS);
   }
 
   close(): void {
-    this.timers.stop(this.timer);
+    for (const drain of this.stoppingNodes.values()) drain.close();
+    this.queues.timers.stop(this.timer);
   }
 }

@@ -8,6 +8,7 @@ import type { QueueHomes } from '../table/queue-homes.js';
 import { dispatcherVersion } from '../version.js';
 import { Broker } from './broker/broker.js';
 import { DefinitionsImport } from './broker/definitions/import.js';
+import { AmqpDrain } from './broker/drain.js';
 import { BrokerOperator } from './broker/operator.js';
 import { AmqpError } from './codec/reply.js';
 import { AmqpListener } from './connection/listener.js';
@@ -44,6 +45,8 @@ export interface AmqpContext {
 
 /** The AMQP broker together with its listeners. */
 export class AmqpService {
+  private currentDrain: AmqpDrain | undefined = undefined;
+
   private constructor(
     private readonly subject: AmqpContext,
     readonly broker: Broker,
@@ -97,7 +100,7 @@ export class AmqpService {
     });
     if (hasPorts) log.info({ amqp: listener.addresses }, 'AMQP port open');
     const management = new ManagementApi(broker, operator, subject);
-    const forwarded = new ForwardedConnections(listener, context.timers);
+    const forwarded = new ForwardedConnections(listener, queues);
     if (subject.nodeServices !== undefined) {
       subject.nodeServices.tunnels.accept = (tunnel, about) => forwarded.accept(tunnel, about);
       serveManagement(subject.nodeServices.calls, management);
@@ -114,10 +117,16 @@ export class AmqpService {
     this.listener.ports.renew(this.subject.configuration.amqp!);
   }
 
-  /** Stops delivering messages. */
+  /** Stops delivering from the queues that survive the shutdown. */
   drain(): void {
     this.forwarded.announceShutdown();
-    this.listener.drain();
+    this.currentDrain ??= new AmqpDrain(this.broker.queues, 'broker', this.subject.configuration.drain);
+    this.listener.drain(this.currentDrain);
+    this.currentDrain.postpone();
+  }
+
+  postponeWindDown(): void {
+    this.currentDrain?.postpone();
   }
 
   async close(): Promise<void> {
@@ -128,6 +137,7 @@ export class AmqpService {
     }
     await this.listener.close();
     this.forwarded.close();
+    this.currentDrain?.close();
     this.broker.close();
   }
 }

@@ -1,6 +1,7 @@
 import { FairShare } from '../../queues/index.js';
 import { AmqpError } from '../codec/reply.js';
 import type { BrokerConnectionImpl } from './connection.js';
+import type { AmqpDrain } from './drain.js';
 import { cleanName, describeResource, type NamedKind, randomName } from './names.js';
 import type {
   BindingTerms,
@@ -220,6 +221,10 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     });
   }
 
+  admit(queues: readonly AmqpQueue[], count: number): boolean {
+    return this.drain?.admit(queues, count, () => this.connection.heldQueues()) ?? true;
+  }
+
   routed(queues: readonly AmqpQueue[]): void {
     if (this.feedsItself || this.consumers.size + this.getters.size === 0) return;
     for (const queue of queues) if (queue.isBounded && this.reads(queue)) this.feedsItself = true;
@@ -309,7 +314,7 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     this.connection.flush();
     const queue = this.readableQueue(name);
     // The close of the connection answers the client, which would take `get-empty` for the end of its work.
-    if (this.isDraining) return new Promise(() => {});
+    if (this.isDraining && !this.drain?.allowance(queue, noAck)) return new Promise(() => {});
     let getter = this.getters.get(queue);
     if (getter === undefined) {
       getter = new QueueGetter(queue, this);
@@ -322,8 +327,16 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     return this.connection.isDraining || this.isRevoked;
   }
 
-  get hasUnacknowledged(): boolean {
-    return [...this.consumers, ...this.getters.values()].some(({ inFlightCount }) => inFlightCount > 0);
+  get drain(): AmqpDrain | undefined {
+    return this.isRevoked ? undefined : this.connection.currentDrain;
+  }
+
+  interrupts(queue: AmqpQueue): boolean {
+    return this.isDraining && this.drain?.ends(queue) !== true;
+  }
+
+  get readers(): (QueueConsumer | QueueGetter)[] {
+    return [...this.consumers, ...this.getters.values()];
   }
 
   get capacity(): number {
@@ -348,7 +361,7 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
 
   /** The queues from which the channel may have unacknowledged messages. */
   get sources(): AmqpQueue[] {
-    return [...Array.from(this.consumers, ({ queue }) => queue), ...this.getters.keys()];
+    return this.readers.map(({ queue }) => queue);
   }
 
   requeueTogether(work: () => void): void {

@@ -1,5 +1,6 @@
 import { FairShare } from '../../queues/index.js';
 import { BrokerChannelImpl } from './channel.js';
+import type { AmqpDrain } from './drain.js';
 import type { BrokerUser, QueueOwner } from './names.js';
 import type { BrokerChannel, BrokerConnection, ChannelPort, ConnectionPort, ConnectionTerms } from './ports.js';
 import type { Backpressure } from './publish/backpressure.js';
@@ -30,6 +31,7 @@ export class BrokerConnectionImpl implements BrokerConnection, QueueOwner {
   readonly publishing = new Set<BrokerChannelImpl>();
   readonly flow: ConnectionFlow;
   isDraining = false;
+  currentDrain: AmqpDrain | undefined = undefined;
   /** Gives the connection's consumers fair turns at writing to the socket. */
   readonly socketShare = new FairShare<QueueConsumer>(({ port }) => (port.ready ? Number.POSITIVE_INFINITY : 0));
 
@@ -84,12 +86,26 @@ export class BrokerConnectionImpl implements BrokerConnection, QueueOwner {
     this.socketShare.resume();
   }
 
-  drain(): void {
+  drain(drain?: AmqpDrain): void {
+    const wasWithheld = this.isDraining;
     this.isDraining = true;
+    this.currentDrain = drain;
+    if (drain === undefined) return;
+    for (const { readers, consumers } of this.channels) {
+      for (const { memberships } of readers) drain.awaitJobs(memberships);
+      // The broker's own stop ends more queues than that of a forwarding node.
+      if (wasWithheld) for (const consumer of consumers) consumer.wake();
+    }
+  }
+
+  /** Returns the queues from which the connection has unacknowledged messages. */
+  heldQueues(): AmqpQueue[] {
+    const readers = [...this.channels].flatMap((channel) => channel.readers);
+    return readers.filter(({ inFlightCount }) => inFlightCount > 0).map(({ queue }) => queue);
   }
 
   get hasUnacknowledged(): boolean {
-    return [...this.channels].some(({ hasUnacknowledged }) => hasUnacknowledged);
+    return this.heldQueues().length > 0;
   }
 
   async close(): Promise<void> {
@@ -101,7 +117,8 @@ export class BrokerConnectionImpl implements BrokerConnection, QueueOwner {
         for (const channel of channels) channel.close();
       },
     );
-    for (const queue of [...this.owned]) this.host.removeQueue(queue);
+    for (const queue of [...this.owned])
+      this.host.removeQueue(queue, 'the queue was deleted with its connection (exclusive)');
     this.flow.close();
     this.broker.closed(this);
     await this.host.context.stored().catch(() => undefined);

@@ -1,6 +1,7 @@
 import type { Random } from '@trunkline/proto';
 import { AmqpError } from '../codec/reply.js';
 import { canonicalText, fitsShortString, MAX_SHORT } from '../codec/text.js';
+import type { AmqpDrain } from './drain.js';
 import type { PermissionCheck, VirtualHostRight } from './ports.js';
 
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
@@ -12,6 +13,7 @@ export type NamedKind = 'queue' | 'exchange';
 
 /** An AMQP connection that can own exclusive queues. */
 export interface QueueOwner {
+  readonly currentDrain?: AmqpDrain | undefined;
   readonly owned: Set<{ readonly name: string }>;
 }
 

@@ -2,6 +2,7 @@ import type { VirtualHostRight } from '../../access/role.js';
 import type { Range } from '../../queues/index.js';
 import type { AmqpError } from '../codec/reply.js';
 import type { FieldTable } from '../codec/table.js';
+import type { AmqpDrain } from './drain.js';
 
 /*
  * Interfaces between AMQP connections and the broker. The broker never sees sockets or frames. A connection decodes
@@ -81,8 +82,11 @@ export interface BrokerConnection {
   openChannel(port: ChannelPort): BrokerChannel;
   /** Tells the broker that the socket is writable again, so that paused deliveries resume. */
   wake(): void;
-  /** Stops deliveries before a shutdown. Messages that are unacknowledged at the close then count no failed attempt. */
-  drain(): void;
+  /**
+   * Stops deliveries before a shutdown, except those that `drain` allows. Messages that are unacknowledged at the close
+   * then count no failed attempt.
+   */
+  drain(drain?: AmqpDrain): void;
   readonly hasUnacknowledged: boolean;
   /**
    * Closes all channels and deletes the connection's exclusive queues. The connection sends `close-ok` afterwards.

@@ -1,6 +1,7 @@
 import { Timer, type TimerOwner } from '@trunkline/proto';
 import type { Principal } from '../../access/access.js';
 import type { LivePrincipal, PrincipalHolder } from '../../access/live-principals.js';
+import type { AmqpDrain } from '../broker/drain.js';
 import type { BrokerConnection, ConnectionDetails, ConnectionPort } from '../broker/ports.js';
 import { readU16BE } from '../codec/big-endian.js';
 import { decodeMethod, type Method, type MethodArguments } from '../codec/methods.js';
@@ -95,6 +96,7 @@ export class AmqpConnection
   private readonly decoder = new FrameDecoder(this, MIN_FRAME);
   private opened: BrokerConnection | undefined = undefined;
   private isDraining = false;
+  private currentDrain: AmqpDrain | undefined = undefined;
   private header: Uint8Array | undefined = new Uint8Array(0);
   private mechanism = '';
   /** Negotiated heartbeat interval in milliseconds, or 0 if heartbeats are disabled. */
@@ -343,7 +345,7 @@ export class AmqpConnection
       { vhost, user, peer: this.peer, allows, refusedUserId, details: this.details() },
       this,
     );
-    if (this.isDraining) this.opened.drain();
+    if (this.isDraining) this.opened.drain(this.currentDrain);
     this.vhost = vhost;
     context.timers.stop(this.timeout);
     this.transition('running');
@@ -544,35 +546,48 @@ export class AmqpConnection
     this.close(error, 0);
   }
 
-  /** Stops deliveries before a shutdown. The client can still complete its handshake, publish and acknowledge. */
-  drain(): void {
+  /** Stops the deliveries that `drain` does not allow. The client can still log in, publish and acknowledge. */
+  drain(drain?: AmqpDrain): void {
+    if (drain?.scope === 'node' && this.isDraining) return;
     this.isDraining = true;
-    this.opened?.drain();
+    this.currentDrain = drain;
+    this.opened?.drain(drain);
   }
 
   get hasUnacknowledged(): boolean {
     return this.phase === 'running' && this.broker.hasUnacknowledged;
   }
 
+  /** Stops all deliveries first, so that no connection receives the messages that another leaves behind. */
+  static shutDownAll(connections: readonly AmqpConnection[]): void {
+    for (const connection of connections) connection.drain();
+    for (const connection of connections) connection.shutDown();
+  }
+
   /** Closes the connection because the broker is shutting down. */
   shutDown(): void {
     this.drain();
     if (this.phase === 'header') this.destroy();
-    else this.close(new AmqpError('CONNECTION_FORCED', "broker forced connection closure with reason 'shutdown'"), 0);
+    else
+      this.close(
+        new AmqpError('CONNECTION_FORCED', "broker forced connection closure with reason 'shutdown'"),
+        0,
+        'debug',
+      );
   }
 
   /**
    * Sends `connection.close`. Does nothing if the client has not yet sent the protocol header, or the connection is
    * already closing.
    */
-  close(error: AmqpError, method: number): void {
+  close(error: AmqpError, method: number, level: 'warn' | 'debug' = 'warn'): void {
     const { phase } = this;
     if (phase === 'closing' || phase === 'closed' || phase === 'header') return;
     const { log, context } = this.settings;
     // Shutdowns and operators force a connection to close, and a failed login is counted through the audit log.
     const isLoggedIn = this.permissions !== undefined;
     const isFailure = error.reply !== 'CONNECTION_FORCED' && (isLoggedIn || error.reply !== 'ACCESS_REFUSED');
-    log.warn(
+    log[level](
       { ...(isFailure && { failure: 'amqp' }), peer: this.peer, user: this.permissions?.user, error: error.message },
       'AMQP connection closed by the server',
     );

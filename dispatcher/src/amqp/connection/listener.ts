@@ -1,5 +1,6 @@
 import { collectYoung } from '@trunkline/proto/transport';
 import type { AmqpDefinition } from '../../table/configuration.js';
+import type { AmqpDrain } from '../broker/drain.js';
 import { AmqpConnection } from './connection.js';
 import type { AmqpSettings, ClientSocket } from './connection-settings.js';
 import { ReadSlices } from './read-slices.js';
@@ -10,7 +11,7 @@ export class AmqpListener {
   readonly connections = new Set<AmqpConnection>();
   readonly ports: AmqpPorts;
   private readonly slices: ReadSlices;
-  private isDraining = false;
+  private currentDrain: AmqpDrain | undefined = undefined;
   private empty: () => void = () => {};
 
   private constructor(private readonly settings: AmqpSettings) {
@@ -50,14 +51,14 @@ export class AmqpListener {
     const connection = new AmqpConnection(socket, peer, this.settings, certificateName, over, this.slices);
     socket.on('data', ({ length }) => collectYoung(length));
     this.connections.add(connection);
-    if (this.isDraining) connection.drain();
+    if (this.currentDrain !== undefined) connection.drain(this.currentDrain);
     return connection;
   }
 
-  /** Stops delivering messages. The ports stay open, because a running job may connect in order to publish. */
-  drain(): void {
-    this.isDraining = true;
-    for (const connection of this.connections) connection.drain();
+  /** Drains all connections. The ports stay open, because a running job may connect in order to publish. */
+  drain(drain: AmqpDrain): void {
+    this.currentDrain = drain;
+    for (const connection of this.connections) connection.drain(drain);
   }
 
   /** Gracefully closes all connections, and destroys any that are still open after `CLOSE_MS`. */
@@ -67,7 +68,7 @@ export class AmqpListener {
     const gone = new Promise<void>((resolve) => {
       this.empty = resolve;
     });
-    for (const connection of this.connections) connection.shutDown();
+    AmqpConnection.shutDownAll([...this.connections]);
     const limit = setTimeout(() => {
       for (const connection of this.connections) connection.destroy();
     }, CLOSE_MS);

@@ -49,3 +49,36 @@ test('during a shutdown, a job can publish on a new connection, and a rejected j
   await broker.daemon.start();
   assert.deepEqual([got.length, (await (await open()).checkQueue('jobs')).messageCount], [1, 2]);
 });
+
+test('a shutdown delivers all confirmed messages of a non-durable queue, and ends despite steady traffic', async (t) => {
+  const { daemon, url } = await startAmqp(t, { drain: '5m' });
+  const open = async () => (await amqplib.connect(url)).on('error', () => {}).createConfirmChannel();
+  const [worker, service, sender] = [await open(), await open(), await open()];
+  await worker.assertQueue('jobs');
+  worker.sendToQueue('jobs', Buffer.from('job'));
+  await worker.waitForConfirms();
+  const job = (await worker.get('jobs')) as amqplib.GetMessage;
+  let [confirmed, received] = [0, 0];
+  const send = () => sender.sendToQueue('events', Buffer.from('event'), {}, (error) => error ?? confirmed++);
+  await service.assertQueue('events', { durable: false });
+  await service.prefetch(2);
+  await service.consume('events', async (message) => {
+    received++;
+    send();
+    await sender.checkQueue('events');
+    service.ack(message!);
+  });
+  for (let count = 0; count < 10; count++) send();
+
+  const stopped = daemon.stop();
+  await until(() => logOf(daemon.process).some(({ msg }) => msg === 'stopping'), 'the shutdown begins');
+  const before = received;
+  await until(() => received > before + 10, 'the events still arrive');
+  worker.ack(job);
+  await stopped;
+  assert.equal(received, confirmed);
+  assert.deepEqual(
+    logOf(daemon.process).filter(({ msg }) => /closed by the server|deleted|discarded/.test(String(msg))),
+    [],
+  );
+});

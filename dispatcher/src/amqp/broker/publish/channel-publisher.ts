@@ -33,6 +33,8 @@ export interface PublisherTerms extends OutcomeListener {
   unrouted(count: number): void;
   /** Called with the destination queues when a new batch of messages begins. */
   routed(queues: readonly AmqpQueue[]): void;
+  /** Returns false if a shutdown would discard the messages, so that they must not be confirmed. */
+  admit(queues: readonly AmqpQueue[], count: number): boolean;
 }
 
 /** Collects consecutive messages with the same route into batches, and passes each batch to its destination queues. */
@@ -166,11 +168,17 @@ export class ChannelPublisher {
     const { flow } = this.terms;
     try {
       if (queues.length === 0) this.unroutable();
-      else flow.backpressure.scheduler.submit(flow, new PublishOutcome(this.terms, this.port, queues, run));
+      else if (this.terms.admit(queues, run.count) || !this.canWithhold)
+        flow.backpressure.scheduler.submit(flow, new PublishOutcome(this.terms, this.port, queues, run));
     } finally {
       // Clear the batch even after an error, or closing the channel would try to publish it again.
       run.taken();
     }
+  }
+
+  /** Only a missing confirm tells a publisher that a batch was not accepted. A transaction must not fail halfway. */
+  private get canWithhold(): boolean {
+    return this.run.number > 0 && this.run.target?.hasLostQueue === undefined;
   }
 
   /** Releases the channel's buffer, because blocked messages keep a closed channel alive. */

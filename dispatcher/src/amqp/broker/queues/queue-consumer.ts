@@ -1,5 +1,6 @@
 import { OFFSET, readU53 } from '@trunkline/proto';
 import type { Contender, DeliveryTerms, FairShare, Member, MemberPort, Range } from '../../../queues/index.js';
+import type { AmqpDrain } from '../drain.js';
 import { StoredMessages } from '../format/stored-content.js';
 import type { BrokerConsumer, ConsumerPort, DeliveryOrigin } from '../ports.js';
 import type { AmqpQueue } from './amqp-queue.js';
@@ -18,6 +19,10 @@ export interface PrefetchLimiter {
   readonly capacity: number;
   /** Whether the channel's connection is about to be closed by a shutdown. */
   readonly isDraining: boolean;
+  /** Decides what a draining channel still receives. Without it, the channel receives only replies. */
+  readonly drain: AmqpDrain | undefined;
+  /** Whether the queue keeps the messages that the channel rejects for a delivery after the shutdown. */
+  interrupts(queue: AmqpQueue): boolean;
   /** Divides the channel's prefetch limit among its consumers. */
   readonly prefetchShare: FairShare<QueueConsumer>;
   /** Gives the connection's consumers fair turns at writing to the socket. */
@@ -76,9 +81,10 @@ export class QueueConsumer implements BrokerConsumer, Contender {
   capacityFor(level: PriorityLevel): number {
     const { channel, queue, terms } = this;
     if (!this.isReceiving || queue.isRequeuing || (this.members.length > 1 && queue.isOutranked(level))) return 0;
-    // A reply queue ends with its connection, so the replies of the last jobs must still reach their callers.
-    if (channel.isDraining && !(terms.noAck && queue.owner !== undefined)) return 0;
     let room = this.freePrefetch;
+    // A reply queue ends with its connection, so it delivers until the close.
+    if (channel.isDraining && !(terms.noAck && queue.owner !== undefined))
+      room = Math.min(room, channel.drain?.allowance(queue, terms.noAck) ?? 0);
     if (room > 0) room = Math.min(room, channel.socketShare.roomFor(this));
     if (room === 0) return 0;
     const shared = channel.prefetchShare.roomFor(this);
@@ -106,7 +112,12 @@ export class QueueConsumer implements BrokerConsumer, Contender {
     channel.socketShare.delivered(count);
     if (this.terms.noAck) return;
     channel.prefetchShare.delivered(count);
+    channel.drain?.delivered(this.queue, count);
     channel.unacknowledged(count);
+  }
+
+  get memberships(): Member[] {
+    return this.members.map(({ member }) => member);
   }
 
   get inFlightCount(): number {
@@ -167,7 +178,7 @@ export class QueueConsumer implements BrokerConsumer, Contender {
 /** Delivers messages of one priority to an AMQP consumer. A priority queue keeps each priority in its own internal queue. */
 class LevelMember implements MemberPort, DeliveryOrigin {
   readonly maxMessage = MAX_SIZE;
-  private readonly member: Member;
+  readonly member: Member;
   private readonly content = new StoredMessages();
   private retired = false;
 
@@ -190,7 +201,7 @@ class LevelMember implements MemberPort, DeliveryOrigin {
   }
 
   get isShuttingDown(): boolean {
-    return this.consumer.channel.isDraining;
+    return this.consumer.channel.interrupts(this.consumer.queue);
   }
 
   get size(): number {

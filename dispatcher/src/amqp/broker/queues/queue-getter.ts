@@ -4,6 +4,7 @@ import { StoredMessages } from '../format/stored-content.js';
 import type { DeliveredMessages, DeliveryOrigin, GotMessage } from '../ports.js';
 import type { AmqpQueue } from './amqp-queue.js';
 import type { PriorityLevel } from './priority-level.js';
+import type { PrefetchLimiter } from './queue-consumer.js';
 
 /**
  * Fetches single messages from a queue for `basic.get`. Unacknowledged messages stay in flight until the channel
@@ -15,8 +16,12 @@ export class QueueGetter {
 
   constructor(
     readonly queue: AmqpQueue,
-    readonly channel?: { readonly isDraining: boolean },
+    readonly channel?: Pick<PrefetchLimiter, 'drain' | 'interrupts'>,
   ) {}
+
+  get memberships(): Member[] {
+    return Array.from(this.members.values(), ({ member }) => member);
+  }
 
   get inFlightCount(): number {
     let count = 0;
@@ -37,6 +42,7 @@ export class QueueGetter {
       const delivery = await this.member(level).take();
       if (delivery === undefined) continue;
       if (noAck) delivery.origin.ack([{ first: delivery.first, last: delivery.first }]);
+      else this.channel?.drain?.delivered(queue, 1);
       return { delivery, remaining: queue.messageCount };
     }
     return undefined;
@@ -60,7 +66,7 @@ export class QueueGetter {
 class GettingMember implements MemberPort, DeliveryOrigin {
   readonly room = 1;
   readonly maxMessage = 2 ** 31;
-  private readonly member: Member;
+  readonly member: Member;
   private got: DeliveredMessages | undefined = undefined;
   private closed = false;
   private end: (() => void) | undefined = undefined;
@@ -77,7 +83,7 @@ class GettingMember implements MemberPort, DeliveryOrigin {
   }
 
   get isShuttingDown(): boolean {
-    return this.getter.channel?.isDraining === true;
+    return this.getter.channel?.interrupts(this.getter.queue) === true;
   }
 
   take(): Promise<DeliveredMessages | undefined> {
