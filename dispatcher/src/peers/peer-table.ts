@@ -9,6 +9,9 @@ import { Peer } from './peer.js';
 /** Every plain HTTP request is a session, which would flood the log at the level `info`. */
 const levelOf = ({ link }: Session) => (link.http === undefined ? 'info' : 'debug');
 
+const SILENT_CONSUMER =
+  'a silent consumer was disconnected, so its running jobs fail regardless of ackTimeout: if a job blocks its process, move it to a thread or raise session.patience';
+
 /** Tracks all open sessions and recently lost sessions. */
 export class PeerTable {
   /** Open sessions by the session ID used in views, logs and admin calls. */
@@ -48,6 +51,8 @@ export class PeerTable {
     const { endedSessions, log, stopping } = this.core;
     this.present.delete(peer.id);
     log[levelOf(peer.session)]({ session: peer.id, peer: peer.name, reason: reason.message }, 'session closed');
+    if (peer.principal !== NODE && reason.message.startsWith('peer timed out') && peer.hasUnacknowledged)
+      log.warn({ session: peer.id, peer: peer.name, reason: reason.message }, SILENT_CONSUMER);
     endedSessions.set(reason.code, (endedSessions.get(reason.code) ?? 0) + 1);
     if (reason.code === 'SLOW_CONSUMER') this.core.failures.note('slow_subscriber', peer.name);
     else if (reason.code === 'LIMIT_EXCEEDED') this.core.failures.note('limit', reason.message);

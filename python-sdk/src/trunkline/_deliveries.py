@@ -308,7 +308,8 @@ class Deliveries(Reader):
         delivery.is_settled = settlement.type != Type.EXTEND
         if self._settlements is None or self._held.get(sequence) is not delivery:
             text = f"message {sequence} returned to the queue because its ack_timeout expired or its session ended"
-            raise TrunklineError("NOT_HELD", text)
+            hint = "a session also ends if the event loop is blocked for longer than the dispatcher's session.patience"
+            raise TrunklineError("NOT_HELD", f"{text} ({hint})")
         if delivery.is_settled:
             del self._held[sequence]
         if settlement.type == Type.ACK:

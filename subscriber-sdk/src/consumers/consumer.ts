@@ -154,7 +154,14 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     this.slice = new TimeSlice(side.context, () => this.resume());
     const { flusher } = side.context;
     const report = (error: TrunklineError) => this.report(error);
-    this.settlements = new Settlements(flusher, fields.code, () => this.target, this.progress, report);
+    this.settlements = new Settlements(
+      flusher,
+      fields.code,
+      () => this.target,
+      this.progress,
+      report,
+      (session) => this.checkArrival(session),
+    );
   }
 
   /** Service code of the queue. */
@@ -284,6 +291,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     message.settled = true;
     if (!this.holds(message)) {
       if (message.life === 0) this.warnOfTimeout(message);
+      else this.warnOfLostSession(`the outcome of message ${message.sequence} is ignored`);
       return;
     }
     if (this.unsettled.size > 0) this.release(message);
@@ -293,6 +301,23 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     } else {
       this.settlements.nackSilently(message.sequence, failure.message.slice(0, MAX_REASON));
     }
+  }
+
+  /** After a job has blocked the event loop, its outcome may go to a session that the dispatcher has ended. */
+  private checkArrival({ lastReceived, liveness }: Session): void {
+    const silence = Math.round(this.side.context.clock.now() - lastReceived);
+    if (silence <= liveness.allowed) return;
+    const { life } = this;
+    void this.settlements.confirmed().then(() => {
+      if (this.life !== life) this.warnOfLostSession(`an outcome that followed ${silence} ms of silence may be lost`);
+    });
+  }
+
+  private warnOfLostSession(what: string): void {
+    if (this.state === 'ended') return;
+    const remedy =
+      "If a job blocks the event loop, move it to a thread or raise the dispatcher's session.patience, which applies regardless of ackTimeout";
+    this.side.log.warn({ code: this.code }, `${what}: its session has ended. ${remedy}`);
   }
 
   private warnOfTimeout({ sequence }: QueueMessage): void {

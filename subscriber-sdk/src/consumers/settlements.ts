@@ -67,6 +67,8 @@ export class Settlements implements Flushable {
     private readonly progress: Readonly<ConsumerProgress>,
     /** Called when an automatic acknowledgement or rejection fails, since no promise exists to report the error. */
     private readonly failed: (error: TrunklineError) => void,
+    /** Called after outcomes are written to a session. */
+    private readonly written?: (session: Session) => void,
   ) {}
 
   get size(): number {
@@ -198,6 +200,7 @@ export class Settlements implements Flushable {
       });
       session.send({ type, code: this.code, line }, bytes);
     }
+    if (calls.some(({ terms }) => terms.type !== Type.EXTEND)) this.written?.(session);
   }
 
   /** Handles the dispatcher's SETTLED reply. */
