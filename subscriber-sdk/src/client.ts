@@ -96,7 +96,10 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
   readonly #sender = new Sender();
   #window: SharedWindow | undefined;
   /** Queue administration: declare, inspect, purge and delete the dispatcher's queues. */
-  readonly queues = new QueueAdmin((code, options) => this.request(code, options));
+  readonly queues = new QueueAdmin(
+    (code, options) => this.request(code, options),
+    (fields, text) => this.log.warn(fields, text),
+  );
   readonly #role: Role;
 
   /**

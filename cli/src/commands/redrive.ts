@@ -1,8 +1,8 @@
 import { exactText } from '@trunkline/dispatcher/words';
 import { printable } from '@trunkline/proto';
 import { type RedriveResult, redriveInSteps } from '@trunkline/subscriber/core';
-import type { Command } from '../command.js';
-import { Exit } from '../exit.js';
+import { type Command, integerOf } from '../command.js';
+import { Exit, Failure } from '../exit.js';
 import { groupNameOf } from '../group.js';
 import { toJson } from '../json.js';
 import { printError, stdout } from '../output.js';
@@ -18,6 +18,7 @@ export const redrive: Command = {
   options: {
     filter: { value: 'EXPR', help: 'move only the dead letters that match this CEL filter' },
     group: { value: 'NAME', help: 'move only the dead letters of this consumer group' },
+    to: { value: 'QUEUE', help: 'move the messages to the queue with this code or name instead' },
     limit: { value: 'N', help: 'move at most N messages' },
     'dry-run': { help: 'report the messages without moving them' },
     ...adminOptions,
@@ -26,11 +27,18 @@ export const redrive: Command = {
   details: `CODE is a dead letter queue, or a queue whose dead letters are to be moved. Each message is moved atomically, so
 an interrupted command can be run again. If standard error is a terminal, a progress line is shown.
 
-Exit codes: 1 some messages cannot be moved, 3 request rejected, 4 timeout.`,
+Exit codes: 1 some messages cannot be moved, or a restart has interrupted --limit, 3 request rejected, 4 timeout.`,
   run: (input) =>
     withClient(input, 'redrive', async (client) => {
       const dryRun = input.flag('dry-run');
-      const selection = { filter: input.text('filter'), group: groupNameOf(input), limit: input.integer('limit', 1) };
+      const given = input.text('to');
+      const to = given !== undefined && /^\d+$/.test(given) ? integerOf('--to', given, 1, 0xffff_ffff) : given;
+      const selection = {
+        to,
+        filter: input.text('filter'),
+        group: groupNameOf(input),
+        limit: input.integer('limit', 1),
+      };
       let latest: RedriveResult | undefined;
       const progress = new Progress(
         () => latest?.examined ?? 0,
@@ -49,10 +57,14 @@ Exit codes: 1 some messages cannot be moved, 3 request rejected, 4 timeout.`,
         const isSelective = (selection.filter ?? selection.group) !== undefined;
         for (const line of input.flag('json') ? [toJson(result)] : lines(result, dryRun, isSelective))
           stdout.line(line);
-        return result.skipped === 0 ? Exit.OK : Exit.FAILED;
+        for (const warning of result.warnings ?? []) printError(printable(`warning: ${warning}`));
+        const isCutShort = result.uncertain === true && selection.limit !== undefined;
+        return result.skipped === 0 && !isCutShort ? Exit.OK : Exit.FAILED;
       } catch (error) {
         progress.stop();
         if (latest !== undefined && !dryRun) printError(`at least ${summary(latest, false)}`);
+        if (to !== undefined && error instanceof Failure && error.message.includes('params must be {"show"'))
+          throw new Failure(Exit.REFUSED, 'this dispatcher is too old for --to: upgrade it first');
         throw error;
       }
     }),
@@ -65,11 +77,14 @@ function summary({ redriven }: RedriveResult, dryRun: boolean): string {
 function lines(result: RedriveResult, dryRun: boolean, isSelective: boolean): string[] {
   const { deadLetterQueue, destinations, reasons, examined, redriven, skipped } = result;
   const matchedNothing = isSelective && examined > 0 && redriven + skipped === 0;
+  const queue = (code: number) => {
+    const name = result.names?.[code] ?? `${code}`;
+    return name === `${code}` ? `queue ${code}` : `queue ${code} (${name})`;
+  };
+  const receivers = (group: string) => (group === '' ? 'no group' : group === '*' ? 'all groups' : `group ${group}`);
   return [
-    `${summary(result, dryRun)} from queue ${deadLetterQueue}`,
-    ...destinations.map(
-      ({ code, group, messages }) => `  ${messages} to queue ${code}, ${group === '' ? 'no group' : `group ${group}`}`,
-    ),
+    `${result.uncertain ? 'at least ' : ''}${summary(result, dryRun)} from ${queue(deadLetterQueue)}`,
+    ...destinations.map(({ code, group, messages }) => `  ${messages} to ${queue(code)}, ${receivers(group)}`),
     ...reasons.map(({ reason, messages }) => `  ${messages} skipped: ${reason}`),
     ...(matchedNothing
       ? [

@@ -40,6 +40,7 @@ export function DeleteQueue({ queue: { code, name, messages, groups } }: { reado
 
 export function Redrive({ queue: { code, name, messages } }: { readonly queue: QueueRow }) {
   const [filter, setFilter] = useState('');
+  const [to, setTo] = useState('');
   return (
     <Action
       name="Redrive"
@@ -58,12 +59,36 @@ export function Redrive({ queue: { code, name, messages } }: { readonly queue: Q
               onInput={(event) => setFilter(event.currentTarget.value)}
             />
           </label>
+          <label class="field">
+            Move them to this queue instead (optional)
+            <input
+              name="redrive-to"
+              value={to}
+              spellcheck={false}
+              placeholder="Code or name"
+              onInput={(event) => setTo(event.currentTarget.value)}
+            />
+          </label>
         </>
       }
       run={async () => {
-        const { redriven, skipped, reasons } = await currentClient()!.queues.redrive(code, { filter });
+        const options = { filter, ...(to !== '' && { to: /^\d+$/.test(to) ? Number(to) : to }) };
+        const {
+          redriven,
+          skipped,
+          reasons,
+          destinations,
+          names,
+          warnings = [],
+        } = await currentClient()!.queues.redrive(code, options);
+        const queues = new Set(destinations.map((each) => names?.[each.code] ?? each.code));
         const why = reasons.map(({ reason }) => reason).join('; ');
-        return `${counted(redriven, 'message')} moved back.${skipped > 0 ? ` ${counted(skipped, 'message')} skipped: ${why}.` : ''}`;
+        return [
+          `${counted(redriven, 'message')} moved${to === '' ? ' back' : ''}.`,
+          ...(queues.size > 0 ? [`Destination: ${[...queues].join(', ')}.`] : []),
+          ...(skipped > 0 ? [`${counted(skipped, 'message')} skipped: ${why}.`] : []),
+          ...warnings.map((warning) => `Warning: ${warning}.`),
+        ].join(' ');
       }}
     />
   );

@@ -116,9 +116,14 @@ function QueueMessage({ code, item, mayRedrive, onChange }: MessageProps) {
   const reason = deadLetterReason(item);
   const redrive = async () => {
     const request = { do: 'redrive', code, after: sequence - 1, until: sequence };
-    const { redriven, reasons } = await act<{ redriven: number; reasons: { reason: string }[] }>(request);
+    const { redriven, reasons, warnings } = await act<{
+      redriven: number;
+      warnings?: string[];
+      reasons: { reason: string }[];
+    }>(request);
     if (reasons[0] !== undefined) throw new Error(`The message cannot be moved: ${reasons[0].reason}.`);
     onChange();
+    if (warnings !== undefined) return `Message moved back. Warning: ${warnings.join('; ')}.`;
     return redriven > 0 ? 'Message moved back.' : 'The message is no longer in the queue.';
   };
   const remove = async () => {

@@ -253,7 +253,12 @@ export class AccessRole {
 
   /** Returns the permissions that restrict an admin action, for the cluster node that runs the action. */
   forAdminAction(): RoleDefinition {
-    return { ...this.definition, codes: NO_CODES, restrictions: [], filter: this.adminFilter };
+    return {
+      ...this.definition,
+      codes: { ...NO_CODES, publish: this.codes('publish') },
+      restrictions: [],
+      filter: this.adminFilter,
+    };
   }
 
   /** Only the roles that grant a permission count, so a role without a filter cannot widen another role's services. */

@@ -1,4 +1,4 @@
-import { writeJson } from '@trunkline/proto';
+import { shown, writeJson } from '@trunkline/proto';
 import type { Fields } from './input.js';
 
 /** The inputs that name the object of an action, in the order in which the audit log lists them. */
@@ -13,6 +13,7 @@ export function auditTarget(fields: Fields): string {
     if (typeof value === 'string') return `${name} ${JSON.stringify(value.slice(0, MAX_VALUE))}`;
     return Number.isSafeInteger(value) ? `${name} ${value}` : [];
   });
+  if (id !== undefined && fields.to !== undefined) parts.push(`to ${shown(fields.to)}`);
   if (fields.params !== undefined) parts.push(`params ${writeJson(fields.params)!.slice(0, MAX_VALUE).toWellFormed()}`);
   return [...(id === undefined ? [] : [id]), ...parts].join(' ');
 }

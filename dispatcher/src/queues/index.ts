@@ -23,7 +23,7 @@ export type { QueueEntry } from './queue-directory.js';
 export type { DeadLetter } from './queue-host.js';
 export { Queues, type QueuesListener, type QueuesOptions } from './queues.js';
 export { type Range, Ranges } from './ranges.js';
-export { NOT_DEAD, type RedriveRoute } from './redrive/route.js';
+export { NOT_DEAD, type RedriveDestination, type RedriveRoute } from './redrive/route.js';
 export type { RecordSet } from './storage/record-set.js';
 export { type StoreStatus, storeStates } from './storage/store-health.js';
 export {

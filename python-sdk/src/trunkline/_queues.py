@@ -11,13 +11,14 @@ from datetime import UTC, datetime
 from typing import Any
 
 from ._content import Attribute
-from ._errors import TrunklineError, check_flag, check_listener
+from ._errors import TrunklineError, check_flag, check_listener, log
 from ._loop_thread import LoopThread
 from ._messages import Message
 from ._threads import call_anywhere
 
 # Duration of one request of a redrive. Short requests report progress and stay within the request timeout.
 REDRIVE_STEP_MS = 500
+UNCERTAIN = "a restart or takeover interrupted the redrive, so more messages may have moved than were counted"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -96,9 +97,14 @@ class RedriveResult:
     examined: int
     remaining: int
     destinations: Mapping[tuple[int, str], int]
-    """Moved messages by original queue and consumer group."""
+    """Moved messages by queue and consumer group. The group `*` stands for all groups of `to`."""
     reasons: Mapping[str, int]
     """Skipped messages by reason."""
+    names: Mapping[int, str] = field(default_factory=dict, compare=False)
+    """Names of the dead letter queue and the destinations by code."""
+    warnings: Sequence[str] = field(default=(), compare=False)
+    uncertain: bool = False
+    """Whether a restart or takeover has lost a count, so that more messages may have moved than `redriven` says."""
 
 
 def _build(kind: Any, row: Mapping[str, Any], **converted: object) -> Any:
@@ -195,16 +201,18 @@ class Queues:
         *,
         filter: str | None = None,
         group: str | None = None,
+        to: int | str | None = None,
         limit: int | None = None,
         dry_run: bool = False,
         on_progress: Callable[[RedriveResult], object] | None = None,
     ) -> RedriveResult:
         """Moves dead letters back to the groups that failed them. `on_progress` receives the totals so far.
 
+        `to` is the code or name of a queue that receives them instead. The result's `warnings` are also logged.
         After QUEUE_FULL, each message is in exactly one of the two queues, so the call can be repeated.
         """
         check_listener("on_progress", on_progress)
-        redrive = _Redrive(self, code=code, filter=filter, group=group, limit=limit, dryRun=dry_run)
+        redrive = _Redrive(self, code=code, filter=filter, group=group, to=to, limit=limit, dryRun=dry_run)
         while True:
             total = await redrive.step()
             if on_progress is not None:
@@ -223,23 +231,51 @@ class _Redrive:
         self._counts = Counter[str]()
         self._destinations = Counter[tuple[int, str]]()
         self._reasons = Counter[str]()
+        self._names: dict[int, str] = {}
+        self._warnings: list[str] = []
+        self._is_uncertain = False
+
+    async def _send(self, **more: object) -> Any:
+        # An older dispatcher would ignore `to`, whereas it rejects an unknown action.
+        action = "redrive" if self._params["to"] is None else "redriveTo"
+        return await self._queues._call(do=action, maxTimeMs=REDRIVE_STEP_MS, **(self._params | more))
+
+    def _warn(self, text: str) -> None:
+        if text not in self._warnings:
+            self._warnings.append(text)
+            log.warning("queue %d: %s", self._params["code"], text)
 
     async def step(self) -> RedriveResult:
+        if "step" not in self._params and not self._params["dryRun"]:
+            # This request examines nothing. It obtains the ID with which the first step can be repeated.
+            opening = await self._send(dryRun=True, after=2**53 - 1, step="")
+            self._params |= {"until": opening.get("until"), "step": opening.get("step")}
         try:
-            step = await self._queues._call(do="redrive", maxTimeMs=REDRIVE_STEP_MS, **self._params)
+            step = await self._send()
         except TrunklineError as error:
             if self._counts["redriven"] and not self._params["dryRun"]:
-                error.message += f" (earlier steps moved {self._counts['redriven']})"
+                bound = "at least " if self._is_uncertain else ""
+                error.message += f" (earlier steps moved {bound}{self._counts['redriven']})"
             raise
         self.is_done = "next" not in step
-        self._params |= {"after": step.get("next"), "until": step.get("until")}
+        has_reached_older_node = self._params.get("step") is not None and "step" not in step
+        if step.get("uncertain") or has_reached_older_node:
+            has_limit = self._params["limit"] is not None
+            self._is_uncertain = True
+            self.is_done |= has_limit
+            self._warn(f"{UNCERTAIN}; it has stopped because of its limit" if has_limit else UNCERTAIN)
+        for warning in step.get("warnings", ()):
+            self._warn(warning)
+        self._names |= {int(code): name for code, name in step.get("names", {}).items()}
+        self._params |= {"after": step.get("next"), "until": step.get("until"), "step": step.get("step")}
         if self._params["limit"] is not None:
             self._params["limit"] -= step["redriven"]
         self._counts.update({name: step[name] for name in ("redriven", "skipped", "examined")})
         self._destinations.update({(each["code"], each["group"]): each["messages"] for each in step["destinations"]})
         self._reasons.update({each["reason"]: each["messages"] for each in step["reasons"]})
         totals = {"destinations": dict(self._destinations), "reasons": dict(self._reasons), **self._counts}
-        result: RedriveResult = _build(RedriveResult, step, **totals)
+        notes = {"names": dict(self._names), "warnings": tuple(self._warnings), "uncertain": self._is_uncertain}
+        result: RedriveResult = _build(RedriveResult, step, **totals, **notes)
         return result
 
 
@@ -301,16 +337,18 @@ class BlockingQueues:
         *,
         filter: str | None = None,
         group: str | None = None,
+        to: int | str | None = None,
         limit: int | None = None,
         dry_run: bool = False,
         on_progress: Callable[[RedriveResult], object] | None = None,
     ) -> RedriveResult:
         """Moves dead letters back to the groups that failed them. `on_progress` receives the totals so far.
 
+        `to` is the code or name of a queue that receives them instead. The result's `warnings` are also logged.
         After QUEUE_FULL, each message is in exactly one of the two queues, so the call can be repeated.
         """
         check_listener("on_progress", on_progress, plain=True)
-        redrive = _Redrive(self._queues, code=code, filter=filter, group=group, limit=limit, dryRun=dry_run)
+        redrive = _Redrive(self._queues, code=code, filter=filter, group=group, to=to, limit=limit, dryRun=dry_run)
         while True:
             total = self._wait(redrive.step)
             if on_progress is not None:

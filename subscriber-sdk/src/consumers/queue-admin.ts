@@ -174,7 +174,10 @@ type AdminRequest = (code: number, options: RequestOptions) => Promise<Message>;
  */
 export class QueueAdmin {
   /** @internal Use `client.queues` instead of creating an instance. */
-  constructor(private readonly request: AdminRequest) {}
+  constructor(
+    private readonly request: AdminRequest,
+    private readonly warn?: (fields: object, text: string) => void,
+  ) {}
 
   private async call<T>(params: object): Promise<T> {
     return (await this.request(0, { params })).json() as T;
@@ -239,12 +242,15 @@ export class QueueAdmin {
 
   /**
    * Moves dead letters back to their original queues, where only the consumer group that failed a message receives it.
+   * With `options.to`, moves them to that queue instead. The result's `warnings` are also logged.
    * @param code Service code of a dead letter queue, or of a queue whose dead letters are to be moved.
    * @throws TrunklineError FILTER_INVALID, or QUEUE_FULL if an original queue is full. Each message is then in exactly
    * one of the two queues, so the call can be repeated.
    */
-  redrive(code: number, options: RedriveOptions = {}): Promise<RedriveResult> {
-    return redriveInSteps((params) => this.call(params), code, options);
+  async redrive(code: number, options: RedriveOptions = {}): Promise<RedriveResult> {
+    const result = await redriveInSteps((params) => this.call(params), code, options);
+    for (const warning of result.warnings ?? []) this.warn?.({ code }, warning);
+    return result;
   }
 
   /**

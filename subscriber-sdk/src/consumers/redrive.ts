@@ -6,6 +6,11 @@ export interface RedriveOptions {
   readonly filter?: string;
   /** Moves only the dead letters of this consumer group. */
   readonly group?: string;
+  /**
+   * Code or name of the queue that receives the messages. It must be in the same virtual host, and needs the permission
+   * to publish. Default: the original queue of each message.
+   */
+  readonly to?: number | string;
   /** Maximum number of messages to move. Default: no limit. */
   readonly limit?: number;
   /** Reports the messages without moving them. Default: false. */
@@ -26,14 +31,24 @@ export interface RedriveResult {
   readonly examined: number;
   /** Number of messages that have not been examined. */
   readonly remaining: number;
-  /** Numbers of moved messages by original queue and consumer group. */
+  /** Numbers of moved messages by queue and consumer group. The group `*` stands for all groups of `to`. */
   readonly destinations: readonly { readonly code: number; readonly group: string; readonly messages: number }[];
   /** Numbers of skipped messages by reason. */
   readonly reasons: readonly { readonly reason: string; readonly messages: number }[];
+  /** Names of the dead letter queue and the destinations, by service code. Releases up to 1.2.0 report none. */
+  readonly names?: Readonly<Record<number, string>>;
+  /** Problems that need an operator's attention. Omitted if there are none. */
+  readonly warnings?: readonly string[];
+  /** Set if a restart or takeover has lost a count, so that more messages may have moved than `redriven` says. */
+  readonly uncertain?: boolean;
 }
 
 /** Duration of one request, in milliseconds. Short requests report progress and stay within the request timeout. */
 const STEP_MS = 500;
+
+const UNCERTAIN = 'a restart or takeover interrupted the redrive, so more messages may have moved than were counted';
+
+type Step = RedriveResult & { readonly next?: number; readonly until: number; readonly step?: string };
 
 /**
  * Runs a redrive as a series of short admin requests, and adds up their results.
@@ -42,30 +57,52 @@ const STEP_MS = 500;
 export async function redriveInSteps(
   request: (params: object) => Promise<unknown>,
   code: number,
-  { filter, group, limit, dryRun, onProgress }: RedriveOptions,
+  { filter, group, to, limit, dryRun, onProgress }: RedriveOptions,
 ): Promise<RedriveResult> {
   let total: RedriveResult | undefined;
-  for (let range = {}; ; ) {
+  const send = async (more: object) => {
     const left = limit === undefined || total === undefined ? limit : limit - total.redriven;
-    const given = Object.entries({ filter, group, limit: left, dryRun }).filter(([, value]) => value !== undefined);
-    const params = { do: 'redrive', code, ...Object.fromEntries(given), ...range, maxTimeMs: STEP_MS };
-    const moved = dryRun ? 0 : (total?.redriven ?? 0);
-    const answer = await request(params).catch((error: unknown) => {
-      if (moved === 0 || !(error instanceof TrunklineError)) throw error;
-      const { code, message, retryable } = error;
-      throw new TrunklineError(code, `${message} (earlier steps moved ${moved})`, { retryable, cause: error });
+    // An older dispatcher would ignore `to`, whereas it rejects an unknown action.
+    const action = to === undefined ? 'redrive' : 'redriveTo';
+    const params = { do: action, code, filter, group, to, limit: left, dryRun, ...more, maxTimeMs: STEP_MS };
+    try {
+      return (await request(
+        Object.fromEntries(Object.entries(params).filter(([, value]) => value !== undefined)),
+      )) as Step;
+    } catch (error) {
+      if (dryRun || !total?.redriven || !(error instanceof TrunklineError)) throw error;
+      const moved = `earlier steps moved ${total.uncertain ? 'at least ' : ''}${total.redriven}`;
+      throw new TrunklineError(error.code, `${error.message} (${moved})`, { retryable: error.retryable, cause: error });
+    }
+  };
+  // This request examines nothing. It obtains the ID with which the first step can be repeated after a reconnect.
+  let previous: Partial<Step> = dryRun ? {} : await send({ dryRun: true, after: Number.MAX_SAFE_INTEGER, step: '' });
+  for (;;) {
+    const { next, until, step, ...counts } = await send({
+      after: previous.next,
+      until: previous.until,
+      step: previous.step,
     });
-    const { next, until, ...step } = answer as RedriveResult & { next?: number; until: number };
-    total = total === undefined ? step : sum(total, step);
+    const hasReachedOlderNode = previous.step !== undefined && step === undefined;
+    const result = counts.uncertain || hasReachedOlderNode ? asUncertain(counts, limit) : counts;
+    total = total === undefined ? result : sum(total, result);
     onProgress?.(total);
-    if (next === undefined) return total;
-    range = { after: next, until };
+    if (next === undefined || (total.uncertain && limit !== undefined)) return total;
+    previous = { next, until, ...(step !== undefined && { step }) };
   }
+}
+
+function asUncertain(result: RedriveResult, limit: number | undefined): RedriveResult {
+  const warning = limit === undefined ? UNCERTAIN : `${UNCERTAIN}; it has stopped because of its limit`;
+  return { ...result, uncertain: true, warnings: [...(result.warnings ?? []), warning] };
 }
 
 function sum(total: RedriveResult, step: RedriveResult): RedriveResult {
   return {
+    ...total,
     ...step,
+    ...(step.names && { names: { ...total.names, ...step.names } }),
+    ...(step.warnings && { warnings: [...new Set([...(total.warnings ?? []), ...step.warnings])] }),
     redriven: total.redriven + step.redriven,
     skipped: total.skipped + step.skipped,
     examined: total.examined + step.examined,

@@ -106,6 +106,7 @@ test('queues keep their guarantees when used through other nodes', requires('nat
     client.consume(43, { group: 'g' }, ({ sequence }) => got.push(sequence));
     await until(async () => (await depthOf(43)) === 0, 'the other messages are acknowledged');
     assert.deepEqual([got, await depthOf(44)], [numbers(19, 2), 1]);
+    assert.equal((await client.queues.redrive(44, { to: 41, dryRun: true })).destinations[0]?.code, 41);
     assert.equal((await client.queues.redrive(44)).redriven, 1);
     await until(() => got.length === 20, 'the redriven message is delivered');
   });

@@ -9,6 +9,7 @@ async function start(count: number, queue: object = {}) {
   const services = [
     { code: QUEUE, kind: 'queue', maxDeliveries: 1, deadLetter: DEAD, ...queue },
     { code: DEAD, kind: 'queue' },
+    { code: 4100, name: 'spare', kind: 'queue' },
   ];
   const system = await MemorySystem.start(services, { dataDirectory: '/data' });
   const [provider, client] = [system.provider(), system.client()];
@@ -193,4 +194,49 @@ test('a dead letter that fails again while it is being redriven does not also re
   await system.advance(3000);
   const depths = services.map(({ code }) => system.server.owner.queues.find(code)!.depth);
   assert.deepEqual([(await redriven).redriven, depths], [1, [1, 0, 0]]);
+});
+
+test('a redrive keeps its count and its limit across a reconnect', async () => {
+  for (const cutAfter of [100, 900, 1700]) {
+    const { system, dead } = await start(1500);
+    system.server.disk.behaviour.flush = [600, 600];
+    const operator = system.client();
+    const done = operator.queues.redrive(DEAD, { limit: 1100 });
+    await system.advance(cutAfter);
+    operator.connection.session!.giveUp('the link was cut');
+    await system.advance(9000);
+    const { redriven, uncertain } = await done;
+    assert.deepEqual([redriven, uncertain, (await dead()).messages], [1100, undefined, 400]);
+  }
+});
+
+test('a redrive reports that a restart has lost its count, and does not exceed its limit', async () => {
+  for (const options of [{}, { limit: 1100 }]) {
+    const { system, client, dead } = await start(1500);
+    system.server.disk.behaviour.flush = [600, 600];
+    const done = client.queues.redrive(DEAD, options);
+    await system.advance(900);
+    await system.server.restart();
+    await system.advance(9000);
+    const { uncertain, warnings } = await done;
+    assert.equal(uncertain, true);
+    assert.match(warnings!.join(), /more messages may have moved/);
+    const { messages } = await dead();
+    assert.ok('limit' in options ? messages >= 400 : messages === 0);
+  }
+});
+
+test('a redrive to another queue reaches all its groups, and one to the original queue only the failed group', async () => {
+  const { system, provider, client, billed, audited, redrive } = await start(3);
+  const got: object[] = [];
+  client.consume(4100, { group: 'other' }, ({ attrs }) => void got.push({ ...attrs }));
+  await settled(system, provider.publish(DEAD, 'parked'));
+  await assert.rejects(redrive({ to: 'missing' }), { code: 'UNKNOWN_SERVICE' });
+  await assert.rejects(redrive({ to: DEAD }), { code: 'PARAMS_INVALID' });
+  await redrive({ to: QUEUE, limit: 1 });
+  assert.deepEqual([billed.length, audited.length], [1, 3]);
+  const { destinations, names } = await redrive({ to: 'spare', group: 'billing' });
+  assert.deepEqual([destinations, names?.[4100]], [[{ code: 4100, group: '*', messages: 2 }], 'spare']);
+  await redrive({ to: 4100 });
+  assert.deepEqual(got, [{ a: 1 }, { a: 1 }, {}]);
 });

@@ -19,7 +19,7 @@ import { type Fields, type Inputs, invalid } from '../input.js';
 import { type Action, unfiltered } from '../operation.js';
 import { isFilter } from '../query/text-search.js';
 import { declareQueue } from './declare-queue.js';
-import { redriveInputs, runRedrive } from './redrive.js';
+import { redriveInputs, redriveToInputs, runRedrive } from './redrive.js';
 import { checkAmqpQueue, roleFilterOf } from './restrictions.js';
 
 /** Maximum number of messages returned by one `peek`. */
@@ -118,7 +118,8 @@ export const queueActions: Readonly<Record<string, Action>> = {
     async (dispatcher, fields, actor) => {
       const [queue, sequence] = [queueOf(dispatcher, fields), fields.sequence as number];
       const filter = roleFilterOf(dispatcher, actor);
-      const removed = (filter === undefined || (await matches(queue, sequence, filter))) && queue.remove(sequence);
+      const isVisible = filter === undefined || (await matches(queue, sequence, filter));
+      const removed = isVisible && queue.remove(sequence, 'an operator removed them');
       await dispatcher.queues.committer.flushed();
       return { removed };
     },
@@ -139,6 +140,7 @@ export const queueActions: Readonly<Record<string, Action>> = {
     redriveInputs,
     runRedrive,
   ),
+  redriveTo: reading('Moves dead letters or parked messages to a given queue.', redriveToInputs, runRedrive),
   pauseGroup: configuring(
     'Pauses delivery to a consumer group. The group stays paused across restarts.',
     group,

@@ -1,13 +1,18 @@
 import { TrunklineError } from '@trunkline/proto';
 import type { Actor } from '../../access/role.js';
+import type { Queues } from '../../queues/index.js';
 import { redrive } from '../../queues/redrive/redrive.js';
+import { RedriveSteps } from '../../queues/redrive/steps.js';
 import type { AdminContext } from '../context.js';
 import type { Fields, Inputs } from '../input.js';
+import { destinationOf } from './redrive-destination.js';
 import { checkAmqpQueue, roleFilterOf } from './restrictions.js';
 
 const MAX = Number.MAX_SAFE_INTEGER;
 const integer = (description: string, minimum: number) =>
   ({ description, type: 'integer', minimum, maximum: MAX }) as const;
+
+const destination = { type: ['integer', 'string'], minimum: 1, maximum: 0xffff_ffff, maxLength: 255 } as const;
 
 export const redriveInputs: Inputs = {
   filter: { description: 'Move only the dead letters that match this filter.', type: 'string', default: '' },
@@ -20,6 +25,18 @@ export const redriveInputs: Inputs = {
     'Stop after about this long, and return "next" as the value of "after" with which to continue.',
     1,
   ),
+  step: {
+    description:
+      'The "step" of the previous result, which makes this request safe to repeat, or "" to obtain the first.',
+    type: 'string',
+    maxLength: 64,
+  },
+  to: { ...destination, description: 'Run redriveTo instead. Releases up to 1.2.0 ignore this.' },
+};
+
+export const redriveToInputs: Inputs = {
+  ...redriveInputs,
+  to: { ...destination, description: 'Code or name of the queue that receives the messages.', required: true },
 };
 
 interface RedriveFields {
@@ -31,21 +48,35 @@ interface RedriveFields {
   readonly after: number;
   readonly until?: number;
   readonly maxTimeMs?: number;
+  readonly step?: string;
+  readonly to?: number | string;
 }
 
-export async function runRedrive(dispatcher: AdminContext, fields: Fields, actor: Actor): Promise<object> {
+const stepsOf = new WeakMap<Queues, RedriveSteps>();
+
+export async function runRedrive(dispatcher: AdminContext, given: Fields, actor: Actor): Promise<object> {
+  const fields = given as unknown as RedriveFields;
+  const { step, limit } = fields;
+  if (step === undefined) return runStep(dispatcher, fields, actor);
+  const steps = stepsOf.get(dispatcher.queues) ?? new RedriveSteps(dispatcher.core.context.random);
+  stepsOf.set(dispatcher.queues, steps);
+  const run = async (mayHaveRun: boolean) => {
+    // The lost run may have used up the limit.
+    const terms = mayHaveRun && limit !== undefined ? { ...fields, limit: 0 } : fields;
+    return {
+      ...(await runStep(dispatcher, terms, actor)),
+      ...(mayHaveRun && { uncertain: true }),
+      step: steps.issue(),
+    };
+  };
+  return step === '' ? run(false) : steps.once(step, run);
+}
+
+async function runStep(dispatcher: AdminContext, fields: RedriveFields, actor: Actor): Promise<object> {
   const { queues } = dispatcher;
-  const broker = dispatcher.broker?.actingAs?.(actor) ?? dispatcher.broker;
-  const {
-    code,
-    filter,
-    group,
-    limit = MAX,
-    dryRun,
-    after,
-    until = MAX,
-    maxTimeMs,
-  } = fields as unknown as RedriveFields;
+  const { code, filter, group, limit = MAX, dryRun, after, until = MAX, maxTimeMs, to } = fields;
+  // With a destination, the permission to write to the original queues does not matter.
+  const broker = (to === undefined ? dispatcher.broker?.actingAs?.(actor) : undefined) ?? dispatcher.broker;
   const deadLetterQueue = deadLetterQueueOf(dispatcher, code);
   const source = queues.find(deadLetterQueue);
   if (source === undefined) throw new TrunklineError('UNKNOWN_SERVICE', `no queue has the code ${deadLetterQueue}`);
@@ -57,11 +88,14 @@ export async function runRedrive(dispatcher: AdminContext, fields: Fields, actor
     filter: roleFilterOf(dispatcher, actor, filter),
     origin: deadLetterQueue === code ? undefined : code,
     group,
+    to: to === undefined ? undefined : destinationOf(dispatcher, actor, deadLetterQueue, to),
     dryRun,
     maxTime: maxTimeMs,
     amqpRoute: (bytes, at) => broker?.redriveRoute?.(deadLetterQueue, bytes, at) ?? 'AMQP is not configured',
   });
-  return { deadLetterQueue, ...report };
+  const codes = [deadLetterQueue, ...report.destinations.map((each) => each.code)];
+  const names = Object.fromEntries(codes.map((each) => [each, queues.stored(each)?.declaration.name]));
+  return { deadLetterQueue, ...report, names };
 }
 
 /**

@@ -1,5 +1,5 @@
 import type { Actor, VirtualHostRight } from '../../access/role.js';
-import type { RedriveRoute } from '../../queues/index.js';
+import type { RedriveDestination, RedriveRoute } from '../../queues/index.js';
 import type { AmqpChannelRow, AmqpConnectionRow, AmqpConsumerRow } from './clients.js';
 
 /** A row of the `vhosts` view. */
@@ -100,6 +100,8 @@ export interface OperatedBroker {
   consumers(): Iterable<AmqpConsumerRow>;
   /** Returns the route of an AMQP dead letter in the queue with the given code, or the reason why it has none. */
   redriveRoute?(code: number, bytes: Uint8Array, at: number): RedriveRoute | string;
+  /** Returns the AMQP queue with the given code as the destination of a redrive. Checks no permission. */
+  redriveDestination?(code: number): RedriveDestination | undefined;
   /** Returns the service codes that may hold an AMQP queue's dead letters. Empty if it receives dead letters itself. */
   redriveSources?(code: number): readonly number[];
   /** Returns the service codes of the higher priorities of the AMQP queue whose name resolves to the given code. */

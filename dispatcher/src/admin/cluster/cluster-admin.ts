@@ -89,9 +89,7 @@ export class ClusterAdmin {
       );
     }
     const kind = action.at === 'queue' && actor.role.adminFilter !== '' ? 'doFiltered' : 'do';
-    // An older home would ignore `dryRun`, and declare the queue.
-    const sent = name === 'declareQueue' && fields.dryRun === true ? 'planQueue' : name;
-    return this.ask(this.known(node) ?? home, { kind, name: sent, fields, actor: sentActor(actor) });
+    return this.ask(this.known(node) ?? home, { kind, name: sentName(name, fields), fields, actor: sentActor(actor) });
   }
 
   /** Runs an action on every node. Returns the sums of their counts, and the nodes that did not confirm the action. */
@@ -249,6 +247,12 @@ function streamOf(parts: readonly StreamPart[], { code }: Fields): string {
   if (row === undefined) invalid(`no stream has the code ${String(code)} and these params`);
   const sum = (name: string) => rows.reduce((all, each) => all + (each[name] as number), 0);
   return JSON.stringify({ ...row, subscribers: sum('subscribers'), messagesOut: sum('messagesOut') });
+}
+
+/** An older home would ignore these inputs, whereas it rejects an unknown action. */
+function sentName(name: string, { dryRun, to }: Fields): string {
+  if (name === 'declareQueue' && dryRun === true) return 'planQueue';
+  return name === 'redrive' && to !== undefined ? 'redriveTo' : name;
 }
 
 function sentActor({ name, role }: Actor): NodeQuery['actor'] {

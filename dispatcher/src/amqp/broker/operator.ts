@@ -12,7 +12,7 @@ import type {
   VhostRow,
 } from '../../admin/amqp/broker.js';
 import type { AmqpChannelRow, AmqpConnectionRow, AmqpConsumerRow } from '../../admin/amqp/clients.js';
-import type { RedriveRoute } from '../../queues/index.js';
+import type { RedriveDestination, RedriveRoute } from '../../queues/index.js';
 import { AmqpError } from '../codec/reply.js';
 import type { Broker } from './broker.js';
 import { channelRows, connectionRows, consumerRows } from './client-rows.js';
@@ -26,7 +26,7 @@ import { publishOne } from './operator-publish.js';
 import type { BindingTerms, VirtualHostRight } from './ports.js';
 import { extractCopies } from './publish/carbon-copies.js';
 import { deadLetterDestinations, parkingQueues } from './queues/dead-letters.js';
-import { amqpRoute } from './queues/redrive-route.js';
+import { amqpDestination, amqpRoute } from './queues/redrive-route.js';
 import type { VirtualHost } from './virtual-host.js';
 
 /** Implements the admin views and actions for the AMQP broker. */
@@ -60,6 +60,11 @@ export class BrokerOperator implements OperatedBroker {
     const { configured, host, name } = this.broker.owners.get(route.code)!;
     if (configured || this.actor.role.allowsIn(host.name, 'write', name)) return route;
     return `the role may not write to the AMQP queue ${JSON.stringify(name)}`;
+  }
+
+  redriveDestination(code: number): RedriveDestination | undefined {
+    const queue = this.broker.owners.get(code);
+    return queue && amqpDestination(queue);
   }
 
   redriveSources(code: number): number[] {

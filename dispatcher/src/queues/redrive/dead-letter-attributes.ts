@@ -83,17 +83,26 @@ export function deadCopy(format: AmqpFormat, bytes: Uint8Array, at: number, deat
   });
 }
 
+const NO_DEATH = {
+  deadReason: undefined,
+  deadOrigin: undefined,
+  deadOriginId: undefined,
+  deadGroup: undefined,
+  deadSequence: undefined,
+  deadCount: undefined,
+};
+
+/** Copies a message without the record of its failures, for all consumer groups of another queue. */
+export function movedCopy(format: AmqpFormat, bytes: Uint8Array, at: number): Uint8Array {
+  return changedCopy(format, bytes, at, () => ({ ...NO_DEATH, deadHistory: undefined, redriveGroup: undefined }));
+}
+
 /** Copies a dead letter as it was before its last failure, for delivery to one consumer group of its original queue. */
 export function redrivenCopy(format: AmqpFormat, bytes: Uint8Array, at: number, group: string): Uint8Array {
   const message = changedCopy(format, bytes, at, (attrs) => {
     const [previous, ...earlier] = historyOf(attrs);
     return {
-      deadReason: undefined,
-      deadOrigin: undefined,
-      deadOriginId: undefined,
-      deadGroup: undefined,
-      deadSequence: undefined,
-      deadCount: undefined,
+      ...NO_DEATH,
       ...previous,
       deadHistory: encodeHistory(earlier),
       redriveGroup: group,

@@ -1,14 +1,22 @@
 import { readU32, Timer, TrunklineError } from '@trunkline/proto';
 import { MIB } from '../../options/units.js';
 import { State } from '../groups/message-page.js';
-import type { MessageFilter } from '../options.js';
+import { AMQP_GROUP, type MessageFilter } from '../options.js';
 import type { Confirm, PublishRefusal } from '../publish/publisher.js';
 import type { Queue } from '../queue.js';
 import type { Queues } from '../queues.js';
 import type { CachedChunk } from '../storage/cached-chunk.js';
 import { damageOf } from '../storage/chunk-source.js';
 import { isAmqpForm, isForGroup, metaOf } from '../storage/stored-message.js';
-import { NOT_DEAD, nativeRoute, type RedriveRoute, type RedriveRouter } from './route.js';
+import {
+  isFromEarlierQueue,
+  NOT_DEAD,
+  nativeRoute,
+  type RedriveDestination,
+  type RedriveRoute,
+  type RedriveRouter,
+  routeTo,
+} from './route.js';
 
 /** Limits on the messages that are examined in one event-loop iteration. */
 const BATCH_MESSAGES = 512;
@@ -27,6 +35,8 @@ export interface RedriveTerms {
   readonly origin: number | undefined;
   /** If set, selects only the dead letters of this consumer group. */
   readonly group: string | undefined;
+  /** If set, receives the messages in place of their original queues. */
+  readonly to?: RedriveDestination | undefined;
   readonly dryRun: boolean;
   /** Time after which the redrive stops and reports where to continue, in ms. Undefined for no limit. */
   readonly maxTime: number | undefined;
@@ -48,6 +58,7 @@ export interface RedriveReport {
   next?: number;
   destinations: { readonly code: number; readonly group: string; messages: number }[];
   reasons: { readonly reason: string; messages: number }[];
+  warnings?: string[];
 }
 
 /** The most recently started redrive of each dead letter queue. */
@@ -120,6 +131,7 @@ class Redrive {
     const first = this.nextSequence;
     if (first <= report.until)
       report.remaining = report.until - first + 1 - source.removed.countIn(first, report.until);
+    if (source.closed && report.remaining > 0) this.warn(CLOSED);
     return this.hasMore ? { ...report, next: this.position } : report;
   }
 
@@ -176,16 +188,16 @@ class Redrive {
   }
 
   private examine(bytes: Uint8Array, at: number, sequence: number): void {
-    const { filter, origin, group, dryRun } = this.terms;
+    const { filter, dryRun } = this.terms;
     const isConsumed = this.isConsumed(bytes, at, sequence);
     // Without `retain`, a consumed message is stored only because an older message keeps its chunk alive.
     if ((isConsumed && this.source.options.retain === 0) || filter?.matches(bytes, at) === false) return;
-    const route = this.routeOf(bytes, at);
+    const route = this.select(bytes, at);
+    if (route === undefined) return;
     if (typeof route === 'string') {
       this.skip(route, 1);
       return;
     }
-    if ((origin ?? route.code) !== route.code || (group ?? route.group) !== route.group) return;
     const obstacle = isConsumed ? CONSUMED : this.isLeaving(sequence) ? LEAVING : route.obstacle?.();
     if (obstacle !== undefined) this.skip(obstacle, 1);
     else if (dryRun) this.count(route);
@@ -194,6 +206,22 @@ class Redrive {
       this.moving++;
       route.send(this.confirmFor(route, sequence));
     }
+  }
+
+  /** Returns a message's route or the reason why it has none, or undefined if the terms do not select the message. */
+  private select(bytes: Uint8Array, at: number): RedriveRoute | string | undefined {
+    const { queues, terms } = this;
+    const { origin, group, to } = terms;
+    const back = this.routeOf(bytes, at);
+    if (typeof back === 'string') {
+      if (to === undefined) return back;
+      const failedIn = back === NOT_DEAD ? undefined : (metaOf(bytes, at)?.attrs.deadGroup ?? AMQP_GROUP);
+      return origin === undefined && (group ?? failedIn) === failedIn ? routeTo(queues, to, bytes, at) : undefined;
+    }
+    if ((origin ?? back.code) !== back.code || (group ?? back.group) !== back.group) return undefined;
+    // The other groups of the original queue have had the message already.
+    if (to === undefined || (to.code === back.code && !isFromEarlierQueue(queues, to.code, bytes, at))) return back;
+    return routeTo(queues, to, bytes, at);
   }
 
   private routeOf(bytes: Uint8Array, at: number): RedriveRoute | string {
@@ -273,12 +301,28 @@ class Redrive {
     await new Promise<void>((resolve) => this.source.timers.start(new Timer({ onTimer: () => resolve() }), 0));
   }
 
-  private count({ code, group }: RedriveRoute): void {
+  private count({ code, group, hadExpired }: RedriveRoute): void {
+    if (hadExpired) this.checkTtl(code);
     const { destinations } = this.report;
     this.report.redriven++;
     const known = destinations.find((each) => each.code === code && each.group === group);
     if (known !== undefined) known.messages++;
     else if (destinations.length < MAX_LISTED) destinations.push({ code, group, messages: 1 });
+  }
+
+  /** A message loses its own TTL as a dead letter, so it would never leave a queue that only delays messages. */
+  private checkTtl(code: number): void {
+    const entry = this.queues.entry(code);
+    if (entry?.queue.options.messageTtl !== 0) return;
+    this.warn(
+      `messages had expired from queue ${code} (${entry.declaration.name}), which has no TTL, so they stay there until they are consumed: if it is a wait queue, they block it, and belong in the work queue, which you can name with --to or "to"`,
+    );
+  }
+
+  private warn(text: string): void {
+    this.report.warnings ??= [];
+    const { warnings } = this.report;
+    if (warnings.length < MAX_LISTED && !warnings.includes(text)) warnings.push(text);
   }
 
   private skip(reason: string, messages: number): void {
@@ -298,6 +342,7 @@ class Redrive {
 }
 
 const CONSUMED = 'every consumer group of the dead letter queue has finished with the message';
+const CLOSED = 'the dead letter queue was deleted or moved to another node before the redrive had finished';
 const LEAVING = 'the message is being moved to another dead letter queue';
 
 const NO_MEMORY: PublishRefusal = {

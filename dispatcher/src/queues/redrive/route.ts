@@ -1,7 +1,7 @@
 import type { Confirm } from '../publish/publisher.js';
 import type { Queues } from '../queues.js';
 import { metaOf } from '../storage/stored-message.js';
-import { redrivenCopy } from './dead-letter-attributes.js';
+import { movedCopy, redrivenCopy } from './dead-letter-attributes.js';
 import { isOrigin } from './origin-id.js';
 
 /** The way from a dead letter queue back to the consumer group that failed a message. */
@@ -9,6 +9,8 @@ export interface RedriveRoute {
   /** Service code of the original queue. */
   readonly code: number;
   readonly group: string;
+  /** Whether the message left that queue because its TTL expired. */
+  readonly hadExpired?: boolean;
   /** Returns the reason why the consumer group would not receive the message, if there is one. */
   obstacle?(): string | undefined;
   /** Publishes the message to its original queue, where only the consumer group that failed it receives it. */
@@ -22,7 +24,7 @@ export const NOT_DEAD = 'the message is not a dead letter';
 
 /** Routes a dead letter by its `deadOrigin` and `deadGroup` attributes. */
 export function nativeRoute(queues: Queues, bytes: Uint8Array, at: number): RedriveRoute | string {
-  const { deadOrigin: code, deadOriginId, deadGroup: group } = metaOf(bytes, at)?.attrs ?? {};
+  const { deadOrigin: code, deadOriginId, deadGroup: group, deadReason } = metaOf(bytes, at)?.attrs ?? {};
   if (typeof code !== 'number' || typeof group !== 'string') return NOT_DEAD;
   const origin = queues.find(code);
   if (origin === undefined) return `queue ${code} does not exist`;
@@ -44,5 +46,30 @@ export function nativeRoute(queues: Queues, bytes: Uint8Array, at: number): Redr
     return `the filter of ${whose} in queue ${code} excludes the message`;
   };
   const send = (confirm: Confirm) => origin.publishBuffer.append(copy(), 0, copy().length, 1, 0, confirm);
-  return { code, group, obstacle, send };
+  return { code, group, hadExpired: deadReason === 'expired', obstacle, send };
+}
+
+/** A queue that an operator has named in place of the original queues. */
+export interface RedriveDestination {
+  readonly code: number;
+  readonly vhost: string;
+  send(message: Uint8Array, confirm: Confirm): void;
+}
+
+/** Routes any message to all consumer groups of a destination, like a publish. */
+export function routeTo(queues: Queues, to: RedriveDestination, bytes: Uint8Array, at: number): RedriveRoute {
+  const { code } = to;
+  const message = movedCopy(queues, bytes, at);
+  const obstacle = () => {
+    const groups = queues.find(code)?.groups;
+    if (groups === undefined) return `queue ${code} does not exist`;
+    for (const { filter } of groups.values()) if (filter?.matches(message, 0) !== false) return undefined;
+    return groups.size === 0 ? undefined : `the filter of each group in queue ${code} excludes the message`;
+  };
+  return { code, group: '*', obstacle, send: (confirm) => to.send(message, confirm) };
+}
+
+/** Whether a native dead letter comes from an earlier queue with the code of its `deadOrigin`. */
+export function isFromEarlierQueue(queues: Queues, code: number, bytes: Uint8Array, at: number): boolean {
+  return !isOrigin(queues.entry(code)!, metaOf(bytes, at)?.attrs.deadOriginId);
 }

@@ -218,3 +218,25 @@ test('the audit log names the actor and the target of each action and denial', a
     "tenant | configure | queue 'orders' in vhost 'shared' | FORBIDDEN",
   ]);
 });
+
+test('the destination of a redrive needs the permission to publish, within the same virtual host', async (t) => {
+  const daemon = await SecuredDaemon.start(
+    t,
+    [JOBS, DEAD].map((code) => ({ code, kind: 'queue' })),
+    { access },
+  );
+  const queues = ['own dead', 'own work', 'foreign'].map((name) => ({ vhost: 'shared', name }));
+  await daemon.manage('root', 'POST', 'definitions', { vhosts: [{ name: 'shared' }], queues });
+  await using client = await connect(daemon.local.address, { ...quiet, token: 'root' });
+  const parked = (await client.queues.list()).find(({ name }) => name === 'own dead')!.code;
+  for (const [role, code, to, expected] of [
+    ['operator', DEAD, JOBS, /FORBIDDEN/],
+    ['root', DEAD, JOBS, /"redriven"/],
+    ['tenant', parked, 'foreign', /FORBIDDEN/],
+    ['tenant', parked, 'own work', /"redriven"/],
+    ['root', parked, JOBS, /must be in the virtual host/],
+  ] as const) {
+    for (const name of ['redrive', 'redriveTo'])
+      assert.match((await daemon.act(role, { do: name, code, to })).text, expected);
+  }
+});

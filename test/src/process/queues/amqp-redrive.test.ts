@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { connect } from '@trunkline/subscriber';
 import amqplib from 'amqplib';
 import { startAmqp } from '../../support/amqp-daemon.js';
+import { quiet } from '../../support/in-process-daemon.js';
 import { until } from '../../support/wait.js';
 
 test('a redrive of an original AMQP queue follows its dead letter exchange', async (context) => {
@@ -28,5 +29,26 @@ test('a redrive of an original AMQP queue follows its dead letter exchange', asy
   assert.deepEqual([await countOf('mail'), await countOf('other')], [1, 0]);
   await channel.bindQueue('audit', 'dlx', '');
   await assert.rejects(client.queues.redrive(code), /several queues/);
+  await connection.close();
+});
+
+test('a redrive warns of a wait queue, and moves a parked job to the given queue', async (context) => {
+  const { daemon, url } = await startAmqp(context);
+  const connection = await amqplib.connect(url);
+  const channel = await connection.on('error', () => {}).createConfirmChannel();
+  await channel.assertQueue('work', { maxPriority: 5 });
+  await channel.assertQueue('parked');
+  await channel.assertQueue('wait', { deadLetterExchange: '', deadLetterRoutingKey: 'parked' });
+  channel.sendToQueue('wait', Buffer.from('job'), { expiration: 1, priority: 3, headers: { attempts: 3 } });
+  await until(async () => (await channel.checkQueue('parked')).messageCount === 1, 'the job is parked');
+  await using client = await connect(daemon.address, quiet);
+  const { code } = (await client.queues.list()).find(({ name }) => name === 'parked')!;
+  assert.match(String((await client.queues.redrive(code, { dryRun: true })).warnings), /\(wait\), which has no TTL/);
+  assert.equal((await client.queues.redrive(code, { to: 'work' })).warnings, undefined);
+  const { content, fields, properties } = (await channel.get('work')) as amqplib.GetMessage;
+  assert.deepEqual(
+    [String(content), fields.routingKey, properties.priority, properties.headers!.attempts],
+    ['job', 'work', 3, 3],
+  );
   await connection.close();
 });

@@ -68,7 +68,10 @@ test('trunkline redrive returns AMQP dead letters to their queue only, with thei
     /^0 messages .*\n {2}3 examined, but none matches/,
   );
   const preview = await run('redrive', dead!, '--dry-run');
-  assert.equal(preview.out, `3 messages would be redriven from queue ${dead}\n  3 to queue ${jobs}, group amqp\n`);
+  assert.equal(
+    preview.out,
+    `3 messages would be redriven from queue ${dead} (dead)\n  3 to queue ${jobs} (jobs), group amqp\n`,
+  );
   assert.equal((await run('redrive', dead!)).exit, 3, 'the third message exceeds the length limit');
   assert.deepEqual([await depth('jobs'), await depth('dead'), await depth('audit')], [2, 1, 3]);
   const { content, fields, properties } = await get('jobs');

@@ -6,6 +6,7 @@ import {
   NOT_DEAD,
   type PublishRefusal,
   REDRIVEN,
+  type RedriveDestination,
   type RedriveRoute,
 } from '../../../queues/index.js';
 import { CONTENT, encodeHeader } from '../../codec/content.js';
@@ -41,24 +42,56 @@ export function amqpRoute(deadLetters: AmqpQueue, bytes: Uint8Array, at: number)
   const obstacle = () => (queue.groups.has(AMQP_GROUP) ? undefined : `queue ${code} has no group "${AMQP_GROUP}"`);
   const send = (confirm: Confirm) => {
     const size = content.bodyEnd - content.bodyStart;
-    if (wouldDrop(origin, size)) {
-      confirm.refused(0, 1, FULL);
-      return;
-    }
-    try {
+    publish(origin, { size, priority }, confirm, () => {
       const before = beforeDeathIn(name, headers);
       const header = before === stored ? undefined : encodeHeader({ ...properties, headers: before }, size);
-      const buffer = restored(content, death, header);
-      origin.publish(
-        { buffer, start: 0, end: buffer.length, count: 1, number: 0, priority, isRedriven: true },
-        confirm,
-      );
-    } catch (error) {
-      if (!(error instanceof AmqpError)) throw error;
-      confirm.refused(0, 1, { code: 'REFUSED', message: error.message, retryable: false });
-    }
+      const message = copyOf(content, FOR_AMQP_GROUP, namesBefore(death, content), header);
+      message[OFFSET.flags] = message[OFFSET.flags]! | REDRIVEN;
+      return message;
+    });
   };
-  return { code, group: AMQP_GROUP, obstacle, send };
+  return { code, group: AMQP_GROUP, hadExpired: textOf(death.get('reason')) === 'expired', obstacle, send };
+}
+
+/**
+ * A message arrives with the exchange and routing key that it had in this queue, or else through the default exchange.
+ * Workers republish retries with these names, which therefore must not lead to the dead letter queue.
+ */
+export function amqpDestination(queue: AmqpQueue): RedriveDestination {
+  const send = (message: Uint8Array, confirm: Confirm) => {
+    const content = new StoredMessages().begin(message, 0, message.length);
+    content.next();
+    const { headers = EMPTY_TABLE, priority = 0 } = readProperties(content);
+    publish(queue, { size: content.bodyEnd - content.bodyStart, priority }, confirm, () => {
+      if (!isAmqpForm(message, 0)) return message;
+      const death = deathsOf(headers).find((each) => textOf(each.get('queue')) === queue.name);
+      return copyOf(
+        content,
+        encodeMeta({}),
+        death === undefined ? encodeNames('', queue.name) : namesBefore(death, content),
+      );
+    });
+  };
+  return { code: queue.levels.at(-1)!.code, vhost: queue.host.name, send };
+}
+
+function publish(
+  queue: AmqpQueue,
+  { size, priority }: { readonly size: number; readonly priority: number },
+  confirm: Confirm,
+  encode: () => Uint8Array,
+): void {
+  if (wouldDrop(queue, size)) {
+    confirm.refused(0, 1, FULL);
+    return;
+  }
+  try {
+    const buffer = encode();
+    queue.publish({ buffer, start: 0, end: buffer.length, count: 1, number: 0, priority, isRedriven: true }, confirm);
+  } catch (error) {
+    if (!(error instanceof AmqpError)) throw error;
+    confirm.refused(0, 1, { code: 'REFUSED', message: error.message, retryable: false });
+  }
 }
 
 /** Whether another message could make a `drop-head` queue drop one. */
@@ -111,16 +144,16 @@ function beforeDeathIn(queue: string, headers: FieldTable): FieldTable {
   return result;
 }
 
-/** Copies a dead letter with its original exchange and routing key, and optionally with another content header. */
-function restored(content: StoredForm, death: FieldTable, changedHeader: Uint8Array | undefined): Uint8Array {
-  const { bytes, propertiesStart, bodyStart, bodyEnd } = content;
+/** Encodes the exchange and routing key that a message had before it was dead-lettered. */
+function namesBefore(death: FieldTable, content: StoredForm): Uint8Array {
   const exchange = textOf(death.get('exchange')) ?? content.exchange;
-  const routingKey = textOf(firstOf(death.get('routing-keys'))) ?? content.routingKey;
+  return encodeNames(exchange, textOf(firstOf(death.get('routing-keys'))) ?? content.routingKey);
+}
+
+function copyOf(content: StoredForm, meta: Uint8Array, names: Uint8Array, changedHeader?: Uint8Array): Uint8Array {
+  const { bytes, propertiesStart, bodyStart, bodyEnd } = content;
   const header = changedHeader ?? bytes.subarray(propertiesStart - CONTENT.flags, bodyStart);
-  const body = bytes.subarray(bodyStart, bodyEnd);
-  const message = encodeStored({ meta: FOR_AMQP_GROUP, names: encodeNames(exchange, routingKey), header, body });
-  message[OFFSET.flags] = message[OFFSET.flags]! | REDRIVEN;
-  return message;
+  return encodeStored({ meta, names, header, body: bytes.subarray(bodyStart, bodyEnd) });
 }
 
 function firstOf(field: FieldValue | undefined): FieldValue | undefined {
