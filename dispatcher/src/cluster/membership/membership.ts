@@ -11,6 +11,8 @@ import { Term } from './term.js';
 
 /** Number of membership timer ticks per grace period. */
 const TICKS_PER_GRACE = 10;
+/** Number of terms that a node skips when the lease store has lost changes, the last of which it may not have read. */
+const UNREAD_TERMS = 64;
 
 /**
  * Membership state of this node. A `joining` node has no lease and owns no streams. A `member` holds a lease. A
@@ -81,6 +83,7 @@ export class Membership implements LeaseEvents, TimerOwner {
   private hasJoined = false;
   /** The leases of the other nodes before the lease store was reloaded, kept until this node has joined again. */
   private beforeReset: readonly Lease[] = [];
+  private revisionBeforeReset = 0;
   /** Time before which this node must not join, because nodes without a lease may still serve streams. */
   private joinsAfter = Number.NEGATIVE_INFINITY;
   private wasFenced = false;
@@ -324,7 +327,7 @@ export class Membership implements LeaseEvents, TimerOwner {
     this.outwaitLostLeases(hasLostLeases);
     this.history.learn(this.nodes.all());
     this.nodes.restartTimeouts();
-    this.term.advance(this.term.value + 1);
+    this.term.advance(this.term.value + (this.revision < this.revisionBeforeReset ? UNREAD_TERMS : 1));
     this.past.begin(this.revision, this.table());
     this.ownersChanged();
   }
@@ -350,7 +353,13 @@ export class Membership implements LeaseEvents, TimerOwner {
   }
 
   onReset(): void {
-    if (this.complete) this.beforeReset = [...this.lostLeases(), ...this.nodes.others()];
+    if (this.complete) {
+      this.beforeReset = [...this.lostLeases(), ...this.nodes.others()];
+      this.revisionBeforeReset = this.revision;
+    }
+    // The others may have used any number of terms without this node. If no lease tells how many, only new epochs keep
+    // their sequence numbers from being used again.
+    if (this.mayBeEvicted) this.history.propose(hexText(this.options.context.random.bytes(8)));
     this.complete = false;
     this.nodes.clear();
     this.own.reset();
