@@ -90,6 +90,7 @@ async function closeModules(modules: Modules): Promise<void> {
   const saving = sourceRunners.recall();
   if (saving !== undefined) await saving;
   await modules.queues.committer.settled();
+  for (const peer of [...modules.peers.values()]) modules.queueMessages.returnPost(peer);
   host.close();
   modules.statics.close();
   sourceRunners.close();

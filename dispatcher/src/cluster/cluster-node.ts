@@ -19,6 +19,7 @@ import { NodeServices } from './node-services.js';
 import type { ClusterOptions } from './ports.js';
 import type { QueuesHost } from './queues/hosted-queues.js';
 import { MovingHome } from './queues/moving-home.js';
+import { PlannedAbsences } from './queues/planned-absences.js';
 import type { RemoteQueues } from './queues/remote-queues.js';
 import { RemoteRecorder } from './queues/remote-recorder.js';
 import { StrandedClients } from './stranded-clients.js';
@@ -70,7 +71,11 @@ export class ClusterNode implements Cluster {
     this.credentials = new NodeCredentials(core.context.random);
     this.router = new StreamRouter(host, options, this.credentials.token, () => this.disconnectClients());
     const routeTo = (node: string) => this.router.routeTo(host.homes().resolve(node));
-    this.services = new NodeServices({ core, transport, self: options.node, routeTo }, host.homeOf, host.homes);
+    const absences = new PlannedAbsences(this.router, host.homes, () => core.now(), options.lease);
+    this.services = new NodeServices({ core, transport, self: options.node, routeTo }, host.homeOf, host.homes, {
+      isPlanned: (home) => absences.has(home),
+      returnPost: (peer) => host.queuesHost.queueMessages.returnPost(peer),
+    });
     this.queues = this.services.queues;
     this.stranded = new StrandedClients(host, this.router.membership, this.queues, options.lease);
     this.router.isRefuge = () => this.stranded.isRefuge;
@@ -85,6 +90,7 @@ export class ClusterNode implements Cluster {
     this.router.leaseChanged = () => {
       this.movingHome?.noticeReload();
       this.recordings.leaseChanged();
+      absences.leaseChanged();
     };
     host.authenticator.extension = (token) => this.credentials.identify(token);
     host.pushes.router = new RemotePushes(host, this.router, this.services.calls);

@@ -1,6 +1,7 @@
 import { OFFSET, readU32 } from '@trunkline/proto';
 import type { Peer } from '../peers/peer.js';
 import type { QueueHomes } from '../table/queue-homes.js';
+import type { Handovers } from './queues/home-session.js';
 import { RemoteQueues } from './queues/remote-queues.js';
 import { NodeCalls } from './rpc/node-calls.js';
 import { type NodeNetwork, NodeType } from './rpc/node-session.js';
@@ -13,8 +14,13 @@ export class NodeServices {
   readonly tunnels: Tunnels;
 
   /** @param homeOf Returns the other node that stores the queue with the given code. */
-  constructor(network: NodeNetwork, homeOf: (code: number) => string | undefined, homes: () => QueueHomes) {
-    this.queues = new RemoteQueues(network, homeOf, homes);
+  constructor(
+    network: NodeNetwork,
+    homeOf: (code: number) => string | undefined,
+    homes: () => QueueHomes,
+    handovers: Handovers,
+  ) {
+    this.queues = new RemoteQueues(network, homeOf, homes, handovers);
     this.calls = new NodeCalls(network);
     this.tunnels = new Tunnels(network);
   }

@@ -41,10 +41,11 @@ export const FEATURES = [
   'pause',
   'move',
   'leave',
+  'post',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 /** The features in the released type of `Session.peerFeatures`, which must not widen. Test others with `peerHas`. */
-export type ReleasedFeature = Exclude<Feature, 'callers' | 'move' | 'leave'>;
+export type ReleasedFeature = Exclude<Feature, 'callers' | 'move' | 'leave' | 'post'>;
 
 /** The session that sends a HELLO or WELCOME. */
 interface Greeter {
@@ -75,6 +76,7 @@ function isListed(feature: Feature, context: SessionContext, { link, isInitiator
   if (feature === 'node') return context.isNode === true;
   if (feature === 'move') return isInitiator || (context.isNode === true && context.isRefuge?.() === true);
   if (feature === 'leave') return isInitiator || context.isRefuge?.() === true;
+  if (feature === 'post') return context.forwardsPost === true;
   if (feature === 'parts') return link.needsParts === true;
   if (feature === 'marks') return context.isRelay !== true;
   if (feature === 'delta') return isInitiator && !withoutDeltas.has(context);

@@ -70,6 +70,8 @@ export interface SessionContext {
   readonly limits: SessionLimits;
   /** Whether to announce this process as a cluster node, so that clients can fail over quickly to another node. */
   readonly isNode?: boolean;
+  /** @internal Whether the session forwards one HTTP post to the home of its queue. */
+  readonly forwardsPost?: boolean;
   /** @internal Whether this dispatcher takes the clients of those that are cut off or stopping (PROTOCOL.md §23.3). */
   readonly isRefuge?: () => boolean;
   /** Whether the session is a relay's, which measures the delay of its link instead of being paced. */

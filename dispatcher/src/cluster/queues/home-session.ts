@@ -10,7 +10,7 @@ import {
   writeU32,
 } from '@trunkline/proto';
 import type { Peer } from '../../peers/peer.js';
-import type { QueueMessages } from '../../protocol/queue-messages.js';
+import { POST_RETURNED, type QueueMessages } from '../../protocol/queue-messages.js';
 import { type NodeNetwork, NodeSession, type NodeSessionEvents } from '../rpc/node-session.js';
 import { SendQueue } from '../rpc/send-queue.js';
 import { DRAIN_CALL, RemoteConsumer } from './remote-consumer.js';
@@ -18,6 +18,12 @@ import { RemotePublishers, sendAgain, unavailableMessage } from './remote-publis
 
 /** Minimum receive window of a session, in bytes. */
 const MIN_WINDOW = 1024;
+
+/** Lets HTTP posts outlast a planned handover of their home. */
+export interface Handovers extends Pick<QueueMessages, 'returnPost'> {
+  /** Whether the home has announced its absence. */
+  isPlanned(home: string): boolean;
+}
 
 /**
  * Proxies one client to the node that stores the client's queues (the home node). The session uses the client's
@@ -43,6 +49,7 @@ export class HomeSession implements NodeSessionEvents {
     private readonly peer: Peer,
     network: NodeNetwork,
     node: string,
+    private readonly handovers: Handovers,
   ) {
     const { session, core } = peer;
     // Let the node that stores the queues send at most half of the client's flow-control window. Queue deliveries in
@@ -50,10 +57,16 @@ export class HomeSession implements NodeSessionEvents {
     const half = Math.floor(Math.min(session.peerWindow, core.context.limits.receiveWindow) / 2);
     this.home = new NodeSession(network, node, this, {
       instance: session.peer.instance,
+      forwardsPost: this.isPost,
       name: `node ${network.self} for ${peer.name}`.toWellFormed(),
       limits: { maxMessage: session.peerMaxMessage, receiveWindow: Math.max(MIN_WINDOW, half) },
     });
     this.publishers = new RemotePublishers(peer, this.home);
+  }
+
+  /** A post has no deduplication, so it fails when it is told that the home is unavailable, instead of resending. */
+  private get isPost(): boolean {
+    return this.peer.session.link.http !== undefined;
   }
 
   get inFlightCount(): number {
@@ -129,6 +142,8 @@ export class HomeSession implements NodeSessionEvents {
    * repeat a request that is still unanswered, so such a request is passed to `local`.
    */
   dissolve(local: Pick<QueueMessages, 'adopt'>): void {
+    // The previous home has not returned the post, and may have stored it.
+    if (this.isPost && this.home.session !== undefined) this.publishers.onHomeUnavailable();
     this.home.close('SESSION_LOST');
     this.waiting.drop();
     for (const consumer of this.consumers.values()) {
@@ -144,6 +159,18 @@ export class HomeSession implements NodeSessionEvents {
   onOpen(): void {
     for (const consumer of this.consumers.values()) consumer.sendRequest();
     this.publishers.onHomeAvailable();
+  }
+
+  keepsWaiting(): boolean {
+    if (!this.isPost || this.peer.core.isDraining || !this.handovers.isPlanned(this.home.node)) return false;
+    this.publishers.onHomeAwaited();
+    return true;
+  }
+
+  startsOver({ code }: TrunklineError): boolean {
+    if (!this.isPost || code !== POST_RETURNED) return false;
+    this.publishers.askAll();
+    return true;
   }
 
   onUnavailable({ code, message }: TrunklineError): void {

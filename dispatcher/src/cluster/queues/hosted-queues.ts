@@ -118,6 +118,7 @@ export class HostedQueues {
     if (this.closing !== undefined) return this.closing;
     this.stopServing();
     for (const peer of [...peers.values()]) {
+      queueMessages.returnPost(peer);
       const consumers = [...peer.consumers.values()].filter((consumer) => consumer instanceof Consumer);
       if (!queueMessages.forgetPublisher(peer) && consumers.length === 0) continue;
       if (!mayStay(peer) || consumers.some(({ accepted }) => !accepted))

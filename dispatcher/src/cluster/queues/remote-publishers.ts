@@ -61,9 +61,17 @@ export class RemotePublishers {
     const { session } = this.peer;
     if (publisher.notified || !session.peerFeatures.includes('again')) return;
     publisher.notified = true;
-    const { code } = publisher;
-    const notice = { ranges: [code, code], code: 'DISCONNECTED', message: unavailableMessage(this.home.node, code) };
-    session.send({ type: Type.NOTICE }, payload.notice.encode(notice));
+    this.notify(publisher, 'DISCONNECTED');
+  }
+
+  private notify({ code }: RemotePublisher, cause: 'DISCONNECTED' | 'SHUTTING_DOWN'): void {
+    const notice = { ranges: [code, code], code: cause, message: unavailableMessage(this.home.node, code) };
+    this.peer.session.send({ type: Type.NOTICE }, payload.notice.encode(notice));
+  }
+
+  /** Tells an HTTP post that its messages wait for the end of a planned handover. */
+  onHomeAwaited(): void {
+    for (const publisher of this.publishers.values()) this.notify(publisher, 'SHUTTING_DOWN');
   }
 
   onHomeUnavailable(): void {

@@ -44,10 +44,17 @@ export interface NodeSessionEvents {
   onCredit?(session: Session): void;
   /** Called once per outage, when the session is lost or cannot be opened in time. Buffered messages are dropped. */
   onUnavailable(reason: TrunklineError): void;
+  /** Called when the session cannot be opened in time. Returns true to restart the timeout. */
+  keepsWaiting?(): boolean;
+  /** Called when the session is lost. Returns true to wait for the next one as for the first, without an outage. */
+  startsOver?(reason: TrunklineError): boolean;
 }
 
 /** Overrides for the identity and limits that this node sends in HELLO. */
-export type NodeGreeting = Partial<Identity> & { readonly limits?: Partial<SessionLimits> };
+export type NodeGreeting = Partial<Identity> & {
+  readonly limits?: Partial<SessionLimits>;
+  readonly forwardsPost?: boolean;
+};
 
 export const unavailableError = (node: string): TrunklineError =>
   new TrunklineError('DISCONNECTED', `${describeNode(node)} is unavailable`, { retryable: true });
@@ -70,11 +77,12 @@ export class NodeSession implements TimerOwner {
     private readonly network: NodeNetwork,
     readonly node: string,
     private readonly events: NodeSessionEvents,
-    { limits, ...identity }: NodeGreeting,
+    { limits, forwardsPost = false, ...identity }: NodeGreeting,
   ) {
     const { context } = network.core;
     this.context = {
       ...context,
+      forwardsPost,
       identity: { ...context.identity, ...identity },
       // Close the session as soon as the node stops responding, without the extra time that a busy client gets.
       limits: { ...context.limits, patience: 0, ...limits },
@@ -109,8 +117,9 @@ export class NodeSession implements TimerOwner {
       if (route !== undefined) this.dial(route);
     }
     const patience = route === undefined ? NO_ROUTE_TIMEOUT_MS : NO_SESSION_TIMEOUT_MS;
-    if (this.session === undefined && clock.now() - this.began >= patience)
-      this.markUnavailable(unavailableError(this.node));
+    if (this.session !== undefined || this.isUnavailable || clock.now() - this.began < patience) return;
+    if (this.events.keepsWaiting?.()) this.began = clock.now();
+    else this.markUnavailable(unavailableError(this.node));
   }
 
   private dial(route: NodeRoute): void {
@@ -151,7 +160,10 @@ export class NodeSession implements TimerOwner {
         // new token.
         this.disconnect('CLOSED');
         context.timers.start(this.timer, ROUTE_POLL_MS);
-        this.markUnavailable(reason);
+        if (events.startsOver?.(reason)) {
+          this.waiting.drop();
+          this.began = context.clock.now();
+        } else this.markUnavailable(reason);
       },
     });
   }

@@ -12,6 +12,7 @@ import {
   type Meta,
   OFFSET,
   payload,
+  singleMessage,
   TrunklineError,
   Type,
   writeU32,
@@ -91,9 +92,13 @@ export class Publication implements SessionListener {
   private leading = 0;
   private sent = 0;
   private sentBytes = 0;
-  private answered = 0;
+  /** The indexes of the messages that have been stored or refused. */
+  private readonly answered = new Set<number>();
+  /** Describes the absent home, if the request has had to wait for one. */
+  private absence: string | undefined = undefined;
   private refusal: TrunklineError | undefined = undefined;
-  private done: (error: TrunklineError | undefined) => void = () => {};
+  /** Set while the request waits for its outcome. */
+  private done: ((error: TrunklineError | undefined) => void) | undefined = undefined;
 
   constructor(
     private readonly session: LocalSession,
@@ -150,7 +155,10 @@ export class Publication implements SessionListener {
   async store(timeoutMs: number): Promise<TrunklineError | undefined> {
     if (this.messages.length === 0) return undefined;
     this.session.listen(this);
-    const timeout = () => this.unconfirmed('TIMEOUT', `no confirmation within ${timeoutMs} ms`);
+    const timeout = () => {
+      if (this.absence !== undefined) this.unconfirmed('DISCONNECTED', this.absence);
+      else this.unconfirmed('TIMEOUT', `no confirmation within ${timeoutMs} ms`);
+    };
     const timer = setTimeout(timeout, timeoutMs).unref();
     const outcome = await new Promise<TrunklineError | undefined>((resolve) => {
       this.done = resolve;
@@ -162,37 +170,56 @@ export class Publication implements SessionListener {
 
   private sendAllowed(): void {
     const { messages, session } = this;
-    const count = this.answered < this.leading ? this.leading : messages.length;
+    const count = this.answered.size < this.leading ? this.leading : messages.length;
     while (this.sent < count && this.sentBytes < session.creditLimit) {
-      const first = this.sent;
+      const batch: Uint8Array[] = [];
       const limit = this.sentBytes + BATCH_BYTES;
-      while (this.sent < count && this.sentBytes < limit) this.sentBytes += messages[this.sent++]!.length;
-      session.send(this.sent === first + 1 ? messages[first]! : joinBytes(messages.slice(first, this.sent)));
+      for (; this.sent < count && this.sentBytes < limit; this.sent++) {
+        if (this.answered.has(this.sent)) continue;
+        batch.push(messages[this.sent]!);
+        this.sentBytes += messages[this.sent]!.length;
+      }
+      if (batch.length > 0) session.send(batch.length === 1 ? batch[0]! : joinBytes(batch));
     }
   }
 
   control(type: number, batch: Uint8Array, at: number): void {
     if (type === Type.CREDIT) this.sendAllowed();
     else if (type === Type.PUBLISHED) this.confirmed(payload.readPayload(payload.published, batch, at));
-    else if (type === Type.AGAIN) this.unconfirmed('DISCONNECTED', 'lost the node that stores the queue');
+    else if (type === Type.AGAIN) this.resend();
     else if (type === Type.NOTICE) {
-      this.unconfirmed('DISCONNECTED', payload.readPayload(payload.notice, batch, at).message);
+      const { code, message } = payload.readPayload(payload.notice, batch, at);
+      if (code === 'SHUTTING_DOWN') this.absence = message;
+      else this.unconfirmed('DISCONNECTED', message);
     }
+  }
+
+  /** Sends the unanswered messages to the next home. If any may have been stored, a NOTICE has ended the request. */
+  private resend(): void {
+    if (this.done === undefined) return;
+    const header = { type: Type.AGAIN, code: this.code, line: UNTRACKED_PUBLISHER };
+    this.session.send(singleMessage(header, payload.again.encode({})));
+    this.sent = 0;
+    this.sendAllowed();
+  }
+
+  private markAnswered(number: number, count: number): void {
+    for (let index = 0; index < count; index++) this.answered.add(number - 1 + index);
   }
 
   private confirmed({ stored, refused }: payload.Published): void {
     for (let at = 0; at < stored.length; at += 3) {
       const [number, count, sequence] = [stored[at]!, stored[at + 1]!, stored[at + 2]!];
       for (let index = 0; index < count; index++) this.sequences[number - 1 + index] = sequence + index;
-      this.answered += count;
+      this.markAnswered(number, count);
     }
     for (const { code, message, retryable, first, count } of refused) {
       // A queue answers REFUSED only for a reused ID.
       if (code === 'REFUSED' && first + count - 1 === this.leading) this.messages.length = this.leading;
       this.refusal ??= new TrunklineError(knownCode(code, 'REFUSED'), message || undefined, { retryable });
-      this.answered += count;
+      this.markAnswered(first, count);
     }
-    if (this.answered >= this.messages.length) this.done(this.refusal);
+    if (this.answered.size >= this.messages.length) this.finish(this.refusal);
     else this.sendAllowed();
   }
 
@@ -202,6 +229,11 @@ export class Publication implements SessionListener {
 
   private unconfirmed(code: TrunklineError['code'], cause: string, retryable = true): void {
     const message = `${cause}; the message may have been stored, so retry with the same id to store it only once`;
-    this.done(new TrunklineError(code, message, { retryable }));
+    this.finish(new TrunklineError(code, message, { retryable }));
+  }
+
+  private finish(error: TrunklineError | undefined): void {
+    this.done?.(error);
+    this.done = undefined;
   }
 }
