@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { singleMessage, Type } from '@trunkline/proto';
 import { OutgoingLink } from './network.js';
 import { record, ScriptedCluster, SETTLED } from './scripted-cluster.js';
 
@@ -30,4 +31,32 @@ test('a link keeps a direct connection that took long to open, and still falls b
   await system.wait(5000);
   assert.equal(events.filter((event) => event.startsWith('stale')).length, 2);
   assert.equal(subscription.state, 'live');
+});
+
+test('calls between nodes leave the detour when the direct link returns', async (t) => {
+  const { redial } = OutgoingLink.prototype;
+  let delay = 10_000;
+  t.mock.method(OutgoingLink.prototype, 'redial', function (this: OutgoingLink, pause: number) {
+    redial.call(this, this.process.name === 'b' && this.label !== DETOUR ? delay : pause);
+  });
+  const system = new ScriptedCluster([{ code: 1, push: true }]);
+  await system.start('a', {}, [DETOUR]);
+  await system.start('b');
+  const post = async () => {
+    const events = [...'0123456789'].map((params) => ({
+      params,
+      message: singleMessage({ type: Type.RESPONSE, code: 1 }),
+    }));
+    const outcomes = system.nodes.get('b')!.dispatcher.pushes.router!.push(1, events, 1000);
+    await system.wait(1100);
+    assert.ok((await outcomes).every((outcome) => outcome !== 'unowned' && !(outcome instanceof Error)));
+  };
+  const detours = () => [...system.network.wires].filter(({ dialled }) => dialled.label === DETOUR && !dialled.closed);
+  await system.wait(SETTLED + 1000);
+  await post();
+  assert.equal(detours().length, 2);
+  delay = 1;
+  await system.wait(20_000);
+  await post();
+  assert.equal(detours().length, 0);
 });

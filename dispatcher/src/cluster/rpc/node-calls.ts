@@ -117,6 +117,8 @@ class NodeCallClient implements NodeSessionEvents {
   call(code: number, request: Uint8Array): Promise<Uint8Array> {
     const { link } = this;
     if (!link.expect()) throw unavailableError(link.node);
+    // Changing the route between calls keeps them in order.
+    if (this.open.size === 0) link.followRoute();
     const sequence = ++this.last;
     const bytes = singleMessage({ type: NodeType.CALL, code, sequence }, request);
     checkLength(bytes, link.session?.peerMaxMessage ?? this.network.core.context.limits.maxMessage);

@@ -108,6 +108,14 @@ export class NodeSession implements TimerOwner {
     return !this.isUnavailable;
   }
 
+  /** Replaces the session if the stream session has taken another route. Nothing may be in flight. */
+  followRoute(): void {
+    const route = this.session && this.network.routeTo(this.node);
+    if (route === undefined || route.address === this.route?.address) return;
+    this.began = this.context.clock.now();
+    this.onTimer();
+  }
+
   onTimer(): void {
     const { clock, timers } = this.context;
     timers.start(this.timer, ROUTE_POLL_MS);
