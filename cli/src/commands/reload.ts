@@ -9,6 +9,8 @@ import { adminOptions, adminRequest, withClient } from './admin.js';
 
 /** The dispatcher waits 20 seconds for the other nodes, and as long for itself. */
 const CLUSTER_TIMEOUT = 45_000;
+const CUT_OFF =
+  'warning: this node is not in contact with its cluster, and may not know all nodes; reload each node that is not listed at its own address';
 
 export const reload: Command = {
   name: 'reload',
@@ -37,6 +39,7 @@ export const reload: Command = {
       else
         for (const line of [...results.flatMap((each) => linesOf(each, isDryRun)), ...differences(report)])
           stdout.line(line);
+      if (report.cutOff === true && !input.flag('json')) stdout.line(CUT_OFF);
       if (all && report.nodes === undefined)
         throw new Failure(
           Exit.FAILED,

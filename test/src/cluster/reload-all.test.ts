@@ -41,4 +41,9 @@ test('reload names the nodes that differ, and reaches every node with --all', re
   );
   await b.dispatcher.kill();
   assert.match(await reload('--all'), /^3\n.*node b:\n {2}DISCONNECTED/s);
+
+  await a.dispatcher.kill();
+  await cluster.nats.kill();
+  await a.startDispatcher();
+  assert.match(await reload('--all'), /^0\nnode a:\n.*warning: this node is not in contact with its cluster/s);
 });

@@ -38,11 +38,13 @@ export async function reloadNodes(
     }
   };
   const others = cluster!.nodes().filter(({ self, state }) => !self && state !== 'left');
+  const { state } = cluster!.nodes().find(({ self }) => self)!;
+  const contact = state === 'joining' || state === 'alone' ? { cutOff: true } : {};
   const results = await Promise.all(others.map(({ node, state }) => resultOf(node, state === 'lost')));
   const nodes = [...results, await resultOf(cluster!.self)].sort((a, b) => (a.node < b.node ? -1 : 1));
-  if (isDryRun) return { nodes };
+  if (isDryRun) return { nodes, ...contact };
   const differing = () => cluster!.nodes().flatMap(({ node, differs }) => (differs ? node : []));
   for (const end = core.now() + LEASES_WITHIN; differing().length > 0 && core.now() < end; )
     await new Promise((onTimer) => timers.start(new Timer({ onTimer }), POLL));
-  return { nodes, differing: differing() };
+  return { nodes, differing: differing(), ...contact };
 }
