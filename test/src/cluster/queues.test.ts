@@ -174,13 +174,14 @@ test(
     consumer.on('waiting', ({ message }) => events.push(message));
     publisher.on('waiting', ({ message }) => events.push(message));
     await publisher.publish(41, '', { key: '1' });
+    await until(() => got.has(1), 'the consumer is served', LIMIT);
     await flowing([live], 'the stream delivers');
     await system.node('a').dispatcher.kill();
     // The messages together exceed the session's window.
     const messages = numbers(999, 2).map((n) => ({ body: new Uint8Array(10_000), key: String(n) }));
     const stored = publisher.publishMany(41, messages, { timeoutMs: LIMIT });
-    await until(() => events.length === 2, 'the publisher and the consumer are notified');
-    assert.deepEqual([...new Set(events)], ['node a, which stores queue 41, is unavailable']);
+    await until(() => events.length >= 2, 'the publisher and the consumer are notified', LIMIT);
+    assert.deepEqual(events, Array(2).fill('node a, which stores queue 41, is unavailable'));
     await flowing([live], 'the stream continues');
     await system.node('a').startDispatcher();
     assert.deepEqual(await stored, numbers(999, 2));
