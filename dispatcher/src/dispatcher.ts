@@ -172,6 +172,11 @@ export class Dispatcher implements AdminContext {
     return this.modules.clustering.isMember;
   }
 
+  /** @internal Whether the recordings that other nodes had buffered for this one before its start are stored. */
+  get hasCaughtUp(): boolean {
+    return this.modules.clustering.router?.recordings?.catchUp.review() ?? true;
+  }
+
   /** @internal Whether the dispatcher is standalone, or has renewed its lease recently. */
   get isInContact(): boolean {
     return this.modules.clustering.router?.membership.isInContact ?? true;

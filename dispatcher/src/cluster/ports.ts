@@ -67,6 +67,11 @@ export interface Lease {
    * @internal
    */
   readonly barriers?: readonly RecordingBarrier[];
+  /**
+   * The homes that have yet to store the recorded responses that the node buffered during their absence.
+   * @internal
+   */
+  readonly buffers?: readonly string[];
 }
 
 /** Asks other nodes to hold back the responses for a home that they received after a revision of the lease store. */

@@ -48,6 +48,8 @@ export interface HttpContext extends AdminContext {
   readonly isMember?: boolean;
   /** False while a cluster node cannot renew its lease. */
   readonly isInContact?: boolean;
+  /** False while a home that has started stores the recordings that other nodes have buffered. */
+  readonly hasCaughtUp?: boolean;
 }
 
 type HttpHandler = (request: IncomingMessage, response: ServerResponse, url: URL) => Promise<void> | void;
@@ -284,7 +286,8 @@ export class HttpServer {
       }
       // A rollout must not stop the next node while this one could not take over the replicated queues.
       const copy = this.subject.cluster?.nodes().find(({ self }) => self)?.replica?.state;
-      const isReady = this.isReady && this.subject.isMember !== false && copy !== 'loading' && copy !== 'failed';
+      const { isMember = true, hasCaughtUp = true } = this.subject;
+      const isReady = this.isReady && isMember && hasCaughtUp && copy !== 'loading' && copy !== 'failed';
       this.state(response, isReady ? 200 : 503, isReady ? 'ready' : 'not ready');
     },
     '/metrics': (request: IncomingMessage, response: ServerResponse) => this.scrape(request, response, 'own'),

@@ -50,6 +50,19 @@ for (const [kind, home] of Object.entries(homes)) {
   }
 }
 
+test('a restart of the only NATS server loses no accepted event', requires('nats-server'), async () => {
+  await using system = await ReplicatedCluster.create({ ...settings, cluster: { home: 'a', grace: '3s' } });
+  for (const node of 'ab') await system.start(node);
+  const urls = new Map([...'ab'].map((node) => [node, system.http(node)]));
+  await using posts = new ContinuousPosts(urls);
+  await posts.advance(100);
+  await system.nats.kill();
+  await system.until(async () => !(await fetch(`${urls.get('b')}/readyz?cluster`)).ok, 'node b has lost contact');
+  await system.nats.start();
+  // The home may have stored an event whose confirmation was lost.
+  await posts.assertRecorded(await system.node('b').client(), { mayRepeat: true });
+});
+
 test('a single dispatcher stores every accepted event before it stops', async () => {
   await using system = await ProcessSystem.start({ ...settings, dataDirectory: 'data' });
   const urls = new Map<string, string>();

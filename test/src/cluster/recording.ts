@@ -48,13 +48,13 @@ export class ContinuousPosts implements AsyncDisposable {
   }
 
   /** Stops posting, and checks that the queue has each accepted event once and in order. Returns their number. */
-  async assertRecorded(client: Pick<Client, 'consume'>): Promise<number> {
+  async assertRecorded(client: Pick<Client, 'consume'>, { mayRepeat = false } = {}): Promise<number> {
     await this.advance();
     await this[Symbol.asyncDispose]();
     const stored = USERS.map((): number[] => []);
     client.consume(QUEUE, { group: 'g' }, (message) => {
       const [user, round] = message.json() as [number, number];
-      stored[user]!.push(round);
+      if (!mayRepeat || !stored[user]!.includes(round)) stored[user]!.push(round);
     });
     const hasLast = (rounds: number[], user: number) => stored[user]!.includes(rounds.at(-1)!);
     await until(() => this.accepted.every(hasLast), 'the last events are stored', LIMIT);

@@ -170,3 +170,75 @@ test('beside a node that ignores barriers, streams with a backlog wait for at mo
   await postOnce(LEASE);
   assert.ok(unrecorded() > 0);
 });
+
+test('a returning home is ready only when it has stored the buffers, and then stays ready', async () => {
+  const { system, start, postOnce, stored } = await withoutHome();
+  await postOnce();
+  await system.wait(200);
+  await start('a');
+  const { dispatcher } = system.nodes.get('a')!;
+  assert.equal(dispatcher.hasCaughtUp, false);
+  assert.ok(await system.world.until(SETTLED, 1, () => dispatcher.hasCaughtUp));
+  for (const node of 'bc') system.nodes.get(node)!.process.kill();
+  assert.equal((await stored()).flat().length, STREAMS.length);
+  assert.equal(dispatcher.hasCaughtUp, true);
+});
+
+test('a buffer that cannot reach the home delays its readiness for a limited time', async () => {
+  const { system, start, postOnce } = await withoutHome();
+  await postOnce();
+  system.network.block('a', 'b');
+  await system.wait(200);
+  await start('a');
+  const { dispatcher } = system.nodes.get('a')!;
+  await system.wait(29_000);
+  assert.equal(dispatcher.hasCaughtUp, false);
+  await system.wait(2000);
+  assert.equal(dispatcher.hasCaughtUp, true);
+});
+
+test('buffered events outlast an outage of the lease store in which no node is evicted', async () => {
+  const { system, start, postOnce, assertComplete } = await withoutHome();
+  await postOnce();
+  for (const node of 'bc') system.log.cut(node);
+  await system.wait(2 * LEASE);
+  for (const node of 'bc') system.log.restore(node);
+  await system.wait(SETTLED);
+  await postOnce();
+  await start('a');
+  await assertComplete();
+});
+
+test('an evicted node counts its buffered events as lost, and does not store them after newer ones', async () => {
+  const { system, start, postOnce, stored, unrecorded } = await withoutHome();
+  await postOnce();
+  system.log.cut('b');
+  await system.wait(LEASE);
+  await start('a');
+  await postOnce();
+  system.log.restore('b');
+  const numbers = await stored();
+  assert.deepEqual(new Set(numbers.map(String)), new Set(['1,2', '2']));
+  assert.ok(numbers.flat().length + unrecorded() >= 2 * STREAMS.length);
+});
+
+test('the move of a recorded stream to a home that has just restarted is counted', async () => {
+  const system = new ScriptedCluster([
+    { code: 1, record: { queue: 2, params: [{}] } },
+    { code: 2, kind: 'queue', storage: 'memory' },
+  ]);
+  for (const node of 'ab') await system.start(node);
+  const provider = system.provide(['b'], 1, (subscription) => void subscription.respond('x'));
+  await system.wait(SETTLED);
+  await system.stop('a');
+  const unrecorded = () =>
+    [...system.nodes.values()].reduce((sum, { dispatcher }) => sum + dispatcher.core.counters.unrecorded, 0);
+  // The home never receives the stream from its old owner.
+  system.network.block('a', 'b');
+  await system.start('a');
+  const before = unrecorded();
+  system.provide(['a'], 1, (subscription) => void subscription.respond('y'));
+  provider.kill();
+  await system.wait(3 * LEASE);
+  assert.ok(unrecorded() > before);
+});

@@ -13,7 +13,7 @@ const fields: Readonly<Record<keyof Lease, (value: unknown) => boolean>> = {
   share: isCount,
   codes: isRanges,
   silent: isRanges,
-  addresses: (value) => Array.isArray(value) && value.every(isText),
+  addresses: isTexts,
   key: isText,
   table: isText,
   access: optional(isText),
@@ -27,6 +27,7 @@ const fields: Readonly<Record<keyof Lease, (value: unknown) => boolean>> = {
   finishing: optional(isRanges),
   runners: optional(isClaims),
   barriers: optional(isBarriers),
+  buffers: optional(isTexts),
 };
 
 /** Returns a validator for a field that older nodes do not write. */
@@ -36,6 +37,10 @@ function optional(isValid: (value: unknown) => boolean): (value: unknown) => boo
 
 function isText(value: unknown): boolean {
   return typeof value === 'string';
+}
+
+function isTexts(value: unknown): boolean {
+  return Array.isArray(value) && value.every(isText);
 }
 
 function isRanges(value: unknown): boolean {

@@ -26,6 +26,7 @@ export type SelfDescription = Pick<
   | 'queues'
   | 'runners'
   | 'barriers'
+  | 'buffers'
 >;
 
 /** The lease fields that report which membership changes this node has processed. */

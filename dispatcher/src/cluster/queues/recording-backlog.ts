@@ -19,6 +19,8 @@ export interface RecordedBatch {
   readonly messages: readonly Uint8Array[];
   /** Whether the batch holds tombstones that this node has derived from a stream of another owner. */
   readonly isDerived: boolean;
+  /** Whether the batch holds posted events, which nobody would send again. */
+  readonly isPushed: boolean;
   /** The latest revision of the lease store that this node had read when the responses arrived. */
   revision: number;
   /** Returns the provider's flow-control credit. Undefined once that has happened. */
@@ -57,6 +59,8 @@ export class RecordingBacklog {
   private readonly unsent = new Fifo<RecordedBatch>();
   /** The unanswered batches, each with a reason if it must not be repeated. */
   private readonly inFlight = new Map<RecordedBatch, LossReason | undefined>();
+  /** The batches that were waiting when the current attempt began. */
+  private buffered = new Set<RecordedBatch>();
   private barrier = Number.POSITIVE_INFINITY;
 
   /** @param maxRun The size up to which waiting batches are sent together, in bytes. */
@@ -68,6 +72,11 @@ export class RecordingBacklog {
   /** While the home answers, backpressure bounds the backlog instead. */
   get isFull(): boolean {
     return this.state === 'stalled' && this.bytes >= MAX_BACKLOG;
+  }
+
+  /** Whether batches remain from a time in which the home was unavailable. */
+  get isBehind(): boolean {
+    return (this.state === 'stalled' ? this.batches : this.buffered).size > 0;
   }
 
   /** Whether only the barrier keeps the backlog from being sent. */
@@ -111,6 +120,7 @@ export class RecordingBacklog {
   resume(): void {
     if (this.state !== 'stalled' || this.inFlight.size > 0) return;
     this.state = 'probing';
+    this.buffered = new Set(this.batches);
     for (const batch of this.batches) this.unsent.push(batch);
     this.sendDue();
   }
@@ -123,6 +133,7 @@ export class RecordingBacklog {
   private remove(batch: RecordedBatch, loss?: LossReason): void {
     if (!this.batches.delete(batch)) return;
     this.bytes -= sizeOf(batch);
+    this.buffered.delete(batch);
     this.events.removed(batch, loss);
     release(batch);
   }

@@ -54,6 +54,24 @@ export class RecordingOrder {
     return mayOwn && !mayBeEvicted;
   }
 
+  /**
+   * Whether posted events have to wait for the fate of this node's lease. If it is renewed, as after a restart of NATS,
+   * no other node has owned their stream.
+   */
+  private isUndecided({ code, params, isPushed }: RecordedBatch): boolean {
+    const { router } = this;
+    return (
+      isPushed &&
+      router.membership.state === 'member' &&
+      !this.isAwaited &&
+      router.ownerOf(code, params) === router.self
+    );
+  }
+
+  get awaitsLease(): boolean {
+    return !this.isAwaited && [...this.backlog.batches].some((batch) => this.isUndecided(batch));
+  }
+
   /** Applies the barriers of the other nodes. A node without a lease would not learn when they are lifted. */
   readBarriers(): void {
     const { isAlone, state, nodes } = this.router.membership;
@@ -110,6 +128,10 @@ export class RecordingOrder {
       const { code, params, isDerived } = batch;
       // The lease store may have been recreated, with revisions that start again.
       if (router.membership.state === 'joining') batch.revision = 0;
+      if (this.isUndecided(batch)) {
+        backlog.stall();
+        continue;
+      }
       const isUnordered = isDerived ? isStalled : !isAwaited;
       if (isCutOff || (isUnordered && !router.isHere(code, params) && router.hasProvider(code)))
         backlog.discard(batch, SUPERSEDED);

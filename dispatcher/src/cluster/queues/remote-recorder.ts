@@ -19,6 +19,7 @@ import { unavailableError } from '../rpc/node-session.js';
 import type { StreamRouter, UnstoredRecordings } from '../streams/stream-router.js';
 import { pause } from './hosted-queues.js';
 import { type BacklogEvents, type RecordedBatch, RecordingBacklog } from './recording-backlog.js';
+import { RecordingCatchUp } from './recording-catch-up.js';
 import { RecordingOrder } from './recording-order.js';
 
 /** Interval at which the homes and owners of the recordings are reviewed, in ms. */
@@ -48,6 +49,8 @@ interface Target {
  * stream open, so its recording survives the loss of either.
  */
 export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, TimerOwner {
+  readonly catchUp: RecordingCatchUp;
+  buffers: readonly string[] = [];
   private readonly targets = new Map<string, Target>();
   /** The owner of each configured stream that has a provider, and when this node took over from another one. */
   private readonly owners = new WeakMap<Recording, string>();
@@ -64,6 +67,7 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
     private readonly calls: NodeCalls,
     private readonly lease: number,
   ) {
+    this.catchUp = new RecordingCatchUp(host, router);
     calls.serve('record', (bytes) => this.storeForNode(bytes));
   }
 
@@ -116,7 +120,7 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
   // ---- Storing ----
 
   store(
-    { code, params, upstreams }: Stream,
+    { code, params, upstreams, isPushed }: Stream,
     record: RecordDefinition,
     messages: readonly Uint8Array[],
     release: () => void,
@@ -130,7 +134,7 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
     }
     const { revision } = this.router.membership;
     const isDerived = this.router.isRemote(upstreams[0]?.provider);
-    target.backlog.add({ code, params, record, messages, isDerived, revision, release });
+    target.backlog.add({ code, params, record, messages, isDerived, isPushed, revision, release });
     // An idle backlog has not tried a new home yet.
     if (target.node !== undefined && target.backlog.batches.size === 1) target.backlog.resume();
     if (target.backlog.isFull) this.recordingsChanged();
@@ -241,12 +245,21 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
     const hasChanged = this.reviewed.change !== change || this.reviewed.isAlone !== membership.isAlone;
     for (const target of this.targets.values()) this.reviewBacklog(target, hasChanged);
     if (hasChanged) this.reviewOwners();
+    this.announceBuffers();
+    this.catchUp.review();
     // The home reports a change of owner. It may have missed one within a lease of its own failure or move.
     for (const [recording, at] of this.takenAt) {
       const isUnseen = this.targetOf(recording.record).disturbedAt > at - this.lease;
       if (isUnseen) recorder.moved(recording.code);
       if (isUnseen || core.now() > at + this.lease) this.takenAt.delete(recording);
     }
+  }
+
+  private announceBuffers(): void {
+    const buffers = [...this.targets.values()].flatMap(({ name, backlog }) => (backlog.isBehind ? name : []));
+    if (buffers.join() === this.buffers.join()) return;
+    this.buffers = buffers;
+    this.router.membership.rewriteLease();
   }
 
   private reviewBacklog(target: Target, hasChanged: boolean): void {
@@ -259,6 +272,7 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
     if (core.now() >= this.deadline) order.giveUp(STOPPED);
     order.checkProgress(nodes.get(homes().resolve(name)) !== undefined, this.lease);
     order.readBarriers();
+    if (order.awaitsLease) return;
     const [oldest] = backlog.batches;
     // A reload may have given the queue another home.
     if (oldest !== undefined && this.targetOf(oldest.record).node !== undefined) backlog.resume();
@@ -276,6 +290,9 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
       if (before === router.self) {
         const lacksHome = this.targetOf(record).disturbedAt > host.core.now() - this.lease;
         if (hasReturned && lacksHome) host.recorder.refused(code, 1, CUT_OFF);
+        // A home that has just started does not know that the stream had an owner before.
+        else if (lacksHome && owner !== before && owner === this.homeOf(record) && owner !== undefined)
+          host.recorder.moved(code);
       } else if (before !== undefined && owner === router.self) this.takenAt.set(recording, host.core.now());
       host.recorder.review(recording);
       if (owner === undefined) continue;

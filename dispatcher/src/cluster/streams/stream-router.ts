@@ -45,6 +45,10 @@ export interface UnstoredRecordings {
   /** Called before the lease announces that streams have been released. */
   release(): void;
   barriers(): RecordingBarrier[];
+  /** See `Lease.buffers`. */
+  readonly buffers: readonly string[];
+  /** See `RecordingCatchUp`. */
+  readonly catchUp: { review(): boolean };
   /** Returns the released streams that their new owners must not serve yet. */
   withheld(): Pick<Stream, 'code' | 'params'>[];
   nodeLost(lease: Lease): void;
@@ -114,6 +118,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
         key,
         protocol: NODE_PROTOCOL,
         ...this.unfinished,
+        buffers: this.recordings?.buffers ?? [],
         runners: runnerLeases.published,
       }),
       onOwners: (change) => {
