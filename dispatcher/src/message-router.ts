@@ -15,6 +15,7 @@ import type { Modules } from './modules.js';
 import type { Peer } from './peers/peer.js';
 import { receiveFlow } from './protocol/flow.js';
 import { isPassive } from './protocol/passive-peers.js';
+import { SHUTDOWN_REASON } from './streams/status/stream-status.js';
 
 /** Once a shutdown has ignored a session's publishes to this many queues, it ignores all of them. */
 const MAX_IGNORED_QUEUES = 1024;
@@ -229,6 +230,6 @@ export class MessageRouter {
 
 /** Lets a relay take a request to another upstream dispatcher. */
 function sendUnavailable(session: Session, code: number, request: number): void {
-  const notice = { ranges: [request, request], code: 'DISCONNECTED', message: 'the dispatcher is shutting down' };
+  const notice = { ranges: [request, request], code: 'DISCONNECTED', message: SHUTDOWN_REASON };
   session.send({ type: Type.NOTICE, code }, payload.notice.encode(notice));
 }

@@ -3,7 +3,7 @@ import type { Core } from '../core/core.js';
 import { createHistory } from './retained/retention.js';
 import { RingHistory } from './retained/ring.js';
 import { watchSource } from './status/source-health.js';
-import { BOUNDARY, updateStatus } from './status/stream-status.js';
+import { BOUNDARY, SHUTDOWN_REASON, updateStatus } from './status/stream-status.js';
 import type { Stream } from './stream.js';
 
 /** Fractions of the memory limit for the pushed streams without subscribers: normally, and when memory is short. */
@@ -33,6 +33,10 @@ export function beginPush(stream: Stream): void {
     stream.end({ code: 'NOT_PROVIDED', message: `service ${stream.code} is now pushed`, retryable: true });
     return;
   }
+  if (!takesPosts(stream.service)) {
+    endPush(stream);
+    return;
+  }
   stream.isPushed = true;
   stream.generation = stream.core.nextGeneration();
   stream.service.unserved.delete(stream);
@@ -40,6 +44,12 @@ export function beginPush(stream: Stream): void {
   stream.completeness?.settle();
   watchSource(stream);
   updateStatus(stream, BOUNDARY);
+}
+
+/** Makes a stream stale, because this dispatcher takes no more posts. */
+export function endPush(stream: Stream): void {
+  stream.isPushed = false;
+  updateStatus(stream, { kind: 'unserved', reason: SHUTDOWN_REASON, provider: '' });
 }
 
 /** Drops a pushed last value after a newer one may have been lost. No provider would send the current one again. */

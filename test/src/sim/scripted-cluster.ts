@@ -13,7 +13,7 @@ import { limits } from './scenario.js';
 /** Time after which a node that has joined owns its full share of the streams, in milliseconds. */
 export const SETTLED = 4000;
 
-const addressOf = (node: string) => `tcp://127.0.0.1:${7400 + node.charCodeAt(0)}`;
+export const addressOf = (node: string) => `tcp://127.0.0.1:${7400 + node.charCodeAt(0)}`;
 
 /** Simulated dispatchers, providers and clients that a test starts and stops step by step. */
 export class ScriptedCluster {

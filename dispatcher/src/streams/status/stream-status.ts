@@ -30,6 +30,8 @@ export const BOUNDARY: StatusEvent = { kind: 'boundary' };
 export const RESTART: StatusEvent = { kind: 'restart' };
 export const CACHED: StatusEvent = { kind: 'cached' };
 
+export const SHUTDOWN_REASON = 'the dispatcher is shutting down';
+
 interface Verdict {
   readonly status: StreamStatus;
   readonly reason: string;
