@@ -35,7 +35,6 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
   const hasJobs = () =>
     core.now() < jobsUntil && (queueMessages.inFlightCount > 0 || amqpEndpoint?.isForwarding === true);
   core.isDraining = true;
-  clustering.retire();
   for (const peer of peers.values()) clustering.wake(peer);
   amqpEndpoint?.drain();
   modules.queues.recallPrefetched();

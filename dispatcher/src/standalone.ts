@@ -10,7 +10,6 @@ export const standalone: Cluster = {
   isMember: true,
   isDisplaced: false,
   open() {},
-  retire() {},
   leave: () => undefined,
   async close() {},
   checkReload() {},

@@ -264,3 +264,17 @@ async def test_a_client_leaves_a_node_that_is_cut_off_only_for_one_that_is_not(
         )
         attempt.on_message(Frame(Type.AGAIN, Route(), b"", 0))
         await until(lambda: connection.address == other)
+
+
+@in_loop
+async def test_only_a_client_without_a_job_leaves_a_stopping_dispatcher(address, start_dispatcher):
+    stopping = start_dispatcher(drain="10m")
+    addresses = [stopping.address, address]
+    async with await trunkline.connect(addresses) as worker, await trunkline.connect(addresses) as idle:
+        await idle.publish(QUEUE, "job")
+        async with worker.consumer(QUEUE, group="stopping") as jobs:
+            job = await jobs.receive()
+            stopping.process.terminate()
+            await until(lambda: idle._connection.address == address)
+            assert worker._connection.address == stopping.address
+            await job.ack()

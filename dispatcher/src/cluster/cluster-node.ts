@@ -131,10 +131,6 @@ export class ClusterNode implements Cluster {
     this.recordings.onTimer();
   }
 
-  retire(): void {
-    this.movingHome?.retire();
-  }
-
   async leave(): Promise<void> {
     const { movingHome, recordings, router } = this;
     let leaving: Promise<void> | undefined;

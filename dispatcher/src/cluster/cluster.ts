@@ -28,8 +28,6 @@ export interface Cluster {
 
   /** Joins the cluster. Called once the dispatcher is listening. */
   open(): void;
-  /** @internal Announces a shutdown, so that this node does not become the home of the queues. */
-  retire(): void;
   /** Hands this node's streams over to other nodes. Undefined if there is nothing to wait for. */
   leave(): Promise<void> | undefined;
   close(): Promise<void>;

@@ -60,6 +60,7 @@ export class Departures implements TimerOwner {
     }
     core.bulkTasks.each([...peers.values()].values(), (peer) => {
       if (peer.provider === undefined) this.review(peer, isServing);
+      if (isConnectedClient(peer) && !this.withRefuge.has(peer)) this.ask(peer);
       if (peer.session.state === 'open') for (const stream of streamsOf(peer)) markStaleIfUnfed(stream);
     });
     core.bulkTasks.after(() => {
@@ -75,16 +76,14 @@ export class Departures implements TimerOwner {
 
   private review(peer: Peer, isServing: boolean): void {
     const { session } = peer;
-    if (peer.login === undefined || peer.principal === NODE || session.state !== 'open') return;
+    if (!isConnectedClient(peer)) return;
     // An HTTP request other than a stream ends by itself.
     if (session.link.http !== undefined && peer.requests.size === 0) return;
     const shouldLeave = this.withRefuge.has(peer) || (isServing ? this.isStranded(peer) : !hasLocalProvider(peer));
-    if (!shouldLeave) this.ask(peer);
-    else if (!this.hasWork(peer)) {
-      peer.isInterrupted = true;
-      if (peer.provider?.isAsked) session.leave('SHUTTING_DOWN', false);
-      else session.close('SHUTTING_DOWN', '', true);
-    }
+    if (!shouldLeave || this.hasWork(peer)) return;
+    peer.isInterrupted = true;
+    if (peer.provider?.isAsked) session.leave('SHUTTING_DOWN', false);
+    else session.close('SHUTTING_DOWN', '', true);
   }
 
   /**
@@ -117,6 +116,9 @@ export class Departures implements TimerOwner {
     this.host.core.context.timers.stop(this.timer);
   }
 }
+
+const isConnectedClient = ({ login, principal, session }: Peer): boolean =>
+  login !== undefined && principal !== NODE && session.state === 'open';
 
 function* streamsOf(peer: Peer): Generator<Stream> {
   for (const member of peer.requests.values()) if (member instanceof StreamMember) yield member.lane.stream;

@@ -180,8 +180,9 @@ for (const centrals of [['b'], ['b', 'a']]) {
   test(`an edge with a call at a stopping central ${centrals.length > 1 ? 'fails over' : 'is stale'}`, async () => {
     const { system, beginStop, assertFed, calls } = await started('single dispatcher');
     const providers = centrals.map((node) => relayTo(addressOf(node)));
-    const services = SERVICES.slice(0, 2).map((service) => ({ ...service, providers, send: 'failover' }));
-    await system.start('e', { services });
+    const services = SERVICES.slice(0, 2).map((service) => ({ ...service, providers, sendHandler: 'failover' }));
+    await system.start('e');
+    system.reload('e', services);
     await system.wait(500);
     const { client } = system.client('e');
     const events = record(client.subscribe(TICKS));

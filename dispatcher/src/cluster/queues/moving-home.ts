@@ -53,7 +53,6 @@ export interface MovingHomeParts {
  */
 export class MovingHome implements TimerOwner {
   private role: Role = 'standby';
-  private isLeaving = false;
   private readonly replica: QueueReplica | undefined = undefined;
   private hosted: HostedQueues | undefined = undefined;
   /** Sequence of this process's latest claim. */
@@ -89,7 +88,7 @@ export class MovingHome implements TimerOwner {
     const hasFailed = this.now() < failure.until;
     let state: ReplicaStatus['state'] = hasFailed ? 'failed' : copy.state;
     if (role === 'opening' || role === 'home') state = role;
-    else if (this.isLeaving) state = 'leaving';
+    else if (this.parts.host.core.isDraining) state = 'leaving';
     else if (role === 'closing' && state === 'standby') state = 'loading';
     const error = (copy.error || (hasFailed ? failure.message : '')).slice(0, MAX_ERROR);
     const handicap = copy.handicap || this.missingListener();
@@ -216,7 +215,7 @@ export class MovingHome implements TimerOwner {
     const { host, remote, homes, cluster } = this.parts;
     this.move('claiming');
     const store = await replica.takeOver(replica.claim?.sequence ?? 0, minimum);
-    if (store === undefined || this.isLeaving) {
+    if (store === undefined || host.core.isDraining) {
       this.claim = store?.claim ?? this.claim;
       await store?.close();
       this.nextAttempt = this.now() + RETRY_MS;
@@ -280,20 +279,14 @@ export class MovingHome implements TimerOwner {
     this.move('standby');
   }
 
-  /** Keeps this node from taking the queues over. */
-  retire(): void {
-    this.isLeaving = true;
-    this.announce();
-  }
-
   /**
-   * Hands the queues over if this node is their home. Afterwards, this node never takes them over.
+   * Hands the queues over if this node is their home. A node that is shutting down never takes them over.
    * @param lastWrites See `HostedQueues.handOver`.
    */
   async leave(lastWrites: () => Promise<void>): Promise<void> {
     const { hosted, role } = this;
     const { host, cluster } = this.parts;
-    this.retire();
+    this.announce();
     if (hosted === undefined) return;
     if (role === 'home') {
       await hosted.handOver(cluster.lease, lastWrites);

@@ -5,6 +5,9 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Daemon } from '@trunkline/dispatcher';
+import { silentLog } from '@trunkline/proto';
+import { connect as connectPublisher } from '@trunkline/publisher';
+import { connect as connectClient, type QueueMessage } from '@trunkline/subscriber';
 import { pino } from 'pino';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { InProcessDaemon } from '../../support/in-process-daemon.js';
@@ -47,6 +50,25 @@ test('/readyz answers 503 as soon as a shutdown begins', async (t) => {
   client.destroy();
   await stopped;
   assert.notEqual(status, 200);
+});
+
+test('a job can open a WebSocket and publish during a shutdown, while plain HTTP gets 503', async (t) => {
+  const more = { http: listeners.http, dataDirectory: 'data', drain: '1m' };
+  const local = await InProcessDaemon.start(t, [{ code: 1, kind: 'queue' }, { code: 2 }], more);
+  const base = local.dispatcher.httpAddress!;
+  const address = `${base.replace('http', 'ws')}/trunkline`;
+  const publish = async () => {
+    await using publisher = await connectPublisher(address, { log: silentLog });
+    return await publisher.publish(1, 'job');
+  };
+  await using worker = await connectClient(address, { log: silentLog });
+  await publish();
+  const job = await new Promise<QueueMessage>((resolve) => worker.consume(1, { group: 'g', ack: 'manual' }, resolve));
+  const stopped = local.daemon.stop();
+  assert.equal((await fetch(`${base}/services/2/value`)).status, 503);
+  assert.equal(await publish(), 2);
+  await job.ack();
+  assert.equal((await stopped).unacknowledged, 0);
 });
 
 test('a dispatcher that is not ready says whether it is starting or shutting down', async (t) => {
