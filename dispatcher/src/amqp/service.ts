@@ -122,7 +122,9 @@ export class AmqpService {
     this.forwarded.announceShutdown();
     this.currentDrain ??= new AmqpDrain(this.broker.queues, 'broker', this.subject.configuration.drain);
     this.listener.drain(this.currentDrain);
-    this.currentDrain.postpone();
+    // A home hands its queues over as soon as the jobs have finished. Any other broker may also wait for calls.
+    if (this.subject.configuration.cluster?.homes === undefined) this.currentDrain.postpone();
+    else this.currentDrain.windDown();
   }
 
   postponeWindDown(): void {
