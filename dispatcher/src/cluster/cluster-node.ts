@@ -71,7 +71,7 @@ export class ClusterNode implements Cluster {
     this.credentials = new NodeCredentials(core.context.random);
     this.router = new StreamRouter(host, options, this.credentials.token, () => this.disconnectClients());
     const routeTo = (node: string) => this.router.routeTo(host.homes().resolve(node));
-    const absences = new PlannedAbsences(this.router, host.homes, () => core.now(), options.lease);
+    const absences = new PlannedAbsences(this.router, host.homes);
     this.services = new NodeServices({ core, transport, self: options.node, routeTo }, host.homeOf, host.homes, {
       isPlanned: (home) => absences.has(home),
       returnPost: (peer) => host.queuesHost.queueMessages.returnPost(peer),
