@@ -522,13 +522,13 @@ export class Connection implements TimerOwner {
     this.countFailure(wasOpen, reason);
     this.refusal = wasOpen || reason.code === 'SESSION_LOST' ? '' : reason.message;
     if (wasOpen) {
+      for (const scout of this.scouts) void scout.close();
       for (const role of [...this.roles]) role.onLost(reason, false);
       if (this.closedBy !== undefined) return;
       this.startAttempt();
       this.options.context.timers.start(this.waitingTimer, WAITING_DELAY);
       const { order, addresses } = this.options;
       if (this.refuge !== undefined) {
-        for (const scout of this.scouts) void scout.close();
         this.nextAddress();
         return;
       }
