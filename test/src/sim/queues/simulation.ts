@@ -128,6 +128,8 @@ export class QueueSimulation implements Tap, QueueUserWorld, Faulty {
     }
     const left = core.lines.size + peers.size + core.filters.size + members;
     if (left > 0) throw new Violation('nothing left', '12', `${core.lines.size} lines, ${members} members are left`);
+    // The rate limit of a recent log line about deletions has a timer.
+    (Reflect.get(queues, 'deletions') as { close(): void }).close();
     const { size } = this.dispatching.process!.timers;
     // The queues keep one periodic timer.
     if (size > 1) throw new Violation('nothing left', '12', `${size} timers are left`);
