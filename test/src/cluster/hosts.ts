@@ -1,4 +1,4 @@
-import { execFile, execFileSync } from 'node:child_process';
+import { type ChildProcess, execFile, execFileSync, type SpawnOptions, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -67,18 +67,36 @@ export class Hosts implements Disposable {
     return file;
   }
 
+  spawn(name: string, command: readonly string[], options: SpawnOptions): ChildProcess {
+    const env = { ...options.env, PATH: SERVER_PATH };
+    return spawn('ip', ['netns', 'exec', this.space(name), ...command], { ...options, env });
+  }
+
+  /** Runs a command on a host, and returns its output. */
+  async run(name: string, command: readonly string[]): Promise<string> {
+    const args = ['netns', 'exec', this.space(name), ...command];
+    return (await promisify(execFile)('ip', args, { env: { PATH: SERVER_PATH } })).stdout;
+  }
+
   /** Fetches JSON from each URL, as seen from the given host. */
   async read<T>(name: string, urls: readonly string[]): Promise<T[]> {
     const script = `Promise.all(process.argv.slice(1).map(async (url) => (await fetch(url)).json()))
       .then((all) => console.log(JSON.stringify(all)))`;
-    const args = ['netns', 'exec', this.space(name), process.execPath, '-e', script, ...urls];
-    return JSON.parse((await promisify(execFile)('ip', args, { env: { PATH: SERVER_PATH } })).stdout);
+    return JSON.parse(await this.run(name, [process.execPath, '-e', script, ...urls]));
   }
 
   /** Silently drops all packets from the hosts in `from` to the hosts in `to`. */
   drop(from: readonly string[], to: readonly string[]): void {
     for (const name of to)
       this.nft(name, `add rule ip cuts input ip saddr { ${from.map((one) => this.ip(one))} } drop`);
+  }
+
+  /** Aborts the connections of the hosts in `at` with those in `peers`, which do not learn of it before `heal`. */
+  reset(at: readonly string[], peers: readonly string[]): void {
+    for (const name of peers)
+      this.nft(name, `add rule ip cuts input ip saddr { ${at.map((one) => this.ip(one))} } tcp flags rst drop`);
+    const filter = peers.map((name) => `dst ${this.ip(name)}`).join(' or ');
+    for (const name of at) run(['netns', 'exec', this.space(name), 'ss', '--kill', '--tcp', filter]);
   }
 
   heal(): void {

@@ -83,15 +83,15 @@ async function compile(root: string, folders: readonly string[]): Promise<void> 
   for (const script of VALIDATOR_SCRIPTS) if (existsSync(join(root, script))) await node(script);
 }
 
-/** Builds a release in a temporary folder that is removed when this process exits. */
-export async function buildRelease(release: (typeof RELEASES)[number]): Promise<Version> {
+/** Builds a release in a temporary folder that is removed when this process exits. `more` names further packages. */
+export async function buildRelease(release: (typeof RELEASES)[number], more: readonly string[] = []): Promise<Version> {
   const root = mkdtempSync(join(tmpdir(), 'trunkline-'));
   process.once('exit', () => rmSync(root, { recursive: true, force: true }));
   const archive = join(root, 'released.tar');
   const optional = ['python-sdk', 'scripts', 'config', 'package.json'];
   const { stdout } = await run('git', ['ls-tree', '--name-only', release, ...optional], { cwd: repository });
   // This release runs sources in a process of its command-line package.
-  const folders = [...Object.keys(packages), ...(release === '310997f1' ? ['cli'] : [])];
+  const folders = [...Object.keys(packages), ...(release === '310997f1' ? ['cli'] : more)];
   const wanted = [...folders, 'tsconfig.json', ...stdout.trim().split('\n')];
   await run('git', ['archive', '--output', archive, release, ...wanted], { cwd: repository });
   await run('tar', ['-xf', archive, '-C', root]);

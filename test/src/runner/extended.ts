@@ -70,6 +70,7 @@ export const SAMPLES = [
   'docs/documents',
   'docs/module-graph',
   'docs/protocol',
+  'drill/promises',
   'examples/handlers',
   'fuzz/listeners',
   'monitoring/metrics',

@@ -1,0 +1,85 @@
+// Plain HTTP clients, with the health checks and retries of a load balancer.
+import { once } from 'node:events';
+import { type IncomingMessage, request } from 'node:http';
+import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { createParser } from 'eventsource-parser';
+import type { App } from './app.js';
+import type { Reader } from './record.js';
+import { PORTS } from './settings.js';
+
+/** The silence after which the page in http.md reopens its event stream. */
+export const WATCHDOG_MS = 15_000;
+/** A client waits a little longer than the `timeout` of its URL. */
+const limitOf = (path: string) => (Number(/timeout=(\d+)s/.exec(path)?.[1] ?? 10) + 2) * 1000;
+
+/** The health of each dispatcher, from 0 (ready and in the cluster) to 2 (down). */
+const health = new Map<string, number>();
+
+async function send(app: App, host: string, path: string, timeout: number, body?: unknown) {
+  const headers = {
+    authorization: `Bearer ${app.token()}`,
+    ...(path.includes('/stream') ? { accept: 'text/event-stream' } : { 'content-type': 'application/json' }),
+  };
+  const call = request({ host, port: PORTS.http, path, headers, timeout, method: body === undefined ? 'GET' : 'POST' });
+  call.on('timeout', () => call.destroy(new Error('no answer'))).on('error', () => {});
+  call.end(JSON.stringify(body));
+  return (await once(call, 'response'))[0] as IncomingMessage;
+}
+
+async function checkHealth(app: App, host: string): Promise<never> {
+  health.set(host, 0);
+  for (; ; await sleep(1000)) {
+    const response = await send(app, host, '/readyz?cluster', 2000).catch(() => undefined);
+    health.set(host, response === undefined ? 2 : Number(response.resume().statusCode !== 200));
+  }
+}
+
+function balance(app: App, path: string, hosts = app.settings.dispatchers): string[] {
+  for (const host of hosts) if (!health.has(host)) void checkHealth(app, host);
+  return app.rotation(path.split('?')[0]!, hosts).sort((a, b) => health.get(a)! - health.get(b)!);
+}
+
+/** Makes a call, and tries each further dispatcher once after a failed connection or status 503. */
+export async function call(app: App, path: string, body?: unknown, hosts?: readonly string[]) {
+  const failures: string[] = [];
+  for (const host of balance(app, path, hosts)) {
+    try {
+      const response = await send(app, host, path, limitOf(path), body);
+      const answer = await text(response);
+      if (response.statusCode! < 300) return { headers: response.headers, body: JSON.parse(answer) as unknown };
+      failures.push(`${host} ${response.statusCode} ${answer.trim()}`);
+      if (response.statusCode !== 503) break;
+    } catch (error) {
+      failures.push(`${host} ${error}`);
+    }
+  }
+  throw new Error(failures.join(', '));
+}
+
+/** Reads an event stream, and resumes it after every failure, like the page in http.md. */
+export async function readEvents(app: App, path: string, reader: Reader, signal: AbortSignal): Promise<void> {
+  let after = '';
+  const parser = createParser({
+    onEvent({ id, event, data }) {
+      after = id || after;
+      const value = JSON.parse(data);
+      if (event === undefined) reader.received(value);
+      else if (event === 'status') reader.status(value.state, value.reason);
+      else if (event === 'gap') reader.gap();
+    },
+  });
+  for (; !signal.aborted; await sleep(500)) {
+    try {
+      const response = await send(app, balance(app, path)[0]!, `${path}&heartbeat=5s&after=${after}`, WATCHDOG_MS);
+      for await (const part of response.setEncoding('utf8')) {
+        if (signal.aborted) return;
+        parser.feed(part);
+      }
+      reader.status('disconnected', `status ${response.statusCode}`);
+    } catch (error) {
+      reader.status('disconnected', String(error));
+    }
+    parser.reset();
+  }
+}

@@ -1,0 +1,28 @@
+// What the drill and the processes of its application agree on.
+
+/** The first part of a workload's name. The workloads of an area depend on the same processes. */
+export const AREAS = ['streams', 'plant', 'sources', 'push', 'queues'] as const;
+export type Area = (typeof AREAS)[number];
+export type Role = 'clients' | 'provider' | 'bound' | 'worker' | 'upstream';
+
+export const PORTS = { sdk: 7400, http: 7480, amqp: 5672, bound: 7501, upstream: 8080 };
+export const TOKEN = 'the-token-of-the-drill';
+/** The time in which heartbeats detect a silent peer (running.md). */
+export const DETECTION_MS = 6000;
+/** Delays and TTLs. Every downtime is longer. */
+export const DELAY_MS = 3000;
+
+export interface Settings {
+  readonly role: Role;
+  readonly areas: readonly Area[];
+  /** The built checkout whose SDKs the process uses. */
+  readonly checkout: string;
+  /** The IP addresses of the dispatchers to connect to. */
+  readonly dispatchers: readonly string[];
+  /** The IP addresses of the dispatchers that accept pushed events. */
+  readonly pushTo: readonly string[];
+  readonly isCluster: boolean;
+  readonly slowJobMs: number;
+  /** A file with the time at which all tokens expire. */
+  readonly expiryFile: string;
+}

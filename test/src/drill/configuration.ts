@@ -1,0 +1,49 @@
+import { SECRET } from '../support/shared-secret.js';
+import { PORTS, TOKEN } from './app/settings.js';
+import { CENTRALS, type Deployment, NATS_SERVERS } from './deployments.js';
+import { WORKLOADS } from './workloads/index.js';
+import { sourcesAt } from './workloads/sources.js';
+
+export const MEMORY_LIMIT_MIB = 256;
+
+type IpOf = (machine: string) => string;
+
+/** Returns a dispatcher's file. Its timings are the defaults, except that nodes have the `drain` of `deploy/cluster`. */
+export function dispatcherFile(name: string, { areas, home }: Deployment, ip: IpOf, revision: number): string {
+  const services = WORKLOADS.filter(({ area }) => areas.includes(area)).flatMap((each) => each.services(ip('plant')));
+  const address = (machine: string) => `tcp://${ip(machine)}:${PORTS.sdk}`;
+  const relays = CENTRALS.map((central) => ({ address: address(central), kind: 'dispatcher', token: TOKEN }));
+  const relayed = services.map(({ source: _, push, ...service }) => ({
+    ...service,
+    providers: push ? relays.slice(0, 1) : relays,
+  }));
+  const nats = NATS_SERVERS.map((server) => `nats://${ip(server)}:4222`);
+  return JSON.stringify({
+    listen: [address(name)],
+    http: `${ip(name)}:${PORTS.http}`,
+    dataDirectory: `${name}-data`,
+    memory: { limit: `${MEMORY_LIMIT_MIB}MiB` },
+    tokens: [TOKEN],
+    access: {
+      jwt: { secret: SECRET },
+      roles: {
+        application: { subscribe: 'all', provide: 'all', publish: 'all', consume: 'all' },
+        even: { subscribe: [1002, 2000 + revision], filter: 'tag == "even"' },
+      },
+    },
+    // Each revision changes every live service and a role, and replaces a service.
+    defaults: { limits: { maxStreams: 10_000 + revision } },
+    services: [...(name === 'edge' ? relayed : services), { code: 2000 + revision }],
+    ...(name !== 'edge' && { sources: sourcesAt(ip('upstream')) }),
+    ...(areas.includes('queues') && { amqp: { address: `${ip(name)}:${PORTS.amqp}` } }),
+    ...(home && { drain: '20s', cluster: { name: 'drill', node: name, address: address(name), nats, home } }),
+  });
+}
+
+export const natsFile = (name: string, ip: IpOf): string => `
+server_name: ${name}
+listen: "${ip(name)}:4222"
+jetstream { store_dir: "${name}-data", sync_interval: always }
+cluster { name: drill, listen: "${ip(name)}:6222", routes: [${NATS_SERVERS.map((peer) => `"nats://${ip(peer)}:6222"`)}] }
+http: "${ip(name)}:8222"
+`;

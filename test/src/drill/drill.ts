@@ -1,0 +1,101 @@
+import { createHash } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { buildRelease } from '../released/versions.js';
+import { LAST_RELEASE } from '../support/requirements.js';
+import { allowanceFor } from './allowances.js';
+import { AREAS, type Area } from './app/settings.js';
+import { watchCosts } from './costs.js';
+import { eventsOf, type Stage, UPGRADE } from './events.js';
+import { CALM_MS, lost, oversubscribed, review, unserved, type Violation } from './promises.js';
+import type { System } from './system.js';
+
+/** `session.patience` and the longest backoff. */
+const RECOVERY_MS = 90_000;
+
+/** One run of the events against one deployment. */
+export class Drill implements Stage {
+  private readonly violations: Violation[] = [];
+  /** The workloads that did not recover last time, and for which the run no longer waits. */
+  private broken = new Set<string>();
+  private draws = 0;
+
+  constructor(
+    readonly system: System,
+    private readonly name: string,
+    private readonly seed: number,
+  ) {}
+
+  private random(): number {
+    return createHash('sha256')
+      .update(`${this.seed} ${this.draws++}`)
+      .digest()
+      .readUInt32BE();
+  }
+
+  readonly pick = <Item>(items: readonly Item[]): Item => items[this.random() % items.length]!;
+
+  readonly hold = async (ms: number, stopped: readonly Area[]): Promise<void> => {
+    await sleep(ms);
+    const hasPath = ({ workload }: Violation) => !stopped.some((area) => workload.startsWith(area));
+    if (stopped !== AREAS) await this.recover(() => [...unserved(this.system.ledger)].filter(hasPath));
+  };
+
+  private isAllowed(violation: Violation): boolean {
+    return allowanceFor(violation, this.system.ledger, this.name) !== undefined;
+  }
+
+  /** Waits until a check passes, and keeps the violations that remain. */
+  private async recover(check: () => Violation[]): Promise<void> {
+    const since = Date.now();
+    const isAwaited = (violation: Violation) => !this.broken.has(violation.workload) && !this.isAllowed(violation);
+    let found = check();
+    while (found.some(isAwaited) && this.system.ledger.elapsed(since, Date.now()) < RECOVERY_MS) {
+      await sleep(1000);
+      found = check();
+    }
+    this.violations.push(...found);
+    const remaining = found.filter((violation) => !this.isAllowed(violation));
+    this.broken = new Set(remaining.map(({ workload }) => workload));
+    for (const { workload, detail } of remaining.slice(0, 5)) console.log(`  not recovered: ${workload} ${detail}`);
+  }
+
+  private begin(id: string, isGraceful: boolean): void {
+    console.log(`${new Date().toISOString().slice(11, 19)} ${this.name}: ${id}`);
+    this.system.record({ type: 'event', workload: 'drill', id, isGraceful });
+  }
+
+  private async settle(): Promise<void> {
+    const { ledger } = this.system;
+    // Visitors arrive in the first half, and must have been served by the end of the second.
+    await sleep(2 * CALM_MS);
+    await this.system.healthy();
+    await this.recover(() => [...unserved(ledger), ...oversubscribed(ledger)]);
+  }
+
+  /** Runs the events whose names match, in the order of the seed, and returns all violations. */
+  async run(selection: RegExp): Promise<Violation[]> {
+    const { system } = this;
+    const { ledger } = system;
+    const events = eventsOf(this)
+      .map((event) => ({ ...event, rank: event.name === UPGRADE ? -1 : this.random() }))
+      .filter(({ name }) => selection.test(name))
+      .sort((a, b) => a.rank - b.rank);
+    if (events.length === 0) throw new Error(`no event of the deployment ${this.name} matches ${selection}`);
+    const release = events[0]!.name === UPGRADE ? (await buildRelease(LAST_RELEASE, ['cli'])).root : undefined;
+    using _costs = watchCosts(system);
+    this.begin('start', false);
+    for (const tier of system.tiers) await Promise.all(tier.map((machine) => system.start(machine, release)));
+    await this.settle();
+    for (const { name, isGraceful, run } of events) {
+      this.begin(name, isGraceful);
+      await run();
+      await this.settle();
+    }
+    // Without clients, the queues must drain and every upstream subscription must end.
+    this.begin('end', false);
+    await system.stop('clients');
+    this.broken.clear();
+    await this.recover(() => [...lost(ledger), ...oversubscribed(ledger, 0)]);
+    return [...this.violations.filter(({ kind }) => kind !== 'lost'), ...review(ledger)];
+  }
+}

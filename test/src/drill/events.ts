@@ -1,0 +1,145 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '../support/wait.js';
+import { type Area, DELAY_MS, PORTS } from './app/settings.js';
+import { NATS_SERVERS, PROVIDERS, SPARE_NODE, type Target, WORKERS } from './deployments.js';
+import type { System } from './system.js';
+
+export interface DrillEvent {
+  readonly name: string;
+  /** Whether the event is planned, so that it must not fail an operation or repeat a job. */
+  readonly isGraceful: boolean;
+  run(): Promise<unknown>;
+}
+
+export interface Stage {
+  readonly system: System;
+  pick<Item>(items: readonly Item[]): Item;
+  /** Lets a fault last at least `ms`, and until all areas but the `stopped` ones are served again. */
+  hold(ms: number, stopped: readonly Area[]): Promise<void>;
+}
+
+const DOWNTIME_MS = 2 * DELAY_MS;
+/** Longer than heartbeats, probes and leases take. */
+const SILENCE_MS = 22_000;
+export const UPGRADE = 'upgrade';
+
+async function homeOf(system: System): Promise<string> {
+  const { home, dispatchers } = system.deployment;
+  if (typeof home !== 'object') return home ?? '';
+  const { items } = JSON.parse(await system.get(dispatchers[0]!, `${PORTS.http}/api/nodes`));
+  return (items as { node: string; queues: string }[]).find(({ queues }) => queues === 'home')?.node ?? home[0]!;
+}
+
+async function machinesOf(target: Target, { system, pick }: Stage): Promise<readonly string[]> {
+  const { dispatchers } = system.deployment;
+  const home = await homeOf(system);
+  const load = (name: string) => system.ledger.subscriptions.filter(({ process }) => process === name).length;
+  const names: Record<Target, readonly string[]> = {
+    dispatchers,
+    'NATS servers': NATS_SERVERS,
+    NATS: [pick(NATS_SERVERS)],
+    worker: [pick(WORKERS)],
+    provider: PROVIDERS.toSorted((a, b) => load(b) - load(a)).slice(0, 1),
+    home: [home],
+    node: [pick(dispatchers.filter((name) => name !== home))],
+  };
+  const machines = names[target] ?? [target];
+  if (machines[0] !== target) console.log(`  ${target}: ${machines.join(', ')}`);
+  return machines;
+}
+
+function processEvents(stage: Stage, target: Target, stopped: readonly Area[]): DrillEvent[] {
+  const { system, hold } = stage;
+  const restart = async (signal: NodeJS.Signals) => {
+    const [machine = ''] = await machinesOf(target, stage);
+    await system.stop(machine, signal);
+    await hold(DOWNTIME_MS, stopped);
+    await system.start(machine);
+  };
+  const freeze = async () => {
+    const [machine = ''] = await machinesOf(target, stage);
+    system.signal(machine, 'SIGSTOP');
+    await hold(SILENCE_MS, stopped);
+    system.signal(machine, 'SIGCONT');
+  };
+  return [
+    { name: `restart ${target}`, isGraceful: true, run: () => restart('SIGTERM') },
+    { name: `kill ${target}`, isGraceful: false, run: () => restart('SIGKILL') },
+    { name: `freeze ${target}`, isGraceful: false, run: freeze },
+  ];
+}
+
+function linkEvents(stage: Stage, from: Target, to: Target, stopped: readonly Area[]): DrillEvent[] {
+  const { hosts } = stage.system;
+  const disturb = async (isSilent: boolean) => {
+    const near = await machinesOf(from, stage);
+    const far = (await machinesOf(to, stage)).filter((machine) => !near.includes(machine));
+    if (isSilent) {
+      hosts.drop(near, far);
+      hosts.drop(far, near);
+      await stage.hold(SILENCE_MS, stopped);
+    } else {
+      hosts.reset(near, far);
+      await stage.hold(DOWNTIME_MS, stopped);
+    }
+    hosts.heal();
+  };
+  return [
+    { name: `silence ${from}-${to}`, isGraceful: false, run: () => disturb(true) },
+    { name: `reset ${from}-${to}`, isGraceful: false, run: () => disturb(false) },
+  ];
+}
+
+/** Restarts each dispatcher as soon as the previous one is ready. */
+async function roll(system: System, order: readonly string[]): Promise<void> {
+  for (const dispatcher of order) {
+    await system.stop(dispatcher);
+    await system.start(dispatcher);
+  }
+}
+
+/** The dispatchers run the last release until this event. The manual advises to upgrade the home last. */
+async function upgrade(system: System): Promise<void> {
+  const home = await homeOf(system);
+  await roll(
+    system,
+    system.deployment.dispatchers.toSorted((a, b) => Number(a === home) - Number(b === home)),
+  );
+}
+
+/** Makes every client log in again, with a token that expires before it can be renewed. */
+async function expireTokens(system: System): Promise<void> {
+  system.expireTokens(Date.now() + 5000);
+  system.hosts.reset(system.tiers.slice(2).flat(), system.deployment.dispatchers);
+  system.hosts.heal();
+  await sleep(12_000);
+}
+
+async function passMonth(system: System): Promise<void> {
+  const senders = [...PROVIDERS, 'clients'];
+  for (const machine of senders) system.signal(machine, 'SIGUSR2');
+  await until(() => system.ledger.all('filled').length === senders.length, 'the rings and caches are full', 600_000);
+}
+
+async function scale({ system, hold }: Stage): Promise<void> {
+  await system.start(SPARE_NODE);
+  await hold(SILENCE_MS, []);
+  await system.stop(SPARE_NODE);
+}
+
+export function eventsOf(stage: Stage): DrillEvent[] {
+  const { system } = stage;
+  const { targets, links, dispatchers, home } = system.deployment;
+  return [
+    { name: UPGRADE, isGraceful: true, run: () => upgrade(system) },
+    ...Object.entries(targets).flatMap((target) => processEvents(stage, ...target)),
+    ...links.flatMap((link) => linkEvents(stage, ...link)),
+    { name: 'reload', isGraceful: true, run: () => system.reload() },
+    { name: 'token expiry', isGraceful: false, run: () => expireTokens(system) },
+    { name: 'month', isGraceful: true, run: () => passMonth(system) },
+    ...(dispatchers.length > 1
+      ? [{ name: 'rolling restart', isGraceful: true, run: () => roll(system, dispatchers) }]
+      : []),
+    ...(home ? [{ name: 'add and remove a node', isGraceful: true, run: () => scale(stage) }] : []),
+  ];
+}

@@ -1,0 +1,103 @@
+// The only connection between the workloads, the events and the promises.
+
+/** A numbered and timestamped message. The numbers of each series start at 1. */
+export interface Stamp {
+  readonly series: string;
+  readonly n: number;
+  readonly time: number;
+}
+
+export interface ReaderRules {
+  /** The age up to which the manual lets a view be `live`. */
+  readonly freshMs?: number;
+  /** Whether silence is normal, so that the view ages only while a `posted` message has not arrived. */
+  readonly isPushed?: boolean;
+  /** Whether the delivery mode skips messages. */
+  readonly skips?: boolean;
+}
+
+export interface Budget {
+  readonly limit: number;
+  readonly periodMs: number;
+}
+
+/** Something that a process has seen. `id` names the reader, operation, message, subscription or account. */
+export type Fact = { readonly workload: string; readonly id: string } & (
+  | ({ readonly type: 'opened' } & ReaderRules)
+  | { readonly type: 'status'; readonly state: string; readonly reason: string }
+  | ({ readonly type: 'received' } & Stamp)
+  | { readonly type: 'gap' | 'closed' | 'began' | 'processed' | 'unsubscribed' | 'started' | 'exited' | 'filled' }
+  | { readonly type: 'posted'; readonly n: number }
+  | { readonly type: 'ended'; readonly error?: string }
+  | { readonly type: 'sampled'; readonly time: number; readonly freshMs: number }
+  | { readonly type: 'confirmed'; readonly dueMs: number }
+  | { readonly type: 'subscribed'; readonly request: string }
+  | ({ readonly type: 'spent'; readonly amount: number } & Budget)
+  | { readonly type: 'paused'; readonly ms: number }
+  | { readonly type: 'event'; readonly isGraceful: boolean }
+);
+
+export type Entry = Fact & { readonly at: number; readonly process: string };
+export type EntryOf<Type extends Fact['type']> = Entry & { readonly type: Type };
+
+/** A message is at risk from an event that begins this long after it was due. */
+const IN_FLIGHT_MS = 1000;
+
+export function append<Key, Value>(lists: Map<Key, Value[]>, key: Key, value: Value): void {
+  const list = lists.get(key);
+  if (list === undefined) lists.set(key, [value]);
+  else list.push(value);
+}
+
+export class Ledger {
+  private readonly byType = new Map<string, Entry[]>();
+  private readonly bySubject = new Map<string, Entry[]>();
+  private readonly histories = new Map<Entry, readonly Entry[]>();
+  /** The time of the newest entry. */
+  now = 0;
+
+  add(entry: Entry): void {
+    const subject = `${entry.workload} ${entry.id}`;
+    append(this.byType, entry.type, entry);
+    append(this.bySubject, subject, entry);
+    this.histories.set(entry, this.bySubject.get(subject)!);
+    this.now = Math.max(this.now, entry.at);
+  }
+
+  all<Type extends Fact['type']>(type: Type): readonly EntryOf<Type>[] {
+    return (this.byType.get(type) ?? []) as EntryOf<Type>[];
+  }
+
+  /** Returns all entries about the same subject, oldest first. */
+  history(entry: Entry): readonly Entry[] {
+    return this.histories.get(entry)!;
+  }
+
+  last<Type extends Fact['type']>(type: Type, about: Entry): EntryOf<Type> | undefined {
+    return this.history(about).findLast((entry): entry is EntryOf<Type> => entry.type === type);
+  }
+
+  /** Returns the length of a period without the time in which the clients' process did not run. */
+  elapsed(from: number, to = this.now): number {
+    const overlap = ({ at, ms }: EntryOf<'paused'>) => Math.max(0, Math.min(at, to) - Math.max(at - ms, from));
+    return this.all('paused').reduce((rest, pause) => rest - overlap(pause), to - from);
+  }
+
+  /** Returns the event that was under way at a time, or from which the system was recovering. */
+  eventAt(time: number): EntryOf<'event'> {
+    return this.all('event').findLast(({ at }) => at <= time) ?? this.all('event')[0]!;
+  }
+
+  /** Returns a time within the event that a confirmed message has met. */
+  dueTime({ at, dueMs }: EntryOf<'confirmed'>): number {
+    return at + dueMs + IN_FLIGHT_MS;
+  }
+
+  /** The subscriptions that the providers and the upstream are serving. */
+  get subscriptions(): EntryOf<'subscribed'>[] {
+    const exits = new Map(this.all('exited').map(({ process, at }) => [process, at]));
+    return this.all('subscribed').filter(
+      (entry) => entry.at > (exits.get(entry.process) ?? 0) && this.last('unsubscribed', entry) === undefined,
+    );
+  }
+}

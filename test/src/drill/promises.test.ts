@@ -1,0 +1,78 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { ALLOWANCES } from './allowances.js';
+import { type Entry, Ledger } from './ledger.js';
+import { oversubscribed, review, unserved, type Violation } from './promises.js';
+
+type Step = readonly [second: number, type: Entry['type'], fields?: object];
+
+function kinds(check: (ledger: Ledger) => Iterable<Violation>, ...steps: Step[]): string {
+  const ledger = new Ledger();
+  const all: Step[] = [[0, 'event', { id: 'deploy', isGraceful: true }], ...steps, [20, 'started', { id: 'clock' }]];
+  for (const [second, type, fields] of all) {
+    ledger.add({ at: second * 1000, type, workload: 'w', id: 'x', process: 'p', ...fields } as Entry);
+  }
+  return [...check(ledger)].map(({ kind }) => kind).join();
+}
+
+const message = (second: number, n: number): Step => [second, 'received', { series: '', n, time: second * 1000 }];
+const confirmed: Step = [1, 'confirmed', { dueMs: 0 }];
+const frozenView: Step[] = [[0, 'opened', { freshMs: 6000 }], [1, 'status', { state: 'live' }], message(1, 1)];
+
+test('a confirmed message must be processed, and only once during a graceful event', () => {
+  assert.equal(kinds(review, confirmed), 'lost');
+  assert.equal(kinds(review, confirmed, [2, 'processed']), '');
+  assert.equal(kinds(review, confirmed, [2, 'processed'], [4, 'processed']), 'repeated');
+  assert.equal(kinds(review, confirmed, [2, 'processed'], [3, 'event', { id: 'crash' }], [4, 'processed']), '');
+});
+
+test('a gap excuses only the next missing numbers', () => {
+  const start: Step[] = [[0, 'opened'], message(1, 7)];
+  assert.equal(kinds(review, ...start, message(2, 9)), 'skipped');
+  assert.equal(kinds(review, ...start, [2, 'gap'], message(2, 9)), '');
+  assert.equal(kinds(review, ...start, [2, 'gap'], message(2, 8), message(3, 10)), 'skipped');
+});
+
+test('a new series needs a gap or a status', () => {
+  const restarted: Step = [3, 'received', { series: 'next', n: 1, time: 3000 }];
+  assert.equal(kinds(review, [0, 'opened'], message(1, 7), restarted), 'skipped');
+  assert.equal(kinds(review, [0, 'opened'], message(1, 7), [2, 'status', { state: 'stale' }], restarted), '');
+});
+
+test('a pushed view ages only while an accepted event is missing', () => {
+  const view: Step[] = [[0, 'opened', { freshMs: 6000, isPushed: true }], ...frozenView.slice(1)];
+  assert.equal(kinds(review, ...view, [2, 'posted', { n: 1 }]), '');
+  assert.equal(kinds(review, ...view, [2, 'posted', { n: 2 }]), 'outdated');
+});
+
+test('a frozen view must become stale, unless its own process was paused', () => {
+  assert.equal(kinds(review, ...frozenView), 'outdated');
+  assert.equal(kinds(review, ...frozenView, [8, 'status', { state: 'stale' }]), '');
+  assert.equal(kinds(review, ...frozenView, [19, 'paused', { id: 'p', ms: 15_000 }]), '');
+  assert.equal(kinds(review, [19, 'sampled', { time: 0, freshMs: 6000 }]), 'outdated');
+});
+
+test('a reader, an operation or a queue without progress is unserved', () => {
+  assert.equal(kinds(unserved, ...frozenView), 'unserved');
+  assert.equal(kinds(unserved, ...frozenView, message(19, 2)), '');
+  assert.equal(kinds(unserved, [1, 'began']), 'unserved');
+  assert.equal(kinds(unserved, [1, 'began'], [19, 'ended', { error: 'refused' }]), 'unserved');
+  assert.equal(kinds(unserved, confirmed), 'unserved');
+});
+
+test('a second upstream subscription and an exceeded budget are costs', () => {
+  const twice = ['a', 'b'].map((id): Step => [1, 'subscribed', { id, request: 'r' }]);
+  assert.equal(kinds(oversubscribed, ...twice), 'oversubscribed');
+  assert.equal(kinds(oversubscribed, ...twice, [2, 'unsubscribed', { id: 'a' }]), '');
+  const request = (second: number): Step => [second, 'spent', { amount: 1, limit: 1, periodMs: 5000 }];
+  assert.equal(kinds(review, request(1), request(5)), 'overspent');
+  assert.equal(kinds(review, request(1), request(7)), '');
+});
+
+test('every allowance quotes the manual', () => {
+  for (const { page, sentence } of ALLOWANCES) {
+    const text = readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8').replaceAll(/\s+/g, ' ');
+    assert.ok(text.includes(sentence), `${page} does not say: ${sentence}`);
+  }
+});

@@ -1,0 +1,172 @@
+// The five promises, as functions of the ledger.
+import { append, type Entry, type EntryOf, type Ledger } from './ledger.js';
+
+/** The ways to break each promise. */
+export const PROMISES = {
+  lost: '1. Confirmed means kept',
+  skipped: '2. A loss is reported',
+  outdated: '3. Live means current',
+  unserved: '4. Service returns by itself',
+  failed: '4. Service returns by itself',
+  repeated: '5. Costs are bounded',
+  oversubscribed: '5. Costs are bounded',
+  overspent: '5. Costs are bounded',
+} as const;
+
+export interface Violation {
+  readonly kind: keyof typeof PROMISES;
+  readonly workload: string;
+  readonly at: number;
+  /** The earliest time of the cause, if that can precede `at`. */
+  readonly since?: number;
+  readonly detail: string;
+}
+
+/** Added to each detection time, for the interval between messages and for a busy machine. */
+const SLACK_MS = 4000;
+/** Every workload makes progress within this time while the system is calm. */
+export const CALM_MS = 5000;
+
+export const seconds = (ms: number): string => (ms / 1000).toFixed(1);
+
+const violation = (kind: Violation['kind'], entry: Entry, detail: string, at = entry.at): Violation => ({
+  kind,
+  workload: entry.workload,
+  at,
+  detail: `${entry.id} ${detail}`,
+});
+
+export function lost(ledger: Ledger): Violation[] {
+  return ledger
+    .all('confirmed')
+    .filter((entry) => ledger.last('processed', entry) === undefined)
+    .map((entry) => violation('lost', entry, 'was confirmed, but never processed', ledger.dueTime(entry)));
+}
+
+function* skipped(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violation> {
+  if (reader.skips) return;
+  const newest = new Map<string, number>();
+  // A reader may join anywhere.
+  let isExcused = true;
+  let notifiedAt = reader.at;
+  let previous: EntryOf<'received'> | undefined;
+  for (const entry of ledger.history(reader)) {
+    if (entry.type === 'gap') isExcused = true;
+    if (entry.type === 'gap' || (entry.type === 'status' && entry.state !== 'live')) notifiedAt = entry.at;
+    if (entry.type !== 'received') continue;
+    const before = newest.get(entry.series) ?? 0;
+    if (entry.n <= before) continue;
+    if (entry.n !== before + 1 && !isExcused) {
+      yield violation('skipped', entry, `received ${entry.n} after ${before} without a gap`);
+    }
+    // The end of a series can be lost, so the reader must learn of the interruption, if only before a replay.
+    if (previous !== undefined && previous.series !== entry.series && notifiedAt < previous.time) {
+      yield violation('skipped', entry, 'received a new series without a gap or a status');
+    }
+    previous = entry;
+    newest.set(entry.series, entry.n);
+    isExcused = false;
+  }
+}
+
+function* outdated(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violation> {
+  const { freshMs = Infinity, isPushed } = reader;
+  let [time, n, liveSince] = [isPushed ? Infinity : reader.at, 0, Infinity];
+  const end = ledger.all('exited').find(({ process }) => process === reader.process)?.at ?? ledger.now;
+  for (const entry of [...ledger.history(reader), { type: 'closed', at: end } as const]) {
+    const overdue = Math.max(time + freshMs, liveSince);
+    if (entry.at - overdue > SLACK_MS && ledger.elapsed(overdue, entry.at) > SLACK_MS) {
+      yield violation('outdated', reader, `was live with data ${seconds(entry.at - time)} s old`, overdue);
+      liveSince = entry.at;
+    }
+    if (entry.type === 'closed') return;
+    if (entry.type === 'received') [time, n] = [isPushed ? Infinity : entry.time, entry.n];
+    if (entry.type === 'posted' && entry.n > n) time = Math.min(time, entry.at);
+    if (entry.type === 'gap' && isPushed) time = Infinity;
+    if (entry.type === 'status') liveSince = entry.state === 'live' ? Math.min(liveSince, entry.at) : Infinity;
+  }
+}
+
+function outdatedSamples(ledger: Ledger): Violation[] {
+  return ledger
+    .all('sampled')
+    .filter(({ time, at, freshMs }) => ledger.elapsed(time, at) > freshMs + SLACK_MS)
+    .map((entry) => violation('outdated', entry, `was ${seconds(entry.at - entry.time)} s old`));
+}
+
+export function failed(ledger: Ledger): Violation[] {
+  return ledger
+    .all('ended')
+    .flatMap((entry) => (entry.error === undefined ? [] : violation('failed', entry, `failed: ${entry.error}`)));
+}
+
+/** Returns the runs of jobs that ran again later. */
+export function repeated(ledger: Ledger): Violation[] {
+  return ledger
+    .all('processed')
+    .filter((entry) => ledger.last('processed', entry) !== entry)
+    .map((entry) => {
+      // The cause lies between the runs, and may be an event that began after the first.
+      const again = ledger.last('processed', entry)!;
+      const at = ledger.eventAt(entry.at).isGraceful ? again.at : entry.at;
+      return violation('repeated', entry, `ran at ${entry.process}, and again at ${again.process}`, at);
+    });
+}
+
+function overspent(ledger: Ledger): Violation[] {
+  return ledger.all('spent').flatMap((entry) => {
+    const recent = ledger.history(entry).filter(({ at }) => at <= entry.at && at > entry.at - entry.periodMs);
+    const total = recent.reduce((sum, each) => sum + (each.type === 'spent' ? each.amount : 0), 0);
+    if (total <= entry.limit) return [];
+    return { ...violation('overspent', entry, `reached ${total} of ${entry.limit}`), since: recent[0]!.at };
+  });
+}
+
+/** Returns the violations that the whole run shows. A graceful event must not fail an operation or repeat a job. */
+export function review(ledger: Ledger): Violation[] {
+  return [
+    ...lost(ledger),
+    ...ledger.all('opened').flatMap((reader) => [...skipped(ledger, reader), ...outdated(ledger, reader)]),
+    ...outdatedSamples(ledger),
+    ...[...failed(ledger), ...repeated(ledger)].filter(({ at }) => ledger.eventAt(at).isGraceful),
+    ...overspent(ledger),
+  ];
+}
+
+/** Returns the readers, operations and queues that are not being served at present. */
+export function* unserved(ledger: Ledger): Iterable<Violation> {
+  const isOld = (time: number) => ledger.elapsed(time) > CALM_MS;
+  const report = (entry: Entry, detail: string) => violation('unserved', entry, detail, ledger.now);
+  for (const reader of ledger.all('opened')) {
+    if (ledger.history(reader).at(-1)!.type === 'closed' || !isOld(reader.at)) continue;
+    const { state = 'pending', reason = '' } = ledger.last('status', reader) ?? {};
+    if (state !== 'live') yield report(reader, `is ${state}: ${reason}`);
+    else if (isOld(ledger.last('received', reader)?.time ?? 0)) yield report(reader, 'receives nothing new');
+  }
+  for (const operation of ledger.all('began')) {
+    const end = ledger.last('ended', operation);
+    if (end === undefined && isOld(operation.at)) yield report(operation, 'is unanswered');
+    if (end?.error !== undefined && !isOld(end.at)) yield report(end, `failed: ${end.error}`);
+  }
+  const newestDue = new Map<string, Entry>();
+  for (const entry of ledger.all('confirmed').slice(-1000)) {
+    if (isOld(entry.at + entry.dueMs)) newestDue.set(entry.workload, entry);
+  }
+  for (const entry of newestDue.values()) {
+    if (ledger.last('processed', entry) === undefined) yield report(entry, 'is waiting');
+  }
+}
+
+/** Returns the requests that have more than `limit` upstream subscriptions at present. */
+export function oversubscribed(ledger: Ledger, limit = 1): Violation[] {
+  const byRequest = new Map<string, Entry[]>();
+  for (const entry of ledger.subscriptions) append(byRequest, `${entry.workload} ${entry.request}`, entry);
+  return [...byRequest]
+    .filter(([, entries]) => entries.length > limit)
+    .map(([request, entries]) => ({
+      kind: 'oversubscribed',
+      workload: entries[0]!.workload,
+      at: ledger.now,
+      detail: `${request} is subscribed at ${entries.map(({ process }) => process).join(' and ')}`,
+    }));
+}

@@ -1,0 +1,72 @@
+import { allowanceFor } from './allowances.js';
+import { append, type Entry, type Ledger } from './ledger.js';
+import { failed, lost, PROMISES, repeated, seconds, type Violation } from './promises.js';
+
+interface Interruption {
+  readonly workload: string;
+  readonly from: number;
+  readonly at: number;
+}
+
+/** The workloads that have a column of their own. */
+const COLUMNS = { table: 'streams/table', call: 'streams/call', push: 'push/inbox', job: 'queues/job' };
+
+/** Returns the periods in which a view was not live, a reader or queue was silent, or an operation waited. */
+function* interruptions(ledger: Ledger): Iterable<Interruption> {
+  for (const reader of ledger.all('opened')) {
+    const isView = reader.workload === COLUMNS.table;
+    let from: number | undefined;
+    for (const entry of ledger.history(reader)) {
+      if (entry.type !== (isView ? 'status' : 'received')) continue;
+      if (from !== undefined) yield { ...entry, from };
+      if (entry.type === 'status') from = entry.state === 'stale' ? (from ?? entry.at) : undefined;
+      else from = entry.at;
+    }
+  }
+  for (const end of ledger.all('ended')) yield { ...end, from: ledger.last('began', end)!.at };
+  for (const message of ledger.all('confirmed')) {
+    const run = ledger.history(message).find(({ type }) => type === 'processed');
+    const from = (ledger.last('began', message) ?? message).at + message.dueMs;
+    if (run !== undefined) yield { ...run, from };
+  }
+}
+
+/** Returns a table with one row per event. */
+export function figures(ledger: Ledger): string {
+  const counted = [lost(ledger), repeated(ledger), ledger.all('gap'), failed(ledger)];
+  const waits = new Map<Entry, Interruption[]>();
+  // A period of silence begins with the last message before the event.
+  for (const each of interruptions(ledger)) append(waits, ledger.eventAt(Math.min(each.at, each.from + 3000)), each);
+  const rows = ledger.all('event').map((event) => {
+    const sorted = (waits.get(event) ?? []).sort((a, b) => b.at - b.from - (a.at - a.from));
+    const length = (each?: Interruption) => (each === undefined ? '-' : seconds(each.at - each.from));
+    return [
+      event.id,
+      ...counted.map((list) => String(list.filter(({ at }) => ledger.eventAt(at) === event).length)),
+      ...Object.values(COLUMNS).map((name) => length(sorted.find(({ workload }) => workload === name))),
+      `${length(sorted[0]).padStart(9)} ${sorted[0]?.workload ?? ''}`,
+    ];
+  });
+  return [['event', 'lost', 'twice', 'gaps', 'failed', ...Object.keys(COLUMNS), '  longest interruption (s)'], ...rows]
+    .map(([name, ...cells]) => name!.padEnd(30) + cells.map((cell) => cell.padStart(7)).join(''))
+    .join('\n');
+}
+
+/** Returns one line for each event, workload and kind of violation. */
+export function verdict(ledger: Ledger, deployment: string, violations: readonly Violation[]) {
+  const groups = new Map<string, Violation[]>();
+  for (const each of violations.toSorted((a, b) => a.at - b.at)) {
+    const page = allowanceFor(each, ledger, deployment)?.page;
+    append(groups, `${ledger.eventAt(each.at).at} ${each.workload} ${each.kind} ${page}`, each);
+  }
+  const lines = { allowed: [] as string[], broken: [] as string[] };
+  for (const group of groups.values()) {
+    const first = group[0]!;
+    const event = ledger.eventAt(first.at);
+    const allowance = allowanceFor(first, ledger, deployment);
+    const what = `${event.id} +${seconds(first.at - event.at)} s: ${first.workload}, ${group.length} ${first.kind}`;
+    if (allowance === undefined) lines.broken.push(`BROKEN "${PROMISES[first.kind]}" ${what}: ${first.detail}`);
+    else lines.allowed.push(`allowed by ${allowance.page}: ${what}`);
+  }
+  return lines;
+}

@@ -1,0 +1,13 @@
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { runScript } from '../support/command.js';
+import { requires } from '../support/requirements.js';
+import { REQUIREMENTS } from './system.js';
+
+test('all workloads keep the five promises while a dispatcher restarts', requires(...REQUIREMENTS), async (t) => {
+  const options = ['--deployment', 'single', '--event', 'restart dispatcher'];
+  const drill = runScript(t, [join(import.meta.dirname, 'main.js'), ...options]);
+  assert.equal(await drill.exited, 0, drill.out + drill.err);
+  assert.match(drill.out, /^restart dispatcher +0 +0 +[1-9]/m, 'no losses, no duplicates, and reported gaps');
+});

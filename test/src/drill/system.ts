@@ -1,0 +1,176 @@
+import type { ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, openSync, renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Hosts } from '../cluster/hosts.js';
+import { repository } from '../support/command.js';
+import { CURRENT_NATS, pythonTool } from '../support/requirements.js';
+import { until } from '../support/wait.js';
+import { PORTS, type Role, type Settings, TOKEN } from './app/settings.js';
+import { dispatcherFile, natsFile } from './configuration.js';
+import { CENTRALS, type Deployment, NATS_SERVERS, PROVIDERS, SPARE_NODE, WORKERS } from './deployments.js';
+import { type Entry, type Fact, Ledger } from './ledger.js';
+
+export const REQUIREMENTS = ['network-namespaces', 'curl', 'python-tools', 'nats-server-current'] as const;
+const NATS_HEALTH = '8222/healthz';
+const START_LIMIT_MS = 120_000;
+
+/** The machines and processes of one deployment. `folder` receives their files, their logs and the ledger. */
+export class System implements Disposable {
+  readonly ledger = new Ledger();
+  readonly hosts: Hosts;
+  /** The machines, in the groups and order in which they start. */
+  readonly tiers: readonly (readonly string[])[];
+  private readonly running = new Map<ChildProcess, string>();
+  private readonly ledgerFile: number;
+  private readonly ip = (machine: string) => this.hosts.ip(machine);
+  private revision = 0;
+
+  constructor(
+    readonly deployment: Deployment,
+    private readonly checkout: string,
+    private readonly folder: string,
+  ) {
+    const { home, dispatchers, areas } = deployment;
+    const backends = [...PROVIDERS, 'plant', 'upstream', ...(areas.includes('queues') ? WORKERS : [])];
+    this.tiers = [home ? NATS_SERVERS : [], dispatchers, backends, ['clients']];
+    this.hosts = new Hosts([...dispatchers, SPARE_NODE, ...this.tiers.filter((tier) => tier !== dispatchers).flat()]);
+    this.ledgerFile = openSync(join(folder, 'ledger.ndjson'), 'w');
+    this.expireTokens(0);
+  }
+
+  record(fact: Fact, process = 'drill'): void {
+    const entry: Entry = { at: Date.now(), ...fact, process };
+    this.ledger.add(entry);
+    writeFileSync(this.ledgerFile, `${JSON.stringify(entry)}\n`);
+  }
+
+  private write(name: string, text: string): string {
+    const file = join(this.folder, name);
+    writeFileSync(`${file}.new`, text);
+    renameSync(`${file}.new`, file);
+    return file;
+  }
+
+  expireTokens(time: number): void {
+    this.write('expiry', String(time));
+  }
+
+  /** Starts a process, and waits until `url` answers or the process records its start. */
+  private async spawn(machine: string, name: string, command: readonly string[], url?: string): Promise<void> {
+    const log = openSync(join(this.folder, `${name}.log`), 'a');
+    const env = { PYTHONPATH: join(this.checkout, 'python-sdk/src'), PYTHONDONTWRITEBYTECODE: '1' };
+    // A process group lets a freeze include the process of the sources.
+    const child = this.hosts.spawn(machine, command, {
+      cwd: this.folder,
+      env,
+      detached: true,
+      stdio: ['ignore', 'pipe', log],
+    });
+    closeSync(log);
+    this.running.set(child, machine);
+    createInterface(child.stdout!).on('line', (line) => this.record(JSON.parse(line), name));
+    child.once('close', () => {
+      this.running.delete(child);
+      this.record({ type: 'exited', workload: 'drill', id: name }, name);
+    });
+    const since = Date.now();
+    const isReady = async () => {
+      if (!this.running.has(child)) throw new Error(`${name} has exited during its start`);
+      if (url !== undefined) return this.answers(machine, url);
+      return this.ledger.all('started').some(({ process, at }) => process === name && at >= since);
+    };
+    await until(isReady, `${name} is ready`, START_LIMIT_MS);
+  }
+
+  /** Requests `PORT/PATH` on a machine itself. */
+  get(machine: string, url: string, ...options: string[]): Promise<string> {
+    const curl = ['curl', '-sS', '--fail-with-body', '-m', '10', '-H', `Authorization: Bearer ${TOKEN}`, ...options];
+    return this.hosts.run(machine, [...curl, `http://${this.ip(machine)}:${url}`]);
+  }
+
+  private settings(role: Role, machine: string): Settings {
+    const { areas, dispatchers, home } = this.deployment;
+    const isRelay = dispatchers.includes('edge');
+    // The workers prefer different nodes.
+    const nodes = machine === WORKERS[1] ? dispatchers.toReversed() : dispatchers;
+    const tier = role === 'clients' ? ['edge'] : CENTRALS;
+    return {
+      role,
+      areas,
+      checkout: this.checkout,
+      dispatchers: (isRelay ? tier : nodes).map(this.ip),
+      pushTo: (isRelay ? CENTRALS.slice(0, 1) : dispatchers).map(this.ip),
+      isCluster: home !== undefined,
+      slowJobMs: home === undefined ? 2500 : 5000,
+      expiryFile: join(this.folder, 'expiry'),
+    };
+  }
+
+  private configure(dispatcher: string): string {
+    return this.write(`${dispatcher}.json`, dispatcherFile(dispatcher, this.deployment, this.ip, this.revision));
+  }
+
+  /** Starts the processes of a machine. A dispatcher runs the build in `release`. */
+  async start(machine: string, release = this.checkout): Promise<void> {
+    if (NATS_SERVERS.includes(machine)) {
+      const file = this.write(`${machine}.conf`, natsFile(machine, this.ip));
+      return this.spawn(machine, machine, [CURRENT_NATS, '-c', file], NATS_HEALTH);
+    }
+    if ([...this.deployment.dispatchers, SPARE_NODE].includes(machine)) {
+      const command = [join(release, 'cli/bin/trunkline.js'), 'dispatcher', '--config', this.configure(machine)];
+      return this.spawn(machine, machine, [process.execPath, ...command], `${PORTS.http}/readyz`);
+    }
+    const settings = this.settings(machine === 'plant' ? 'bound' : (machine.replace(/\d$/, '') as Role), machine);
+    const main = join(import.meta.dirname, 'app/main.js');
+    await this.spawn(machine, machine, [process.execPath, main, JSON.stringify(settings)]);
+    if (machine !== 'plant') return;
+    const script = join(repository, 'test/src/drill/workloads/plant.py');
+    const addresses = settings.dispatchers.map((ip) => `tcp://${ip}:${PORTS.sdk}`);
+    await this.spawn(machine, 'python', [pythonTool('python'), script, TOKEN, ...addresses]);
+  }
+
+  /** Waits until every health check passes, so that the next event does not overlap the previous one. */
+  async healthy(): Promise<void> {
+    const crashed = this.tiers.flat().filter((machine) => this.processes(machine).length === 0);
+    if (crashed.length > 0) throw new Error(`${crashed.join(' and ')} exited unexpectedly`);
+    for (const machine of this.tiers.slice(0, 2).flat()) {
+      const url = NATS_SERVERS.includes(machine) ? NATS_HEALTH : `${PORTS.http}/readyz?cluster`;
+      await until(() => this.answers(machine, url), `${machine} is healthy`, START_LIMIT_MS);
+    }
+  }
+
+  private answers(machine: string, url: string): Promise<boolean> {
+    return this.get(machine, url).then(Boolean, () => sleep(250, false));
+  }
+
+  processes(machine: string): ChildProcess[] {
+    return [...this.running].flatMap(([child, host]) => (host === machine ? child : []));
+  }
+
+  /** Sends a signal to every process of a machine. */
+  signal(machine: string, signal: NodeJS.Signals): void {
+    for (const { pid } of this.processes(machine)) process.kill(-pid!, signal);
+  }
+
+  async stop(machine: string, signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
+    const limit = { signal: AbortSignal.timeout(START_LIMIT_MS) };
+    await Promise.all(this.processes(machine).map((child) => child.kill(signal) && once(child, 'close', limit)));
+  }
+
+  /** Edits the file of each dispatcher, and reloads it. */
+  async reload(): Promise<void> {
+    this.revision++;
+    for (const dispatcher of this.deployment.dispatchers) {
+      this.configure(dispatcher);
+      await this.get(dispatcher, `${PORTS.http}/api/do`, '--json', '{"do":"reload"}');
+    }
+  }
+
+  [Symbol.dispose](): void {
+    for (const child of this.running.keys()) child.kill('SIGKILL');
+    this.hosts[Symbol.dispose]();
+  }
+}

@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Workload } from '../app/app.js';
+import { call } from '../app/http.js';
+import { record, repeat, stamps } from '../app/record.js';
+import { DETECTION_MS } from '../app/settings.js';
+import type { Stamp } from '../ledger.js';
+
+/** Calls with and without `cache`, and `GET …/value`. */
+export const calls: Workload = {
+  area: 'streams',
+  services: () => [
+    { code: 1003, name: 'echo' },
+    { code: 1004, name: 'cached', cache: '2s' },
+    { code: 1005, name: 'value', keep: 'last' },
+  ],
+
+  provider(provider) {
+    provider.provide(1003, ({ params }) => sleep(300, params));
+    provider.provide(1004, () => ({ time: Date.now() }));
+    provider.provide(1005, (subscription) => stamps('streams/value', subscription));
+  },
+
+  clients({ client }, app) {
+    repeat('streams/call', async (id) => {
+      assert.deepEqual((await client.request(1003, { params: { id } })).json(), { id });
+    });
+    /** An answer must have been current at some time during its call. */
+    const sample = (workload: string, read: () => Promise<unknown>) => {
+      const operation = async (id: string) => {
+        const began = Date.now();
+        const stamp = (await read()) as Stamp | undefined;
+        const freshMs = DETECTION_MS + Date.now() - began;
+        if (stamp !== undefined) record({ type: 'sampled', workload, id, time: stamp.time, freshMs });
+      };
+      repeat(workload, operation, 1000);
+    };
+    sample('streams/cached', async () => (await client.request(1004)).json());
+    sample('streams/http-value', async () => {
+      const { headers, body } = await call(app, `/services/value/value?params.n=${Math.floor(Date.now() / 20_000)}`);
+      return headers['trunkline-status'] === 'stale' ? undefined : body;
+    });
+  },
+};

@@ -1,0 +1,12 @@
+import { amqp } from './amqp.js';
+import { archive } from './archive.js';
+import { calls } from './calls.js';
+import { jobs } from './jobs.js';
+import { plant } from './plant.js';
+import { push } from './push.js';
+import { recording } from './recording.js';
+import { sources } from './sources.js';
+import { table } from './table.js';
+import { ticks } from './ticks.js';
+
+export const WORKLOADS = [table, ticks, calls, archive, plant, sources, push, recording, jobs, amqp];
