@@ -2,8 +2,8 @@
 // and two phases let the drain end although its publishers continue:
 //
 // - `jobs`: other work is still running, and such a queue works as usual.
-// - `backlog`: it delivers only what it already holds. Publishes to it are no longer confirmed, so their senders repeat
-//   them after the reconnect.
+// - `backlog`: it delivers only what it already holds. Publishes that reach no surviving queue are no longer confirmed,
+//   so their senders repeat them after the reconnect.
 import { Timer } from '@trunkline/proto';
 import { AMQP_GROUP, type Member, type Queues } from '../../queues/index.js';
 import type { AmqpQueue } from './queues/amqp-queue.js';
@@ -90,22 +90,23 @@ export class AmqpDrain {
   }
 
   /**
-   * Returns whether published messages can be confirmed, and if so, lets their queues deliver them.
+   * Returns whether published messages can be confirmed: they are still delivered, or one of their queues survives.
    * @param held Returns the queues from which the publisher's connection has unacknowledged messages.
    */
   admit(queues: readonly AmqpQueue[], count: number, held: () => readonly AmqpQueue[]): boolean {
-    // SDK consumers receive nothing from a stopping dispatcher.
-    if (
-      this.scope === 'broker' &&
-      queues.some((queue) => queue.isInMemory && hasSdkConsumers(queue)) &&
-      held().length === 0
-    )
-      return false;
-    if (this.phase === 'jobs' && this.engine.clock.now() < this.confirmsUntil) return true;
     const ending = queues.filter((queue) => this.ends(queue));
+    return this.promiseDelivery(ending, count, held) || ending.length < queues.length;
+  }
+
+  /** Returns whether queues that end with the drain can still deliver new messages, and if so, lets them. */
+  private promiseDelivery(ending: readonly AmqpQueue[], count: number, held: () => readonly AmqpQueue[]): boolean {
+    if (ending.length === 0) return true;
+    // SDK consumers receive nothing from a stopping dispatcher.
+    const isForSdk = this.scope === 'broker' && ending.some((queue) => queue.isInMemory && hasSdkConsumers(queue));
+    if (isForSdk && held().length === 0) return false;
+    if (this.phase === 'jobs' && this.engine.clock.now() < this.confirmsUntil) return true;
     const awaited = ending.filter(({ consumers }) => [...consumers].some(({ terms }) => !terms.noAck));
-    const hasReceiver = ending.length < queues.length || ending.some(({ consumers }) => consumers.size > 0);
-    if (awaited.length === 0 && hasReceiver) return true;
+    if (awaited.length === 0 && ending.some(({ consumers }) => consumers.size > 0)) return true;
     // A job may wait for the confirm of its result. Only a queue that feeds itself would never run empty.
     const sources = held();
     if (sources.length === 0 || sources.some((queue) => awaited.includes(queue))) return false;

@@ -80,3 +80,14 @@ test('a drain confirms no message for the SDK consumers of an in-memory queue', 
   await sender.fill('events', 'event');
   assert.deepEqual(sender.confirmed, []);
 });
+
+test('a late publish is stored and confirmed if one of its queues survives', async () => {
+  const { world, service, sender } = await start();
+  await service.consume('events');
+  await world.advance(9000);
+  sender.send('', 'events', 'late', {
+    headers: new Map([['CC', { type: 'A', value: [{ type: 'S', value: 'jobs' }] }]]),
+  });
+  await world.settle();
+  assert.deepEqual([sender.confirmed, sender.count('jobs')], [[1], 1]);
+});
