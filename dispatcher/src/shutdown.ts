@@ -58,7 +58,8 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
   const inFlight = () => hasJobs() || (core.now() < callsUntil && modules.recorder.isBusy);
   const working = () => {
     const providers = providersOfCalls(core.now() < callsUntil ? peers.values() : []);
-    if (providers.size > 0) amqpEndpoint?.postponeWindDown?.();
+    const isAnswering = [...peers.values()].some(({ provider }) => provider?.pacer.unanswered);
+    if (providers.size > 0 || isAnswering) amqpEndpoint?.postponeWindDown?.();
     return new Set([...providers, ...sourceRunners.unsaved(providers)]);
   };
   const remaining = Math.min(limit, Math.max(end - core.now(), limit * LAST_PART));

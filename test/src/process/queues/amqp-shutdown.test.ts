@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { silentLog } from '@trunkline/proto';
+import { connect as connectPublisher } from '@trunkline/publisher';
+import { connect as connectSubscriber } from '@trunkline/subscriber';
 import amqplib from 'amqplib';
 import { startAmqp } from '../../support/amqp-daemon.js';
 import { logOf } from '../../support/cli-daemon.js';
@@ -81,4 +84,40 @@ test('a shutdown delivers all confirmed messages of a non-durable queue, and end
     logOf(daemon.process).filter(({ msg }) => /closed by the server|deleted|discarded/.test(String(msg))),
     [],
   );
+});
+
+test('a non-durable queue keeps delivering while a shutdown waits for a call', async (t) => {
+  const { daemon, url } = await startAmqp(t, { drain: '5m', services: [{ code: 1001 }] });
+  const provider = await connectPublisher(daemon.address, { log: silentLog });
+  const caller = await connectSubscriber(daemon.address, { log: silentLog });
+  let answer: ((value: object) => void) | undefined;
+  t.after(() => {
+    answer?.({});
+    return Promise.all([provider.close(), caller.close()]);
+  });
+  provider.provide(
+    1001,
+    () =>
+      new Promise<object>((resolve) => {
+        answer = resolve;
+      }),
+  );
+  const call = caller.request(1001);
+  await until(() => answer !== undefined, 'the call runs');
+  const channel = await (await amqplib.connect(url)).on('error', () => {}).createChannel();
+  await channel.assertQueue('events', { durable: false });
+  let received = 0;
+  await channel.consume('events', (message) => {
+    received++;
+    channel.ack(message!);
+  });
+
+  const stopped = daemon.stop();
+  await until(() => logOf(daemon.process).some(({ msg }) => msg === 'stopping'), 'the shutdown begins');
+  for (let sent = 1; sent <= 50; sent++) {
+    channel.sendToQueue('events', Buffer.from('event'));
+    await until(() => received === sent, `event ${sent} arrives`);
+  }
+  answer!({});
+  await Promise.all([call, stopped]);
 });
