@@ -36,7 +36,7 @@ export class AmqpGateway {
   private readonly rejections: Throttle;
   /** The clients whose broker has announced its shutdown. */
   private readonly atStoppingHome = new WeakSet<Socket>();
-  private isDraining = false;
+  private phase: 'open' | 'draining' | 'closed' = 'open';
 
   /**
    * @param home Returns the name of the node that hosts the broker.
@@ -75,13 +75,20 @@ export class AmqpGateway {
     socket.once('data', (first) => {
       socket.setTimeout(0).pause().unshift(first);
       const listener = this.local();
-      if (listener === undefined) this.forward(socket, { peer, certificateName, checksAccess: true, socket: local });
+      if (!(listener?.isOpen ?? this.mayForward)) socket.destroy();
+      else if (listener === undefined)
+        this.forward(socket, { peer, certificateName, checksAccess: true, socket: local });
       else {
         this.clients.delete(socket);
         listener.accept(socket, peer, certificateName);
         socket.resume();
       }
     });
+  }
+
+  /** A stopping node forwards new connections only while it has others, whose jobs may need them. */
+  private get mayForward(): boolean {
+    return this.phase === 'open' || (this.phase === 'draining' && this.isForwarding);
   }
 
   private forward(socket: Socket, origin: ClientOrigin): void {
@@ -91,11 +98,16 @@ export class AmqpGateway {
         this.reject(socket);
         return;
       }
+      if (!this.mayForward) {
+        tunnel.close();
+        socket.destroy();
+        return;
+      }
       const login = new EntryLogin(tunnel, this.subject.authenticator);
       socket.once('close', () => login.close());
       const home = new TunnelSocket(tunnel);
       this.clients.set(socket, home);
-      if (this.isDraining) tunnel.stop(true);
+      if (this.phase === 'draining') tunnel.stop(true);
       home.once('stop', () => this.atStoppingHome.add(socket));
       // Once the broker's node closes the tunnel, start a timeout, so that a client that has stopped reading cannot
       // keep the socket open.
@@ -134,7 +146,7 @@ export class AmqpGateway {
    * because a running job may connect in order to publish.
    */
   drain(): void {
-    this.isDraining = true;
+    this.phase = 'draining';
     for (const home of this.clients.values()) home?.tunnel.stop(true);
   }
 
@@ -148,6 +160,7 @@ export class AmqpGateway {
    * timeout are destroyed.
    */
   async close(): Promise<void> {
+    this.phase = 'closed';
     this.ports.close();
     const gone = [...this.clients].map(([socket, home]) => {
       if (home === undefined) socket.destroy();

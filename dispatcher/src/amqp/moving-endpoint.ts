@@ -5,6 +5,12 @@ import { AmqpGateway } from './gateway.js';
 import { type AmqpContext, AmqpService } from './service.js';
 
 /**
+ * Time for which a handover waits for silent clients, in ms. Synchronous clients do not read their idle connections, so
+ * they never answer `connection.close`, and the whole cluster's deliveries are paused meanwhile.
+ */
+const SILENT_MS = 250;
+
+/**
  * The AMQP listener of a cluster with replicated queues. Its ports stay open while the broker moves among the nodes: it
  * serves clients itself while this node is the home, and forwards them otherwise.
  */
@@ -87,7 +93,11 @@ export class MovingEndpoint implements MovingBroker {
   }
 
   async shutDownLocal(): Promise<void> {
-    await this.local?.listener.close();
+    const listener = this.local?.listener;
+    if (listener === undefined) return;
+    const limit = setTimeout(() => listener.dropSilent(), SILENT_MS);
+    await listener.close();
+    clearTimeout(limit);
   }
 
   async close(): Promise<void> {

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import amqplib from 'amqplib';
+import { frame, HEADER, RawClient } from '../dispatcher/amqp/raw-client.js';
 import { LIMIT, ProcessCluster } from '../support/process-cluster.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
@@ -81,4 +82,29 @@ test('AMQP clients connected to nodes other than the home node', requires('nats-
     assert.equal(message && String(message.content), 'kept');
     await connection.close();
   });
+});
+
+test('a node that has begun to close its AMQP clients starts no handshake', requires('nats-server'), async (t) => {
+  const more = { amqp: { address: '127.0.0.1:0' }, dataDirectory: 'data' };
+  await using system = await ProcessCluster.start({ nodes: ['a', 'b'], cluster: { home: ['a'], replicas: 1 }, more });
+  await system.node('a').logged('this node is the home of the queues');
+  await system.node('b').logged('the queues have a new home node');
+  for (const [role, name] of [
+    ['a forwarding node', 'b'],
+    ['the home', 'a'],
+  ] as const) {
+    await t.test(role, async () => {
+      const node = system.node(name);
+      const port = Number(new URL((node.logs('AMQP port open')[0]!.amqp as string[])[0]!).port);
+      const [late, first] = [await RawClient.connect(port), await RawClient.open(port)];
+      node.dispatcher.signal('SIGTERM');
+      await first.expect('connection.close');
+      // A heartbeat instead of `close-ok` keeps the node waiting.
+      first.send(frame(8, 0, Buffer.alloc(0)));
+      late.send(HEADER);
+      await until(() => late.closed || late.frames.length > 0, 'the node reacts');
+      for (const { socket } of [first, late]) socket.destroy();
+      assert.deepEqual(late.methods, []);
+    });
+  }
 });

@@ -12,11 +12,18 @@ export class AmqpListener {
   readonly ports: AmqpPorts;
   private readonly slices: ReadSlices;
   private currentDrain: AmqpDrain | undefined = undefined;
+  private closing: Promise<void> | undefined = undefined;
+  /** The connections that have sent nothing since `close`. */
+  private readonly silent = new Set<AmqpConnection>();
   private empty: () => void = () => {};
 
   private constructor(private readonly settings: AmqpSettings) {
     this.slices = new ReadSlices(settings.context);
-    this.ports = new AmqpPorts(settings.log, (socket, peer, name) => this.accept(socket, peer, name));
+    this.ports = new AmqpPorts(settings.log, (socket, peer, name) => {
+      // A TLS handshake can end after the ports have closed.
+      if (this.isOpen) this.accept(socket, peer, name);
+      else socket.destroy();
+    });
   }
 
   /**
@@ -43,13 +50,22 @@ export class AmqpListener {
     return [...this.connections].filter((connection) => !connection.paused).length;
   }
 
+  /** False once `close` has begun. Callers of `accept` must then refuse the client, or it would be disconnected twice. */
+  get isOpen(): boolean {
+    return this.closing === undefined;
+  }
+
   accept(socket: ClientSocket, peer: string, certificateName: string): AmqpConnection {
     const over = (closed: AmqpConnection) => {
       this.connections.delete(closed);
+      this.silent.delete(closed);
       if (this.connections.size === 0) this.empty();
     };
     const connection = new AmqpConnection(socket, peer, this.settings, certificateName, over, this.slices);
-    socket.on('data', ({ length }) => collectYoung(length));
+    socket.on('data', ({ length }) => {
+      this.silent.delete(connection);
+      collectYoung(length);
+    });
     this.connections.add(connection);
     if (this.currentDrain !== undefined) connection.drain(this.currentDrain);
     return connection;
@@ -62,12 +78,23 @@ export class AmqpListener {
   }
 
   /** Gracefully closes all connections, and destroys any that are still open after `CLOSE_MS`. */
-  async close(): Promise<void> {
+  close(): Promise<void> {
+    this.closing ??= this.closeAll();
+    return this.closing;
+  }
+
+  /** Stops waiting for the clients that have been sent everything, but have not reacted to `close`. */
+  dropSilent(): void {
+    for (const connection of this.silent) if (connection.output.waiting === 0) connection.destroy();
+  }
+
+  private async closeAll(): Promise<void> {
     this.ports.close();
     if (this.connections.size === 0) return;
     const gone = new Promise<void>((resolve) => {
       this.empty = resolve;
     });
+    for (const connection of this.connections) this.silent.add(connection);
     AmqpConnection.shutDownAll([...this.connections]);
     const limit = setTimeout(() => {
       for (const connection of this.connections) connection.destroy();
