@@ -194,15 +194,21 @@ export class MessageRouter {
   }
 
   private takesPublishes(code: number): boolean {
-    const { core, queues, queueMessages } = this.modules;
+    const { core, queues, queueMessages, drain } = this.modules;
     if (this.modules.homeOf(code) !== undefined) return true;
-    return queues.find(code)?.durable === true && (!core.stopping || queueMessages.inFlightCount > 0);
+    if (queues.find(code)?.durable !== true) return false;
+    // A job or a call may have to publish before it can finish.
+    return !core.stopping || queueMessages.inFlightCount > 0 || drain?.awaitsCalls === true;
   }
 
   /** Whether a stopping dispatcher leaves a request unanswered. The client repeats it after the BYE that follows. */
-  private defers(peer: Peer, isQueue: boolean): boolean {
+  private defers(peer: Peer, code: number, isQueue: boolean): boolean {
+    const { core, clustering } = this.modules;
+    if (isQueue || peer.session.state !== 'open') return true;
+    // A single dispatcher has no time after its jobs, so it would interrupt a call that began while they ran.
+    if (clustering.router === undefined && code !== 0) return true;
     // Another node must learn that this one no longer owns the stream.
-    return isQueue || peer.session.state !== 'open' || (this.modules.core.stopping && peer.principal !== NODE);
+    return core.stopping && peer.principal !== NODE;
   }
 
   private request(peer: Peer, batch: Uint8Array, at: number): void {
@@ -211,7 +217,7 @@ export class MessageRouter {
     if (peer.revocation !== undefined) return;
     const code = readU32(batch, at + OFFSET.code);
     const isQueue = code !== 0 && (this.modules.isQueue(code) || clustering.mayBeRemoteQueue(peer, code, batch, at));
-    if (core.isDraining && this.defers(peer, isQueue)) {
+    if (core.isDraining && this.defers(peer, code, isQueue)) {
       if (!isQueue && peer.isDownstream) sendUnavailable(peer.session, code, payload.requestId(batch, at));
       return;
     }

@@ -167,7 +167,9 @@ export class Modules {
       isExempt: (hello) => this.clustering.authenticate(hello) !== undefined,
       authenticate: (hello, link) =>
         this.clustering.authenticate(hello) ?? admit(this.authenticator, this.core.limits, hello, link),
-      refuse: (hello, link, principal) => userLimits.refuseHello(hello, link, principal as Principal),
+      refuse: (hello, link, principal) =>
+        this.departures?.refuseHello(hello, principal as Principal) ??
+        userLimits.refuseHello(hello, link, principal as Principal),
       onFull: (link, message) => void this.core.limits.exceeded('sessions', unauthenticatedSubject(link), message),
     });
   }

@@ -19,7 +19,7 @@ export interface StopReport {
 /**
  * Finishes the work in progress, and then closes the modules. Never rejects.
  *
- * 1. Deliveries end, and the running jobs finish. A job may need any service, so streams and calls are still served.
+ * 1. Deliveries end, and the running jobs finish. Streams continue, and a cluster node also takes new requests.
  * 2. A cluster node hands over its queues, sources and streams.
  * 3. The dispatcher takes no more sessions or requests, and `Drain` completes the calls and delivers the responses.
  *
@@ -31,7 +31,8 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
   const { drain: limit } = modules.configuration;
   const cluster = clustering.router && clustering;
   const jobsUntil = core.now() + limit;
-  const end = cluster === undefined ? jobsUntil : jobsUntil + limit;
+  // A single dispatcher has one timeout for everything, of which `Drain` needs the last part.
+  const servesUntil = cluster === undefined ? jobsUntil - limit * LAST_PART : jobsUntil;
   const hasJobs = () =>
     core.now() < jobsUntil && (queueMessages.inFlightCount > 0 || amqpEndpoint?.isForwarding === true);
   core.isDraining = true;
@@ -39,9 +40,10 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
   amqpEndpoint?.drain();
   modules.queues.recallPrefetched();
   const isSourceRunner = sourceRunners.has.bind(sourceRunners);
-  modules.departures = new Departures({ core, peers, cluster, hasJobs, isSourceRunner });
+  const storesJobs = () => modules.queues.inFlightCount > 0;
+  modules.departures = new Departures({ core, peers, cluster, hasJobs, storesJobs, isSourceRunner });
   // Use `await` only if there is something to wait for, so that an idle dispatcher rejects new work synchronously.
-  if (hasJobs()) await waitWhile(core, () => hasJobs() && core.now() < end - limit * LAST_PART);
+  if (hasJobs()) await waitWhile(core, () => hasJobs() && core.now() < servesUntil);
 
   const callsUntil = core.now() + limit;
   // Another node starts this node's sources as soon as it has left, and needs their latest state by then.
@@ -54,15 +56,15 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
   host.refuseNew();
   // Do not send queued requests to providers any more.
   for (const { provider } of peers.values()) if (provider?.isNode === false) provider.pacer.paused = true;
-  // The handover in a cluster has already used part of the time for recordings and calls.
+  // The handover in a cluster has already used part of the time for recordings, and for the calls from before it.
   const inFlight = () => hasJobs() || (core.now() < callsUntil && modules.recorder.isBusy);
   const working = () => {
-    const providers = providersOfCalls(core.now() < callsUntil ? peers.values() : []);
+    const providers = providersOfCalls(peers.values(), core.now() < callsUntil ? undefined : core.now() - limit);
     const isAnswering = [...peers.values()].some(({ provider }) => provider?.pacer.unanswered);
     if (providers.size > 0 || isAnswering) amqpEndpoint?.postponeWindDown?.();
     return new Set([...providers, ...sourceRunners.unsaved(providers)]);
   };
-  const remaining = Math.min(limit, Math.max(end - core.now(), limit * LAST_PART));
+  const remaining = cluster === undefined ? Math.max(jobsUntil - core.now(), limit * LAST_PART) : limit;
   const drain = new Drain(core, peers, remaining, inFlight, working);
   modules.drain = drain;
   await drain.done();

@@ -24,6 +24,8 @@ export class Drain implements TimerOwner {
   /** Number of sessions that were closed with undelivered data, and the total size of that data. */
   readonly undelivered = { sessions: 0, bytes: 0 };
   isOver = false;
+  /** Whether a provider was working on a request at the last check. */
+  awaitsCalls: boolean;
 
   constructor(
     private readonly core: Core,
@@ -35,6 +37,11 @@ export class Drain implements TimerOwner {
     private readonly working: () => ReadonlySet<object>,
   ) {
     this.end = core.now() + limit;
+    this.awaitsCalls = this.hasCalls(working());
+  }
+
+  private hasCalls(working: ReadonlySet<object>): boolean {
+    return working.size > 0 || [...this.peers.values()].some(({ provider }) => provider?.pacer.unanswered);
   }
 
   /** Resolves when no work is in flight or the drain timeout has expired. */
@@ -68,6 +75,7 @@ export class Drain implements TimerOwner {
   private isBusy(now: number): boolean {
     const late = now >= this.end - this.limit * LAST_PART;
     const working = this.working();
+    this.awaitsCalls = this.hasCalls(working);
     let busy = this.dismiss(late, false, working);
     if (!busy || late) busy = this.dismiss(late, true, working) || busy;
     for (const peer of this.peers.values()) busy = this.data.has(peer, now) || busy;
@@ -77,15 +85,14 @@ export class Drain implements TimerOwner {
   /** Sends BYE to providers that have answered all requests. Returns true if any provider has yet to disconnect. */
   private dismiss(late: boolean, subscribing: boolean, working: ReadonlySet<object>): boolean {
     let busy = false;
-    // A client that waits for a call keeps the streams that other nodes own.
-    const keepsNodes = working.size > 0 || [...this.peers.values()].some(({ provider }) => provider?.pacer.unanswered);
     for (const peer of this.peers.values()) {
       const { provider, session, requests } = peer;
       if (provider === undefined || !provider.isAsked || session.hasLeft) continue;
       if (requests.size > 0 !== subscribing) continue;
       busy = true;
       const owes = provider.pacer.unanswered > 0 || peer.waiting || working.has(provider) || peer.hasUnacknowledged;
-      const stays = owes || (provider.isNode && keepsNodes);
+      // A client that waits for a call keeps the streams that other nodes own.
+      const stays = owes || (provider.isNode && this.awaitsCalls);
       if (late || !stays) session.leave('SHUTTING_DOWN', provider.address !== undefined);
     }
     return busy;

@@ -1,5 +1,5 @@
-import { Timer, type TimerOwner, Type } from '@trunkline/proto';
-import { NODE } from '../access/access.js';
+import { paramsKey, type payload, Timer, type TimerOwner, TrunklineError, Type } from '@trunkline/proto';
+import { NODE, type Principal } from '../access/access.js';
 import type { Core } from '../core/core.js';
 import { DataInFlight } from '../peers/data-in-flight.js';
 import type { Peer } from '../peers/peer.js';
@@ -21,6 +21,8 @@ export interface DepartureHost {
   readonly peers: ReadonlyMap<number, Peer>;
   /** Whether the shutdown is waiting for jobs. */
   hasJobs(): boolean;
+  /** Whether some of these jobs belong to this dispatcher's own queues. */
+  storesJobs(): boolean;
   isSourceRunner(peer: Peer): boolean;
   /** Undefined in a standalone dispatcher. */
   readonly cluster: { readonly isMember: boolean } | undefined;
@@ -35,12 +37,27 @@ export class Departures implements TimerOwner {
   private readonly asked = new WeakMap<Peer, { readonly first: number; readonly next: number }>();
   private readonly withRefuge = new WeakSet<Peer>();
   private readonly data = new DataInFlight();
+  /** The instance IDs of the processes that had jobs when the shutdown began. */
+  private readonly workers = new Set<string>();
   private readonly began: number;
   private isClosed = false;
 
   constructor(private readonly host: DepartureHost) {
     this.began = host.core.now();
+    for (const peer of host.peers.values()) {
+      if (peer.hasUnacknowledged) this.workers.add(paramsKey(peer.session.peer.instance));
+    }
     host.core.context.timers.start(this.timer, TICK_MS);
+  }
+
+  /**
+   * Refuses a new client, so that it tries another address, unless a job may need the connection. A home serves all
+   * requests while its jobs run, so it can take anyone.
+   */
+  refuseHello({ instance }: payload.Hello, principal: Principal): TrunklineError | undefined {
+    const mayBeJob = this.host.cluster === undefined ? this.workers.has(paramsKey(instance)) : this.host.storesJobs();
+    if (mayBeJob || principal === NODE) return undefined;
+    return new TrunklineError('SHUTTING_DOWN', undefined, { retryable: true });
   }
 
   /** Handles a client's report that another dispatcher will take it. */

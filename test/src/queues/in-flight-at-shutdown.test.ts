@@ -85,6 +85,19 @@ test('a running job can publish to a disk queue during a graceful shutdown, but 
   assert.deepEqual(confirmed, [QUEUE]);
 });
 
+test('a running call can publish to a disk queue during a graceful shutdown', async () => {
+  const system = await startQueueSystem({}, [{ code: 1 }]);
+  const provider = system.provider();
+  provider.provide(1, () => system.sleep(1000).then(() => provider.publish(QUEUE, 'order')));
+  const answers: unknown[] = [];
+  void system.client().request(1).then((answer) => answers.push(answer.json()));
+  await system.advance(500);
+  const stopping = system.server.dispatcher.stop();
+  for (let step = 0; step < 70; step++) await system.advance(100);
+  await stopping;
+  assert.deepEqual(answers, [1]);
+});
+
 for (const failure of ['rejection', 'timeout', 'crash', 'closed consumer'] as const) {
   test(`a ${failure} during a graceful shutdown is no failed attempt`, async () => {
     const system = await startQueueSystem({ maxDeliveries: 1, ackTimeout: '2s' });

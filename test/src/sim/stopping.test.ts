@@ -84,16 +84,25 @@ for (const kind of ['node', 'single dispatcher'] as const) {
     await assertFed(...streams);
   });
 
-  test(`a job at a stopping ${kind} can make calls on its own, a second and a new connection`, async () => {
-    const { system, runJob, beginStop } = await started(kind);
-    const [worker, second] = [system.client('b', 'a').client, system.client('b').client];
-    const steps = runJob(worker, async () => {
-      await system.sleep(2000);
-      for (const client of [worker, second, system.client('b').client]) await client.request(SLEEP, { params: 1 });
-    });
+  test(`a call that begins late in the drain of a ${kind} runs once`, async () => {
+    const { system, runJob, beginStop, calls } = await started(kind);
+    const { client } = system.client('b', 'a');
+    runJob(client, () => system.sleep(17_000));
     await beginStop('b');
+    await system.wait(14_000);
+    const answer = client.request(SLEEP, { params: LONG });
+    await system.wait(2 * LONG);
+    assert.deepEqual([(await answer).text(), calls], ['done', [LONG]]);
+  });
+
+  test(`a stopping ${kind} refuses an older client, which then tries its next address`, async (t) => {
+    withOlderClients(t);
+    const { system, runJob, beginStop } = await started(kind);
+    runJob(system.client('b').client);
+    await beginStop('b');
+    const { client } = system.client('b', 'a');
     await system.wait(3000);
-    assert.deepEqual([steps, nodeOf(worker)], [['started', 'finished'], 'a']);
+    assert.equal(nodeOf(client), 'a');
   });
 
   test(`a caller and its provider leave a stopping ${kind} after their call, which runs once`, async () => {
@@ -112,6 +121,18 @@ for (const kind of ['node', 'single dispatcher'] as const) {
     assert.equal((await answer).text(), 'done');
   });
 }
+
+test('a job at a stopping node can make calls on its own, a second and a new connection', async () => {
+  const { system, runJob, beginStop } = await started('node');
+  const [worker, second] = [system.client('b', 'a').client, system.client('b').client];
+  const steps = runJob(worker, async () => {
+    await system.sleep(2000);
+    for (const client of [worker, second, system.client('b', 'a').client]) await client.request(SLEEP, { params: 1 });
+  });
+  await beginStop('b');
+  await system.wait(3000);
+  assert.deepEqual([steps, nodeOf(worker)], [['started', 'finished'], 'a']);
+});
 
 for (const stopping of NODES) {
   test(`a job away from the home runs once while ${stopping === 'a' ? 'the home' : 'its node'} stops`, async () => {
@@ -165,7 +186,7 @@ test('while a single dispatcher waits for a call, its streams are stale, and old
   assert.deepEqual([events.at(-1), nodeOf(idle)], ['stale: the dispatcher is shutting down', 'a']);
 });
 
-test('the pushed streams of a stopping single dispatcher are stale, including new ones', async () => {
+test('the pushed streams of a stopping single dispatcher are stale, and new ones wait', async () => {
   const { system, runJob, beginStop } = await started('single dispatcher');
   const { client } = system.client('b');
   const before = client.subscribe(PUSHED, {}, () => {});
@@ -173,7 +194,7 @@ test('the pushed streams of a stopping single dispatcher are stale, including ne
   await beginStop('b');
   const after = record(client.subscribe(PUSHED, { params: 1 }));
   await system.wait(500);
-  assert.deepEqual([before.state, after], ['stale', ['accepted', 'stale: the dispatcher is shutting down']]);
+  assert.deepEqual([before.state, after], ['stale', []]);
 });
 
 for (const centrals of [['b'], ['b', 'a']]) {

@@ -315,7 +315,7 @@ class Redrive {
     const entry = this.queues.entry(code);
     if (entry?.queue.options.messageTtl !== 0) return;
     this.warn(
-      `messages had expired from queue ${code} (${entry.declaration.name}), which has no TTL, so they stay there until they are consumed: if it is a wait queue, they block it, and belong in the work queue, which you can name with --to or "to"`,
+      `messages had expired from queue ${code} (${entry.declaration.name}), which has no TTL, so they stay there until they are consumed: that is right for a queue with workers, but they would block a wait queue, so in that case name the work queue with --to or "to"`,
     );
   }
 

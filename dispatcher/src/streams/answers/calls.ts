@@ -62,11 +62,15 @@ export function awaitsProvider(peer: Peer): boolean {
   return providersOfCalls([peer]).size > 0;
 }
 
-/** Returns the providers that have accepted a call of these peers and not completed it. */
-export function providersOfCalls(peers: Iterable<Peer>): Set<Provider> {
+/**
+ * Returns the providers that have accepted a call of these peers and not completed it.
+ * @param since Selects the calls that are known to have begun after this time.
+ */
+export function providersOfCalls(peers: Iterable<Peer>, since?: number): Set<Provider> {
   const providers = new Set<Provider>();
   for (const peer of peers) {
-    for (const request of peer.calls?.keys() ?? []) {
+    for (const [request, began] of peer.calls ?? []) {
+      if (since !== undefined && (began <= since || !Number.isFinite(began))) continue;
       const member = peer.requests.get(request);
       if (!(member instanceof StreamMember) || !isAwaited(peer, member.lane.stream)) continue;
       for (const { state, provider } of member.lane.stream.upstreams) if (state === 'live') providers.add(provider);
