@@ -90,7 +90,10 @@ test('a running call can publish to a disk queue during a graceful shutdown', as
   const provider = system.provider();
   provider.provide(1, () => system.sleep(1000).then(() => provider.publish(QUEUE, 'order')));
   const answers: unknown[] = [];
-  void system.client().request(1).then((answer) => answers.push(answer.json()));
+  void system
+    .client()
+    .request(1)
+    .then((answer) => answers.push(answer.json()));
   await system.advance(500);
   const stopping = system.server.dispatcher.stop();
   for (let step = 0; step < 70; step++) await system.advance(100);

@@ -59,7 +59,11 @@ export class NodeAnswers {
     const { at, right } = (isAction ? actions : views)[name]!;
     const needsQueues = asHome === true || ((at === 'broker' || (at === 'queue' && isAction)) && right !== 'backup');
     if (needsQueues && dispatcher.homes.isStandby)
-      throw new TrunklineError('DISCONNECTED', 'this node is not the home of the queues', { retryable: true });
+      throw new TrunklineError(
+        'DISCONNECTED',
+        'this node is not the home of the queues: if they are moving, try again in a few seconds',
+        { retryable: true },
+      );
     if (isAction) return writeJson(await actions[name]!.run(dispatcher, fields, actor))!;
     const view = views[name]!;
     const live = every === undefined ? undefined : { every, rates: this.acquireRates(subjectOf(name, fields), every) };
