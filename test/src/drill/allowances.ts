@@ -48,6 +48,13 @@ export const ALLOWANCES: readonly Allowance[] = [
     sentence: 'The owner loses its lease and cannot reach the home',
   },
   {
+    kinds: ['repeated'],
+    workload: /^streams\/(slow-)?call$/,
+    during: /: (restart provider|upgrade)$/,
+    page: 'providers.md',
+    sentence: 'after a reconnect or failover, so make its side effects idempotent',
+  },
+  {
     kinds: ['overspent'],
     workload: /^sources\/poll$/,
     during: /: silence .*NATS servers$/,

@@ -100,7 +100,7 @@ export function failed(ledger: Ledger): Violation[] {
     .flatMap((entry) => (entry.error === undefined ? [] : violation('failed', entry, `failed: ${entry.error}`)));
 }
 
-/** Returns the runs of jobs that ran again later. */
+/** Returns the runs of jobs and calls that ran again later. */
 export function repeated(ledger: Ledger): Violation[] {
   return ledger
     .all('processed')
@@ -108,7 +108,7 @@ export function repeated(ledger: Ledger): Violation[] {
     .map((entry) => {
       // The cause lies between the runs, and may be an event that began after the first.
       const again = ledger.last('processed', entry)!;
-      const at = ledger.eventAt(entry.at).isGraceful ? again.at : entry.at;
+      const at = ledger.eventAt(entry.at + CALM_MS).isGraceful ? again.at : Math.min(again.at, entry.at + CALM_MS);
       return violation('repeated', entry, `ran at ${entry.process}, and again at ${again.process}`, at);
     });
 }

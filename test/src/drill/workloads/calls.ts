@@ -6,7 +6,10 @@ import { record, repeat, stamps } from '../app/record.js';
 import { DETECTION_MS } from '../app/settings.js';
 import type { Stamp } from '../ledger.js';
 
-/** Calls with and without `cache`, and `GET …/value`. */
+/** On a busy machine, a restart can outlast the default timeout of a call. */
+const timeoutMs = 60_000;
+
+/** Quick, slow and cached calls, and `GET …/value`. */
 export const calls: Workload = {
   area: 'streams',
   services: () => [
@@ -16,15 +19,21 @@ export const calls: Workload = {
   ],
 
   provider(provider) {
-    provider.provide(1003, ({ params }) => sleep(300, params));
+    provider.provide(1003, ({ params }) => {
+      const { workload, id, ms } = params as { workload: string; id: string; ms: number };
+      record({ type: 'processed', workload, id });
+      return sleep(ms, { id });
+    });
     provider.provide(1004, () => ({ time: Date.now() }));
     provider.provide(1005, (subscription) => stamps('streams/value', subscription));
   },
 
   clients({ client }, app) {
-    repeat('streams/call', async (id) => {
-      assert.deepEqual((await client.request(1003, { params: { id } })).json(), { id });
-    });
+    const echo = (workload: string, ms: number) => async (id: string) => {
+      assert.deepEqual((await client.request(1003, { params: { workload, id, ms }, timeoutMs })).json(), { id });
+    };
+    repeat('streams/call', echo('streams/call', 300));
+    repeat('streams/slow-call', echo('streams/slow-call', 2500), 2000);
     /** An answer must have been current at some time during its call. */
     const sample = (workload: string, read: () => Promise<unknown>) => {
       const operation = async (id: string) => {
@@ -35,7 +44,7 @@ export const calls: Workload = {
       };
       repeat(workload, operation, 1000);
     };
-    sample('streams/cached', async () => (await client.request(1004)).json());
+    sample('streams/cached', async () => (await client.request(1004, { timeoutMs })).json());
     sample('streams/http-value', async () => {
       const { headers, body } = await call(app, `/services/value/value?params.n=${Math.floor(Date.now() / 20_000)}`);
       return headers['trunkline-status'] === 'stale' ? undefined : body;
