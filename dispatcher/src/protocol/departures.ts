@@ -37,7 +37,7 @@ export class Departures implements TimerOwner {
   private readonly asked = new WeakMap<Peer, { readonly first: number; readonly next: number }>();
   private readonly withRefuge = new WeakSet<Peer>();
   private readonly data = new DataInFlight();
-  /** The instance IDs of the processes that had jobs when the shutdown began. */
+  /** The instance IDs of the processes whose work may need a new connection. */
   private readonly workers = new Set<string>();
   private readonly began: number;
   private isClosed = false;
@@ -45,18 +45,20 @@ export class Departures implements TimerOwner {
   constructor(private readonly host: DepartureHost) {
     this.began = host.core.now();
     for (const peer of host.peers.values()) {
-      if (peer.hasUnacknowledged) this.workers.add(paramsKey(peer.session.peer.instance));
+      const works = host.cluster === undefined ? peer.hasUnacknowledged : peer.provider?.isAsked;
+      if (works) this.workers.add(paramsKey(peer.session.peer.instance));
     }
     host.core.context.timers.start(this.timer, TICK_MS);
   }
 
   /**
-   * Refuses a new client, so that it tries another address, unless a job may need the connection. A home serves all
-   * requests while its jobs run, so it can take anyone.
+   * Refuses a new client, so that it tries another address, unless work in progress may need the connection. A node
+   * takes anyone during its handover, and so does a home while its jobs run.
    */
   refuseHello({ instance }: payload.Hello, principal: Principal): TrunklineError | undefined {
-    const mayBeJob = this.host.cluster === undefined ? this.workers.has(paramsKey(instance)) : this.host.storesJobs();
-    if (mayBeJob || principal === NODE) return undefined;
+    const { host } = this;
+    if (principal === NODE || this.workers.has(paramsKey(instance))) return undefined;
+    if (host.cluster !== undefined && (host.storesJobs() || !host.hasJobs())) return undefined;
     return new TrunklineError('SHUTTING_DOWN', undefined, { retryable: true });
   }
 

@@ -134,6 +134,22 @@ test('a job at a stopping node can make calls on its own, a second and a new con
   assert.deepEqual([steps, nodeOf(worker)], [['started', 'finished'], 'a']);
 });
 
+test('a node accepts a new connection while it completes a call', async () => {
+  const { system, beginStop, sleep, sleeper } = await started('node');
+  sleeper.kill();
+  system.provide(['b'], SLEEP, sleep);
+  await system.wait(1000);
+  void system.client('a').client.request(SLEEP, { params: LONG });
+  await beginStop('b');
+  const sequences: number[] = [];
+  void system
+    .publisher('b')
+    .publisher.publish(FOLLOW_UPS, 'next')
+    .then((sequence) => sequences.push(sequence));
+  await system.wait(1000);
+  assert.deepEqual(sequences, [1]);
+});
+
 for (const stopping of NODES) {
   test(`a job away from the home runs once while ${stopping === 'a' ? 'the home' : 'its node'} stops`, async () => {
     const { system, runJob, beginStop } = await started('node');
