@@ -62,10 +62,16 @@ export const sources: Workload = {
   ],
 
   async upstream({ settings }) {
+    // The requests that have waited during a freeze were sent in an earlier period, so they are not counted.
+    let ticks = [Date.now(), Date.now()];
+    setInterval(() => {
+      ticks = [ticks[1]!, Date.now()];
+    }, TICK_MS);
     const server = createServer(({ socket }, response) => {
       // Only the nodes of a cluster share a budget.
       const id = `the budget of ${settings.isCluster ? 'the cluster' : socket.remoteAddress}`;
-      record({ type: 'spent', workload: 'sources/poll', id, amount: 1, ...BUDGET });
+      const wasFrozen = Date.now() - ticks[0]! > 10 * TICK_MS;
+      if (!wasFrozen) record({ type: 'spent', workload: 'sources/poll', id, amount: 1, ...BUDGET });
       response.setHeader('content-type', 'application/json');
       response.end(JSON.stringify({ series: '', n: tick(), time: Date.now() }));
     });
