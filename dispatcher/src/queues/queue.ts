@@ -299,7 +299,7 @@ export class Queue {
 
   /** Logs the unprocessed messages of a range that is about to be deleted. */
   noteDeleting(cause: string, first = 1, last = this.last): void {
-    this.host.noteDeleted(this, this.groupSet.countUnprocessed(first, last), cause);
+    this.host.noteDeleted(this, this.groupSet.countUnprocessed(first, Math.min(last, this.last)), cause);
   }
 
   /** Deletes the messages that every group has consumed. */
@@ -401,11 +401,9 @@ export class Queue {
   /**
    * Removes one message for all consumer groups. A consumer that has already started the message can still acknowledge
    * it.
-   * @param cause Why the message is lost. Omitted for one that has moved to another queue.
    */
-  remove(sequence: number, cause?: string): boolean {
+  remove(sequence: number): boolean {
     if (sequence <= this.floor || sequence > this.last || this.removed.has(sequence)) return false;
-    if (cause !== undefined) this.noteDeleting(cause, sequence, sequence);
     this.removed.add(sequence, sequence);
     this.chunkSizes.free(sequence, sequence);
     this.reclaimer.removed(sequence, sequence);

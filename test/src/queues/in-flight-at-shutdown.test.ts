@@ -118,3 +118,22 @@ for (const failure of ['rejection', 'timeout', 'crash', 'closed consumer'] as co
     assert.equal(system.server.owner.queues.find(QUEUE)!.depth, 1);
   });
 }
+
+for (const [queues, accepts] of [
+  [1023, true],
+  [1024, false],
+] as const) {
+  test(`a shutdown that defers a session's publishes to ${queues} queues ${accepts ? 'accepts' : 'defers'} its others`, async () => {
+    const system = await startQueueSystem();
+    const provider = system.provider();
+    await member(system);
+    await items(system, provider, 1);
+    const queue = system.server.owner.queues.find(QUEUE)!;
+    const stopping = system.server.dispatcher.stop();
+    const codes = Array.from({ length: queues }, (_, index) => 100_000 + index);
+    for (const code of [...codes, QUEUE]) provider.publish(code, 'job').catch(() => {});
+    for (let step = 0; step < 70; step++) await system.advance(100);
+    await stopping;
+    assert.equal(queue.last, accepts ? 2 : 1);
+  });
+}

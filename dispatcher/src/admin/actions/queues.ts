@@ -119,7 +119,8 @@ export const queueActions: Readonly<Record<string, Action>> = {
       const [queue, sequence] = [queueOf(dispatcher, fields), fields.sequence as number];
       const filter = roleFilterOf(dispatcher, actor);
       const isVisible = filter === undefined || (await matches(queue, sequence, filter));
-      const removed = isVisible && queue.remove(sequence, 'an operator removed them');
+      if (isVisible) queue.noteDeleting('an operator removed them', sequence, sequence);
+      const removed = isVisible && queue.remove(sequence);
       await dispatcher.queues.committer.flushed();
       return { removed };
     },
