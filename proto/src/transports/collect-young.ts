@@ -1,6 +1,6 @@
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { controlHeapGrowth, GROWING_HEAP, updateHeapGrowth, updateYoungGrowth } from './heap-growth.js';
+import { controlHeapGrowth, GROWING_HEAP, updateHeapGrowth, updateYoungGrowth, withCompaction } from './heap-growth.js';
 
 const MiB = 1024 * 1024;
 /** Number of bytes received or allocated for sending between two memory checks. */
@@ -92,7 +92,8 @@ export function collectYoung(bytes: number): void {
  * @internal
  */
 export function collectAll(): void {
-  collectNow();
+  if (enabled) withCompaction(collectNow);
+  else collectNow();
 }
 
 function onIdle(): void {

@@ -56,11 +56,17 @@ const flags = { 'heap-growing-percent': 0, 'semi-space-growth-factor': 2 };
 /** Reports full collections, because only they finalize a registered object. */
 const sentinels = new FinalizationRegistry(() => {
   growth.collected(performance.now(), getHeapStatistics().used_heap_size);
-  controlHeapGrowth();
+  followCollections();
 });
 
-/** Sets the heap growth now, and again after every full collection. */
+/** Sets the heap growth now, and again after every full collection. Call once. */
 export function controlHeapGrowth(): void {
+  followCollections();
+  // V8 resets this flag to 2 whenever it creates a heap, as for the store's thread when a node becomes the home.
+  process.on('worker', (worker) => worker.once('online', () => applyFlag('semi-space-growth-factor')));
+}
+
+function followCollections(): void {
   sentinels.register({}, undefined);
   updateHeapGrowth(getHeapStatistics().used_heap_size);
 }
@@ -75,8 +81,25 @@ export function updateYoungGrowth(capacity: number): void {
   setFlag('semi-space-growth-factor', growth.youngFactorFor(capacity));
 }
 
+/**
+ * Lets a full collection also compact a few megabytes of partly empty pages. V8 does that by itself only after a time
+ * without forced collections, so the heap of a process near its memory limit would keep growing.
+ */
+export function withCompaction(collect: () => void): void {
+  // V8 cannot report a flag's value, so the user's own could not be restored.
+  const mayChange = !/max.semi.space.size|optimize.for.size/.test(`${process.execArgv} ${process.env.NODE_OPTIONS}`);
+  if (mayChange) setFlagsFromString('--optimize-for-size');
+  collect();
+  // In Node.js 20, the flag also limits the young generation of every later worker thread.
+  if (mayChange) setFlagsFromString('--no-optimize-for-size --max-semi-space-size=0');
+}
+
 function setFlag(name: keyof typeof flags, value: number): void {
   if (flags[name] === value) return;
   flags[name] = value;
-  setFlagsFromString(`--${name}=${value}`);
+  applyFlag(name);
+}
+
+function applyFlag(name: keyof typeof flags): void {
+  setFlagsFromString(`--${name}=${flags[name]}`);
 }

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { test } from 'node:test';
+import { promisify } from 'node:util';
 import { HeapGrowth } from '../../../../proto/dist/transports/heap-growth.js';
 
 const MIB = 1024 * 1024;
@@ -31,4 +33,56 @@ test('the young generation grows beyond 8 MiB only in a large heap', () => {
   assert.equal(growth.youngFactorFor(7.9 * MIB), 1);
   growth.collected(200, 200 * MIB);
   assert.equal(growth.youngFactorFor(7.9 * MIB), 2);
+});
+
+const moduleUrl = (name: string) => import.meta.resolve(`../../../../proto/dist/transports/${name}.js`);
+
+/** Runs a program in a process with its own V8 flags, and returns the number that it assigns to `result`. */
+async function measure(body: string): Promise<number> {
+  const program = `
+    import { once } from 'node:events';
+    import { Worker } from 'node:worker_threads';
+    import { collectAll, collectGarbageEarly } from '${moduleUrl('collect-young')}';
+    import { updateYoungGrowth } from '${moduleUrl('heap-growth')}';
+    function sizeOf(name) {
+      return process.getBuiltinModule('v8').getHeapSpaceStatistics().find((each) => each.space_name === name).space_size;
+    }
+    function youngSizeUnderLoad() {
+      const survivors = [];
+      for (let n = 0; n < 1e6; n++) survivors[n % 1e5] = { n };
+      return sizeOf('new_space');
+    }
+    collectGarbageEarly();
+    ${body}
+    console.log(String(result));`;
+  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program]);
+  return Number.parseFloat(stdout);
+}
+
+test('the young generation stays limited after a worker thread has started', async () => {
+  const growth = await measure(`
+    updateYoungGrowth(${8 * MIB});
+    const before = youngSizeUnderLoad();
+    await once(new Worker('', { eval: true }), 'exit');
+    const result = youngSizeUnderLoad() - before;`);
+  assert.ok(growth < MIB, `it grew by ${growth} bytes`);
+});
+
+test('forced collections release partly empty pages', async () => {
+  const share = await measure(`
+    globalThis.objects = Array.from({ length: 4e5 }, (_, n) => ({ n }));
+    for (let round = 0; round < 2; round++) collectAll();
+    const before = sizeOf('old_space');
+    for (let n = 0; n < objects.length; n += 5) objects.fill(0, n, n + 2);
+    for (let round = 0; round < 6; round++) collectAll();
+    const result = sizeOf('old_space') / before;`);
+  assert.ok(share < 0.85, `${share} of the pages remain`);
+});
+
+test('a forced collection does not limit later worker threads', async () => {
+  const size = await measure(`
+    collectAll();
+    const report = 'process.getBuiltinModule("worker_threads").parentPort.postMessage(youngSizeUnderLoad())';
+    const [result] = await once(new Worker([sizeOf, youngSizeUnderLoad, report].join(';'), { eval: true }), 'message');`);
+  assert.ok(size > 4 * MIB, `the young generation has ${size} bytes`);
 });
