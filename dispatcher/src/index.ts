@@ -73,6 +73,8 @@ export {
   parseJsonBody,
   type TypeKind,
 } from './filters/index.js';
+export type { LaneMessage } from './handlers/adapter/lane-message.js';
+export { type MessageLane, type ReturnHandlerSettings, returnHandler } from './handlers/adapter/return-handler.js';
 export type {
   ApplicationContext,
   ApplicationHandler,

@@ -54,6 +54,7 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
 
   core.stopping = true;
   host.refuseNew();
+  for (const stream of modules.registry.allStreams()) stream.specialLanes?.sendHeldMessages();
   // Do not send queued requests to providers any more.
   for (const { provider } of peers.values()) if (provider?.isNode === false) provider.pacer.paused = true;
   // The handover in a cluster has already used part of the time for recordings, and for the calls from before it.

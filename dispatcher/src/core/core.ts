@@ -10,6 +10,8 @@ import { Background } from './background.js';
 import { BulkTaskQueue } from './bulk-task-queue.js';
 import { DeltaStore } from './delta-store.js';
 import { countingLog, Failures } from './failures.js';
+import { filterWarnings } from './filter-warnings.js';
+import { guarded } from './guarded.js';
 import { Limits } from './limits.js';
 import { LineTable } from './lines.js';
 import { StallWatch } from './stall-watch.js';
@@ -119,7 +121,10 @@ export class Core implements Flushable {
     this.limits = new Limits(context.clock, log, audit, failures);
     this.refusedOrigins = new RefusedOrigins(context.clock, log, audit);
     this.scratch.set(context.random.bytes(8));
-    this.filters = new FilterCompiler({ onEvaluationError: () => this.counters.filterErrors++ });
+    this.filters = new FilterCompiler({
+      onEvaluationError: () => this.counters.filterErrors++,
+      onWarning: filterWarnings(context.clock, log),
+    });
   }
 
   /** Allocates a buffer that may be uninitialized. */
@@ -183,23 +188,16 @@ export class Core implements Flushable {
    * the caller.
    */
   guard<T>(what: string, run: () => T, fallback: T): T {
-    try {
-      const result = run();
-      if (result instanceof Promise) result.catch((error) => this.handlerFailed(what, error));
-      return result;
-    } catch (error) {
-      this.handlerFailed(what, error);
-      return fallback;
-    }
+    return guarded(run, fallback, (error) => this.handlerFailed(what, error));
   }
 
   /** Counts a handler failure. Logging is rate limited, because a handler may fail for every message. */
-  private handlerFailed(what: string, error: unknown): void {
+  handlerFailed(what: string, error: unknown, where?: { service: string; code: number; handler: string }): void {
     this.counters.handlerErrors++;
     this.failures.note('handler', what);
-    if (!this.handlerFailures.allows(what)) return;
+    if (!this.handlerFailures.allows(where === undefined ? what : `${what} ${where.handler} ${where.service}`)) return;
     this.log.error(
-      { what, error: textOf(error), failures: this.counters.handlerErrors },
+      { what, ...where, error: textOf(error), failures: this.counters.handlerErrors },
       'a configured handler failed',
     );
   }

@@ -4,6 +4,7 @@ import { type ArithmeticOperator, arithmetic, lengthCost, negate } from './arith
 import { compileCall, compileMethod } from './calls.js';
 import { FilterCompileError, isConstant, isLiteral } from './environment.js';
 import { binary, type Evaluate, Frame, type Scope, unary } from './evaluate.js';
+import { hasFixedType, INTEGER_DIVISION, isTruncated, mixesStringAndNumber, STRING_AS_NUMBER } from './pitfalls.js';
 import {
   compare,
   double,
@@ -54,7 +55,10 @@ export function compile(node: ASTNode, scope: Scope): Evaluate {
       return unary(compile(node.args, scope), (value) => (typeof value === 'boolean' ? !value : FAILED));
     case '-_':
       if (node.args.op === 'value') return constant(literal(node.args.args, node.pos, true));
-      return unary(compile(node.args, scope), negate);
+      return unary(compile(node.args, scope), (value, frame) => {
+        if (typeof value === 'string') frame.warn(STRING_AS_NUMBER);
+        return negate(value);
+      });
     case '==':
     case '!=':
       return equality(node.args, node.op === '==', scope);
@@ -218,10 +222,15 @@ function equality(nodes: readonly [ASTNode, ASTNode], positive: boolean, scope: 
     return (frame) => {
       const value = left(frame);
       if (typeof value === typeof expected) return (value === expected) === positive;
-      return failed(value) ? value : equal(value, expected, frame) === positive;
+      return failed(value) ? value : equalOrWarn(value, expected, frame) === positive;
     };
   }
-  return binary(left, right, (a, b, frame) => equal(a, b, frame) === positive);
+  return binary(left, right, (a, b, frame) => equalOrWarn(a, b, frame) === positive);
+}
+
+function equalOrWarn(a: Value, b: Value, frame: Frame): boolean {
+  if (typeof a !== typeof b && mixesStringAndNumber(a, b)) frame.warn(STRING_AS_NUMBER);
+  return equal(a, b, frame);
 }
 
 type OrderOperator = '<' | '<=' | '>' | '>=';
@@ -246,12 +255,21 @@ function order(nodes: readonly [ASTNode, ASTNode], operator: OrderOperator, scop
     if (typeof a === 'number' && typeof b === 'number') return numbers(a, b);
     if (typeof a === 'string' || a instanceof Uint8Array) frame.spend(lengthCost(a.length));
     const order = compare(a, b);
-    return order === undefined ? FAILED : holds(order);
+    if (order !== undefined) return holds(order);
+    if (mixesStringAndNumber(a, b)) frame.warn(STRING_AS_NUMBER);
+    return FAILED;
   });
 }
 
 function calculate(nodes: readonly [ASTNode, ASTNode], operator: ArithmeticOperator, scope: Scope): Evaluate {
-  return binary(compile(nodes[0], scope), compile(nodes[1], scope), (a, b, frame) => arithmetic(operator, a, b, frame));
+  const mayTruncate = operator === '/' && !nodes.every(hasFixedType);
+  return binary(compile(nodes[0], scope), compile(nodes[1], scope), (a, b, frame) => {
+    const result = arithmetic(operator, a, b, frame);
+    if (result === FAILED) {
+      if (mixesStringAndNumber(a, b) || (typeof a === 'string' && typeof b === 'string')) frame.warn(STRING_AS_NUMBER);
+    } else if (mayTruncate && frame.onWarning !== undefined && isTruncated(a, b, result)) frame.warn(INTEGER_DIVISION);
+    return result;
+  });
 }
 
 function membership(nodes: readonly [ASTNode, ASTNode], scope: Scope): Evaluate {
@@ -260,7 +278,14 @@ function membership(nodes: readonly [ASTNode, ASTNode], scope: Scope): Evaluate 
   const known = isConstant(nodes[1]) ? container(new Frame()) : undefined;
   if (Array.isArray(known) && known.every((value) => typeof value === 'string' || Number.isSafeInteger(value))) {
     const members = new Set(known);
-    return unary(element, (value) => members.has(typeof value === 'string' ? value : mapKey(value)));
+    const hasStrings = known.some((value) => typeof value === 'string');
+    const hasNumbers = known.some((value) => typeof value === 'number');
+    return unary(element, (value, frame) => {
+      const isString = typeof value === 'string';
+      const hasSameType = isString ? hasStrings : hasNumbers;
+      if (!hasSameType && mixesStringAndNumber(value, known[0])) frame.warn(STRING_AS_NUMBER);
+      return members.has(isString ? value : mapKey(value));
+    });
   }
   return binary(element, container, isIn);
 }
@@ -271,6 +296,8 @@ function isIn(element: Value, container: Value, frame: Frame): Value {
       frame.spend(1);
       if (equal(element, item, frame)) return true;
     }
+    if (container.length > 0 && container.every((item) => mixesStringAndNumber(element, item)))
+      frame.warn(STRING_AS_NUMBER);
     return false;
   }
   return kindOf(container) === 'map' ? lookUp(container, element) !== undefined : FAILED;

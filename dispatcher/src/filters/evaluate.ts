@@ -23,6 +23,13 @@ export const NO_INPUT: FilterInput = Object.freeze({ tag: '', key: '', attrs: Ob
 export class Frame extends Budget {
   input: FilterInput = NO_INPUT;
   readonly locals: Value[] = [];
+  /** Receives the first warning, and is undefined afterwards. */
+  onWarning: ((warning: string) => void) | undefined = undefined;
+
+  warn(warning: string): void {
+    this.onWarning?.(warning);
+    this.onWarning = undefined;
+  }
 }
 
 /**

@@ -63,13 +63,21 @@ export class Filter {
     onError: (text: string) => void,
     usesOnlyKey = false,
     keys?: readonly string[],
+    onWarning?: (text: string, warning: string) => void,
   ) {
     this.keys = keys;
     this.usesOnlyKey = usesOnlyKey;
     this.text = text;
     this.usesBody = usesBody;
     this.index = index;
-    this.residual = rest === undefined ? undefined : predicate(rest, () => onError(text));
+    this.residual =
+      rest === undefined
+        ? undefined
+        : predicate(
+            rest,
+            () => onError(text),
+            (warning) => onWarning?.(text, warning),
+          );
     Object.freeze(this);
   }
 
@@ -84,8 +92,9 @@ export class Filter {
   }
 }
 
-function predicate(evaluate: Evaluate, onError: () => void): Predicate {
+function predicate(evaluate: Evaluate, onError: () => void, onWarning: (warning: string) => void): Predicate {
   const frame = new Frame();
+  frame.onWarning = onWarning;
   return (input) => {
     let result: unknown;
     frame.input = input;
@@ -114,6 +123,13 @@ export interface FilterCompilerOptions {
    * result.
    */
   readonly onEvaluationError?: (text: string) => void;
+  /** Called at most once per compiled filter, when it drops a remainder or mixes a string and a number. */
+  readonly onWarning?: (text: string, warning: string) => void;
+}
+
+interface Listeners {
+  readonly onError: (text: string) => void;
+  readonly onWarning: FilterCompilerOptions['onWarning'];
 }
 
 /**
@@ -122,12 +138,12 @@ export interface FilterCompilerOptions {
  */
 export class FilterCompiler {
   readonly #maxLength: number;
-  readonly #onError: (text: string) => void;
+  readonly #listeners: Listeners;
   readonly #held = new Map<string, { readonly filter: Filter; holders: number }>();
 
   constructor(options: FilterCompilerOptions = {}) {
     this.#maxLength = options.maxLength ?? DEFAULT_MAX_FILTER_LENGTH;
-    this.#onError = options.onEvaluationError ?? (() => {});
+    this.#listeners = { onError: options.onEvaluationError ?? (() => {}), onWarning: options.onWarning };
   }
 
   /** Number of distinct filters in use. */
@@ -167,7 +183,7 @@ export class FilterCompiler {
   #compile(text: string, isAssembled: boolean): Filter {
     const trimmed = text.trim();
     try {
-      return this.#held.get(trimmed)?.filter ?? compileFilter(trimmed, isAssembled, this.#onError);
+      return this.#held.get(trimmed)?.filter ?? compileFilter(trimmed, isAssembled, this.#listeners);
     } catch (error) {
       if (!(error instanceof FilterCompileError)) throw error;
       throw error.at(text.length - text.trimStart().length + error.offset + 1);
@@ -193,18 +209,18 @@ export class FilterCompiler {
   }
 }
 
-function compileFilter(text: string, isAssembled: boolean, onError: (text: string) => void): Filter {
-  if (text === '') return new Filter('', false, undefined, undefined, onError, true);
+function compileFilter(text: string, isAssembled: boolean, listeners: Listeners): Filter {
+  if (text === '') return new Filter('', false, undefined, undefined, listeners.onError, true);
   const source = new FilterSource(text);
   try {
-    return compileTree(text, parseFilter(source.text, isAssembled), onError);
+    return compileTree(text, parseFilter(source.text, isAssembled), listeners);
   } catch (error) {
     if (error instanceof FilterCompileError) throw new FilterCompileError(error.message, source.offsetOf(error.offset));
     throw error;
   }
 }
 
-function compileTree(text: string, root: ASTNode, onError: (text: string) => void): Filter {
+function compileTree(text: string, root: ASTNode, { onError, onWarning }: Listeners): Filter {
   checkTypes(root);
   const conjuncts = chain(root, '&&');
   const indexed =
@@ -213,7 +229,16 @@ function compileTree(text: string, root: ASTNode, onError: (text: string) => voi
   const evaluate = rest.length > 1 ? every(rest) : rest[0];
   const usesOnlyKey = !mentions(root, ['tag', 'attrs', 'body']);
   const index = indexed && equalityOf(indexed);
-  return new Filter(text, mentions(root, ['body']), index, evaluate, onError, usesOnlyKey, keysOf(conjuncts));
+  return new Filter(
+    text,
+    mentions(root, ['body']),
+    index,
+    evaluate,
+    onError,
+    usesOnlyKey,
+    keysOf(conjuncts),
+    onWarning,
+  );
 }
 
 /** Returns the fewest keys to which one of the conditions limits a message, if any condition does. */

@@ -1,8 +1,10 @@
 import { type payload, TrunklineError } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
+import { guarded } from '../core/guarded.js';
 import { compileJoined, type Filter } from '../filters/index.js';
 import type { FormerPeers } from '../peers/former-peers.js';
 import type { Peer } from '../peers/peer.js';
+import { logHandlerFailure } from '../streams/delivery/handler-failures.js';
 import { BROADCAST, groupOf, type LaneOptions, PLAIN } from '../streams/delivery/lane.js';
 import { StreamMember } from '../streams/delivery/member.js';
 import type { Service } from '../streams/services.js';
@@ -148,7 +150,8 @@ export class ClientAdmission implements Admission {
       group: returnHandler === 'broadcast' || returnHandler === 'latest' ? '' : fields.group,
       rate: returnHandler === 'broadcast' || returnHandler === 'group' ? 0 : fields.rate || latestRate,
     };
-    const wrong = this.core.guard('return handler', () => handler.check?.(options), 'the return handler failed');
+    const logFailure = (error: unknown) => logHandlerFailure(service, code, returnHandler, error);
+    const wrong = guarded(() => handler.check?.(options), 'the return handler failed', logFailure);
     if (wrong !== undefined) throw new TrunklineError('RETURN_HANDLER_NOT_ALLOWED', wrong);
     const group = groupOf(options, handler.snapshots === false);
     if (group !== undefined && !role.allowsStream(code, fields.key, group))

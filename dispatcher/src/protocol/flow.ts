@@ -1,4 +1,4 @@
-import { OFFSET, payload, readU32, readU53, Type, writeU32 } from '@trunkline/proto';
+import { OFFSET, payload, readU32, readU53, TrunklineError, Type, writeU32 } from '@trunkline/proto';
 import { GapEntry, type OutboxEntry } from '../peers/outbox/outbox-entry.js';
 import { SnapshotEntry } from '../peers/outbox/snapshot-queue.js';
 import type { Peer } from '../peers/peer.js';
@@ -30,7 +30,8 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
   // The new lane does not know the responses that the return handler is delaying.
   member.lane.flush();
   if (peer.session.state !== 'open') return;
-  const lane = stream.lane({ ...options, variant: dedicatedVariant(request) });
+  const lane = dedicatedLane(member.lane, request);
+  if (lane === undefined) return;
   const dedicated = new StreamMember(peer, lane, member.overflow, request, undefined);
   lane.keys?.copyFrom(member.lane.keys!);
   const { counter } = dedicated;
@@ -68,6 +69,16 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
     else dedicated.queueHeld(copy, count, hold);
   }
   peer.slow?.requestLeft(member, request);
+}
+
+/** Returns undefined if the return handler fails to open another lane. The request then stays in its present one. */
+function dedicatedLane({ stream, options }: Lane, request: number): Lane | undefined {
+  try {
+    return stream.lane({ ...options, variant: dedicatedVariant(request) });
+  } catch (error) {
+    if (error instanceof TrunklineError && error.code === 'HANDLER_FAILED') return undefined;
+    throw error;
+  }
 }
 
 /** Whether the entry is an unfinished snapshot for the given request. */

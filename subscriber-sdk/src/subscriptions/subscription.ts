@@ -37,8 +37,8 @@ export interface GapEvent {
   /** Sequence of the last lost message, or 0 if unknown. */
   readonly last: number;
   /**
-   * Cause of the loss, such as `overflow` (the subscriber fell behind), `history` (no longer retained) or `source`
-   * (lost before the dispatcher).
+   * Cause of the loss, such as `overflow` (the subscriber fell behind), `history` (no longer retained), `source`
+   * (lost before the dispatcher) or `handler` (a custom return handler failed).
    */
   readonly reason: string;
 }

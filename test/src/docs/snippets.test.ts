@@ -5,6 +5,10 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { silentLog } from '@trunkline/proto';
+import { connect as connectProvider } from '@trunkline/publisher';
+import { connect } from '@trunkline/subscriber';
+import { startDaemon } from '../support/cli-daemon.js';
 import { withoutWaiting } from '../support/command.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
 import { until } from '../support/wait.js';
@@ -78,6 +82,41 @@ test('the programs of trunkline init compile in strict mode, as JavaScript and a
   const programs = ['cli/init/provide.mjs', 'cli/init/subscribe.mjs'];
   await compile(t, programs.map(read));
   await compile(t, programs.map(read), 'mjs');
+});
+
+test('the modules of the guide compile in strict mode, pass its test, and run with its configuration', async (t) => {
+  const page = read('docs/modules.md');
+  const files = [...page.matchAll(/^```js\n\/\/ (\S+)\n([\s\S]*?)^```/gm)];
+  const folder = await compile(
+    t,
+    files.map(([, , code]) => code!),
+    'mjs',
+  );
+  for (const [, name, code] of files) await writeFile(join(folder, name!), code!);
+  const tested = run(t, join(folder, 'deadband.test.mjs'));
+  assert.equal((await once(tested.child, 'close'))[0], 0, tested.output());
+  assert.match(tested.output(), /the deadband skips small changes/);
+
+  const { modules, services } = JSON.parse(/^```json\n([\s\S]*?)^```/m.exec(page)![1]!, (key, value) =>
+    key === 'path' ? join(folder, value) : value,
+  );
+  const daemon = await startDaemon(t, {
+    modules,
+    services: [{ ...services[0], probeAfter: '50ms', probeMisses: 100 }],
+  });
+  const provider = await connectProvider(daemon.address, { name: 'plant', log: silentLog });
+  const client = await connect(daemon.address, { log: silentLog });
+  t.after(() => Promise.all([client.close(), provider.close()]));
+  provider.provide(1001, (subscription) => {
+    for (const text of ['first', 'last']) subscription.respond(text, { key: 'a' });
+  });
+  const seen: string[] = [];
+  client.on('application', (message) => void seen.push(message.text()));
+  await client.send(128, 1001, 'echo');
+  client.subscribe(1001, { return: 'debounce' }, (message) => void seen.push(message.text()));
+  await until(() => seen.includes('last'), 'the debounced value has arrived');
+  assert.deepEqual(seen, ['echo', 'last']);
+  await until(() => daemon.process.out.includes('plant answered a probe'), 'the listener has seen a probe');
 });
 
 test('the queue example publishes and consumes a message with the configuration on its page', async (t) => {

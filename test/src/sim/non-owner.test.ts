@@ -16,7 +16,7 @@ import { exclusions } from './non-owner-exclusions.js';
 const FOLDERS = ['dispatcher/', 'publisher/', 'queues/', 'subscriber/'];
 /** The admin views list a row for each node, and `cluster/admin.test.ts` covers them. */
 const ADMIN = 'dispatcher/admin/';
-const USES_HARNESS = /\b(Memory(System|Dispatcher)|startQueueSystem|gap-helpers)\b/;
+const USES_HARNESS = /\b(Memory(System|Dispatcher)|startQueueSystem|gap-helpers|return-helpers)\b/;
 
 type Body = (t: NodeTest.TestContext) => unknown;
 

@@ -1,8 +1,22 @@
-import { Flag, OFFSET, readU32, readU53, Timer, type TimerOwner, TrunklineError, writeU32 } from '@trunkline/proto';
+import {
+  Flag,
+  OFFSET,
+  readU32,
+  readU53,
+  Timer,
+  type TimerOwner,
+  type Timers,
+  TrunklineError,
+  writeU32,
+} from '@trunkline/proto';
+import { guarded } from '../../core/guarded.js';
 import type { Filter } from '../../filters/index.js';
-import type { LaneDelivery, LaneView, ReturnHandler, ReturnOptions } from '../../handlers/handlers.js';
+import { type HostedDelivery, type HostLane, LIFECYCLE } from '../../handlers/adapter/host.js';
+import type { LaneDelivery, LaneMember, ReturnHandler, ReturnOptions } from '../../handlers/handlers.js';
+import type { MemoryAccount } from '../../memory/accounts.js';
 import type { Peer } from '../../peers/peer.js';
 import type { Stream } from '../stream.js';
+import { logHandlerFailure, reportHandlerLoss } from './handler-failures.js';
 import type { StreamMember } from './member.js';
 import { MemberList } from './member-list.js';
 import { VisibleKeys } from './visible-keys.js';
@@ -173,6 +187,11 @@ export class Lane {
     return false;
   }
 
+  /** Whether the handler comes from `returnHandler` with the setting `hold`. */
+  get holdsMessages(): boolean {
+    return false;
+  }
+
   // ---- Delivery ----
 
   /** Delivers consecutive messages whose headers are already addressed to these subscribers. */
@@ -195,12 +214,12 @@ export class Lane {
  * Subscribers of one stream that share a filter or a delivery policy (return handler) other than `broadcast`. Each
  * response is filtered and copied once for all of them instead of once per subscriber.
  */
-export class SpecialLane extends Lane implements LaneView, TimerOwner {
+export class SpecialLane extends Lane implements HostLane, TimerOwner {
   /**
    * State of the delivery policy (return handler) for these subscribers. Undefined for `broadcast`, which needs no
    * state.
    */
-  private readonly delivery: LaneDelivery | undefined = undefined;
+  private readonly delivery: HostedDelivery | undefined = undefined;
   private readonly visibleKeys: VisibleKeys | undefined = undefined;
   /** Byte offset of the first message in the current batch that matched the filter. */
   firstHit = 0;
@@ -245,10 +264,16 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
    * @throws TrunklineError HANDLER_FAILED if the handler fails. Ignoring the failure would broadcast every response.
    */
   private open(handler: ReturnHandler): LaneDelivery {
-    const { core } = this.stream;
-    const delivery = core.guard('return handler', () => handler.open(this, this.options), undefined);
+    const delivery = this.guard(() => handler.open(this, this.options), undefined);
     if (typeof delivery?.deliver === 'function') return delivery;
     throw new TrunklineError('HANDLER_FAILED', `the return handler ${this.options.returnHandler} failed`);
+  }
+
+  private guard<T>(run: () => T, fallback: T): T {
+    return guarded(run, fallback, (error) => {
+      this.logFailure(error);
+      this.reportLoss();
+    });
   }
 
   override get line(): number {
@@ -279,8 +304,18 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
     return this.delivery?.replaces === true;
   }
 
+  override get holdsMessages(): boolean {
+    return this.late && this.delivery?.[LIFECYCLE] !== undefined;
+  }
+
+  /** Called when the provider's handler starts over. */
+  restart(): void {
+    this.delivery?.[LIFECYCLE]?.restart();
+  }
+
   override close(): void {
     this.closed = true;
+    this.delivery?.[LIFECYCLE]?.close();
     this.visibleKeys?.close();
     if (this.timer !== undefined) this.stream.core.context.timers.stop(this.timer);
   }
@@ -296,18 +331,15 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
     // A final response ends the subscription, so it must not overtake delayed responses.
     if ((buffer[start + OFFSET.flags]! & Flag.FINAL) !== 0) this.flush();
     if (this.share !== undefined) this.deliverShare(this.share, buffer, start, end);
-    else this.stream.core.guard('return handler', () => delivery.deliver(buffer, start, end, count), undefined);
+    else this.guard(() => delivery.deliver(buffer, start, end, count), undefined);
   }
 
   private deliverShare({ before, members, all }: GroupShare, buffer: Uint8Array, start: number, end: number): void {
-    const deliver = () => {
-      for (let at = start; at < end; at += readU32(buffer, at)) {
-        const place = ((Math.imul(readU53(buffer, at + OFFSET.sequence), SPREAD) >>> 0) / 2 ** 32) * all;
-        if (place >= before && place < before + members)
-          this.delivery!.deliver(buffer, at, at + readU32(buffer, at), 1);
-      }
-    };
-    this.stream.core.guard('return handler', deliver, undefined);
+    for (let at = start; at < end; at += readU32(buffer, at)) {
+      const place = ((Math.imul(readU53(buffer, at + OFFSET.sequence), SPREAD) >>> 0) / 2 ** 32) * all;
+      if (place >= before && place < before + members)
+        this.guard(() => this.delivery!.deliver(buffer, at, at + readU32(buffer, at), 1), undefined);
+    }
   }
 
   /** Copies consecutive messages, addresses the copies to these subscribers, and delivers them. */
@@ -374,16 +406,40 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
 
   override findPosition(): number {
     const { delivery, stream } = this;
-    const first = delivery?.firstDelayed && stream.core.guard('return handler', () => delivery.firstDelayed!(), 0);
+    const first = delivery?.firstDelayed && this.guard(() => delivery.firstDelayed!(), 0);
     return first ? Math.min(first - 1, stream.sequence) : stream.sequence;
   }
 
   override flush(): void {
     const { delivery } = this;
-    if (delivery?.flush) this.stream.core.guard('return handler', () => delivery.flush!(), undefined);
+    if (delivery?.flush) this.guard(() => delivery.flush!(), undefined);
   }
 
   // ---- API for return handlers ----
+
+  get timers(): Timers {
+    return this.stream.core.context.timers;
+  }
+
+  get memory(): MemoryAccount {
+    return this.stream.core.memory.outboxes;
+  }
+
+  get mayHold(): boolean {
+    return !this.stream.core.stopping && !this.memory.isFrozen;
+  }
+
+  has(member: LaneMember | undefined): boolean {
+    return member ? this.members[(member as StreamMember).index] === member : false;
+  }
+
+  logFailure(error: unknown): void {
+    logHandlerFailure(this.stream.service, this.stream.code, this.options.returnHandler, error);
+  }
+
+  reportLoss(): void {
+    reportHandlerLoss(this);
+  }
 
   now(): number {
     return this.stream.core.now();
@@ -397,6 +453,6 @@ export class SpecialLane extends Lane implements LaneView, TimerOwner {
 
   onTimer(): void {
     const { delivery } = this;
-    if (delivery?.onTimer) this.stream.core.guard('return handler', () => delivery.onTimer!(), undefined);
+    if (delivery?.onTimer) this.guard(() => delivery.onTimer!(), undefined);
   }
 }

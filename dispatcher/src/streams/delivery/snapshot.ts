@@ -6,6 +6,7 @@ import { isTombstone } from '../retained/tombstones.js';
 import { acceptedStatus } from '../status/stream-status.js';
 import type { Stream } from '../stream.js';
 import { NOWHERE } from './announcements.js';
+import { handlerLossAt } from './handler-failures.js';
 import { groupOf, type Lane, type SpecialLane } from './lane.js';
 import type { StreamMember } from './member.js';
 import { decideResumption, isResuming, type Loss, type Resumption } from './resumption.js';
@@ -35,13 +36,14 @@ export function sendSnapshot(member: StreamMember, request: number, start: paylo
   const copy = copyOf(member, roleFilter);
   const epoch = epochOf(member, roleFilter);
   const source = isDuplicate ? undefined : sourceFor(member, start.from === LIVE);
+  if (source !== undefined && lane.holdsMessages) skipDelayed(member, source);
   const resumption = decideResumption(start, {
     isDuplicate,
     epoch,
     sequence: stream.sequence,
     takesPositions,
     table: copy && { copy, knownSince: changesKnownSince(lane) },
-    interruptedAt: interruptedAt(stream),
+    interruptedAt: Math.max(interruptedAt(stream), handlerLossAt(lane)),
     loss: () => lossOf(member, start, source),
   });
   const base = baseOf(member, start, isResuming(resumption));
@@ -50,6 +52,17 @@ export function sendSnapshot(member: StreamMember, request: number, start: paylo
   if (resumption.kind === 'lost' && resumption.loss !== undefined) sendLoss(member, request, resumption.loss);
   if (hasUnknownGap(joining) || mayHaveMissedPosts(joining)) sendHistoryGap(member, request, NOWHERE);
   if (source !== undefined) member.sendSnapshot(snapshotOf(joining, source, base));
+}
+
+/**
+ * Withholds the delayed responses from a subscriber that has reconnected. Its snapshot contains them, and possibly newer
+ * values that the handler has skipped, which they must not follow.
+ */
+function skipDelayed({ counter, lane, requestCount }: StreamMember, source: ResponseSource): void {
+  if (counter?.isCarried !== true || requestCount > 1) return;
+  counter.joinedAt = lane.stream.sequence;
+  // A delayed response that is no longer retained counts as missed, which causes a gap.
+  if (lane.findPosition() < source.dropped) counter.count++;
 }
 
 /** A request that is being accepted. */

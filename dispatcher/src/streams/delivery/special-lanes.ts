@@ -128,6 +128,10 @@ export class SpecialLanes {
     }
   }
 
+  sendHeldMessages(): void {
+    for (const lane of this.all()) if (lane.holdsMessages) lane.flush();
+  }
+
   /** Removes a lane (the subscribers with equal options) after it has closed, and releases its filter. */
   remove(lane: SpecialLane): void {
     const { core } = this.stream;

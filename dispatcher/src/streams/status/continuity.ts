@@ -85,6 +85,7 @@ export function outdateKeys(stream: Stream): void {
 export function beginRun(stream: Stream): boolean {
   const { answerLog, hasBegun } = stream;
   outdateKeys(stream);
+  if (hasBegun) for (const lane of stream.specialLanes?.all() ?? []) lane.restart();
   if (stream.status !== 'pending') stream.ensureContinuity().runBeganAt = stream.sequence;
   if (hasBegun && stream.needsRemovals) stream.ensureContinuity().restartedAt = stream.sequence;
   if (answerLog !== undefined && (answerLog.count > 0 || !answerLog.isWhole)) {

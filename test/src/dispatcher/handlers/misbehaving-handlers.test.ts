@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Handlers, LaneDelivery, LaneView, ReturnHandler, SendHandler } from '@trunkline/dispatcher';
-import { encodeMessage, type TrunklineError } from '@trunkline/proto';
+import { encodeMessage, payload, type TrunklineError, Type } from '@trunkline/proto';
 import { MemoryDispatcher, noHandlers, nothing } from '../../support/memory-dispatcher.js';
 
 const modules = (kind: string, name: string) => ({ modules: { [kind]: { [name]: { path: './x.mjs' } } } });
@@ -151,4 +151,19 @@ test('a reply to an application message requires an application type and is drop
   peer.session.close();
   await made.settle();
   assert.equal(later!(), false);
+});
+
+test('a slow request stays in its lane if the return handler fails to open another', async () => {
+  const deliveries = [{ deliver: () => {} }];
+  const made = await withReturn({ open: () => deliveries.pop()! });
+  const provider = await made.provider(100);
+  const subscriber = await made.peer();
+  for (const request of [1, 2]) subscriber.request(100, request);
+  await made.settle();
+  provider.answer(provider.take('REQUEST')[0]!);
+  await made.settle();
+  subscriber.session.send({ type: Type.FLOW }, payload.flow.encode({ request: 2, room: 0, held: 0, open: false }));
+  await made.settle();
+  assert.equal(subscriber.closed, undefined);
+  assert.equal(made.dispatcher.core.counters.faults, 0);
 });

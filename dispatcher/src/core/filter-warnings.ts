@@ -1,0 +1,16 @@
+import type { Clock, Log } from '@trunkline/proto';
+import { Throttle } from '../access/throttle.js';
+import { hashOf } from './hash.js';
+
+const DAY = 24 * 60 * 60 * 1000;
+/** Maximum number of filters that cause a warning within a day, because clients choose their filters. */
+const MAX_FILTERS = 50;
+const MAX_LOGGED_LENGTH = 500;
+
+/** Returns a function that logs a filter's warning, unless an earlier instance of the filter has caused one that day. */
+export function filterWarnings(clock: Clock, log: Log): (filter: string, warning: string) => void {
+  const throttle = new Throttle(clock, DAY, MAX_FILTERS);
+  return (filter, warning) => {
+    if (throttle.allows(String(hashOf(filter)))) log.warn({ filter: filter.slice(0, MAX_LOGGED_LENGTH) }, warning);
+  };
+}
