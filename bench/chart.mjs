@@ -12,6 +12,7 @@ const TITLE = 22;
 
 const colors = {
   trunkline: '#0b6e4f',
+  handler: '#9ccbb9',
   views: '#6fb59c',
   limit: '#9aa5b1',
   nats: '#3a78c2',

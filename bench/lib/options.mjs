@@ -15,7 +15,7 @@ Options:
   --only A,B    Run the scenarios whose name starts with A or B
   --rounds N    Rounds per system (default: 5, or 1 with --quick); the median is reported
   --peers A,B   Systems to compare with, or "none" (default: all installed systems)
-                  live streams: nats, nats-c, redis, mosquitto, rabbitmq, nchan, nginx, limit, views, trunkline-ws, nats-ws
+                  live streams: nats, nats-c, redis, mosquitto, rabbitmq, nchan, nginx, limit, views, handler, trunkline-ws, nats-ws
                   queues: redis-stream, rabbitmq-quorum, rabbitmq-classic, jetstream, redis-raw, jetstream-raw
                   amqp: rabbitmq
                   replicated: nats, rabbitmq

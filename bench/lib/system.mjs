@@ -28,6 +28,7 @@
 const files = [
   'trunkline',
   'views',
+  'handler',
   'limit',
   'nats',
   'nats-c',

@@ -87,7 +87,7 @@ export default [
     senders: 1,
     receivers: 1,
     size: 100,
-    more: ['views'],
+    more: ['views', 'handler'],
     quick: all,
   }),
   ...warmAndCold({ name: 'pair-1k', title: '1 → 1, 1 KiB', senders: 1, receivers: 1, size: 1024 }),

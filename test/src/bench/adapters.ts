@@ -9,6 +9,7 @@ const TIMEOUT_MS = 240_000;
 export const adapters: Record<string, RequirementName[]> = {
   'live trunkline': [],
   'live views': [],
+  'live handler': [],
   'live limit': [],
   'live nats': ['nats-server'],
   'live nats-c': ['nats-server-current', 'libnats'],

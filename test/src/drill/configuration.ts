@@ -1,6 +1,7 @@
 import { SECRET } from '../support/shared-secret.js';
 import { PORTS, TOKEN } from './app/settings.js';
 import { CENTRALS, type Deployment, NATS_SERVERS } from './deployments.js';
+import { returnHandlers } from './workloads/delayed.js';
 import { WORKLOADS } from './workloads/index.js';
 import { sourcesAt } from './workloads/sources.js';
 
@@ -23,6 +24,7 @@ export function dispatcherFile(name: string, { areas, home }: Deployment, ip: Ip
     http: `${ip(name)}:${PORTS.http}`,
     dataDirectory: `${name}-data`,
     memory: { limit: `${MEMORY_LIMIT_MIB}MiB` },
+    modules: { returnHandlers },
     tokens: [TOKEN],
     access: {
       jwt: { secret: SECRET },

@@ -1,6 +1,7 @@
 import { amqp } from './amqp.js';
 import { archive } from './archive.js';
 import { calls } from './calls.js';
+import { delayed } from './delayed.js';
 import { jobs } from './jobs.js';
 import { plant } from './plant.js';
 import { push } from './push.js';
@@ -9,4 +10,4 @@ import { sources } from './sources.js';
 import { table } from './table.js';
 import { ticks } from './ticks.js';
 
-export const WORKLOADS = [table, ticks, calls, archive, plant, sources, push, recording, jobs, amqp];
+export const WORKLOADS = [table, ticks, delayed, calls, archive, plant, sources, push, recording, jobs, amqp];
