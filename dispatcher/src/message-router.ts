@@ -15,6 +15,7 @@ import type { Modules } from './modules.js';
 import type { Peer } from './peers/peer.js';
 import { receiveFlow } from './protocol/flow.js';
 import { isPassive } from './protocol/passive-peers.js';
+import { reviewGroups } from './streams/delivery/member.js';
 import { SHUTDOWN_REASON } from './streams/status/stream-status.js';
 
 /** Once a shutdown has ignored a session's publishes to this many queues, it ignores all of them. */
@@ -53,6 +54,7 @@ export class MessageRouter {
     const { id, name, provider } = peer;
     if (clustering.dropIfNode(peer)) return;
     peer.busyChanged();
+    reviewGroups(peer);
     clustering.wake(peer);
     core.log.info(
       { session: id, peer: name },

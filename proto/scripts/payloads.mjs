@@ -8,6 +8,7 @@ const FREQUENT = ['Cancel', 'Accepted', 'Status', 'Gap'];
 
 /** Fields of protocol extensions, which a decoded payload has only if they are set. */
 const OPTIONAL = {
+  Share: ['unresponsive'],
   Accepted: ['answer', 'partial', 'table', 'loading', 'position', 'copy'],
   Status: ['restart', 'report'],
   End: ['hidden'],

@@ -11,6 +11,7 @@ import {
   type Session,
   type SessionContext,
   SessionHost,
+  sameBytes,
   silentLog,
   TrunklineError,
   Type,
@@ -413,12 +414,20 @@ export class Provider implements AsyncDisposable {
   host(context: SessionContext, options: HostOptions = {}): SessionHost {
     if (this.state === 'closed') throw new TrunklineError('CLOSED', 'the provider is closed');
     this.publishing.use(context);
-    const host = new SessionHost({
+    const named = (nonce: Uint8Array) => [...host.all()].find((session) => sameBytes(session.nonce, nonce));
+    const host: SessionHost = new SessionHost({
       context,
       maxSessions: options.maxSessions ?? 64,
       ...(options.authenticate === undefined ? {} : { authenticate: options.authenticate }),
+      isExempt: ({ previous }) => named(previous) !== undefined,
       events: {
-        onOpen: (session) => this.opened(session, context),
+        onOpen: (session) => {
+          const previous = named(session.previous);
+          this.opened(session, context);
+          // After a one-sided reset, the old handlers would outlive the start of the new ones, and undo their setup.
+          previous?.lost('the dispatcher has reconnected');
+          previous?.link.abandon?.();
+        },
         onControl: (session, type, batch, at) => {
           if (!this.control(session, type, batch, at)) session.countFault('unexpected');
         },

@@ -231,3 +231,16 @@ async def test_large_replacements_that_are_overtaken_are_not_encoded(address, n)
         await asyncio.gather(*(table.replace([(key, poll) for key in range(1500)], key_of) for poll in range(5)))
         await shows(seen, "live", {str(key): [key, 4] for key in range(1500)})
     assert encoded == {0, 4}
+
+
+@in_loop
+async def test_a_merged_table_names_the_outage_that_it_waits_for(start_dispatcher):
+    address = start_dispatcher(services=[{"code": 1, "keep": "lastPerKey", "sendHandler": "all"}]).address
+    async with trunkline.connect(address) as client, trunkline.connect(address) as other:
+        working, seen = await open_table(client, 1)
+        failing, _ = await open_table(other, 1)
+        await working.replace({"a": 1})
+        failing.stale("down")
+        await until(lambda: seen.reason.endswith("stale provider: down"))
+        await failing.replace({"b": 2})
+        await shows(seen, "live", {"a": 1, "b": 2})

@@ -79,6 +79,8 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
   #hasSnapshot = false;
   /** What the dispatcher has reported about the provider's state. */
   #phase: number = LoadPhase.COMPLETE;
+  /** The dispatcher's explanation of why the load cannot finish, if it has one. */
+  #obstacle = '';
   /** Whether the provider has marked the end of the previous state, which a restarted dispatcher does not know. */
   #expectsMark = false;
   readonly #markWait = new Timer({ onTimer: () => this.#markIsOverdue() });
@@ -143,6 +145,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
   get reason(): string {
     if (this.#end !== undefined) return this.#end.message;
     if (this.#outage !== '') return this.#outage;
+    if (this.#obstacle !== '') return this.#obstacle;
     if (this.#hasGap || this.#hasHadGap) return LOST;
     if (!this.#hasLoaded) return LOADING;
     if (this.#target !== this.#rows) return RELOADING;
@@ -229,7 +232,10 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
       if (!resumed) this.#startOver();
     });
     subscription.on('snapshot', () => this.#snapshotEnded(hasSnapshot));
-    tableListeners.set(subscription, { load: (phase) => this.#load(phase), round: (isOpen) => this.#round(isOpen) });
+    tableListeners.set(subscription, {
+      load: (phase, obstacle) => this.#load(phase, obstacle),
+      round: (isOpen) => this.#round(isOpen),
+    });
     subscription.on('waiting', ({ code, message }) => {
       this.#setOutage(message);
       if (!this.hasListener('status')) this.log.warn({ code }, message);
@@ -265,6 +271,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
   #awaitSnapshot(): void {
     this.#hasSnapshot = false;
     this.#phase = LoadPhase.COMPLETE;
+    this.#obstacle = '';
     this.#awaitsResponse = false;
     this.#owner.context.timers.stop(this.#markWait);
     this.#keepRows();
@@ -341,7 +348,9 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     this.#review();
   }
 
-  #load(phase: number): void {
+  #load(phase: number, obstacle = ''): void {
+    if (obstacle !== this.#obstacle) this.#notify();
+    this.#obstacle = obstacle;
     if (phase === this.#phase) return;
     const { context, isLatestOnly } = this.#owner;
     this.#phase = phase;

@@ -11,6 +11,7 @@ import type { Severity } from '../core/timeline.js';
 import type { Peer } from '../peers/peer.js';
 import { LostProviders } from '../providers/lost-providers.js';
 import type { Provider } from '../providers/provider.js';
+import { PROVIDER_REMOVED } from '../providers/static-providers.js';
 import { SOURCES_PROVIDER } from '../sources/definitions.js';
 import type { Registry } from '../streams/registry.js';
 import { streamOf } from '../streams/status/upstream-events.js';
@@ -78,7 +79,7 @@ export class ProviderSessions {
       ...(relay === undefined || prove === undefined ? {} : { prove }),
       onUp: () => this.registry.providerUp(provider),
       onLost: (final, reason) => {
-        if (final && !this.core.stopping) {
+        if (final && !this.core.stopping && reason !== PROVIDER_REMOVED) {
           // A non-retryable BYE stops reconnection until the next reload.
           this.core.log.warn(
             { provider: provider.label, reason: reason.message },

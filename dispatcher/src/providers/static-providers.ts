@@ -1,9 +1,11 @@
-import type { Connection } from '@trunkline/proto';
+import { type Connection, TrunklineError } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 import { SOURCES_PROVIDER } from '../sources/definitions.js';
 import type { Configuration } from '../table/configuration.js';
 import { parseProviderName } from '../table/relay-name.js';
 import { Provider } from './provider.js';
+
+export const PROVIDER_REMOVED = new TrunklineError('CLOSED', 'the provider was removed from the configuration');
 
 /** Manages the connections to static providers. Services that list the same address share one connection. */
 export class StaticProviders {
@@ -40,7 +42,7 @@ export class StaticProviders {
         entry.connection ??= this.dial(entry.provider);
       } else {
         this.providers.delete(address);
-        void entry.connection?.close();
+        void entry.connection?.close(PROVIDER_REMOVED);
       }
     }
   }

@@ -59,6 +59,8 @@ export interface UpstreamOwner {
 
 /** Handles the events of upstream subscriptions. One object serves all streams, which keeps them small. */
 export interface UpstreamEvents {
+  /** The request has left the provider's queue. */
+  requested(upstream: Upstream): void;
   /**
    * The provider has answered for the first time, or again after the subscription was stale.
    * @param isNewRun Whether the provider's handler has been called again.
@@ -233,6 +235,7 @@ export class Upstream extends Timer {
     }
     this.startDeadline();
     this.sendRequest();
+    this.events.requested(this);
   }
 
   private sendRequest(): void {
@@ -342,7 +345,7 @@ export class Upstream extends Timer {
     this.leaveWindow();
     this.core.context.timers.start(this, this.resendDelay());
     if (was === 'requested') this.events.waits(this);
-    else this.events.stale(this, 'provider has no handler', false);
+    else this.events.stale(this, 'provider has no handler or is closing', false);
   }
 
   /** Retries a waiting request because the provider has offered the service code. */

@@ -5,6 +5,7 @@ import { createHistory, isHistoryOf } from './retained/retention.js';
 import type { Service } from './services.js';
 import { reportUnknownGap } from './status/continuity.js';
 import { reviewFailover } from './status/failover.js';
+import { watchOutage } from './status/outage.js';
 import { reportRefetch, watchSource } from './status/source-health.js';
 import { providerLost, SOURCE_CHANGED, updateStatus } from './status/stream-status.js';
 import type { Stream } from './stream.js';
@@ -56,6 +57,7 @@ export function adoptService(
   for (const upstream of stream.upstreams) upstream.retime();
   if (stream.hasLiveUpstream) watchSource(stream);
   updateStatus(stream, SOURCE_CHANGED);
+  watchOutage(stream);
 }
 
 /** A pushed stream has no state to fetch, unless its service now takes providers. */

@@ -195,6 +195,11 @@ export const serviceOptions = {
   )
     .default('0s')
     .convert(unlessZero),
+  failoverAfter: durationOrZero(
+    'Time after which a stream that is stale because of a reported outage or `staleAfter` [tries the next provider](providers.md#failing-over-during-an-outage). With `"0s"`, it stays with its provider.',
+  )
+    .default('0s')
+    .convert(unlessZero),
 };
 
 /** Options that a live service cannot inherit from `defaults`. */

@@ -48,6 +48,8 @@ export interface StreamClusterState {
   inheritedKeys(): string[];
   /** Ends the subscriptions of the other nodes, so that they look for another owner. */
   dismissNodes(): void;
+  /** @internal Divides the subscriber's group among the nodes again, if it belongs to one. */
+  reviewGroup(member: StreamMember): void;
   /** Records that a subscriber joined (1) or left (-1). Returns true if the subscriber is another cluster node. */
   countMember(member: StreamMember, change: 1 | -1): boolean;
 }

@@ -184,10 +184,10 @@ export class Registry implements ServiceOwner {
   /** @internal Lets the streams that other providers do not serve try one that has connected or responds again. */
   providerAvailable(provider: Provider): void {
     for (const service of this.services.values()) {
-      const { providers } = service.definition;
+      const { providers, failoverAfter } = service.definition;
       if (providers !== 'dynamic' && (providers.length < 2 || !service.isStaticFor(provider))) continue;
       const { queued, requested, waiting, stale } = service.totals.upstreams;
-      if (queued + requested + waiting + stale === 0) continue;
+      if (queued + requested + waiting + stale === 0 && failoverAfter === undefined) continue;
       this.core.bulkTasks.each(this.streamsIn([], [service.definition]), (stream) => {
         if (stream.service === service && service.serves(stream.code, provider)) reviewFailover(stream, provider);
       });

@@ -22,6 +22,7 @@ import type { Service } from './services.js';
 import { CONTINUOUS, Continuity } from './status/continuity.js';
 import type { Failover } from './status/failover.js';
 import { missingOf } from './status/notices.js';
+import { type OutageWatch, watchOutage } from './status/outage.js';
 import type { SourceHealth } from './status/source-health.js';
 import type { StreamStatus } from './status/stream-status.js';
 
@@ -32,6 +33,7 @@ class StreamExtras {
   /** The same for the subscribers that are dispatchers. */
   lastRelayNotice: Missing = '';
   failover: Failover | undefined = undefined;
+  outage: OutageWatch | undefined = undefined;
   /** True while the stream is recorded, which keeps it open without subscribers. */
   pinned = false;
   isAskedForRemovals = false;
@@ -154,7 +156,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return sources.size === 0 ? undefined : sources.get(this);
   }
 
-  /** Whether the stream is stale because of its source. Relays do not fail over from such a stream. */
+  /** Whether the stream is stale because of its source. Only `failoverAfter` moves such a stream. */
   get isSourceStale(): boolean {
     return this.source?.isCause === true;
   }
@@ -371,6 +373,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     sendSnapshot(member, request, start, isDuplicate);
     this.extras?.cluster?.accepted(member, start);
     const { completeness } = this;
+    if (completeness?.obstacle && member.takesLoad) member.sendControl(loadMessage(member.lane, completeness.phase));
     if (completeness?.isLoading !== false) return;
     if (startsLoading(member)) member.sendControl(loadMessage(member.lane, completeness.phase));
     if (member.takesLoad) completeness.refill();
@@ -408,6 +411,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
       if (unserved.size > 0) unserved.delete(this);
       if (this.hasNotice || this.upstream.provider.busy) this.reviewNotice();
     }
+    watchOutage(this);
   }
 
   /** Schedules a check of whether the subscribers of a pending stream need a notice. */
@@ -474,6 +478,16 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   set failover(failover: Failover | undefined) {
     this.ensureExtras().failover = failover;
+  }
+
+  /** @internal */
+  get outage(): OutageWatch | undefined {
+    return this.extras?.outage;
+  }
+
+  /** @internal */
+  set outage(outage: OutageWatch | undefined) {
+    this.ensureExtras().outage = outage;
   }
 
   // ---- Responses ----
@@ -602,6 +616,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.answerLog?.close();
     this.source?.close();
     this.failover?.close();
+    this.outage?.close();
     this.service.sources.delete(this);
     this.service.unserved.delete(this);
     this.service.owner.streamClosed(this);

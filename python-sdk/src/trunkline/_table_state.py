@@ -23,6 +23,7 @@ from ._messages import Gap, Message, SnapshotEnd, Status
 from ._params import encode_params
 from ._requests import RequestTable
 from ._same_value import is_same_value
+from ._session import decode as decode_payload
 from ._subscribing import Stream, SubscribeOptions
 from ._wire import Frame, LoadPhase, Route, Run, Type
 
@@ -72,7 +73,8 @@ class _Feed(Stream):
         if frame.type != Type.LOAD:
             super().on_frame(frame)
         elif frame.route.sequence in (LoadPhase.COMPLETE, LoadPhase.LOADING, LoadPhase.ASSUMED) and not self.is_ended:
-            self._state.on_load(LoadPhase(frame.route.sequence))
+            status = decode_payload(payloads.Status, frame)
+            self._state.on_load(LoadPhase(frame.route.sequence), status.reason if status else "")
 
     def _emit(self, event: Status | Gap | SnapshotEnd) -> None:
         if not self.is_ended:
@@ -126,6 +128,8 @@ class TableState:
         self._has_snapshot = False
         # What the dispatcher has reported about the provider's state.
         self._phase = LoadPhase.COMPLETE
+        # Its explanation of why the load cannot finish, if it has one.
+        self._obstacle = ""
         # Whether the provider has marked the end of the previous state, which a restarted dispatcher does not know.
         self._expects_mark = False
         self._mark_wait: asyncio.TimerHandle | None = None
@@ -222,8 +226,10 @@ class TableState:
                 self.subscribe()
         self._update_status()
 
-    def on_load(self, phase: LoadPhase) -> None:
+    def on_load(self, phase: LoadPhase, obstacle: str = "") -> None:
+        self._obstacle = obstacle
         if phase == self._phase:
+            self._update_status()
             return
         self._phase = phase
         if phase == LoadPhase.LOADING and self._has_loaded and self._target is self.rows:
@@ -311,9 +317,9 @@ class TableState:
             return
         has_loss = self._has_gap or self._has_had_gap
         if not self._has_loaded:
-            self.status = ("loading", self._outage or (LOST if has_loss else LOADING))
-        elif self._outage:
-            self.status = ("stale", self._outage)
+            self.status = ("loading", self._outage or self._obstacle or (LOST if has_loss else LOADING))
+        elif self._outage or self._obstacle:
+            self.status = ("stale", self._outage or self._obstacle)
         elif has_loss:
             self.status = ("stale", LOST)
         elif self._target is not self.rows:

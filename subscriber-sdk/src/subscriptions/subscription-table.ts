@@ -276,8 +276,9 @@ export class SubscriptionTable implements EntryOwner {
       }
       case Type.LOAD: {
         const phase = readU53(batch, at + OFFSET.sequence);
-        if (phase !== LoadPhase.RETURNED && phase <= LoadPhase.ASSUMED)
-          this.each(batch, at, (entry) => entry.input.load(phase));
+        if (phase === LoadPhase.RETURNED || phase > LoadPhase.ASSUMED) return true;
+        const obstacle = session.decode(payload.status, batch, at)?.reason;
+        this.each(batch, at, (entry) => entry.input.load(phase, obstacle));
         return true;
       }
       case Type.BEHIND: {

@@ -128,7 +128,7 @@ export interface SubscriptionInput {
   status(state: 'live' | 'stale', reason: string, generation: number): void;
   gap(gap: GapEvent): void;
   /** Called when the stream's retained state becomes incomplete or complete (PROTOCOL.md §31). */
-  load(phase: number): void;
+  load(phase: number, obstacle?: string): void;
   /** Called when the responses begin or cease to arrive late (PROTOCOL.md §36). */
   behind?(isBehind: boolean): void;
   /** Called when tombstones begin or cease to precede the rows that replace theirs (PROTOCOL.md §36). */
@@ -426,9 +426,9 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
       this.event(() => subscription.emit('gap', gap));
     }
 
-    load(phase: number): void {
+    load(phase: number, obstacle?: string): void {
       const table = tableListeners.get(this.subscription);
-      if (table !== undefined) this.event(() => table.load(phase));
+      if (table !== undefined) this.event(() => table.load(phase, obstacle));
     }
 
     round(isOpen: boolean): void {

@@ -128,6 +128,7 @@ export interface ClusterTerms {
   readonly requests?: number;
   /** Further services, which the simulation itself does not use. */
   readonly services?: readonly object[];
+  readonly nodeLimits?: { readonly patience: number };
 }
 
 /** Simulates a cluster of three dispatchers, a provider and subscribers under faults. */
@@ -165,7 +166,7 @@ export class ClusterSimulation {
     const providers = this.terms.dialled === undefined ? [SOURCE] : 'dynamic';
     const service = { code: CODE, keep: this.keep, providers, probeAfter: '2s', resendAfter: '400ms' };
     const configuration = configure([service, ...(this.terms.services ?? [])], { listen: [address] });
-    const process = new SimProcess(this.world, address, limits);
+    const process = new SimProcess(this.world, address, { ...limits, ...this.terms.nodeLimits });
     const members = this.log.members(name, process);
     const dispatcher = new Dispatcher({
       context: process.context,

@@ -67,9 +67,13 @@ export class ClusteredStream implements StreamClusterState {
     return this.groupShares;
   }
 
+  reviewGroup({ lane }: StreamMember): void {
+    if (lane.isGroup) this.shares.membersChanged(lane as SpecialLane);
+  }
+
   countMember(member: StreamMember, change: 1 | -1): boolean {
     if (!isNode(member.peer)) {
-      if (member.lane.isGroup) this.shares.membersChanged(member.lane as SpecialLane);
+      this.reviewGroup(member);
       if (member.overflow === 'block') this.countBlocking(change);
       return false;
     }

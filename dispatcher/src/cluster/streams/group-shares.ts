@@ -7,6 +7,14 @@ import type { Stream } from '../../streams/stream.js';
 import { NodeProvider } from './node-provider.js';
 import type { NodeRelay } from './node-relay.js';
 
+interface MemberCount {
+  readonly members: number;
+  /** Number of those members that miss their heartbeats. */
+  readonly unresponsive: number;
+}
+
+const NO_MEMBERS: MemberCount = { members: 0, unresponsive: 0 };
+
 /**
  * Load-balances a stream's responses within subscriber groups that span several nodes. Every node receives all
  * responses but delivers only its share, so each response reaches exactly one group member. The stream's owner node
@@ -14,7 +22,7 @@ import type { NodeRelay } from './node-relay.js';
  */
 export class GroupShares {
   /** Number of members that each subscriber group has on each other node. Used only on the stream's owner node. */
-  private readonly counts = new Map<string, Map<StreamMember, number>>();
+  private readonly counts = new Map<string, Map<StreamMember, MemberCount>>();
   /**
    * For each subscriber group, the share of the responses that this node delivers. A group without local members has an
    * entry too, so that a new member receives nothing until the stream's owner node has assigned it a share.
@@ -43,12 +51,15 @@ export class GroupShares {
     for (const key of this.counts.keys()) this.divide(key);
   }
 
-  /** Rebalances a subscriber group across nodes after a local member has joined or left. */
+  /** Rebalances a subscriber group across nodes after a local member has joined, left, fallen silent or recovered. */
   membersChanged(lane: SpecialLane): void {
     const { upstream } = this;
     lane.share = this.own.get(lane.key);
     if (upstream === undefined) this.divide(lane.key);
-    else (upstream.provider.relay as NodeRelay).sendMemberCount(upstream, lane.key, presentIn(lane));
+    else {
+      const { members, unresponsive } = presentIn(lane);
+      (upstream.provider.relay as NodeRelay).sendMemberCount(upstream, lane.key, members, unresponsive);
+    }
   }
 
   /**
@@ -65,8 +76,8 @@ export class GroupShares {
   // ---- On the owner node ----
 
   /** Records the number of group members that another node has reported. */
-  count(node: StreamMember, key: string, members: number): void {
-    const counts = this.counts.get(key) ?? new Map<StreamMember, number>();
+  count(node: StreamMember, key: string, members: MemberCount): void {
+    const counts = this.counts.get(key) ?? new Map<StreamMember, MemberCount>();
     this.counts.set(key, counts.set(node, members));
     this.divide(key);
   }
@@ -78,14 +89,19 @@ export class GroupShares {
   private divide(key: string): void {
     const { code } = this.stream;
     const { nodes } = this.state;
-    const here = presentIn(this.stream.laneByKey(key));
-    const counts = new Map(nodes.map((node) => [node, this.counts.get(key)?.get(node) ?? 0]));
-    const all = [...counts.values()].reduce((sum, members) => sum + members, here);
+    const local = presentIn(this.stream.laneByKey(key));
+    const counts = new Map(nodes.map((node) => [node, this.counts.get(key)?.get(node) ?? NO_MEMBERS]));
+    // If no member responds, all keep their shares, so that each response still waits for exactly one of them.
+    const hasResponsive = [local, ...counts.values()].some(({ members, unresponsive }) => members > unresponsive);
+    const weightOf = ({ members, unresponsive }: MemberCount) => (hasResponsive ? members - unresponsive : members);
+    const here = weightOf(local);
+    const all = [...counts.values()].reduce((sum, count) => sum + weightOf(count), here);
     if (all === 0) this.counts.delete(key);
     else this.counts.set(key, counts);
     this.take(key, { before: 0, members: here, all });
     let before = here;
-    for (const [node, members] of counts) {
+    for (const [node, count] of counts) {
+      const members = weightOf(count);
       const [request = 0] = node.requests();
       const bytes = payload.share.encode({ request, lane: key, before, members, all });
       node.sendControl(singleMessage({ type: Type.SHARE, code }, bytes));
@@ -94,6 +110,7 @@ export class GroupShares {
   }
 }
 
-function presentIn(lane: SpecialLane | undefined): number {
-  return lane?.members.filter(({ counter }) => counter?.disconnected !== true).length ?? 0;
+function presentIn(lane: SpecialLane | undefined): MemberCount {
+  const present = lane?.members.filter(({ counter }) => counter?.disconnected !== true) ?? [];
+  return { members: present.length, unresponsive: present.filter(({ peer }) => peer.session.busy).length };
 }

@@ -61,8 +61,12 @@ export class NodeRelay extends Relay {
     this.peer?.session.send({ type: Type.POSITION, code: stream.code, line: upstream.generation, sequence });
   }
 
-  sendMemberCount(upstream: Upstream, lane: string, members: number): void {
-    this.send(upstream, Type.SHARE, payload.share.encode({ request: upstream.generation, lane, members }));
+  sendMemberCount(upstream: Upstream, lane: string, members: number, unresponsive = 0): void {
+    this.send(
+      upstream,
+      Type.SHARE,
+      payload.share.encode({ request: upstream.generation, lane, members, unresponsive }),
+    );
   }
 
   sendBlocking(upstream: Upstream, subscribers: number): void {

@@ -49,11 +49,11 @@ export const nodeAdmission: Admission = {
 
 /** Handles SHARE: another node reports how many members of a subscriber group it serves, or how many subscribers block. */
 export function receiveShare({ session, requests }: Peer, batch: Uint8Array, at: number): void {
-  const { request = 0, lane = '', members = 0 } = session.decode(payload.share, batch, at) ?? {};
+  const { request = 0, lane = '', members = 0, unresponsive = 0 } = session.decode(payload.share, batch, at) ?? {};
   const node = requests.get(request);
   if (!(node instanceof NodeMember)) return;
   if (lane === BLOCKING_LANE) node.peer.outboxOf(node).changePolicy(node, members > 0 ? 'block' : 'dropOldest');
-  else clustered(node.lane.stream).shares.count(node, lane, members);
+  else clustered(node.lane.stream).shares.count(node, lane, { members, unresponsive });
 }
 
 /** Handles POSITION: another node reports the highest sequence number that one of its subscribers has seen. */

@@ -82,6 +82,7 @@ export class StreamResponse implements SessionListener {
   private status: Status = { state: 'pending', reason: '' };
   private isTable = false;
   private isLoading = false;
+  private loadingReason = LOADING_REASON;
   /** The status that replaces `live` while the dispatcher reports that the client is behind. */
   private behind: Status | undefined = undefined;
   /** Whether the rows of a table's snapshot are still to be written. */
@@ -165,7 +166,7 @@ export class StreamResponse implements SessionListener {
     else if (type === Type.STATUS) {
       const { state, reason } = payload.readPayload(payload.status, batch, at);
       this.reportStatus({ state, reason });
-    } else if (type === Type.LOAD) this.load(readU53(batch, at + OFFSET.sequence) === LoadPhase.LOADING);
+    } else if (type === Type.LOAD) this.load(batch, at);
     else if (type === Type.BEHIND) this.fallBehind(readU53(batch, at + OFFSET.sequence));
     else if (type === Type.NOTICE) {
       this.waitingFor = payload.readPayload(payload.notice, batch, at).message;
@@ -203,7 +204,8 @@ export class StreamResponse implements SessionListener {
     const isComplete = !this.isLoading && !this.awaitsRows;
     if (isComplete) this.hasLoaded = true;
     if (status.state !== 'live') this.event('status', status);
-    else if (!isComplete) this.event('status', { state: this.hasLoaded ? 'stale' : 'pending', reason: LOADING_REASON });
+    else if (!isComplete)
+      this.event('status', { state: this.hasLoaded ? 'stale' : 'pending', reason: this.loadingReason });
     else this.event('status', this.behind ?? status);
   }
 
@@ -215,8 +217,11 @@ export class StreamResponse implements SessionListener {
     if (this.status.state === 'live') this.reportStatus({ state: 'live', reason: '' });
   }
 
-  private load(isLoading: boolean): void {
-    if (!this.isTable || isLoading === this.isLoading) return;
+  private load(batch: Uint8Array, at: number): void {
+    const isLoading = readU53(batch, at + OFFSET.sequence) === LoadPhase.LOADING;
+    const reason = payload.readPayload(payload.status, batch, at).reason || LOADING_REASON;
+    if (!this.isTable || (isLoading === this.isLoading && reason === this.loadingReason)) return;
+    this.loadingReason = reason;
     this.isLoading = isLoading;
     if (this.status.state === 'live') this.reportStatus({ state: 'live', reason: '' });
   }

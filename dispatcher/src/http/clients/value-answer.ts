@@ -1,4 +1,4 @@
-import { Flag, hiddenResult, LoadPhase, messageKey, OFFSET, type payload, readU53, Type } from '@trunkline/proto';
+import { Flag, hiddenResult, LoadPhase, messageKey, OFFSET, payload, readU53, Type } from '@trunkline/proto';
 import { selectsOneKey } from '../../protocol/direct-reads.js';
 import { LOAD_WAIT } from '../../streams/options.js';
 import { LOADING_REASON } from '../../streams/retained/load.js';
@@ -22,6 +22,7 @@ export class ValueAnswer extends SingleAnswer {
   private readonly values = new Map<string, StreamMessage>();
   private isInSnapshot = false;
   private phase: number = LoadPhase.COMPLETE;
+  private loadingReason = LOADING_REASON;
   /** Whether the responses form an answer, whose value is the last of them. */
   private awaitsEnd = false;
   /** Runs until an answer of a stream that retains its responses is assumed to be endless. */
@@ -45,8 +46,10 @@ export class ValueAnswer extends SingleAnswer {
   }
 
   override control(type: number, batch: Uint8Array, at: number): void {
-    if (type === Type.LOAD) this.phase = readU53(batch, at + OFFSET.sequence);
-    else if (type === Type.GAP) this.hasGap = true;
+    if (type === Type.LOAD) {
+      this.phase = readU53(batch, at + OFFSET.sequence);
+      this.loadingReason = payload.readPayload(payload.status, batch, at).reason || LOADING_REASON;
+    } else if (type === Type.GAP) this.hasGap = true;
     super.control(type, batch, at);
     this.decideSoon();
   }
@@ -149,7 +152,7 @@ export class ValueAnswer extends SingleAnswer {
   /** Why a live stream has no value, unless its provider has sent none. */
   private get explanation(): string | undefined {
     if (this.hasGap) return 'responses were lost, or the service has more keys than "keep" and "limits.maxKept" allow';
-    if (this.isTable && this.phase === LoadPhase.LOADING) return LOADING_REASON;
+    if (this.isTable && this.phase === LoadPhase.LOADING) return this.loadingReason;
     return this.isFiltered ? 'no response passes the filter of the request or role' : undefined;
   }
 }

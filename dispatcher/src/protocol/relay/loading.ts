@@ -21,8 +21,8 @@ export function snapshotLoaded({ upstream, isLoadedBySnapshot }: RelayRequest): 
   if (isLoadedBySnapshot) streamOf(upstream).completeness?.report(upstream, LoadPhase.COMPLETE);
 }
 
-export function followLoad(request: RelayRequest, phase: number): void {
+export function followLoad(request: RelayRequest, phase: number, obstacle = ''): void {
   if (!request.takesLoad || phase === LoadPhase.RETURNED || phase > LoadPhase.ASSUMED) return;
   request.isLoading = phase === LoadPhase.LOADING;
-  streamOf(request.upstream).completeness?.report(request.upstream, phase);
+  streamOf(request.upstream).completeness?.report(request.upstream, phase, obstacle);
 }

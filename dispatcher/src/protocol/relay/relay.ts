@@ -315,7 +315,7 @@ export class Relay implements RelayPort {
       else if (gap.reason === 'source') responsesLost(streamOf(upstream), upstream, () => this.missed(request, gap));
       else this.missed(request, gap);
     } else if (type === Type.LOAD) {
-      followLoad(request, readU53(batch, at + OFFSET.sequence));
+      followLoad(request, readU53(batch, at + OFFSET.sequence), session.decode(payload.status, batch, at)?.reason);
       this.resyncs.schedule(request);
     } else if (type === Type.POSITION) {
       if (!request.reading) request.position.advance(readU53(batch, at + OFFSET.sequence));
@@ -343,8 +343,7 @@ export class Relay implements RelayPort {
   private status(session: Session, request: RelayRequest, status: ReturnType<typeof payload.status.decode>): void {
     const { upstream } = request;
     const stream = streamOf(upstream);
-    // Do not fail over if only the provider's data source is down. Two dispatchers with the same data source would
-    // otherwise pass the stream back and forth.
+    // If only the provider's data source is down, the service option `failoverAfter` decides whether the stream moves.
     const bySource = status.state === 'stale' && status.source;
     request.stale = status.state === 'stale' && !bySource;
     request.staleReason = status.reason;
@@ -371,10 +370,12 @@ export class Relay implements RelayPort {
     }
     const { upstream } = request;
     const stream = streamOf(upstream);
-    if (request.isUnrelatedAndStale(answer) && stream.failover?.skip(upstream)) return;
+    const joined = readU53(batch, at + OFFSET.sequence);
+    // Exchanging one outage for another could replace the retained responses with older ones.
+    const isAlsoDown = answer.status === 'stale' && joined > 0 && stream.failover?.kept?.state === 'live';
+    if ((isAlsoDown || request.isUnrelatedAndStale(answer)) && stream.failover?.skip(upstream)) return;
     stream.failover?.choose(upstream);
     const isNew = stream.status === 'pending';
-    const joined = readU53(batch, at + OFFSET.sequence);
     request.line = line;
     if (request.notice !== '') request.notice = 'TIMEOUT';
     this.lines.set(line, request);

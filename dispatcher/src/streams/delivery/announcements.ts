@@ -55,7 +55,9 @@ export function announceLoad(stream: Stream, phase: number): void {
 }
 
 export function loadMessage({ stream, line }: Lane, phase: number): Uint8Array {
-  return singleMessage({ type: Type.LOAD, code: stream.code, line, sequence: phase });
+  const reason = stream.completeness?.obstacle ?? '';
+  const bytes = reason === '' ? undefined : payload.status.encode({ reason });
+  return singleMessage({ type: Type.LOAD, code: stream.code, line, sequence: phase }, bytes);
 }
 
 /** Ends the subscriptions of all of a stream's subscribers, and refuses their pending requests. */

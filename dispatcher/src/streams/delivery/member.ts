@@ -17,9 +17,22 @@ import { reportLateness, reportRound } from './lateness.js';
  * that load balancing chooses such a subscriber last.
  */
 const SLOW_LOAD = 2 ** 50;
+/** The same for a subscriber that misses its heartbeats, which comes after even a slow one. */
+const UNRESPONSIVE_LOAD = 2 ** 51;
 
 /** The answer or generation for which each subscriber has last been told about conflation. */
 const reportedRuns = new WeakMap<StreamMember, object | number>();
+
+/** Rebalances the groups of a peer that has become unresponsive or responsive again, across the nodes of a cluster. */
+export function reviewGroups({ core, requests }: Peer): void {
+  const members = [...requests.values()].filter(
+    (each): each is StreamMember => each instanceof StreamMember && each.lane.isGroup,
+  );
+  if (members.length === 0) return;
+  core.bulkTasks.each(members.values(), (member) => {
+    if (member.index >= 0) member.lane.stream.cluster?.reviewGroup(member);
+  });
+}
 
 /** A session's subscription to a stream. Identical requests from the same session share one subscription. */
 export class StreamMember implements LaneMember, Subscriber {
@@ -162,10 +175,11 @@ export class StreamMember implements LaneMember, Subscriber {
   get load(): number {
     const { session, outbox, slow } = this.peer;
     const own = slow?.get(this);
-    if (own !== undefined) return SLOW_LOAD + own.port.held + own.outbox.bytes;
+    const penalty = session.busy ? UNRESPONSIVE_LOAD : 0;
+    if (own !== undefined) return penalty + SLOW_LOAD + own.port.held + own.outbox.bytes;
     // Report infinite load for a closing session. Otherwise load balancing would prefer the session, because its send
     // buffer is empty.
-    return outbox.ending ? Number.POSITIVE_INFINITY : session.outstanding + outbox.bytes;
+    return outbox.ending ? Number.POSITIVE_INFINITY : penalty + session.outstanding + outbox.bytes;
   }
 
   send(buffer: Uint8Array, start: number, end: number, count: number): void {

@@ -17,6 +17,8 @@ const MAX_REFETCH_AFTER = 30_000;
 
 const NO_LOADS: readonly Load[] = [];
 
+const isAsking = ({ state }: Upstream): boolean => state === 'queued' || state === 'requested';
+
 /**
  * Combines the loads of a stream's providers, and tells subscribers whether its retained state is complete (PROTOCOL.md
  * §31). The state is incomplete from the start of a run and after a loss, until every provider has sent all of it.
@@ -24,6 +26,8 @@ const NO_LOADS: readonly Load[] = [];
 export class Completeness implements InferenceEvents {
   /** The phase that was last reported to subscribers. */
   phase: number = LoadPhase.LOADING;
+  /** Why a merged table cannot finish loading, as last reported to subscribers, or an empty string. */
+  obstacle = '';
   /** Whether the state has been complete before, so that the retained responses are an earlier, whole state. */
   wasComplete = false;
   wasMarked = false;
@@ -96,11 +100,12 @@ export class Completeness implements InferenceEvents {
   }
 
   /** Handles a LOAD message. */
-  report(upstream: Upstream, phase: number): void {
+  report(upstream: Upstream, phase: number, obstacle = ''): void {
     if (phase === LoadPhase.DECLARED) upstream.declareTable();
     if (phase === LoadPhase.LOADING || phase === LoadPhase.DECLARED) {
       const load = this.ensure(upstream, upstream.servedBy !== 'handler');
       if (load instanceof InferredLoad) load.announced();
+      load.obstacle = obstacle;
       load.start();
       this.review();
       return;
@@ -225,7 +230,6 @@ export class Completeness implements InferenceEvents {
   settle(): void {
     const { stream } = this;
     // With the send handler `all`, a provider that has yet to answer has a part of the state.
-    const isAsking = ({ state }: Upstream) => state === 'queued' || state === 'requested';
     const isWaiting = stream.service.sendHandler.joins === true && stream.upstreams.some(isAsking);
     if (!isWaiting && this.loads.every(({ phase }) => phase === 'assumed'))
       this.state = this.loads.length > 0 ? 'assumed' : 'loaded';
@@ -245,14 +249,41 @@ export class Completeness implements InferenceEvents {
     const { stream } = this;
     const isLoading = this.isOwed || stream.history?.needsResync === true || stream.isDeletingKeys;
     const phase = isLoading ? LoadPhase.LOADING : this.state === 'assumed' ? LoadPhase.ASSUMED : LoadPhase.COMPLETE;
-    if (phase === this.phase) return;
+    if (phase === this.phase) {
+      this.reviewObstacle();
+      return;
+    }
     this.phase = phase;
+    this.obstacle = this.findObstacle();
     if (!isLoading) {
       this.wasComplete = true;
       this.hasLoss = false;
     }
     announceLoad(stream, phase);
     if (phase === LoadPhase.ASSUMED) stream.service.placement?.stateAssumed(stream);
+  }
+
+  /** One working provider keeps a merged stream `live`, so its status does not explain a wait for another. */
+  reviewObstacle(): void {
+    const obstacle = this.findObstacle();
+    if (obstacle === this.obstacle) return;
+    this.obstacle = obstacle;
+    announceLoad(this.stream, this.phase);
+  }
+
+  private findObstacle(): string {
+    if (!this.isLoading || !this.stream.isTable) return '';
+    const { upstreams, source } = this.stream;
+    for (const upstream of upstreams) {
+      const load = this.find(upstream);
+      const isAwaited = load === undefined ? isAsking(upstream) : load.phase !== 'assumed';
+      if (!isAwaited) continue;
+      const isSilent = upstream.state === 'stale' || upstream.provider.busy;
+      const outage = isSilent ? 'provider silent' : source?.reportOf(upstream);
+      if (outage !== undefined && upstreams.length > 1) return `waiting for the rows of a stale provider: ${outage}`;
+      if (load?.obstacle) return load.obstacle;
+    }
+    return '';
   }
 
   close(): void {

@@ -38,6 +38,8 @@ export interface LoadEvents {
  */
 export class Load implements TimerOwner {
   phase: Phase = 'loading';
+  /** An upstream dispatcher's explanation of why its load cannot finish. */
+  obstacle = '';
   /** The stream's sequence number when the state began, or was lost. */
   protected after = 0;
   /** Whether a marker has followed the last loss without repairing it. The source may then be available again. */

@@ -5,6 +5,8 @@
 //    the position from which that dispatcher continues without a gap.
 // 3. When no provider is left, the stream waits there, or else at the first one that had no handler or provider.
 // 4. The next round begins after a backoff. A provider that connects, recovers or offers the code is tried at once.
+//
+// With the service option `failoverAfter`, `outage.ts` applies these rules to a provider whose source is unavailable.
 import { type ErrorCode, Timer, type TimerOwner } from '@trunkline/proto';
 import type { Provider } from '../../providers/provider.js';
 import { type Ending, requestBackoff, type Upstream } from '../../providers/upstream.js';
@@ -30,6 +32,8 @@ export class Failover implements TimerOwner {
   private waitsAt: Provider | undefined = undefined;
   private lastKept: Upstream | undefined = undefined;
   private rounds = 0;
+  /** `outage` once `failoverAfter` has expired, so that the search may have cancelled a subscription that would recover. */
+  cause: 'provider' | 'outage' = 'provider';
   private readonly timer = new Timer(this);
 
   constructor(private readonly stream: Stream) {}
@@ -50,6 +54,21 @@ export class Failover implements TimerOwner {
     this.advance(upstream, provider);
   }
 
+  /** @param failed The providers not to try in this round. */
+  outlasted(upstream: Upstream, failed: readonly Provider[]): void {
+    const { stream } = this;
+    this.cause = 'outage';
+    if (stream.upstreams.length === 1) {
+      // Cancelling would interrupt the upstream dispatcher's own failover. Only a relay is certain to accept the request,
+      // and so to end the kept subscription, before it responds.
+      const hasOnlyRelays = stream.service.candidates(stream.code).every(({ relay }) => relay !== undefined);
+      this.lastKept = hasOnlyRelays && upstream.state === 'live' ? upstream : undefined;
+    }
+    if (this.waitsAt === upstream.provider) this.waitsAt = undefined;
+    for (const provider of failed) if (!this.tried.has(provider)) this.tried.set(provider, 'unserved');
+    this.advance(upstream, upstream.provider);
+  }
+
   /** Leaves a provider at which the stream cannot wait. Returns false if there is no other. */
   skip(upstream: Upstream): boolean {
     const { stream, tried, kept } = this;
@@ -68,7 +87,8 @@ export class Failover implements TimerOwner {
     const untried = responsive.filter((provider) => !tried.has(provider));
     const waitsAt = responsive.find((each) => each === this.waitsAt && tried.get(each) === 'unserved');
     // A send handler that pins requests to providers declines the others, and the request then keeps waiting.
-    const mayDecline = waitsAt !== undefined && kept === undefined && untried.length > 0;
+    const canWait = (waitsAt !== undefined && kept === undefined) || (this.cause === 'outage' && !fallback.busy);
+    const mayDecline = canWait && untried.length > 0;
     const next = mayDecline ? stream.service.askSendHandler(stream, untried) : untried;
     if (next.length > 0) {
       this.move(upstream, next);
@@ -107,13 +127,18 @@ export class Failover implements TimerOwner {
     core.context.timers.start(this.timer, service.definition.resendAfter);
   }
 
+  /** Keeps the round and its backoff, because the provider that has answered does not serve the stream after all. */
+  continueRound(): void {
+    this.stream.core.context.timers.stop(this.timer);
+  }
+
   onTimer(): void {
     const { stream } = this;
     // The timers of many streams can expire together.
     stream.core.bulkTasks.after(() => {
       if (this.timer.active || stream.failover !== this) return;
       this.tried.clear();
-      if (stream.hasLiveUpstream) this.close();
+      if (stream.hasLiveUpstream && !stream.outage?.isOngoing) this.close();
       reviewFailover(stream);
     });
   }
@@ -124,8 +149,12 @@ export class Failover implements TimerOwner {
   }
 }
 
-const responsiveProviders = ({ service, code }: Stream): Provider[] =>
+export const responsiveProviders = ({ service, code }: Stream): Provider[] =>
   service.candidates(code).filter(({ busy }) => !busy);
+
+/** Returns a stream's upstream subscriptions, without the one that it keeps while it asks another provider. */
+export const attemptsOf = ({ upstreams, failover }: Stream): Upstream[] =>
+  upstreams.length > 1 ? upstreams.filter((upstream) => upstream !== failover?.kept) : upstreams;
 
 /** In a cluster, only the stream's owner fails over. With the send handler `all`, every provider is asked already. */
 function mayMove({ core, service, code }: Stream, { provider }: Upstream): boolean {
@@ -140,20 +169,27 @@ export function failOver(stream: Stream, upstream: Upstream, isWaiting = false):
   stream.failover.unserved(upstream, isWaiting);
 }
 
+/** Moves a stream away from a provider that has not served it for `failoverAfter`, to one that is not in `failed`. */
+export function leaveOutage(stream: Stream, upstream: Upstream, failed: readonly Provider[]): void {
+  if (!mayMove(stream, upstream)) return;
+  stream.failover ??= new Failover(stream);
+  stream.failover.outlasted(upstream, failed);
+}
+
 /**
  * Moves a stream whose upstream subscriptions do not serve it.
  * @param available A provider that has just connected, recovered or offered the stream's code.
  */
 export function reviewFailover(stream: Stream, available?: Provider): void {
   if (available !== undefined) stream.failover?.forget(available);
-  const all = stream.upstreams;
-  const upstreams = all.length > 1 ? all.filter((upstream) => upstream !== stream.failover?.kept) : all;
+  const upstreams = attemptsOf(stream);
   for (const upstream of upstreams) {
     // If a send handler has chosen several providers, it wants each of them once that has a handler.
     if (upstreams.length === 1 && upstream.isUnserved) failOver(stream, upstream, true);
     else if (upstream.provider.busy) upstream.providerBusy();
     else if (upstream.state === 'stale' && upstream.provider !== available) failOver(stream, upstream);
   }
+  stream.outage?.check(available);
 }
 
 /**

@@ -2,6 +2,7 @@ import { Timer, type TimerOwner } from '@trunkline/proto';
 import type { Provider } from '../../providers/provider.js';
 import type { Ending, Upstream } from '../../providers/upstream.js';
 import { backoffDelay } from '../../queues/index.js';
+import { hasCall, hasOnlyCalls } from '../answers/calls.js';
 import { retryBackoff } from '../options.js';
 import type { Stream } from '../stream.js';
 import { reportLoss } from './continuity.js';
@@ -64,6 +65,10 @@ export class SourceHealth implements TimerOwner {
   /** Whether the provider of an upstream subscription reports its source as unavailable. */
   isDown(upstream: Upstream): boolean {
     return this.reports?.has(upstream) === true;
+  }
+
+  reportOf(upstream: Upstream): string | undefined {
+    return this.reports?.get(upstream);
   }
 
   private get silenceReason(): string {
@@ -242,8 +247,12 @@ export function reportRefetch(stream: Stream, reason: string): void {
 }
 
 /** Whether the end of an upstream subscription calls for a new request. */
-export function isRetried({ service, completeness }: Stream, upstream: Upstream, { code, retryable }: Ending): boolean {
+export function isRetried(stream: Stream, upstream: Upstream, { code, retryable }: Ending): boolean {
+  const { service, completeness, failover } = stream;
   if (retryable === true && (service.definition.retry !== undefined || upstream.servedBy === 'table')) return true;
+  // A handler that starts during an outage is likely to fail, whereas the one that it replaces would have recovered.
+  if (failover?.cause === 'outage' && !(hasCall(stream) && hasOnlyCalls(stream)))
+    return retryable === true || FAILURES.includes(code);
   // A refetch follows a gap closely, when the source is likely to be still down. It must not end a stream that worked.
   return completeness?.isRefetching === true && upstream.servedBy === 'handler' && FAILURES.includes(code);
 }

@@ -5,6 +5,7 @@ import { payload, singleMessage, Type } from '@trunkline/proto';
 import { relaysOf, sendToRelay } from '../delivery/announcements.js';
 import type { StreamMember } from '../delivery/member.js';
 import type { Stream } from '../stream.js';
+import { watchOutage } from './outage.js';
 
 export type StreamStatus = 'pending' | 'live' | 'stale';
 
@@ -80,6 +81,8 @@ export function updateStatus(stream: Stream, event: StatusEvent): void {
   if ('provider' in event && !stream.hasLiveUpstream) stream.service.silent = event.provider;
   if (status === 'pending') stream.answerPending();
   else if (!isSame || isBoundary(event)) announce(stream, next.reason || recoveryReason(event), event === RESTART);
+  stream.completeness?.reviewObstacle();
+  watchOutage(stream);
 }
 
 const isBoundary = ({ kind }: StatusEvent): boolean => kind === 'boundary' || kind === 'restart';

@@ -4,6 +4,7 @@ import type { Stream } from '../stream.js';
 import { beginRun, breakAnswer, reportUnknownGap } from './continuity.js';
 import { missedDeadline } from './deadline.js';
 import { failOver, reviewFailover, skipsRejection } from './failover.js';
+import { watchOutage } from './outage.js';
 import { ensureSource, isRetried, mayRetry, watchSource } from './source-health.js';
 import { ANSWERED, BOUNDARY, providerLost, RESTART, updateStatus } from './stream-status.js';
 
@@ -14,6 +15,10 @@ export const streamOf = ({ stream }: Upstream): Stream => stream as Stream;
 const joinsProviders = (stream: Stream): boolean => stream.service.sendHandler.joins === true;
 
 export const upstreamEvents: UpstreamEvents = {
+  requested(upstream) {
+    watchOutage(streamOf(upstream));
+  },
+
   live(upstream, isNewRun) {
     const stream = streamOf(upstream);
     const isAdded = joinsProviders(stream) && upstream.provider.relay === undefined;

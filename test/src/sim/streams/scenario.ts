@@ -66,6 +66,7 @@ export interface Options {
   readonly overflow: (typeof OVERFLOWS)[number];
   readonly delta?: boolean;
   readonly loadWait?: string;
+  readonly failoverAfter?: string;
   readonly outbox: number;
   readonly receiveWindow: number;
   readonly userRole: Filter;
@@ -92,7 +93,19 @@ export const FIRST_PAGE_SEED = 100_001;
 /** The seeds from this one on have providers that use `provideTable`. */
 export const FIRST_DECLARED_SEED = 200_001;
 
+/** The seeds from this one on have two providers, source outages and `failoverAfter`. */
+export const FIRST_STANDBY_SEED = 300_001;
+
 export function drawScenario(dice: Dice, seed: number): Scenario {
+  if (seed >= FIRST_STANDBY_SEED) {
+    const { tiers, troubles, ...rest } = drawScenario(dice, dice.pick([1, FIRST_DECLARED_SEED]));
+    return {
+      ...rest,
+      providers: 2,
+      troubles: [...new Set([...troubles, 'source outage' as const])],
+      tiers: tiers.map((tier) => ({ ...tier, failoverAfter: dice.pick(['100ms', '1s']) })),
+    };
+  }
   if (seed < FIRST_DECLARED_SEED) return draw(dice, seed >= FIRST_PAGE_SEED);
   const { tiers, sendHandler, ...rest } = draw(dice, dice.chance(0.2));
   return {
@@ -194,6 +207,7 @@ export function servicesOf(options: Options, providers: unknown, sendHandler = '
       keep: keep === 'lastPerKey' || keep === 'ring' ? { [keep]: size } : keep,
       limits: { maxKept },
       ...(options.loadWait !== undefined && { loadWait: options.loadWait }),
+      ...(options.failoverAfter !== undefined && { failoverAfter: options.failoverAfter }),
       staleAfter: `${options.staleAfter}ms`,
     },
     {

@@ -1,6 +1,6 @@
 import { test } from 'node:test';
 import { assertAgreement } from './agreement.js';
-import { FIRST_DECLARED_SEED, FIRST_PAGE_SEED, STYLES, TOPOLOGIES, TROUBLES } from './scenario.js';
+import { FIRST_DECLARED_SEED, FIRST_PAGE_SEED, FIRST_STANDBY_SEED, STYLES, TOPOLOGIES, TROUBLES } from './scenario.js';
 
 test('2,200 seeds agree with the model of streams', () =>
   assertAgreement(2200, {
@@ -42,3 +42,6 @@ test('2,000 seeds with provideTable agree with the model of streams', () =>
     },
     FIRST_DECLARED_SEED,
   ));
+
+test('200 seeds with failoverAfter agree with the model of streams', () =>
+  assertAgreement(200, { 'source outage': 100 }, FIRST_STANDBY_SEED));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { assertAgreement } from './agreement.js';
-import { FIRST_DECLARED_SEED, FIRST_PAGE_SEED, STYLES, TOPOLOGIES } from './scenario.js';
+import { FIRST_DECLARED_SEED, FIRST_PAGE_SEED, FIRST_STANDBY_SEED, STYLES, TOPOLOGIES } from './scenario.js';
 import { simulateStreams } from './simulation.js';
 
 test('30 seeds agree with the model of streams, and reach each of its rules', () =>
@@ -63,3 +63,6 @@ for (const [seed, what] of [
     assert.equal((await simulateStreams(seed)).failure, undefined);
   });
 }
+
+test('4 seeds with failoverAfter agree with the model of streams', () =>
+  assertAgreement(4, { 'source outage': 2 }, FIRST_STANDBY_SEED));

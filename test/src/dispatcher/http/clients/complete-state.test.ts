@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { connect } from '@trunkline/publisher';
+import { quiet } from '../../../support/in-process-daemon.js';
 import { until } from '../../../support/wait.js';
 import { namedToken } from '../../access/secured-daemon.js';
 import { failure, Site } from './site.js';
@@ -230,4 +232,12 @@ test('an interrupted snapshot with a filter continues, and reports the rows that
     ['b', 'c', 'a', 'snapshot'],
   );
   assert.equal(second.named('removed').length, 1);
+});
+
+test('the stream of a merged table names the outage that it waits for', async (t) => {
+  const site = await Site.start(t, [{ ...TABLE, sendHandler: 'all' }]);
+  const other = await connect(site.local.address, quiet);
+  t.after(() => other.close());
+  other.provideTable(1, (table) => table.stale('down'));
+  await (await site.open('/services/1/stream')).received('stale provider: down');
 });

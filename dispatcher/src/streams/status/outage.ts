@@ -1,0 +1,125 @@
+// The service option `failoverAfter`: how long a stream stays with a responsive provider that does not serve it.
+// `failover.ts` decides where the stream goes, and applies the backoff.
+import { MAX_DELAY, Timer, type TimerOwner } from '@trunkline/proto';
+import { exponentialDelay } from '../../core/backoff.js';
+import type { Provider } from '../../providers/provider.js';
+import type { Upstream } from '../../providers/upstream.js';
+import type { Stream } from '../stream.js';
+import { attemptsOf, leaveOutage, responsiveProviders } from './failover.js';
+
+/** Additional time for an answer, in ms. It doubles each time it expires, so that a slow load succeeds in the end. */
+const ANSWER_WITHIN = 10_000;
+const MAX_ANSWER_WITHIN = 600_000;
+
+/**
+ * - `stale`: the provider has answered, and the stream is stale because of its source.
+ * - `unanswered`: the stream is stale or has failed over, and the next provider has yet to answer.
+ * - `none`: the stream is served, or its failover does not depend on this option.
+ */
+type State = 'none' | 'stale' | 'unanswered';
+
+function stateOf(stream: Stream): State {
+  const { definition, sendHandler } = stream.service;
+  if (definition.failoverAfter === undefined || sendHandler.joins === true) return 'none';
+  if (stream.status === 'live' || stream.isPushed || stream.isNumberedElsewhere) return 'none';
+  // Nothing distinguishes a hung handler from a slow call, so only `deadline` limits the first attempt.
+  if (stream.status === 'pending' && stream.failover === undefined) return 'none';
+  if (attemptsOf(stream).some((each) => each.state === 'requested' && !each.isUnserved)) return 'unanswered';
+  return stream.hasLiveUpstream ? 'stale' : 'none';
+}
+
+/** Times the outages of one stream. It exists from the first outage until the stream closes. */
+export class OutageWatch implements TimerOwner {
+  private state: State = 'none';
+  private upstream: Upstream | undefined = undefined;
+  private since = 0;
+  private answeredAt = Number.NEGATIVE_INFINITY;
+  private missedAnswers = 0;
+  /**
+   * The providers that have had their turn. The list outlasts a round of the failover, because two providers that each
+   * work for a moment would otherwise keep the stream from a third.
+   */
+  private visited: readonly Provider[] = [];
+  private readonly timer = new Timer(this);
+
+  constructor(private readonly stream: Stream) {}
+
+  get isOngoing(): boolean {
+    return this.state !== 'none';
+  }
+
+  review(): void {
+    const { core } = this.stream;
+    this.update();
+    if (this.state === 'none') core.context.timers.stop(this.timer);
+    else core.context.timers.start(this.timer, Math.min(MAX_DELAY, Math.max(0, this.dueAt - core.now())));
+  }
+
+  private update(): void {
+    const { stream, state: before } = this;
+    const state = stateOf(stream);
+    const upstream = attemptsOf(stream).at(-1);
+    if (state === before && (state === 'none' || upstream === this.upstream)) return;
+    this.state = state;
+    this.upstream = upstream;
+    this.since = stream.core.now();
+    if (upstream === undefined) return;
+    const { provider } = upstream;
+    this.visited = [...this.visited.filter((other) => other.up && other !== provider), provider];
+    const live = stream.upstreams.find((each) => each.state === 'live');
+    if (live === undefined) return;
+    const isKept = live === stream.failover?.kept;
+    if (before === 'unanswered' && !isKept) this.answeredAt = this.since;
+    if (state === 'none') stream.failover?.served(live);
+    else if (!isKept) stream.failover?.continueRound();
+  }
+
+  private get dueAt(): number {
+    const { stream, since } = this;
+    const { failoverAfter = 0, staleAfter = 0, deadline } = stream.service.definition;
+    if (this.state === 'unanswered')
+      return (
+        since + failoverAfter + (deadline ?? exponentialDelay(ANSWER_WITHIN, MAX_ANSWER_WITHIN, this.missedAnswers))
+      );
+    if (stream.source?.isDown(this.upstream!)) return since + failoverAfter;
+    // A silent stream stays stale at the next provider, which still gets the whole `staleAfter` for its first response.
+    return Math.max(since, this.answeredAt + staleAfter) + failoverAfter;
+  }
+
+  /**
+   * Fails over if the provider's time is up.
+   * @param available A provider that has just connected, recovered or offered the stream's code.
+   */
+  check(available?: Provider): void {
+    const { stream } = this;
+    this.visited = this.visited.filter((provider) => provider !== available);
+    this.update();
+    const { state, upstream } = this;
+    if (state === 'none' || stream.core.now() < this.dueAt) {
+      this.review();
+      return;
+    }
+    const attempts = attemptsOf(stream);
+    const current = attempts.map(({ provider }) => provider);
+    if (responsiveProviders(stream).every((provider) => this.visited.includes(provider))) this.visited = current;
+    const failed = [...this.visited, ...current];
+    for (const attempt of attempts) leaveOutage(stream, attempt, failed);
+    if (attemptsOf(stream).at(-1) === upstream) this.visited = current;
+    else if (state === 'unanswered') this.missedAnswers++;
+  }
+
+  onTimer(): void {
+    // The timers of many streams can expire together.
+    this.stream.core.bulkTasks.after(() => this.check());
+  }
+
+  close(): void {
+    this.stream.core.context.timers.stop(this.timer);
+  }
+}
+
+/** Applies `failoverAfter` after a change of the stream's status, upstream subscriptions or options. */
+export function watchOutage(stream: Stream): void {
+  if (stream.outage === undefined && stateOf(stream) !== 'none') stream.outage = new OutageWatch(stream);
+  stream.outage?.review();
+}
