@@ -11,7 +11,9 @@ type IpOf = (machine: string) => string;
 
 /** Returns a dispatcher's file. Its timings are the defaults, except that nodes have the `drain` of `deploy/cluster`. */
 export function dispatcherFile(name: string, { areas, home }: Deployment, ip: IpOf, revision: number): string {
-  const services = WORKLOADS.filter(({ area }) => areas.includes(area)).flatMap((each) => each.services(ip('plant')));
+  const services = WORKLOADS.filter(({ area }) => areas.includes(area)).flatMap((each) =>
+    each.services(ip('plant'), revision),
+  );
   const address = (machine: string) => `tcp://${ip(machine)}:${PORTS.sdk}`;
   const relays = CENTRALS.map((central) => ({ address: address(central), kind: 'dispatcher', token: TOKEN }));
   const relayed = services.map(({ source: _, push, ...service }) => ({

@@ -3,6 +3,7 @@ import { until } from '../support/wait.js';
 import { type Area, DELAY_MS, PORTS } from './app/settings.js';
 import { NATS_SERVERS, PROVIDERS, SPARE_NODE, type Target, WORKERS } from './deployments.js';
 import type { System } from './system.js';
+import { STANDBY, TOGGLE_DATABASE } from './workloads/standby.js';
 
 export interface DrillEvent {
   readonly name: string;
@@ -121,6 +122,20 @@ async function passMonth(system: System): Promise<void> {
   await until(() => system.ledger.all('filled').length === senders.length, 'the rings and caches are full', 600_000);
 }
 
+/** The primary loses its database, and then the standby too. The primary recovers first. */
+async function loseDatabases({ system, hold }: Stage): Promise<void> {
+  await system.reload();
+  const primary = system.ledger.subscriptions.find(({ workload }) => workload === STANDBY)!.process;
+  const standby = PROVIDERS.find((name) => name !== primary)!;
+  system.signal(primary, TOGGLE_DATABASE);
+  await hold(DOWNTIME_MS, []);
+  system.signal(standby, TOGGLE_DATABASE);
+  await sleep(SILENCE_MS);
+  system.signal(primary, TOGGLE_DATABASE);
+  await hold(DOWNTIME_MS, []);
+  system.signal(standby, TOGGLE_DATABASE);
+}
+
 async function scale({ system, hold }: Stage): Promise<void> {
   await system.start(SPARE_NODE);
   await hold(SILENCE_MS, []);
@@ -136,6 +151,7 @@ export function eventsOf(stage: Stage): DrillEvent[] {
     ...links.flatMap((link) => linkEvents(stage, ...link)),
     { name: 'reload', isGraceful: true, run: () => system.reload() },
     { name: 'token expiry', isGraceful: false, run: () => expireTokens(system) },
+    { name: 'database outage', isGraceful: false, run: () => loseDatabases(stage) },
     { name: 'month', isGraceful: true, run: () => passMonth(system) },
     ...(dispatchers.length > 1
       ? [{ name: 'rolling restart', isGraceful: true, run: () => roll(system, dispatchers) }]

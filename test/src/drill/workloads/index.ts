@@ -7,7 +7,8 @@ import { plant } from './plant.js';
 import { push } from './push.js';
 import { recording } from './recording.js';
 import { sources } from './sources.js';
+import { standby } from './standby.js';
 import { table } from './table.js';
 import { ticks } from './ticks.js';
 
-export const WORKLOADS = [table, ticks, delayed, calls, archive, plant, sources, push, recording, jobs, amqp];
+export const WORKLOADS = [table, ticks, delayed, calls, archive, plant, sources, push, recording, jobs, amqp, standby];
