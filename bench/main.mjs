@@ -13,6 +13,7 @@ const live = ['throughput', 'latency', 'filters', 'storm', 'idle', 'slow', 'reco
 const files = [
   'calls',
   'http',
+  'http-work',
   'feed',
   ...live,
   'pages',

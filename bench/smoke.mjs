@@ -11,6 +11,7 @@ import { loadQueueSystem, queueSystemNames } from './lib/queue-system.mjs';
 import { StreamSetup } from './lib/stream-setup.mjs';
 import { loadSystem, systemNames } from './lib/system.mjs';
 import http, { openHttp, requestText, VALUE } from './scenarios/http.mjs';
+import httpWork, { openWork, operations, PLAIN } from './scenarios/http-work.mjs';
 import idle from './scenarios/idle.mjs';
 import pages from './scenarios/pages.mjs';
 import push from './scenarios/push.mjs';
@@ -50,6 +51,14 @@ async function checkLive(system) {
   if (isMeasuredIn(pages, system)) await checkPages(system, 'ws', 'WebSocket clients');
   if (isMeasuredIn(push, system)) await checkPush(system);
   if (isMeasuredIn(http, system)) await checkHttp(system);
+  if (isMeasuredIn(httpWork, system)) await Promise.all([system, PLAIN].map(checkHttpWork));
+}
+
+/** Each operation throws if a request fails or an event is missing. */
+function checkHttpWork(system) {
+  return withSetup(openWork(system, 2), async (setup) => {
+    for (const operation of Object.values(operations)) await operation(setup, 0);
+  });
 }
 
 function checkHttp(system) {

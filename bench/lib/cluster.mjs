@@ -12,8 +12,9 @@ const JOIN_MS = 60_000;
  * Starts a cluster of `count` dispatchers and a NATS server. The result has the same shape as a server in `systems/`,
  * and its `url` lists the addresses of all nodes.
  * @param direct Whether the nodes connect to each other over TCP instead of through NATS.
+ * @param start Starts one node, given its `port` and its `cluster` section.
  */
-export async function startCluster(count, { direct }) {
+export async function startCluster(count, { direct, start = trunkline.start }) {
   const port = await freePort();
   const args = [
     '--jetstream',
@@ -30,7 +31,7 @@ export async function startCluster(count, { direct }) {
     const own = await freePort();
     const address = direct ? `tcp://127.0.0.1:${own}` : undefined;
     nodes.push(
-      await trunkline.start({
+      await start({
         port: own,
         cluster: { name: 'bench', node: `n${index}`, nats: [`nats://127.0.0.1:${port}`], address },
       }),

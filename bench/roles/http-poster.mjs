@@ -26,10 +26,11 @@ async function post(socket, path, type, body) {
   if (!response.startsWith('HTTP/1.1 2')) throw new Error(`a post was refused: ${response}`);
 }
 
-export async function single({ path, users }) {
+export async function single({ path, users, body = BODY }) {
   let next = 0;
   const work = async (socket) => {
-    while (next < users) await post(socket, path.replace('USER', next++), 'application/json', BODY);
+    for (let user = next++; user < users; user = next++)
+      await post(socket, path.replace('USER', user), 'application/json', body.replace('USER', user));
   };
   await Promise.all(sockets.map(work));
 }

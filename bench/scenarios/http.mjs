@@ -19,7 +19,6 @@ const params = { properties: { city: { type: 'string' } }, required: ['city'] };
 const services = [
   { code: VALUES, name: 'weather', params, keep: 'last' },
   { code: ANSWERS, name: 'lookup', params, cache: '1h' },
-  { code: 21, name: 'orders', kind: 'queue', maxBytes: '2047MiB' },
 ];
 
 /** Returns an `access` section in which a user sees only the values with its own tag, and a token of such a user. */
@@ -104,5 +103,4 @@ export default [
     path: '/services/lookup/request',
     body: '{"city":"Oslo"}',
   }),
-  scenario({ name: 'http-publish', title: 'POST to a durable queue', path: '/queues/orders', body: BODY }),
 ];
