@@ -155,6 +155,7 @@ export class ClusterNode implements Cluster {
     this.stranded.stop();
     this.recordings.close();
     this.services.calls.close();
+    this.queues.close();
     return this.router.close();
   }
 

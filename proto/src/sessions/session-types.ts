@@ -70,7 +70,7 @@ export interface SessionContext {
   readonly limits: SessionLimits;
   /** Whether to announce this process as a cluster node, so that clients can fail over quickly to another node. */
   readonly isNode?: boolean;
-  /** @internal Whether the session forwards one HTTP post to the home of its queue. */
+  /** @internal Whether the session forwards HTTP posts to the home of their queues, one at a time. */
   readonly forwardsPost?: boolean;
   /** @internal Whether this dispatcher takes the clients of those that are cut off or stopping (PROTOCOL.md §23.3). */
   readonly isRefuge?: () => boolean;

@@ -13,6 +13,7 @@ import type { Peer } from '../../peers/peer.js';
 import { POST_RETURNED, type QueueMessages } from '../../protocol/queue-messages.js';
 import { type NodeNetwork, NodeSession, type NodeSessionEvents } from '../rpc/node-session.js';
 import { SendQueue } from '../rpc/send-queue.js';
+import type { PostSessions } from './post-sessions.js';
 import { DRAIN_CALL, RemoteConsumer } from './remote-consumer.js';
 import { RemotePublishers, sendAgain, unavailableMessage } from './remote-publishers.js';
 
@@ -23,6 +24,13 @@ const MIN_WINDOW = 1024;
 export interface Handovers extends Pick<QueueMessages, 'returnPost'> {
   /** Whether the home has announced its absence. */
   isPlanned(home: string): boolean;
+}
+
+/** What all proxies of a node share. */
+export interface Proxying {
+  readonly network: NodeNetwork;
+  readonly handovers: Handovers;
+  readonly posts: PostSessions;
 }
 
 /**
@@ -44,24 +52,34 @@ export class HomeSession implements NodeSessionEvents {
   /** Bytes received from the node that stores the queues, for which flow-control credit has not been returned yet. */
   private owed = 0;
   private paused = false;
+  /** Number of the messages of an HTTP post that the home has stored or refused. */
+  private answered = 0;
 
   constructor(
     private readonly peer: Peer,
-    network: NodeNetwork,
     node: string,
-    private readonly handovers: Handovers,
+    private readonly proxying: Proxying,
   ) {
+    const { posts, handovers } = proxying;
+    // A stopping home of release 1.2.0 or earlier would ignore the post, whereas it refuses a new session.
+    const reused = this.isPost && !handovers.isPlanned(node) ? posts.take(node, this) : undefined;
+    this.home = reused ?? this.connect(node);
+    this.publishers = new RemotePublishers(peer, this.home);
+  }
+
+  private connect(node: string): NodeSession {
+    const { peer } = this;
+    const { network } = this.proxying;
     const { session, core } = peer;
     // Let the node that stores the queues send at most half of the client's flow-control window. Queue deliveries in
     // flight then still fit if other traffic has used the other half.
     const half = Math.floor(Math.min(session.peerWindow, core.context.limits.receiveWindow) / 2);
-    this.home = new NodeSession(network, node, this, {
-      instance: session.peer.instance,
+    return new NodeSession(network, node, this, {
+      instance: (this.isPost ? core.context.identity : session.peer).instance,
       forwardsPost: this.isPost,
       name: `node ${network.self} for ${peer.name}`.toWellFormed(),
       limits: { maxMessage: session.peerMaxMessage, receiveWindow: Math.max(MIN_WINDOW, half) },
     });
-    this.publishers = new RemotePublishers(peer, this.home);
   }
 
   /** A post has no deduplication, so it fails when it is told that the home is unavailable, instead of resending. */
@@ -129,7 +147,8 @@ export class HomeSession implements NodeSessionEvents {
 
   /** @param lost True if the client's session ended abruptly, without a BYE message. */
   close(lost: boolean): void {
-    this.home.close(this.peer.isInterrupted ? 'SHUTTING_DOWN' : lost ? 'SESSION_LOST' : 'CLOSED');
+    if (this.isPost && this.answered === this.publishers.published) this.proxying.posts.release(this.home);
+    else this.home.close(this.peer.isInterrupted ? 'SHUTTING_DOWN' : lost ? 'SESSION_LOST' : 'CLOSED');
   }
 
   /** Ends the session with a node that is no longer the home. The next session is opened with the new home. */
@@ -162,7 +181,7 @@ export class HomeSession implements NodeSessionEvents {
   }
 
   keepsWaiting(): boolean {
-    if (!this.isPost || this.peer.core.isDraining || !this.handovers.isPlanned(this.home.node)) return false;
+    if (!this.isPost || this.peer.core.isDraining || !this.proxying.handovers.isPlanned(this.home.node)) return false;
     this.publishers.onHomeAwaited();
     return true;
   }
@@ -204,13 +223,21 @@ export class HomeSession implements NodeSessionEvents {
 
   onControl(home: Session, type: number, batch: Uint8Array, at: number): void {
     const message = batch.subarray(at, at + readU32(batch, at));
-    if (type === Type.PUBLISHED) this.peer.session.sendEncoded(message);
+    if (type === Type.PUBLISHED) this.confirmed(home, message);
     else if (type === Type.ACCEPTED) this.accepted(home, message);
     else if (type === Type.REFUSED) this.refused(home, message);
     else {
       const consumer = this.lines.get(readU32(message, OFFSET.line));
       if (consumer !== undefined) this.forwardControl(home, consumer, message);
     }
+  }
+
+  private confirmed(home: Session, message: Uint8Array): void {
+    this.peer.session.sendEncoded(message);
+    const answer = this.isPost ? home.decode(payload.published, message, 0) : undefined;
+    if (answer === undefined) return;
+    for (let at = 1; at < answer.stored.length; at += 3) this.answered += answer.stored[at]!;
+    for (const { count } of answer.refused) this.answered += count;
   }
 
   private accepted(home: Session, message: Uint8Array): void {

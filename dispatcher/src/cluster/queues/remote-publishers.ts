@@ -28,6 +28,8 @@ interface RemotePublisher {
  */
 export class RemotePublishers {
   private readonly publishers = new Map<string, RemotePublisher>();
+  /** Number of messages that the client has published, including those that were dropped or sent again. */
+  published = 0;
 
   constructor(
     private readonly peer: Peer,
@@ -38,6 +40,7 @@ export class RemotePublishers {
   publish(bytes: Uint8Array, count: number): void {
     const { session } = this.peer;
     const publisher = this.find(readU32(bytes, OFFSET.code), readU32(bytes, OFFSET.line));
+    this.published += count;
     const done = () => session.consume(bytes.length);
     if (this.home.isUnavailable) this.miss(publisher);
     if (publisher.state === 'passing') this.home.send({ bytes, count, done });

@@ -76,7 +76,7 @@ export class NodeSession implements TimerOwner {
   constructor(
     private readonly network: NodeNetwork,
     readonly node: string,
-    private readonly events: NodeSessionEvents,
+    public events: NodeSessionEvents,
     { limits, forwardsPost = false, ...identity }: NodeGreeting,
   ) {
     const { context } = network.core;
@@ -89,6 +89,15 @@ export class NodeSession implements TimerOwner {
     };
     this.began = context.clock.now();
     this.onTimer();
+  }
+
+  /** Whether the session is open, and leads to the process that now has the node's name or role. */
+  get isCurrent(): boolean {
+    return this.session?.state === 'open' && this.hasRoute(this.network.routeTo(this.node));
+  }
+
+  private hasRoute(route: NodeRoute | undefined): boolean {
+    return route?.address === this.route?.address && route?.token === this.route?.token;
   }
 
   /** Sends the messages as soon as the session is open and has credit. */
@@ -120,7 +129,7 @@ export class NodeSession implements TimerOwner {
     const { clock, timers } = this.context;
     timers.start(this.timer, ROUTE_POLL_MS);
     const route = this.network.routeTo(this.node);
-    if (route?.address !== this.route?.address || route?.token !== this.route?.token) {
+    if (!this.hasRoute(route)) {
       this.disconnect('CLOSED');
       if (route !== undefined) this.dial(route);
     }
@@ -131,7 +140,7 @@ export class NodeSession implements TimerOwner {
   }
 
   private dial(route: NodeRoute): void {
-    const { context, events } = this;
+    const { context } = this;
     const { transport } = this.network;
     const connection = new Connection({
       context,
@@ -147,20 +156,20 @@ export class NodeSession implements TimerOwner {
         context.timers.stop(this.timer);
         this.session = session;
         this.isUnavailable = false;
-        events.onOpen?.(session);
+        this.events.onOpen?.(session);
         this.waiting.drain(session);
       },
       onControl: (session, type, batch, at) => {
-        events.onControl?.(session, type, batch, at);
+        this.events.onControl?.(session, type, batch, at);
         return true;
       },
       onData: (session, batch, start, end, count) => {
-        events.onData(session, batch, start, end, count);
+        this.events.onData(session, batch, start, end, count);
         return true;
       },
       onCredit: (session) => {
         this.waiting.drain(session);
-        events.onCredit?.(session);
+        this.events.onCredit?.(session);
       },
       onLost: (reason) => {
         if (this.connection !== connection) return;
@@ -168,7 +177,7 @@ export class NodeSession implements TimerOwner {
         // new token.
         this.disconnect('CLOSED');
         context.timers.start(this.timer, ROUTE_POLL_MS);
-        if (events.startsOver?.(reason)) {
+        if (this.events.startsOver?.(reason)) {
           this.waiting.drop();
           this.began = context.clock.now();
         } else this.markUnavailable(reason);
