@@ -59,6 +59,12 @@ export interface Link {
     readonly isCall?: boolean;
     readonly resumes?: { readonly epoch: Uint8Array; readonly nonce: Uint8Array } | undefined;
   };
+  /**
+   * Set if the peer is part of this process, so that its session needs neither a handshake nor heartbeats. `allocate`
+   * replaces that of the session's context.
+   * @internal
+   */
+  readonly inProcess?: { readonly allocate: (bytes: number) => Uint8Array };
   /** Human-readable reason why an outgoing link is down, such as `ECONNREFUSED`. */
   readonly trouble?: string;
   /**

@@ -20,6 +20,14 @@ export interface Location {
   readonly route: Route | undefined;
 }
 
+function urlOf(target: string): URL | undefined {
+  try {
+    return new URL(target, 'http://trunkline');
+  } catch {
+    return undefined;
+  }
+}
+
 /** Parses request URLs. Those of calls are kept, because parsing one takes longer than reading a retained value. */
 export class Locations {
   private readonly calls = new RecentMap<Location>(URL_CHARACTERS, URL_OVERHEAD);
@@ -31,7 +39,7 @@ export class Locations {
   }
 
   private parse(target: string): Location {
-    const url = URL.canParse(target, 'http://trunkline') ? new URL(target, 'http://trunkline') : undefined;
+    const url = urlOf(target);
     const fullPath = url?.pathname ?? '';
     const isInside = fullPath.startsWith(`${this.basePath}/`);
     const path = isInside ? fullPath.slice(this.basePath.length) : fullPath;

@@ -77,10 +77,11 @@ export const statusOf = (code: ErrorCode): number => statuses[code] ?? 400;
 /** Sends HTTP responses and enforces the limits on unsent bytes and stalled clients. */
 export class HttpResponder {
   private unsent = 0;
-  private readonly jsonHeaders: OutgoingHttpHeaders;
+  /** `headers` without Cache-Control, as alternating names and values. */
+  private readonly fixed: readonly string[];
 
   /** The headers of every response. */
-  readonly headers: Readonly<Record<string, string>>;
+  private readonly headers: Readonly<Record<string, string>>;
 
   constructor(
     private readonly limits: HttpLimits,
@@ -88,7 +89,12 @@ export class HttpResponder {
     headers: Readonly<Record<string, string>> = {},
   ) {
     this.headers = { ...common, ...headers };
-    this.jsonHeaders = { ...this.headers, 'content-type': 'application/json' };
+    this.fixed = Object.entries(this.headers).flatMap((pair) => (pair[0] === 'cache-control' ? [] : pair));
+  }
+
+  /** Returns complete headers as alternating names and values. Such a list is cheaper to build than a merged object. */
+  headerList(cacheControl: string, more: readonly string[]): string[] {
+    return [...this.fixed, 'cache-control', cacheControl, ...more];
   }
 
   send(
@@ -107,7 +113,12 @@ export class HttpResponder {
    * Like `send`, with the complete headers.
    * @param body A string has one character per byte, and must be short.
    */
-  write(response: ServerResponse, status: number, headers: OutgoingHttpHeaders, body: string | Uint8Array): void {
+  write(
+    response: ServerResponse,
+    status: number,
+    headers: OutgoingHttpHeaders | string[],
+    body: string | Uint8Array,
+  ): void {
     if (response.destroyed || response.headersSent) return;
     const { length } = body;
     if (length > SMALL_BODY && this.unsent > 0 && this.unsent + length > this.limits.unsentBytes) {
@@ -127,9 +138,9 @@ export class HttpResponder {
   }
 
   /** Starts a streaming response that lasts until the client disconnects. The response to HEAD ends at once. */
-  begin(response: ServerResponse, type: string, headers: Readonly<Record<string, string>> = {}): void {
+  begin(response: ServerResponse, type: string, cacheControl = 'no-store'): void {
     // Without X-Accel-Buffering, nginx holds the lines back until its buffer is full.
-    response.writeHead(200, { ...this.headers, 'content-type': type, 'x-accel-buffering': 'no', ...headers });
+    response.writeHead(200, this.headerList(cacheControl, ['content-type', type, 'x-accel-buffering', 'no']));
     if (response.req.method === 'HEAD') response.end();
     else response.flushHeaders();
   }
@@ -139,14 +150,17 @@ export class HttpResponder {
     if (!response.destroyed && !response.headersSent) response.writeHead(204, { ...this.headers, ...headers }).end();
   }
 
-  json(response: ServerResponse, text: string): void {
-    this.send(response, 200, 'application/json', `${text}\n`);
-  }
-
-  /** Like `json`, for a short ASCII text on a hot path. Node.js sends a string in one piece with the headers. */
-  shortJson(response: ServerResponse, text: string): void {
-    this.jsonHeaders['content-length'] = text.length + 1;
-    this.write(response, 200, this.jsonHeaders, `${text}\n`);
+  json(response: ServerResponse, text: string, status = 200): void {
+    const line = `${text}\n`;
+    // Node.js sends a string in one piece with the headers.
+    const body = line.length <= SMALL_BODY && Buffer.byteLength(line) === line.length ? line : Buffer.from(line);
+    const headers = this.headerList('no-store', [
+      'content-type',
+      'application/json',
+      'content-length',
+      `${body.length}`,
+    ]);
+    this.write(response, status, headers, body);
   }
 
   /** Sends an error as JSON. The message may contain client input, so the response is never HTML. */

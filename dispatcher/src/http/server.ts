@@ -93,6 +93,7 @@ export class HttpServer {
       admit: (request) => this.admitClient(request),
       becomeSession: (request) => this.port.connections.becomeSession(request.socket),
       becomeStream: (request) => this.port.connections.becomeStream(request.socket),
+      fail: (response, error) => this.fail(response, error),
     });
     this.proxies = new TrustedProxies(subject.configuration.trustedProxies);
   }
@@ -205,11 +206,15 @@ export class HttpServer {
   }
 
   private answer(request: IncomingMessage, response: ServerResponse): void {
-    this.route(request, response).catch((error) => {
-      if (error instanceof TrunklineError) return this.responder.refuse(response, error);
-      this.log.error({ failure: 'internal', error: String(error), url: request.url }, 'an HTTP request failed');
+    this.route(request, response).catch((error) => this.fail(response, error));
+  }
+
+  private fail(response: ServerResponse, error: unknown): void {
+    if (error instanceof TrunklineError) this.responder.refuse(response, error);
+    else {
+      this.log.error({ failure: 'internal', error: String(error), url: response.req.url }, 'an HTTP request failed');
       this.responder.fail(response, 500, 'STATE_INVALID', 'internal error: see the dispatcher log for details');
-    });
+    }
   }
 
   /** Checks the Host and Origin guards, then dispatches the request by path. */

@@ -62,7 +62,8 @@ export class FormerPeers implements TimerOwner {
   }
 
   opened(peer: Peer): void {
-    this.byNonce.set(paramsKey(peer.session.nonce), peer);
+    // An HTTP call has no nonce, because it is never resumed.
+    if (peer.session.nonce.length > 0) this.byNonce.set(paramsKey(peer.session.nonce), peer);
     peer.unreported = this.before(peer)?.unreported;
   }
 
@@ -150,8 +151,9 @@ export class FormerPeers implements TimerOwner {
   }
 
   private forget(peer: Peer): void {
-    this.byNonce.delete(paramsKey(peer.session.nonce));
-    this.core.bulkTasks.each(peer.requests.values(), (subscriber) => peer.detach(subscriber));
+    if (peer.session.nonce.length > 0) this.byNonce.delete(paramsKey(peer.session.nonce));
+    if (peer.requests.size > 0)
+      this.core.bulkTasks.each(peer.requests.values(), (subscriber) => peer.detach(subscriber));
   }
 
   onTimer(): void {

@@ -60,10 +60,13 @@ interface Greeter {
 /** Credentials that the connecting side presents in HELLO: a token, or a CURVE public key with a proof of ownership. */
 export type ShownCredentials = Partial<Pick<payload.Hello, 'token' | 'key' | 'proof'>>;
 
+let lastListed: readonly string[] = [];
 let lastKnown: readonly Feature[] = [];
 
 /** Returns the known features among a peer's. Consecutive peers of one release share the list, which saves 400 bytes each. */
 export function knownFeatures(listed: readonly string[]): readonly Feature[] {
+  if (listed === lastListed) return lastKnown;
+  lastListed = listed;
   const known = FEATURES.filter((feature) => listed.includes(feature));
   if (known.length !== lastKnown.length || known.some((feature, at) => feature !== lastKnown[at])) lastKnown = known;
   return lastKnown;

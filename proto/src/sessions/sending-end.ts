@@ -52,7 +52,7 @@ export abstract class SendingEnd implements Flushable {
     readonly link: Link,
     protected readonly context: SessionContext,
   ) {
-    this.outgoing = new Outgoing(context.allocate);
+    this.outgoing = new Outgoing((link.inProcess ?? context).allocate);
   }
 
   /** Queues a control message, which needs no credit. */
@@ -177,6 +177,8 @@ export abstract class SendingEnd implements Flushable {
     this.bytesOut += bytes;
     if (bytes >= LONG_BATCH) this.announce();
     else this.batchesOut += this.outgoing.flush(this.link);
+    // Other sessions release their buffer with each heartbeat.
+    if (this.link.inProcess !== undefined && this.target.length > 0) this.outgoing.rest();
   }
 
   /**

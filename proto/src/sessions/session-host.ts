@@ -138,14 +138,24 @@ export class SessionHost implements LinkEvents, TimerOwner {
     const asked = this.authenticating.get(link);
     if (asked !== undefined && sameBytes(asked, hello.nonce)) return;
     this.authenticating.delete(link);
+    void this.admit(link, hello);
+  }
+
+  /**
+   * Opens a session, or refuses it with BYE. A peer in this process calls this method in place of sending HELLO, and
+   * may leave its IDs empty. Returns a promise if the decision has to wait for the authentication.
+   * @internal
+   */
+  admit(link: Link, hello: payload.Hello): Promise<void> | undefined {
     const refusal = this.refusal(hello);
     if (refusal?.code === 'LIMIT_EXCEEDED') this.options.onFull?.(link, refusal.message);
     const admission = refusal ?? this.options.authenticate?.(hello, link);
-    if (admission instanceof Promise) this.awaitAdmission(link, hello, admission);
-    else this.decide(link, hello, admission);
+    if (admission instanceof Promise) return this.awaitAdmission(link, hello, admission);
+    this.decide(link, hello, admission);
+    return undefined;
   }
 
-  private awaitAdmission(link: Link, given: payload.Hello, admission: Promise<Admission>): void {
+  private awaitAdmission(link: Link, given: payload.Hello, admission: Promise<Admission>): Promise<void> {
     // Copy the nonces and instance ID, which are views into the received batch, because they are needed after
     // authentication completes.
     const { nonce, instance, previous } = given;
@@ -160,7 +170,7 @@ export class SessionHost implements LinkEvents, TimerOwner {
       this.decide(link, hello, this.stopping ? this.refusal(hello) : result);
       flusher.endStep();
     };
-    admission.then(answer, (error) => {
+    return admission.then(answer, (error) => {
       reportFault(onFault, error);
       answer(new TrunklineError('UNAUTHENTICATED'));
     });
@@ -189,6 +199,7 @@ export class SessionHost implements LinkEvents, TimerOwner {
       return;
     }
     this.sessions.set(link, session);
+    if (session.peer.instance.length === 0) return;
     this.newest.set(textOf(session.peer.instance), session);
     for (const other of this.busy) if (sameBytes(other.peer.instance, session.peer.instance)) other.liveness.doubt();
   }
@@ -290,7 +301,7 @@ export class SessionHost implements LinkEvents, TimerOwner {
 }
 
 function textOf(bytes: Uint8Array): string {
-  return String.fromCharCode(...bytes);
+  return bytes.length === 0 ? '' : String.fromCharCode(...bytes);
 }
 
 function isId(bytes: Uint8Array): boolean {

@@ -40,11 +40,15 @@ const transitions: Record<SessionState, readonly SessionState[]> = {
 
 const NO_FEATURES: readonly ReleasedFeature[] = [];
 const NO_NONCE = new Uint8Array(0);
+const NO_PEER: Identity = { instance: NO_NONCE, name: '' };
 const NO_CREDENTIALS: ShownCredentials = {};
 /** Factor by which `beatOften` increases the heartbeat rate. */
 const FAST_HEARTBEAT_FACTOR = 3;
 /** Maximum length of a peer's name, in characters. Longer names are truncated. */
 const MAX_NAME = 256;
+
+/** Copies an ID out of the batch in which it arrived. */
+const copyOf = (id: Uint8Array = NO_NONCE): Uint8Array => (id.length === 0 ? NO_NONCE : id.slice());
 
 /**
  * A session with one peer, from HELLO until BYE or a connection loss. The connecting and the accepting side use the
@@ -55,7 +59,7 @@ export class Session extends SendingEnd implements TimerOwner {
   /** @internal Keeps Vue from wrapping the session in a proxy, which cannot read the private names of its timers. */
   readonly [Symbol.toStringTag] = 'Session';
   /** Identity of the peer. Empty until the session is open. */
-  peer: Identity = { instance: new Uint8Array(0), name: '' };
+  peer: Identity = NO_PEER;
   /** Protocol extensions that both sides support. */
   peerFeatures: readonly ReleasedFeature[] = NO_FEATURES;
   /** Time at which the last batch was received. */
@@ -128,11 +132,10 @@ export class Session extends SendingEnd implements TimerOwner {
     hello: Omit<payload.Hello, 'features' | 'previous' | 'key' | 'proof'> & Partial<payload.Hello>,
     admission?: object,
   ): Session {
-    const previous = hello.previous?.length ? hello.previous.slice() : NO_NONCE;
-    const session = new Session(link, context, events, hello.nonce.slice(), NO_CREDENTIALS, previous);
+    const session = new Session(link, context, events, copyOf(hello.nonce), NO_CREDENTIALS, copyOf(hello.previous));
     session.admission = admission;
-    session.sendWelcome();
-    session.open({ features: [], ...hello });
+    if (link.inProcess === undefined) session.sendWelcome();
+    session.open(hello);
     return session;
   }
 
@@ -425,11 +428,11 @@ export class Session extends SendingEnd implements TimerOwner {
     return false;
   }
 
-  private open(peer: payload.Welcome): void {
+  private open(peer: Omit<payload.Welcome, 'features'> & Partial<payload.Welcome>): void {
     if (!this.move('open')) return;
-    this.peer = { instance: peer.instance.slice(), name: peer.name.slice(0, MAX_NAME) };
+    this.peer = { instance: copyOf(peer.instance), name: peer.name.slice(0, MAX_NAME) };
     this.peerMaxMessage = peer.maxMessage;
-    this.peerFeatures = knownFeatures(peer.features) as readonly ReleasedFeature[];
+    this.peerFeatures = knownFeatures(peer.features ?? NO_FEATURES) as readonly ReleasedFeature[];
     if (this.peerFeatures.includes('parts')) this.link.useParts?.();
     const { timers } = this.context;
     this.creditLimit = peer.credit;
@@ -437,8 +440,10 @@ export class Session extends SendingEnd implements TimerOwner {
     this.exhausted = peer.credit === 0;
     this.initialCredit = peer.credit;
     timers.stop(this.helloTimer);
-    timers.start(this.heartbeatTimer, this.beatAfter);
-    this.liveness.begin(peer.heartbeatMs);
+    if (this.link.inProcess === undefined) {
+      timers.start(this.heartbeatTimer, this.beatAfter);
+      this.liveness.begin(peer.heartbeatMs);
+    }
     this.events.onOpen(this);
   }
 
@@ -524,7 +529,8 @@ export class Session extends SendingEnd implements TimerOwner {
     this.end(new TrunklineError(code, text, { retryable }));
   }
 
-  private end(reason: TrunklineError): void {
+  /** @internal Ends the session without a message. A peer in this process calls it in place of sending BYE. */
+  end(reason: TrunklineError): void {
     if (!this.move('closed')) return;
     const { timers } = this.context;
     timers.stop(this.helloTimer);

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
-import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Flag, OFFSET } from '@trunkline/proto';
 import type { Found } from '../../protocol/direct-reads.js';
 import { isNotModified } from '../etags.js';
@@ -29,7 +29,6 @@ class Representation {
   /** A string has one character per byte. */
   readonly body: string | Buffer;
   private hash = '';
-  private last: { readonly variant: number; readonly headers: OutgoingHttpHeaders } | undefined = undefined;
 
   /** @throws TrunklineError META_INVALID */
   constructor(message: StreamMessage, asJson: boolean) {
@@ -48,24 +47,7 @@ class Representation {
     this.hash = `"${hash.digest('base64url').slice(0, 22)}"`;
     return this.hash;
   }
-
-  headers(responder: HttpResponder, { isValue, isPrivate }: AnswerCall, isStale: boolean): OutgoingHttpHeaders {
-    const variant = Number(isValue) + 2 * Number(isStale) + 4 * Number(isPrivate);
-    if (this.last?.variant === variant) return this.last.headers;
-    const headers = {
-      ...responder.headers,
-      'content-type': this.type,
-      'content-length': `${this.body.length}`,
-      ...statusHeader(isStale),
-      // Every use is revalidated, so the dispatcher authorizes and counts each caller.
-      ...(isValue && { etag: this.etag, 'cache-control': isPrivate ? 'private, no-cache' : 'no-cache' }),
-    };
-    this.last = { variant, headers };
-    return headers;
-  }
 }
-
-const statusHeader = (isStale: boolean) => ({ 'trunkline-status': isStale ? 'stale' : 'live' });
 
 function typeOf({ contentType, isJson, body }: StreamMessage): string {
   if (MEDIA_TYPE.test(contentType)) return contentType;
@@ -82,7 +64,7 @@ export class AnswerResponses {
   /** Sends the result of a subscription. */
   send(call: AnswerCall, { message, status }: Answer): void {
     const isStale = status === 'stale';
-    if (message === undefined) this.responder.empty(call.response, statusHeader(isStale));
+    if (message === undefined) this.responder.empty(call.response, { 'trunkline-status': isStale ? 'stale' : 'live' });
     else this.write(call, new Representation(message, call.asJson), isStale);
   }
 
@@ -101,11 +83,17 @@ export class AnswerResponses {
   }
 
   private write(call: AnswerCall, content: Representation, isStale: boolean): void {
-    const headers = content.headers(this.responder, call, isStale);
-    if (call.isValue && isNotModified(call.request, content.etag)) {
-      const { 'content-type': _type, 'content-length': _length, ...others } = headers;
-      this.responder.write(call.response, 304, others, '');
-    } else this.responder.write(call.response, 200, headers, content.body);
+    const { request, response, isValue, isPrivate } = call;
+    const isKnown = isValue && isNotModified(request, content.etag);
+    const more = isKnown ? [] : ['content-type', content.type, 'content-length', `${content.body.length}`];
+    more.push('trunkline-status', isStale ? 'stale' : 'live');
+    if (isValue) more.push('etag', content.etag);
+    // Every use of a value is revalidated, so the dispatcher authorizes and counts each caller.
+    const headers = this.responder.headerList(
+      isValue ? (isPrivate ? 'private, no-cache' : 'no-cache') : 'no-store',
+      more,
+    );
+    this.responder.write(response, isKnown ? 304 : 200, headers, isKnown ? '' : content.body);
   }
 }
 

@@ -1,4 +1,4 @@
-import { type ErrorCode, knownCode, payload, TrunklineError } from '@trunkline/proto';
+import { type ErrorCode, errorCodes, knownCode, payload, TrunklineError } from '@trunkline/proto';
 import { isOversizedParams } from '../../protocol/admission.js';
 import { statusOf } from '../responses.js';
 
@@ -19,6 +19,8 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   TIMEOUT: 504,
 };
 
+export const CALL_OVER = new TrunklineError('CLOSED', 'the HTTP request has ended');
+
 /** A subscription sends neither a body nor metadata, so only a provider's response can cause these errors in it. */
 const INVALID_RESPONSES: readonly ErrorCode[] = ['BODY_INVALID', 'META_INVALID'];
 
@@ -36,7 +38,7 @@ export function isInvalidRequest(error: TrunklineError): boolean {
   return error.code !== 'ABORTED' && [400, 404, 413].includes(clientStatus(error));
 }
 
-export function errorFields({ code, message, retryable, position, exit }: TrunklineError): object {
+export function errorFields({ code, message, retryable, position, exit }: Ending): object {
   return { code, message, retryable, position, exit };
 }
 
@@ -47,11 +49,19 @@ export function refusalOf(batch: Uint8Array, at: number): TrunklineError {
   return new SessionError(knownCode(code, 'REFUSED'), message || undefined, more);
 }
 
-/** Decodes an END message. The code of the result is COMPLETED if the stream ended normally. */
-export function endingOf(batch: Uint8Array, at: number): TrunklineError {
-  const { code, message, retryable, exit } = payload.readPayload(payload.end, batch, at);
-  return new SessionError(knownCode(code || 'COMPLETED', 'REFUSED'), message || undefined, { retryable, exit });
+/** How a stream has ended. Most end normally, so this is no error object, whose stack trace would be costly. */
+export interface Ending extends Pick<TrunklineError, 'code' | 'message' | 'retryable' | 'exit'> {
+  readonly position?: number | undefined;
+  /** Whether a filter has withheld the stream's last response. */
+  readonly hidden?: boolean | undefined;
 }
 
-export const isSuccess = ({ code, exit = 0 }: TrunklineError): boolean =>
+/** Decodes an END message. The code of the result is COMPLETED if the stream ended normally. */
+export function endingOf(batch: Uint8Array, at: number): Ending {
+  const { code: given, message, retryable, exit, hidden } = payload.readPayload(payload.end, batch, at);
+  const code = knownCode(given || 'COMPLETED', 'REFUSED');
+  return { code, message: message || errorCodes[code], retryable, exit, hidden };
+}
+
+export const isSuccess = ({ code, exit = 0 }: Ending): boolean =>
   code === 'COMPLETED' || (code === 'EXITED' && exit === 0);

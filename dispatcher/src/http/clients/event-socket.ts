@@ -48,7 +48,7 @@ export class EventSocket {
   /** The callbacks of `whenReceived` whose events the operating system has not accepted yet. */
   private marks: (() => void)[] | undefined = undefined;
 
-  /** @param response A response whose headers have been sent. */
+  /** @param response A response whose headers have been written. The first events uncork its socket. */
   constructor(
     private readonly response: ServerResponse,
     private readonly services: SocketServices,
@@ -56,7 +56,7 @@ export class EventSocket {
   ) {
     this.socket = response.socket!;
     this.isChunked = response.chunkedEncoding;
-    response.once('close', () => this.charge(0));
+    response.on('close', () => this.charge(0));
   }
 
   get unsent(): number {
@@ -67,7 +67,9 @@ export class EventSocket {
   write(data: Part, credit = 0): void {
     // An empty chunk would end the response.
     if (data === '') return;
-    if (this.parts.push(data) === 1) this.services.writes.add(this);
+    const { parts } = this;
+    if (typeof data === 'string' && typeof parts.at(-1) === 'string') parts[parts.length - 1] += data;
+    else if (parts.push(data) === 1) this.services.writes.add(this);
     this.pendingLength += typeof data === 'function' ? credit : data.length;
     this.owed += credit;
   }
@@ -97,12 +99,9 @@ export class EventSocket {
 
   private writeDirectly(parts: readonly Part[]): void {
     const { socket } = this;
-    if (parts.length === 1) socket.write(this.encoded(parts[0]!));
-    else {
-      socket.cork();
-      for (const part of parts) socket.write(this.encoded(part));
-      socket.uncork();
-    }
+    if (parts.length > 1 && socket.writableCorked === 0) socket.cork();
+    for (const part of parts) socket.write(this.encoded(part));
+    socket.uncork();
   }
 
   private writePaced(parts: readonly Part[]): void {
@@ -111,6 +110,7 @@ export class EventSocket {
   }
 
   private paced(): PacedWriter {
+    this.socket.uncork();
     this.backlog ??= new PacedWriter(this.response, this.socket, this.services.limits.takeMs, () => {
       this.backlog = undefined;
       this.charge(0);

@@ -1,11 +1,9 @@
 import { createHash } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { setImmediate as nextTurn } from 'node:timers/promises';
-import { paramsKey, payload, singleMessage, TrunklineError, Type, writeJson } from '@trunkline/proto';
+import { type Meta, paramsKey, payload, TrunklineError, Type } from '@trunkline/proto';
 import type { Principal } from '../../access/access.js';
 import type { AdminContext } from '../../admin/context.js';
 import type { MemoryAccount } from '../../memory/accounts.js';
-import type { Destination } from '../../memory/budget.js';
 import type { Peer } from '../../peers/peer.js';
 import { ClientAdmission, overflowOfPage, unknownService } from '../../protocol/admission.js';
 import { StreamMember } from '../../streams/delivery/member.js';
@@ -15,38 +13,40 @@ import { PREFLIGHT_VARY, VARY } from '../cors.js';
 import { isRead } from '../guards.js';
 import { HTTP_LINGER } from '../options.js';
 import { canonicalParams } from '../query.js';
-import { bodyOf, type HttpLimits, HttpResponder, tokenOf } from '../responses.js';
+import { type HttpLimits, HttpResponder, tokenOf } from '../responses.js';
 import { type AnswerCall, AnswerResponses } from './answer-response.js';
 import { cookieToken } from './cookie.js';
 import { DirectCalls, lingerAfterValue } from './direct-calls.js';
-import { clientStatus, errorFields, isInvalidRequest, SessionError } from './errors.js';
+import { CALL_OVER, clientStatus, errorFields, isInvalidRequest, SessionError } from './errors.js';
 import { EventCache, type EventFormat, NDJSON, SSE_BODY, SSE_JSON } from './event-formats.js';
 import { END_ID, type EventId, fromBase64, parseEventId, toBase64 } from './event-id.js';
 import { FlushQueue } from './flush-queue.js';
 import { LocalSession, labelOf } from './local-session.js';
 import { invalidOption, type Options } from './options.js';
+import { pooledMessage } from './pooled-bytes.js';
 import { Post } from './post.js';
 import { BODY_TYPES, type BodyType, metaOf, Publication } from './publish.js';
 import { RequestAnswer } from './request-answer.js';
+import { arrivedBody, RequestBodies, SHORT_BODY } from './request-bodies.js';
 import type { Route } from './routes.js';
 import { SendQueues } from './send-queues.js';
-import { beginStream, disconnection, StreamResponse, type StreamServices } from './stream-response.js';
+import {
+  beginStream,
+  disconnection,
+  type StreamRequest,
+  StreamResponse,
+  type StreamServices,
+} from './stream-response.js';
 import { resolveTarget } from './targets.js';
 import { ValueAnswer } from './value-answer.js';
 
 /** Maximum size of the body of a publish, in bytes. */
 const MAX_PUBLISH_BODY = 16 * 1024 * 1024;
-/** Fraction of the memory limit for all bodies, which are copied twice before they are stored. */
-const BODY_SHARE = 1 / 8;
 const PARAMS_TYPES: readonly BodyType[] = BODY_TYPES.filter((type) => type !== 'application/x-ndjson');
 const NO_EPOCH = new Uint8Array(0);
 
-const CALL_OVER = new TrunklineError('CLOSED', 'the HTTP request has ended');
 /** Retryable, so that the dispatcher keeps counting the responses that a filtered subscription misses. */
 const READER_LEFT = new TrunklineError('CLOSED', 'the HTTP client has disconnected', { retryable: true });
-
-/** Bodies up to this size are read before a session is opened, in case the answer is cached. */
-const MAX_DIRECT_BODY = 4096;
 
 interface Call {
   readonly route: Route;
@@ -57,8 +57,15 @@ interface Call {
   readonly token: string;
 }
 
+/** Returns a promise only if the step has to wait, so that most requests reach the dispatcher in one turn. */
+type Step = () => Promise<void> | void;
+
 interface SingleCall extends AnswerCall {
   readonly timeout: number;
+}
+
+interface StreamTerms extends Pick<StreamRequest, 'format' | 'after' | 'heartbeat'> {
+  readonly isLive: boolean;
 }
 
 /** The decisions that the HTTP server makes about a request's connection. */
@@ -67,6 +74,8 @@ export interface ClientGate {
   admit(request: IncomingMessage): string;
   becomeSession(request: IncomingMessage): void;
   becomeStream(request: IncomingMessage): void;
+  /** Logs and answers an unexpected error. */
+  fail(response: ServerResponse, error: unknown): void;
 }
 
 /** A call whose session is open and may use the code. */
@@ -88,16 +97,18 @@ export class HttpClients implements StreamServices {
   readonly writes: FlushQueue;
   readonly sendQueues = new SendQueues();
   readonly memory: MemoryAccount;
-  /** The batches on their way to the dispatcher. A separate queue, so that a call does not wait for a large fan-out. */
-  private readonly deliveries: FlushQueue;
+  /**
+   * The steps of all requests, from the opening of a session to its end. They run together once the event loop has read
+   * all connections, and so share their writes and commits. It is not `writes`, where a call would wait for a fan-out.
+   */
+  private readonly steps: FlushQueue;
   readonly cache = new EventCache();
   /** The nonces of the open streams' sessions, in Base64url. */
   private readonly streams = new Set<string>();
   private readonly authentication: HttpAuthentication;
   private readonly direct: DirectCalls;
   private readonly answers: AnswerResponses;
-  private bodyBytes = 0;
-  private turn: Promise<void> | undefined = undefined;
+  private readonly bodies: RequestBodies;
 
   constructor(
     private readonly dispatcher: AdminContext,
@@ -110,29 +121,50 @@ export class HttpClients implements StreamServices {
     this.answers = new AnswerResponses(this.responder);
     const { context, memory } = dispatcher.core;
     this.writes = new FlushQueue(context.onFault);
-    this.deliveries = new FlushQueue(context.onFault);
+    this.steps = new FlushQueue(context.onFault);
+    this.bodies = new RequestBodies(dispatcher.core, limits);
     this.memory = memory.outboxes;
   }
 
   /** Answers a request that has passed the Host and Origin guards. */
-  async answer(route: Route, request: IncomingMessage, response: ServerResponse): Promise<void> {
+  answer(route: Route, request: IncomingMessage, response: ServerResponse): void {
     if (this.answerByHeaders(route, request, response)) return;
-    const format = route.verb === 'stream' ? formatOf(request, route.query) : undefined;
-    try {
+    this.attempt(route, response, () => {
       const token =
         tokenOf(request) || (isRead(request) ? cookieToken(request, this.dispatcher.configuration.http) : '');
       const call = { route, request, response, options: route.options, address: this.gate.admit(request), token };
-      if (format !== undefined) return await this.stream(call, format);
-      const identified = this.identify(call);
-      const principal = identified instanceof Promise ? await identified : identified;
-      if (route.verb === 'push') return await this.push(call, principal);
-      const pending = route.verb === 'publish' ? this.publish(call) : this.single(call, principal);
-      if (pending !== undefined) await pending;
+      if (route.verb === 'stream') return this.stream(call, formatOf(request, route.query));
+      const found = this.identify(call);
+      return found instanceof Promise
+        ? found.then((principal) => this.serve(call, principal))
+        : this.serve(call, found);
+    });
+  }
+
+  private serve(call: Call, principal: Principal): Promise<void> | void {
+    const { verb } = call.route;
+    if (verb === 'push') return this.inTurn(call, () => this.push(call, principal));
+    return verb === 'publish' ? this.publish(call) : this.single(call, principal);
+  }
+
+  /** Runs a step of a request, and answers with its error if it fails. */
+  private attempt(route: Route, response: ServerResponse, step: Step): void {
+    try {
+      step()?.catch((error) => this.fail(route, response, error));
     } catch (error) {
-      if (!(error instanceof TrunklineError)) throw error;
-      this.noteFailure(route, error);
-      this.refuse(response, error, format);
+      this.fail(route, response, error);
     }
+  }
+
+  private inTurn({ route, response }: Call, step: Step): void {
+    this.steps.add({ flush: () => this.attempt(route, response, step) });
+  }
+
+  private fail(route: Route, response: ServerResponse, error: unknown): void {
+    if (error instanceof TrunklineError) {
+      this.noteFailure(route, error);
+      this.refuse(response, error, route.verb === 'stream' ? formatOf(response.req, route.query) : undefined);
+    } else this.gate.fail(response, error);
   }
 
   /** Counts the errors of the HTTP layer. Sessions, limits and the audit log count their own. */
@@ -189,24 +221,38 @@ export class HttpClients implements StreamServices {
     this.responder.sendError(response, status, { error: errorFields(error), ...more });
   }
 
-  /** Opens the session of a call. The session ends with the response. */
-  private async open({ route, request, response, address, token }: Call, after?: EventId): Promise<OpenCall> {
-    const { dispatcher } = this;
-    const { verb, target } = route;
-    // The client may have left while its token was verified or its body was read, and no `close` event would follow.
-    if (response.destroyed) throw CALL_OVER;
+  /** Opens the session of a call, and passes it to `serve`. The session ends with the response. */
+  private inSession(call: Call, serve: (opened: OpenCall) => Promise<void> | void, after?: EventId): void {
+    const { route, request, response, address, token } = call;
     this.gate.becomeSession(request);
-    const session = new LocalSession(dispatcher, this.deliveries, address, verb !== 'stream');
-    const nonce = toBase64(session.nonce);
-    if (verb === 'stream') this.streams.add(nonce);
-    response.once('close', () => {
-      this.streams.delete(nonce);
-      session.close(verb === 'stream' ? READER_LEFT : CALL_OVER);
+    this.inTurn(call, () => {
+      // If the client has left, no `close` event would follow.
+      if (response.destroyed) throw CALL_OVER;
+      const session = this.sessionOf(response, address, route.verb !== 'stream');
+      if (after !== undefined) session.resumes = { epoch: fromBase64(after.epoch), nonce: fromBase64(after.session) };
+      // Naming an open session as the previous one would cancel its subscription, but the ID may come from another tab.
+      const previous = after === undefined || this.streams.has(after.session) ? undefined : fromBase64(after.session);
+      const verifying = session.open(token, previous);
+      const proceed = () => serve(this.authorize(session, route));
+      return verifying === undefined ? proceed() : verifying.then(proceed);
     });
-    // Naming an open session as the previous one would cancel its subscription, but the ID may come from another tab.
-    const previous = after === undefined || this.streams.has(after.session) ? undefined : fromBase64(after.session);
-    if (after !== undefined) session.resumes = { epoch: fromBase64(after.epoch), nonce: fromBase64(after.session) };
-    const peer = await session.open(token, previous);
+  }
+
+  /** A separate method, so that the listener of a stream does not keep the whole call in memory. */
+  private sessionOf(response: ServerResponse, address: string, isCall: boolean): LocalSession {
+    const session = new LocalSession(this.dispatcher, this.steps, address, isCall);
+    const nonce = isCall ? '' : toBase64(session.nonce);
+    if (!isCall) this.streams.add(nonce);
+    response.on('close', () => {
+      this.streams.delete(nonce);
+      session.close(isCall ? CALL_OVER : READER_LEFT);
+    });
+    return session;
+  }
+
+  private authorize(session: LocalSession, { verb, target }: Route): OpenCall {
+    const { dispatcher } = this;
+    const { peer } = session;
     const permission = verb === 'publish' ? 'publish' : 'subscribe';
     const code = resolveTarget(dispatcher.configuration, peer, permission, target);
     const isQueue = dispatcher.owners.find(code)?.kind === 'queue';
@@ -219,7 +265,7 @@ export class HttpClients implements StreamServices {
     return this.dispatcher.configuration.http?.linger ?? HTTP_LINGER;
   }
 
-  private async stream(call: Call, format: EventFormat): Promise<void> {
+  private stream(call: Call, format: EventFormat): void {
     const { request, response, options } = call;
     const lastId = String(request.headers['last-event-id'] ?? '') || options.lastEventId;
     if (lastId === END_ID) {
@@ -228,14 +274,19 @@ export class HttpClients implements StreamServices {
     }
     const after = lastId === '' ? undefined : parseEventId(lastId);
     options.choice('output');
-    const { heartbeat } = options;
+    const terms = { format, after, heartbeat: options.heartbeat, isLive: options.choice('start') === 'live' };
+    const resumed = request.method === 'HEAD' ? undefined : after;
+    this.inSession(call, (opened) => this.serveStream(call, opened, terms), resumed);
+  }
+
+  private serveStream({ request, response, options }: Call, opened: OpenCall, terms: StreamTerms): void {
+    const { format, after, heartbeat, isLive } = terms;
     const { KEPT, LIVE, AFTER } = payload.StartFrom;
-    const from = options.choice('start') === 'live' ? LIVE : KEPT;
-    const isHead = request.method === 'HEAD';
-    const opened = await this.open(call, isHead ? undefined : after);
+    const from = isLive ? LIVE : KEPT;
     const { session, code, service } = opened;
     const params = options.params(service?.paramsSchema?.rule);
     const message = requestMessage(session, code, {
+      request: 1,
       params,
       filter: options.text('filter').trim(),
       removals: options.choice('removals') === 'true',
@@ -248,7 +299,7 @@ export class HttpClients implements StreamServices {
           ? { from, sequence: 0, epoch: NO_EPOCH }
           : { from: AFTER, sequence: after.sequence, epoch: fromBase64(after.epoch), count: after.count },
     });
-    if (isHead) {
+    if (request.method === 'HEAD') {
       this.checkAdmission(opened, message);
       beginStream(this.responder, response, format);
       return;
@@ -281,8 +332,8 @@ export class HttpClients implements StreamServices {
     admission.laneOptions(peer, service, fields, code);
   }
 
-  /** Answers `value` or `request`. Returns undefined if the response has been sent at once. */
-  private single(call: Call, principal: Principal): Promise<void> | undefined {
+  /** Answers `value` or `request`. */
+  private single(call: Call, principal: Principal): Promise<void> | void {
     const { route, request, response, options, address } = call;
     const { timeout } = options;
     const isValue = route.verb === 'value';
@@ -290,8 +341,9 @@ export class HttpClients implements StreamServices {
     const single = { request, response, isValue, isPrivate, asJson: options.choice('output') === 'json', timeout };
     const reader = { principal, address };
     const found = isValue ? this.direct.value(route, reader) : undefined;
-    if (found !== undefined) return void this.answers.sendFound(single, found);
-    const isShort = !isValue && Number(request.headers['content-length'] ?? Number.NaN) <= MAX_DIRECT_BODY;
+    if (found !== undefined) return this.answers.sendFound(single, found);
+    // A short body is read before a session is opened, in case the answer is cached.
+    const isShort = !isValue && Number(request.headers['content-length'] ?? Number.NaN) <= SHORT_BODY;
     const service = isShort ? this.direct.cachingService(route, reader) : undefined;
     return service === undefined ? this.subscribe(call, single) : this.requestCached(call, single, service);
   }
@@ -302,23 +354,31 @@ export class HttpClients implements StreamServices {
     const principal = this.dispatcher.authenticator.recall(call.token);
     const reader = principal && { principal, address: this.gate.admit(call.request) };
     const found = reader && this.direct.answer(call.route, reader, (current) => paramsOf(call, body, current));
-    if (found === undefined) await this.subscribe(call, single, body);
+    if (found === undefined) this.subscribe(call, single, body);
     else this.answers.sendFound(single, found);
   }
 
   /** @param body The body of a `request`, if it has been read. */
-  private async subscribe(call: Call, single: SingleCall, body?: Buffer): Promise<void> {
+  private subscribe(call: Call, single: SingleCall, body?: Buffer): void {
+    this.inSession(call, (opened) => {
+      const { service } = opened;
+      if (single.isValue)
+        return this.awaitAnswer(call, single, opened, call.options.params(service?.paramsSchema?.rule));
+      const ask = (bytes: Buffer) => this.awaitAnswer(call, single, opened, paramsOf(call, bytes, service));
+      const read = body ?? this.readParams(call, service);
+      return read instanceof Promise ? read.then(ask) : ask(read);
+    });
+  }
+
+  private async awaitAnswer(call: Call, single: SingleCall, opened: OpenCall, params: Uint8Array): Promise<void> {
     const { options } = call;
     const { isValue } = single;
-    const { session, peer, code, service } = await this.open(call);
-    const params = isValue
-      ? options.params(service?.paramsSchema?.rule)
-      : paramsOf(call, body ?? (await this.readParams(call, service)), service);
+    const { session, peer, code, service } = opened;
     const from = isValue ? payload.StartFrom.KEPT : payload.StartFrom.LIVE;
     const start = { from, sequence: 0, epoch: NO_EPOCH };
     const filter = options.text('filter').trim();
     const execution = isValue ? '' : executionOf(call.request);
-    const message = requestMessage(session, code, { params, filter, start, call: true, execution });
+    const message = requestMessage(session, code, { request: 1, params, filter, start, call: true, execution });
     // A lingering stream that retains nothing would make the next caller wait for a change.
     if (isValue && service?.definition.keep.mode !== 'none') {
       session.linger = lingerAfterValue(this.dispatcher.configuration, code);
@@ -331,32 +391,39 @@ export class HttpClients implements StreamServices {
           waitsForMatch: options.text('timeout') !== '',
         })
       : new RequestAnswer(session, request);
-    this.answers.send(single, await result.finally(() => session.close(CALL_OVER)));
+    try {
+      this.answers.send(single, await result);
+    } finally {
+      session.close(CALL_OVER);
+    }
   }
 
-  private readParams(call: Call, service: Service | undefined): Promise<Buffer> {
+  private readParams(call: Call, service: Service | undefined): Buffer | Promise<Buffer> {
     // Whitespace and escapes make JSON longer than its canonical form, whose size the service checks.
-    return this.readBody(call, service === undefined ? undefined : 4 * service.definition.limits.maxParams);
+    return this.bodies.read(call.response, service === undefined ? undefined : 4 * service.definition.limits.maxParams);
   }
 
-  private async publish(call: Call): Promise<void> {
-    const { request, response, options } = call;
-    const { timeout } = options;
-    const meta = metaOf(options, request.headers['idempotency-key']?.toString());
-    const { session, code } = await this.open(call);
+  private publish(call: Call): void {
+    const { timeout } = call.options;
+    const meta = metaOf(call.options, call.request.headers['idempotency-key']?.toString());
+    this.inSession(call, (opened) => this.store(call, opened, meta, timeout));
+  }
+
+  private async store(call: Call, { session, code }: OpenCall, meta: Partial<Meta>, timeout: number): Promise<void> {
+    const { request, response } = call;
     const publication = new Publication(session, code);
     const type = bodyTypeOf(request);
-    await publication.parse(type, await this.readBody(call, MAX_PUBLISH_BODY, this.dispatcher.queues.find(code)), meta);
+    const isLines = type === 'application/x-ndjson';
+    const read = this.bodies.read(response, MAX_PUBLISH_BODY, this.dispatcher.queues.find(code));
+    const body = read instanceof Promise ? await read : read;
+    if (isLines) await publication.parseLines(body, meta);
+    else publication.parseMessage(body, type === 'application/json', meta);
     const error = await publication.store(timeout);
     session.close(CALL_OVER);
     const { sequences } = publication;
-    const isLines = type === 'application/x-ndjson';
     if (error?.code === 'TIMEOUT') this.dispatcher.core.failures.note('publish', error.message, code);
     if (error !== undefined) this.refuse(response, error, undefined, isLines ? { sequences } : {});
-    else {
-      const stored = writeJson(isLines ? { sequences } : { sequence: sequences[0] });
-      this.responder.send(response, 201, 'application/json', `${stored}\n`);
-    }
+    else this.responder.json(response, JSON.stringify(isLines ? { sequences } : { sequence: sequences[0] }), 201);
   }
 
   /** Answers a post to a pushed service, which needs no session. */
@@ -368,10 +435,7 @@ export class HttpClients implements StreamServices {
     let post = this.postOf(call, principal);
     if (request.headers['idempotency-key'] !== undefined)
       throw invalidOption('only queues deduplicate by Idempotency-Key: put an ID in the event instead');
-    await this.allRequestsRead();
-    // A short body has usually arrived with the headers, and then needs no listeners or accounting.
-    const isBuffered = request.complete && request.readableLength > 0 && request.readableLength <= MAX_DIRECT_BODY;
-    const body: Buffer = (isBuffered && request.read()) || (await this.readBody(call, MAX_PUBLISH_BODY));
+    const body = arrivedBody(request) ?? (await this.bodies.read(response, MAX_PUBLISH_BODY));
     // The token may have expired, and the configuration changed, while the client was sending.
     const current = await dispatcher.authenticator.refresh(principal, address);
     if (current instanceof TrunklineError) throw current;
@@ -383,53 +447,12 @@ export class HttpClients implements StreamServices {
     await post.deliver(timeout);
     const reply = post.reply(isLines);
     if (post.error !== undefined) this.refuse(response, post.error, undefined, reply);
-    else if (isLines) this.responder.json(response, JSON.stringify(reply));
-    else this.responder.shortJson(response, JSON.stringify(reply));
-  }
-
-  /**
-   * Resolves once per event-loop iteration, so that the posts of all connections pass each step together.
-   * This saves about a fifth of the CPU time of a post.
-   */
-  private allRequestsRead(): Promise<void> {
-    this.turn ??= nextTurn().then(() => {
-      this.turn = undefined;
-    });
-    return this.turn;
+    else this.responder.json(response, JSON.stringify(reply));
   }
 
   private postOf({ route, address }: Call, principal: Principal): Post {
     const subject = { session: 0, name: principal.name, role: principal.role.name, address };
     return new Post(this.dispatcher, { core: this.dispatcher.core, principal, subject }, route);
-  }
-
-  /**
-   * Reads a body, which counts against the limit on all bodies and the memory budget until the response ends. Publishes
-   * to a queue that lacks memory may use half of that limit, so that they cannot crowd out other requests.
-   */
-  private readBody({ request, response }: Call, max: number | undefined, queue?: Destination): Promise<Buffer> {
-    const { memory } = this.dispatcher.core;
-    const allBodies = Math.min(this.limits.bodyBytes, memory.share(BODY_SHARE));
-    let charged = 0;
-    let isOver = response.destroyed;
-    const charge = (bytes: number) => {
-      charged += bytes;
-      this.bodyBytes += bytes;
-      memory.incoming.add(bytes);
-    };
-    response.once('close', () => {
-      isOver = true;
-      charge(-charged);
-    });
-    return bodyOf(request, max, (bytes) => {
-      if (isOver) return CALL_OVER;
-      charge(bytes);
-      if (this.bodyBytes <= (queue?.lacksMemory(charged) ? allBodies / 2 : allBodies)) return undefined;
-      this.dispatcher.core.failures.note('limit', 'too many large HTTP requests in progress');
-      return new TrunklineError('LIMIT_EXCEEDED', 'too many large requests in progress: retry later', {
-        retryable: true,
-      });
-    });
   }
 }
 
@@ -453,9 +476,7 @@ function memberOf({ requests }: Peer): StreamMember | undefined {
 }
 
 function requestMessage(session: LocalSession, code: number, fields: Partial<payload.Request>): Uint8Array {
-  return session.checked(
-    singleMessage({ type: Type.REQUEST, code }, payload.request.encode({ request: 1, ...fields })),
-  );
+  return session.checked(pooledMessage({ type: Type.REQUEST, code }, payload.request.encode(fields)));
 }
 
 function formatOf({ headers }: IncomingMessage, query: URLSearchParams): EventFormat {

@@ -1,3 +1,4 @@
+import { randomFillSync } from 'node:crypto';
 import {
   isData,
   knownCode,
@@ -14,13 +15,12 @@ import {
 import type { AdminContext } from '../../admin/context.js';
 import type { Peer } from '../../peers/peer.js';
 import type { FlushQueue } from './flush-queue.js';
+import { allocate } from './pooled-bytes.js';
 
 /** Receive window of a session, in bytes. It bounds the responses that wait for a slow HTTP client outside the outbox. */
 const WINDOW = 256 * 1024;
 /** Number of consumed bytes after which the session grants more credit (PROTOCOL.md M-38). */
 const CREDIT_STEP = 32 * 1024;
-/** The heartbeat interval to announce, in ms. The link reports its own liveness, so no heartbeat is ever sent. */
-const HEARTBEAT = 3_600_000;
 const FEATURES = [
   'notice',
   'verbs',
@@ -35,6 +35,9 @@ const FEATURES = [
   'marks',
 ];
 const NONCE_BYTES = 9;
+const NONE = new Uint8Array(0);
+const IN_PROCESS = { allocate };
+const LOST = new TrunklineError('SESSION_LOST', 'the dispatcher closed the session', { retryable: true });
 
 /** Receives the messages of a session. The methods are called while the dispatcher flushes, and must not reenter it. */
 export interface SessionListener {
@@ -53,9 +56,23 @@ type Resumed = NonNullable<Link['http']>['resumes'];
 
 export const labelOf = (address: string): string => `http ${address}`;
 
+/** Random bytes are drawn in advance, because a draw takes about as long for many nonces as for one. */
+const nonces = new Uint8Array(256 * NONCE_BYTES);
+let usedNonceBytes = nonces.length;
+
+function nextNonce(): Uint8Array {
+  if (usedNonceBytes === nonces.length) {
+    randomFillSync(nonces);
+    usedNonceBytes = 0;
+  }
+  usedNonceBytes += NONCE_BYTES;
+  return nonces.slice(usedNonceBytes - NONCE_BYTES, usedNonceBytes);
+}
+
 /** The dispatcher's end of the in-memory link. */
 class LocalLink implements Link {
   readonly label: string;
+  readonly inProcess = IN_PROCESS;
   readonly http = { linger: 0, isCall: false, resumes: undefined as Resumed };
 
   constructor(
@@ -70,11 +87,7 @@ class LocalLink implements Link {
   }
 
   close(): void {
-    this.client.end(new TrunklineError('SESSION_LOST', 'the dispatcher closed the session', { retryable: true }));
-  }
-
-  partSilence(): number {
-    return 0;
+    this.client.end(LOST);
   }
 
   get unsent(): number {
@@ -84,13 +97,14 @@ class LocalLink implements Link {
 
 /**
  * The client side of the session that serves one HTTP request. Authentication, roles, limits, the audit log and
- * clustering therefore apply as they do to an SDK. An in-memory link loses nothing, so this side needs neither
- * heartbeats nor reconnection.
+ * clustering therefore apply as they do to an SDK. The session is opened and closed by function calls, and has no
+ * heartbeats.
  */
 export class LocalSession {
+  /** Names the session of a stream in its event IDs. Empty for a call. */
   readonly nonce: Uint8Array;
   /** Total number of data bytes that the dispatcher allows this side to send. */
-  creditLimit = 0;
+  creditLimit: number;
   private readonly link: LocalLink;
   private listener: SessionListener | undefined = undefined;
   private closedBy: TrunklineError | undefined = undefined;
@@ -99,31 +113,42 @@ export class LocalSession {
 
   constructor(
     private readonly dispatcher: Pick<AdminContext, 'host' | 'core'>,
-    private readonly deliveries: FlushQueue,
+    private readonly steps: FlushQueue,
     address: string,
     isCall: boolean,
   ) {
     this.link = new LocalLink(address, this);
     this.link.http.isCall = isCall;
-    this.nonce = dispatcher.core.context.random.bytes(NONCE_BYTES);
+    this.nonce = isCall ? NONE : nextNonce();
+    this.creditLimit = dispatcher.core.context.limits.receiveWindow;
   }
 
   /**
-   * Opens the session, and resolves with the dispatcher's state for it.
+   * Opens the session. Returns a promise if the token's signature has to be verified first.
    * @param previous Nonce of the session that this one resumes.
-   * @throws TrunklineError if the dispatcher refuses the session.
    */
-  async open(token: string, previous: Uint8Array = new Uint8Array(0)): Promise<Peer> {
-    const { nonce } = this;
-    const { maxMessage } = this.dispatcher.core.context.limits;
-    const terms = { heartbeatMs: HEARTBEAT, maxMessage, credit: WINDOW, features: FEATURES };
-    const hello = payload.hello.encode({ nonce, instance: nonce, previous, name: 'http', token, ...terms });
-    await new Promise<void>((resolve, reject) => {
-      this.listen({ control: () => resolve(), closed: reject });
-      this.send(this.checked(singleMessage({ type: Type.HELLO }, hello)));
+  open(token: string, previous: Uint8Array = NONE): Promise<void> | undefined {
+    const { maxMessage, heartbeat } = this.dispatcher.core.context.limits;
+    return this.dispatcher.host.admit(this.link, {
+      nonce: this.nonce,
+      instance: NONE,
+      previous,
+      name: 'http',
+      token,
+      key: NONE,
+      proof: NONE,
+      heartbeatMs: heartbeat,
+      maxMessage,
+      credit: WINDOW,
+      features: FEATURES,
     });
-    if (this.closedBy !== undefined) throw this.closedBy;
-    return this.dispatcher.host.sessionOf(this.link)!.owner as Peer;
+  }
+
+  /** The dispatcher's state for the session. @throws TrunklineError if the session was refused or has ended. */
+  get peer(): Peer {
+    const session = this.dispatcher.host.sessionOf(this.link);
+    if (this.closedBy !== undefined || session === undefined) throw this.closedBy ?? LOST;
+    return session.owner as Peer;
   }
 
   /** @throws TrunklineError if the session has ended. */
@@ -153,15 +178,10 @@ export class LocalSession {
     throw new TrunklineError('MESSAGE_TOO_LARGE', `the message exceeds session.maxMessage (${maxMessage} bytes)`);
   }
 
-  /** Passes a batch to the dispatcher in a later event-loop iteration, because the dispatcher may be the caller. */
+  /** Queues a batch for the dispatcher, which may be the caller. */
   send(batch: Uint8Array): void {
-    if (this.closedBy === undefined) this.deliveries.add({ flush: () => this.deliver(batch) });
-  }
-
-  private deliver(batch: Uint8Array): void {
-    const { host } = this.dispatcher;
-    host.onBatch(this.link, batch);
-    host.onStepEnd();
+    if (this.closedBy !== undefined) return;
+    this.steps.add({ flush: () => this.dispatcher.host.sessionOf(this.link)?.receive(batch) });
   }
 
   /** Returns the credit for data that has been written to the HTTP client or discarded. */
@@ -198,7 +218,6 @@ export class LocalSession {
       if (this.listener?.whenReceived === undefined) this.send(answer);
       else this.listener.whenReceived(() => this.send(answer));
     } else if (type !== Type.HEARTBEAT) {
-      if (type === Type.WELCOME) this.creditLimit = payload.readPayload(payload.welcome, batch, at).credit;
       if (type === Type.CREDIT) this.creditLimit = payload.readPayload(payload.credit, batch, at).limit;
       this.listener?.control(type, batch, at);
     }
@@ -208,14 +227,15 @@ export class LocalSession {
   /** Ends the session from this side. If the reason is retryable, the dispatcher expects the client to resume. */
   close(reason: TrunklineError): void {
     if (this.closedBy !== undefined) return;
-    const { code, message, retryable } = reason;
+    const { host } = this.dispatcher;
     this.end(reason);
     const flush = () => {
-      this.deliver(singleMessage({ type: Type.BYE }, payload.bye.encode({ code, message, retryable })));
-      // A session whose authentication is still pending ignores the BYE.
-      this.dispatcher.host.onDown(this.link, message);
+      const session = host.sessionOf(this.link);
+      // Without a session, the authentication may still be pending.
+      if (session === undefined) host.onDown(this.link, reason.message);
+      else session.end(reason);
     };
-    this.deliveries.add({ flush });
+    this.steps.add({ flush });
   }
 
   /** Records that the session has ended, and releases the listener, because the dispatcher may remember the link. */

@@ -60,6 +60,7 @@ export const invalidOption = (message: string): TrunklineError => new TrunklineE
  * Refuses bytes that are not UTF-8. `URLSearchParams` turns them all into U+FFFD, which makes different values equal.
  */
 function checkEncoding(search: string): void {
+  if (!search.includes('%')) return;
   for (const pair of search.slice(1).split('&')) {
     const escapes = pair.match(/(?:%[89a-f][\da-f])+/gi) ?? [];
     const invalid = escapes.find((run) => !isUtf8(Buffer.from(run.replaceAll('%', ''), 'hex')));

@@ -1,24 +1,14 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import {
-  decodeJson,
-  Flag,
-  HEADER_BYTES,
-  MessageEncoder,
-  type Meta,
-  paramsKey,
-  TrunklineError,
-  Type,
-  writeHeader,
-} from '@trunkline/proto';
+import { Flag, HEADER_BYTES, type Meta, paramsKey, TrunklineError, Type } from '@trunkline/proto';
 import type { AdminContext } from '../../admin/context.js';
 import { keyOf } from '../../params/rule.js';
 import { streamParamsOf, unknownService } from '../../protocol/admission.js';
 import { notPushed, type PushedEvent, type PushOutcome } from '../../protocol/pushes.js';
 import type { Service } from '../../streams/services.js';
 import { type PublishedLine, pushedLine } from '../json-lines/published-line.js';
-import { withoutByteOrderMark } from '../query.js';
 import { invalidOption, type Options } from './options.js';
-import { BATCH_BYTES, eachLine } from './publish.js';
+import { pooledMessage } from './pooled-bytes.js';
+import { BATCH_BYTES, contentOf, eachLine } from './publish.js';
 import type { Route } from './routes.js';
 import { resolveTarget, type TargetUser } from './targets.js';
 
@@ -45,14 +35,6 @@ function valuesOf(options: Options, { definition }: Service): UrlValues {
   const values = { definition, meta: key + tag === '' ? undefined : { key, tag }, params: undefined };
   urlValues.set(options, values);
   return values;
-}
-
-const encoder = new MessageEncoder();
-
-/** Small messages share Node's buffer pool. The result is not a Buffer, whose `slice` would make no copy. */
-function allocate(length: number): Uint8Array {
-  const { buffer, byteOffset } = Buffer.allocUnsafe(length);
-  return new Uint8Array(buffer, byteOffset, length);
 }
 
 /** The events of one post to a pushed service. Each is checked before any is delivered. */
@@ -88,9 +70,8 @@ export class Post {
 
   /** @throws TrunklineError if the event is invalid or forbidden. */
   parseEvent(bytes: Uint8Array, json: boolean): void {
-    const body = json ? withoutByteOrderMark(bytes) : bytes;
-    if (json && decodeJson(body) === undefined) throw new TrunklineError('BODY_INVALID', 'the body is empty, not JSON');
-    this.add(this.defaultParams, { body, json });
+    const content = contentOf(bytes, json);
+    this.add(this.defaultParams, content);
   }
 
   /** @throws TrunklineError if a line is invalid or forbidden. */
@@ -118,12 +99,8 @@ export class Post {
       user.core.audit.note(user.subject, 'provide', `${code}`, 'FORBIDDEN');
       throw user.principal.role.refusal(`may not post to ${code} with these params`);
     }
-    const message = allocate(
-      HEADER_BYTES + encoder.encode(body, meta && url.meta ? { ...url.meta, ...meta } : (meta ?? url.meta)),
-    );
-    const { metaLength } = encoder;
-    writeHeader(message, 0, message.length, { type: Type.RESPONSE, code, flags: json ? Flag.JSON : 0, metaLength });
-    encoder.write(message, HEADER_BYTES);
+    const header = { type: Type.RESPONSE, code, flags: json ? Flag.JSON : 0 };
+    const message = pooledMessage(header, body, meta && url.meta ? { ...url.meta, ...meta } : (meta ?? url.meta));
     const event = { params, message };
     const { maxMessage } = this.dispatcher.core.context.limits;
     if (sizeOf(event) > maxMessage) {

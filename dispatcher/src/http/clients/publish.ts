@@ -3,7 +3,6 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import {
   bodyStart,
   decodeJson,
-  encodeMessage,
   encodeMeta,
   Flag,
   joinBytes,
@@ -22,6 +21,7 @@ import { type PublishedLine, publishedLine } from '../json-lines/index.js';
 import { withoutByteOrderMark } from '../query.js';
 import type { LocalSession, SessionListener } from './local-session.js';
 import { invalidOption, type Options } from './options.js';
+import { pooledMessage } from './pooled-bytes.js';
 
 /** Maximum number of lines in one request. */
 const MAX_LINES = 10_000;
@@ -38,15 +38,20 @@ export type BodyType = (typeof BODY_TYPES)[number];
  */
 export function metaOf(options: Options, header = ''): Partial<Meta> {
   // Node.js decodes header values as Latin-1. The header may be a quoted string.
-  const given = Buffer.from(header, 'latin1')
-    .toString()
-    .replace(/^"(.*)"$/, '$1');
+  const given =
+    header &&
+    Buffer.from(header, 'latin1')
+      .toString()
+      .replace(/^"(.*)"$/, '$1');
   const id = given || options.text('id');
   if (![id, ''].includes(options.text('id'))) throw invalidOption('id and the Idempotency-Key header differ');
   if (id.length > MAX_MESSAGE_ID) throw invalidOption(`id must have at most ${MAX_MESSAGE_ID} characters`);
   const [ttlMs, delayMs] = [options.duration('ttl'), options.duration('delay')];
-  const named = { key: options.text('key'), tag: options.text('tag') };
-  return { ...named, ...(id !== '' && { id }), ...(ttlMs ? { ttlMs } : {}), ...(delayMs ? { delayMs } : {}) };
+  const meta: { -readonly [Name in keyof Meta]?: Meta[Name] } = { key: options.text('key'), tag: options.text('tag') };
+  if (id !== '') meta.id = id;
+  if (ttlMs) meta.ttlMs = ttlMs;
+  if (delayMs) meta.delayMs = delayMs;
+  return meta;
 }
 
 /**
@@ -69,6 +74,13 @@ export async function eachLine(body: Buffer, visit: (line: Uint8Array, number: n
     yielded = start;
     await nextTurn();
   }
+}
+
+/** Returns the content of a body that is one message. @throws TrunklineError BODY_INVALID */
+export function contentOf(bytes: Uint8Array, json: boolean): PublishedLine {
+  const body = json ? withoutByteOrderMark(bytes) : bytes;
+  if (json && decodeJson(body) === undefined) throw new TrunklineError('BODY_INVALID', 'the body is empty, not JSON');
+  return { body, json };
 }
 
 /** Starts the hash of a request's or message's content. It omits the TTL and delay, which a retry may recompute. */
@@ -106,27 +118,24 @@ export class Publication implements SessionListener {
   ) {}
 
   /** @throws TrunklineError BODY_INVALID, META_INVALID or MESSAGE_TOO_LARGE. */
-  async parse(type: BodyType, body: Buffer, meta: Partial<Meta>): Promise<void> {
-    if (type === 'application/x-ndjson') await this.parseLines(body, meta);
-    else if (type === 'application/octet-stream') this.add({ ...meta, body });
-    else {
-      const text = withoutByteOrderMark(body);
-      if (decodeJson(text) === undefined) throw new TrunklineError('BODY_INVALID', 'the body is empty, not JSON');
-      this.add({ ...meta, body: text, json: true });
-    }
+  parseMessage(bytes: Uint8Array, json: boolean, meta: Partial<Meta>): void {
+    this.add(contentOf(bytes, json), meta);
   }
 
-  private async parseLines(body: Buffer, meta: Partial<Meta>): Promise<void> {
+  /** @throws TrunklineError BODY_INVALID, META_INVALID or MESSAGE_TOO_LARGE. */
+  async parseLines(body: Buffer, meta: Partial<Meta>): Promise<void> {
     // Lines with an ID derived from the request's share the fingerprint of the whole request.
     const hash = meta.id === undefined ? undefined : contentHash(meta);
     const derived: Uint8Array[] = [];
     await eachLine(body, (bytes, number) => {
       const line = publishedLine(bytes);
-      if (line !== undefined && hash !== undefined && line.id === undefined) {
-        derived.push(this.append({ ...meta, ...line, id: `${meta.id}:${number}` }));
-        this.leading ||= this.messages.length;
-      } else if (line !== undefined) this.add({ ...meta, ...line });
       hash?.update(bytes).update('\n');
+      if (line === undefined) return;
+      const { body: _body, json: _json, ...own } = line;
+      if (hash !== undefined && own.id === undefined) {
+        derived.push(this.append(line, { ...meta, ...own, id: `${meta.id}:${number}` }));
+        this.leading ||= this.messages.length;
+      } else this.add(line, { ...meta, ...own });
     });
     if (hash === undefined) return;
     const fingerprint = fingerprintOf(hash);
@@ -134,18 +143,18 @@ export class Publication implements SessionListener {
   }
 
   /** Adds a message. If it has an ID, it gets the fingerprint of its own content. */
-  private add(line: PublishedLine): void {
-    const message = this.append(line);
-    if (line.id === undefined) return;
-    const hash = contentHash(line).update(message.subarray(bodyStart(message, 0)));
+  private add(content: PublishedLine, meta: Partial<Meta>): void {
+    const message = this.append(content, meta);
+    if (meta.id === undefined) return;
+    const hash = contentHash(meta).update(message.subarray(bodyStart(message, 0)));
     writeU32(message, OFFSET.generation, fingerprintOf(hash));
   }
 
-  private append({ body, json, ...meta }: PublishedLine): Uint8Array {
+  private append({ body, json }: PublishedLine, meta: Partial<Meta>): Uint8Array {
     const flags = (json ? Flag.JSON : 0) | (meta.id === undefined ? 0 : Flag.ID);
     const sequence = this.messages.length + 1;
     const header = { type: Type.PUBLISH, code: this.code, line: UNTRACKED_PUBLISHER, sequence, flags };
-    const message = this.session.checked(encodeMessage(header, body, meta));
+    const message = this.session.checked(pooledMessage(header, body, meta));
     this.messages.push(message);
     this.sequences.push(null);
     return message;
@@ -228,6 +237,7 @@ export class Publication implements SessionListener {
   }
 
   private unconfirmed(code: TrunklineError['code'], cause: string, retryable = true): void {
+    if (this.done === undefined) return;
     const message = `${cause}; the message may have been stored, so retry with the same id to store it only once`;
     this.finish(new TrunklineError(code, message, { retryable }));
   }

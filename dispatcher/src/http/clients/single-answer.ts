@@ -1,6 +1,6 @@
 import { incompleteAnswer, payload, readU32, singleMessage, TrunklineError, Type } from '@trunkline/proto';
 import type { StreamMember } from '../../streams/delivery/member.js';
-import { endingOf, isSuccess, refusalOf } from './errors.js';
+import { endingOf, isSuccess, refusalOf, SessionError } from './errors.js';
 import { StreamMessage } from './event-formats.js';
 import type { LocalSession, SessionListener } from './local-session.js';
 
@@ -72,7 +72,7 @@ export abstract class SingleAnswer implements SessionListener {
   }
 
   control(type: number, batch: Uint8Array, at: number): void {
-    if (type === Type.ACCEPTED) this.accepted(payload.readPayload(payload.accepted, batch, at));
+    if (type === Type.ACCEPTED) this.accepted(payload.readPayload(payload.keyedAccepted, batch, at));
     else if (type === Type.STATUS) {
       const { state, reason, restart } = payload.readPayload(payload.status, batch, at);
       if (restart) this.doubt = 'history';
@@ -83,7 +83,7 @@ export abstract class SingleAnswer implements SessionListener {
     else if (type === Type.END && !this.isSettled) this.ended(batch, at);
   }
 
-  protected accepted({ status, reason = '', partial }: payload.Accepted): void {
+  protected accepted({ status, reason = '', partial }: payload.KeyedAccepted): void {
     this.doubt = partial ? 'late' : undefined;
     this.setStatus(status, reason);
   }
@@ -95,8 +95,8 @@ export abstract class SingleAnswer implements SessionListener {
 
   private ended(batch: Uint8Array, at: number): void {
     const ending = endingOf(batch, at);
-    if (isSuccess(ending)) this.completed(payload.readPayload(payload.end, batch, at).hidden === true);
-    else this.closed(ending);
+    if (isSuccess(ending)) this.completed(ending.hidden === true);
+    else this.closed(new SessionError(ending.code, ending.message, ending));
   }
 
   /** Handles a successful end that leaves a doubt about the last response. */
@@ -125,6 +125,7 @@ export abstract class SingleAnswer implements SessionListener {
   }
 
   closed(reason: TrunklineError): void {
+    if (this.isSettled) return;
     this.settle();
     this.reject(reason);
   }

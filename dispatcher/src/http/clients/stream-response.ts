@@ -15,7 +15,7 @@ import {
 import { ResumePosition } from '../../streams/delivery/resume-position.js';
 import { LOADING_REASON } from '../../streams/retained/load.js';
 import type { HttpResponder } from '../responses.js';
-import { endingOf, errorFields, isSuccess, refusalOf } from './errors.js';
+import { type Ending, endingOf, errorFields, isSuccess, refusalOf } from './errors.js';
 import type { EventCache, EventFormat } from './event-formats.js';
 import { END_ID, type EventId, toBase64 } from './event-id.js';
 import { EventSocket, type SocketServices } from './event-socket.js';
@@ -127,6 +127,8 @@ export class StreamResponse implements SessionListener {
     if (this.socket !== undefined) return this.socket;
     const { response, services } = this;
     const { format, heartbeat } = this.request;
+    // The headers share one system call with the first events.
+    response.socket!.cork();
     beginStream(services.responder, response, format);
     const socket = new EventSocket(response, services, this.session);
     this.socket = socket;
@@ -175,14 +177,14 @@ export class StreamResponse implements SessionListener {
   }
 
   private accepted(batch: Uint8Array, at: number): void {
-    const accepted = payload.readPayload(payload.accepted, batch, at);
+    const accepted = payload.readPayload(payload.keyedAccepted, batch, at);
     const { epoch, snapshot, status, reason = '', late, count } = accepted;
     this.isAnswer = accepted.answer === true;
     this.isPartial = accepted.partial === true;
     const { key, format } = this.request;
     this.joined = readU53(batch, at + OFFSET.sequence);
     this.late = late;
-    const how = this.resume.accept(toBase64(epoch), this.joined, count);
+    const how = this.resume.accept(Buffer.from(epoch, 'latin1').toString('base64url'), this.joined, count);
     this.cacheKey = [format.name, readU32(batch, at + OFFSET.line), this.resume.epoch, key].join(' ');
     this.snapshotLimit = late && how === 'continued' ? (accepted.position ?? 0) : Number.POSITIVE_INFINITY;
     if (this.resume.sequence > this.joined) this.floor = this.resume.sequence;
@@ -320,7 +322,7 @@ export class StreamResponse implements SessionListener {
   }
 
   /** Ends the response after the stream has ended. After a retryable end, an `EventSource` reconnects. */
-  private finish(ending: TrunklineError): void {
+  private finish(ending: Ending): void {
     const completesAnswer = this.isAnswer && isSuccess(ending);
     // A download that has joined an earlier one must not look whole.
     const lacksStart = completesAnswer ? this.isPartial : this.hasMissedStart && isSuccess(ending);
@@ -360,7 +362,7 @@ export class StreamResponse implements SessionListener {
  * connection for the end of the response.
  */
 export function beginStream(responder: HttpResponder, response: ServerResponse, format: EventFormat): void {
-  responder.begin(response, format.contentType, { 'cache-control': 'no-store, no-transform' });
+  responder.begin(response, format.contentType, 'no-store, no-transform');
 }
 
 const STREAM_OVER = new TrunklineError('CLOSED', 'the HTTP response has ended');

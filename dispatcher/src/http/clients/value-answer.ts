@@ -54,7 +54,7 @@ export class ValueAnswer extends SingleAnswer {
     this.decideSoon();
   }
 
-  protected override accepted(accepted: payload.Accepted): void {
+  protected override accepted(accepted: payload.KeyedAccepted): void {
     super.accepted(accepted);
     const lane = this.request.member()?.lane;
     const filter = lane?.options.filter;

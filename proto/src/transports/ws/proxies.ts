@@ -14,11 +14,13 @@ const FORWARDED_PAIR = /\s*([^\s=;,"]+)=(?:"((?:[^"\\]|\\.)*)"|([^\s;,"]*))\s*(;
  */
 export class TrustedProxies {
   private readonly ranges = new BlockList();
+  private readonly isEmpty: boolean;
   /** Checking an address takes several microseconds, and a connection carries many requests. */
   private readonly peers = new WeakMap<Socket, { readonly peer: string; readonly isTrusted: boolean }>();
 
   /** @param entries IP addresses and CIDR ranges, each of which must pass `isValid`. */
   constructor(entries: readonly string[] = []) {
+    this.isEmpty = entries.length === 0;
     for (const entry of entries) {
       const [address = '', bits] = entry.split('/');
       if (bits === undefined) this.ranges.addAddress(address, familyOf(address));
@@ -69,7 +71,7 @@ export class TrustedProxies {
   }
 
   private has(address: string): boolean {
-    return address !== '' && this.ranges.check(address, familyOf(address));
+    return !this.isEmpty && address !== '' && this.ranges.check(address, familyOf(address));
   }
 
   /**
