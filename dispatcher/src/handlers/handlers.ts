@@ -32,6 +32,11 @@ export interface SendHandler {
   choose(request: RequestView, up: readonly ProviderView[]): readonly ProviderView[];
   /** Whether `choose` is called again for existing streams when another provider becomes available. */
   readonly joins?: boolean;
+  /**
+   * Whether a request waits if `choose` selects no provider or fails. By default, the first provider then gets it, and a
+   * single provider gets it without a call of `choose`.
+   */
+  readonly pins?: boolean;
 }
 
 /**

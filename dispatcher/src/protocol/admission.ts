@@ -2,6 +2,7 @@ import { type payload, TrunklineError } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 import { guarded } from '../core/guarded.js';
 import { compileJoined, type Filter } from '../filters/index.js';
+import { ADAPTED } from '../handlers/adapter/host.js';
 import type { FormerPeers } from '../peers/former-peers.js';
 import type { Peer } from '../peers/peer.js';
 import { logHandlerFailure } from '../streams/delivery/handler-failures.js';
@@ -137,10 +138,13 @@ export class ClientAdmission implements Admission {
   laneOptions(peer: Peer, service: Service, fields: payload.KeyedRequest, code: number): LaneOptions {
     const { role } = peer.principal;
     const { returnHandlers, latestRate } = service.definition;
-    const returnHandler = fields.returnHandler === '' ? returnHandlers[0]! : fields.returnHandler;
-    if (!returnHandlers.includes(returnHandler)) {
+    const requested = fields.returnHandler === '' ? returnHandlers[0]! : fields.returnHandler;
+    if (!returnHandlers.includes(requested)) {
       throw new TrunklineError('RETURN_HANDLER_NOT_ALLOWED', `return must be one of ${returnHandlers.join(', ')}`);
     }
+    // Such a handler could skip the last response, and the call would return an earlier one.
+    const isBypassed = fields.call === true && ADAPTED in service.returnHandler(requested)!;
+    const returnHandler = isBypassed ? BROADCAST : requested;
     if (returnHandler === BROADCAST && fields.filter === '' && role.filterFor('subscribe', code, fields.key) === '')
       return PLAIN;
     const handler = service.returnHandler(returnHandler)!;

@@ -170,7 +170,7 @@ export class ProviderSessions {
     });
     if (busy) return;
     provider.pacer.providerResumed();
-    this.registry.providerAvailable(provider);
+    this.registry.providerRecovered(provider);
   }
 
   private note(provider: Provider, severity: Severity, what: string): void {

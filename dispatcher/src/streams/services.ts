@@ -1,12 +1,5 @@
 import type { Core } from '../core/core.js';
-import type {
-  Handlers,
-  ProbeListener,
-  ProviderView,
-  RequestView,
-  ReturnHandler,
-  SendHandler,
-} from '../handlers/handlers.js';
+import type { Handlers, ProbeListener, RequestView, ReturnHandler, SendHandler } from '../handlers/handlers.js';
 import { returnHandlers } from '../handlers/return/index.js';
 import { sendHandlers } from '../handlers/send/index.js';
 import { ParamsSchema } from '../params/params-schema.js';
@@ -19,6 +12,7 @@ import { AnswerCache } from './answers/answer-cache.js';
 import type { ParallelCalls } from './answers/parallel-calls.js';
 import { Leftovers } from './linger.js';
 import type { Placement } from './placement.js';
+import { chooseProviders } from './provider-choice.js';
 import type { UnreadStreams } from './pushed.js';
 import { Markings } from './retained/inference.js';
 import { ServiceTotals } from './service-totals.js';
@@ -201,27 +195,7 @@ export class Service {
     return this.staticProviders.length > 0 && !this.staticProviders.some(({ up, busy }) => up && !busy);
   }
 
-  /**
-   * Chooses the providers for a request. Falls back to the first provider if the send handler fails or chooses none.
-   * The providers in `without` are chosen only if no other is available.
-   */
   choose(request: RequestView, without?: readonly Provider[]): readonly Provider[] {
-    let up = this.candidates(request.code, without);
-    if (up.length === 0 && without !== undefined) up = this.candidates(request.code);
-    if (up.length > 1 && up.some(({ busy }) => busy)) {
-      const ready = up.filter(({ busy }) => !busy);
-      if (ready.length > 0) up = ready;
-    }
-    // With at most one provider available, there is no need to ask the routing policy (send handler).
-    if (up.length <= 1) return up;
-    const chosen = this.askSendHandler(request, up);
-    return chosen.length > 0 ? chosen : up.slice(0, 1);
-  }
-
-  /** @internal Returns those of the given providers that the send handler selects, which may be none. */
-  askSendHandler(request: RequestView, up: readonly Provider[]): readonly Provider[] {
-    const views: readonly ProviderView[] = up;
-    const chosen = this.core.guard('send handler', () => this.sendHandler.choose(request, views), views.slice(0, 1));
-    return up.filter((provider) => Array.isArray(chosen) && chosen.includes(provider));
+    return chooseProviders(this, request, without);
   }
 }

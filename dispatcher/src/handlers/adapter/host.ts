@@ -19,6 +19,9 @@ export interface HostLane extends LaneView {
 /** A registered symbol, because a module may import another copy of the package than the dispatcher's. */
 export const LIFECYCLE = Symbol.for('trunkline.laneLifecycle');
 
+/** Marks the handlers that `returnHandler` has created. */
+export const ADAPTED = Symbol.for('trunkline.adaptedHandler');
+
 export interface HostedDelivery extends LaneDelivery {
   readonly [LIFECYCLE]?: {
     /** Called when the provider's handler starts over. */

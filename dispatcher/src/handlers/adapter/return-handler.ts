@@ -1,7 +1,7 @@
 import { Flag, OFFSET, readU32, TrunklineError } from '@trunkline/proto';
 import type { LaneMember, ReturnHandler, ReturnOptions } from '../handlers.js';
 import { HeldMessages, type Recipients } from './held-messages.js';
-import { type HostedDelivery, type HostLane, LIFECYCLE } from './host.js';
+import { ADAPTED, type HostedDelivery, type HostLane, LIFECYCLE } from './host.js';
 import { type LaneMessage, LazyMessage } from './lane-message.js';
 import { LaneOutput } from './lane-output.js';
 
@@ -44,10 +44,11 @@ export function returnHandler(
   if (typeof open !== 'function') throw invalid('the first argument of returnHandler must be a function');
   if (hold !== undefined && hold !== 'latest' && hold !== 'all')
     throw invalid(`hold must be "latest" or "all", not ${String(hold)}`);
-  return {
+  const handler: ReturnHandler = {
     ...rest,
     open: (lane, { group, rate }) => new Adapter(lane as HostLane, settings, (view) => open(view, { group, rate })),
   };
+  return Object.assign(handler, { [ADAPTED]: true });
 }
 
 const invalid = (message: string) => new TrunklineError('OPTION_INVALID', message);

@@ -337,14 +337,12 @@ function sendHistoryGap(member: StreamMember, request: number, loss: Loss): void
   member.sendAnswer({ type: Type.GAP, code: member.code, line: member.lane.line }, { bytes, length: bytes.length });
 }
 
-/** Whether the subscriber belongs to a group in which others are responsive. Such a subscriber receives no snapshot. */
+/** Whether the subscriber belongs to a group in which others are connected. Such a subscriber receives no snapshot. */
 function isShared(member: StreamMember): boolean {
   const { lane } = member;
   if (!lane.isGroup) return false;
   if ((lane as SpecialLane).share !== undefined) return true;
-  return lane.members.some(
-    (other) => other !== member && other.peer.session.state === 'open' && !other.peer.session.busy,
-  );
+  return lane.members.some((other) => other !== member && other.peer.session.state === 'open');
 }
 
 /** Returns the sequence number of the latest response for each key, among the responses after `after`. */

@@ -10,6 +10,7 @@
 import { type ErrorCode, Timer, type TimerOwner } from '@trunkline/proto';
 import type { Provider } from '../../providers/provider.js';
 import { type Ending, requestBackoff, type Upstream } from '../../providers/upstream.js';
+import { askSendHandler, isAllowed } from '../provider-choice.js';
 import type { Stream } from '../stream.js';
 
 /** The codes with which the configuration of an upstream dispatcher rules out a request. */
@@ -86,10 +87,10 @@ export class Failover implements TimerOwner {
     const responsive = responsiveProviders(stream);
     const untried = responsive.filter((provider) => !tried.has(provider));
     const waitsAt = responsive.find((each) => each === this.waitsAt && tried.get(each) === 'unserved');
-    // A send handler that pins requests to providers declines the others, and the request then keeps waiting.
+    // A send handler may decline the others, and the request then keeps waiting.
     const canWait = (waitsAt !== undefined && kept === undefined) || (this.cause === 'outage' && !fallback.busy);
     const mayDecline = canWait && untried.length > 0;
-    const next = mayDecline ? stream.service.askSendHandler(stream, untried) : untried;
+    const next = mayDecline ? askSendHandler(stream.service, stream, untried) : untried;
     if (next.length > 0) {
       this.move(upstream, next);
       return;
@@ -149,8 +150,8 @@ export class Failover implements TimerOwner {
   }
 }
 
-export const responsiveProviders = ({ service, code }: Stream): Provider[] =>
-  service.candidates(code).filter(({ busy }) => !busy);
+export const responsiveProviders = (stream: Stream): Provider[] =>
+  stream.service.candidates(stream.code).filter((each) => !each.busy && isAllowed(stream.service, stream, each));
 
 /** Returns a stream's upstream subscriptions, without the one that it keeps while it asks another provider. */
 export const attemptsOf = ({ upstreams, failover }: Stream): Upstream[] =>

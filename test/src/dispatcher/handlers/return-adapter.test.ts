@@ -157,3 +157,17 @@ test('returnHandler rejects invalid arguments', () => {
   assert.throws(() => returnHandler({} as never), { code: 'OPTION_INVALID' });
   assert.throws(() => holding(true as never), { code: 'OPTION_INVALID' });
 });
+
+test('a call gets the last response although the default handler would skip it', async () => {
+  const firstOnly = returnHandler((lane) => (message) => message.sequence === 1 && lane.send(message));
+  const { system, provider } = await withHandler(firstOnly, { returnHandlers: ['custom'] });
+  void provider.close();
+  system.provider().provide(1, async function* () {
+    yield 'progress';
+    yield 'result';
+  });
+  await system.settle();
+  const call = system.client().request(1, { params: 'call' });
+  await system.advance(1000);
+  assert.equal((await call).text(), 'result');
+});
