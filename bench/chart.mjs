@@ -21,6 +21,7 @@ const colors = {
   mosquitto: '#8e5aa8',
   rabbitmq: '#e67e22',
   'redis-stream': '#c0392b',
+  bullmq: '#c0392b',
   'redis-raw': '#e0938a',
   'rabbitmq-quorum': '#e67e22',
   'rabbitmq-classic': '#f0b27a',

@@ -22,6 +22,7 @@ const files = [
   'scale',
   'startup',
   'python',
+  'jobs',
   'queues',
   'amqp',
   'many-queues',

@@ -13,8 +13,10 @@ import { loadSystem, systemNames } from './lib/system.mjs';
 import http, { openHttp, requestText, VALUE } from './scenarios/http.mjs';
 import httpWork, { openWork, operations, PLAIN } from './scenarios/http-work.mjs';
 import idle from './scenarios/idle.mjs';
+import jobs, { openJobs } from './scenarios/jobs.mjs';
 import pages from './scenarios/pages.mjs';
 import push from './scenarios/push.mjs';
+import queues from './scenarios/queues.mjs';
 import sse from './scenarios/sse.mjs';
 import { IDLE } from './systems/trunkline.mjs';
 
@@ -104,7 +106,18 @@ function checkIdle(system) {
   });
 }
 
-function checkQueues(system) {
+async function checkQueues(system) {
+  if (isMeasuredIn(queues, system)) await checkMessages(system);
+  if (isMeasuredIn(jobs, system)) await checkJobs(system);
+}
+
+function checkJobs(system) {
+  return withSetup(openJobs(system), ({ application }) =>
+    expectMessages('jobs', async () => (await application.call('measure', { concurrency: 2, ms: WINDOW_MS })).count),
+  );
+}
+
+function checkMessages(system) {
   const shape = { size: SIZE, inFlight: 16, warmMs: 0, ms: WINDOW_MS };
   return withSetup(QueueSetup.open(system), async (setup) => {
     await expectMessages('publish', async () => (await setup.publish(shape)).count);

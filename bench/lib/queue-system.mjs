@@ -12,6 +12,8 @@
  *     publisher(queue)       Returns a function (body, stored) that publishes and calls `stored` on confirmation.
  *     consume(queue, group, onMessage)  Starts a consumer, and resolves when the consumer is active. Each message is
  *                                       acknowledged after `onMessage(body)` returns.
+ *     jobs(queue, concurrency, handle)  Creates a queue with a worker that awaits `handle(data)`, and returns an async
+ *                                       function that adds a job. Only `queue-jobs` calls it, and no other method.
  */
 export const queueSystemNames = [
   'trunkline',
@@ -21,6 +23,7 @@ export const queueSystemNames = [
   'jetstream',
   'redis-raw',
   'jetstream-raw',
+  'bullmq',
 ];
 
 /** Maximum number of unacknowledged messages per consumer, for systems that have such a setting. */

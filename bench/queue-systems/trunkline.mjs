@@ -65,6 +65,13 @@ export default {
         const options = delayMs === undefined ? undefined : { delayMs };
         return (body, stored) => void to.publish(code, body, options).then(stored);
       },
+      async jobs(queue, concurrency, handle) {
+        const [to, from] = [await publisher(), await subscriber()];
+        const code = FIRST_QUEUE + queue;
+        await from.queues.declare(code, { storage: 'disk' });
+        await from.consume(code, { group: 'workers', concurrency }, (message) => handle(message.json())).accepted;
+        return (data) => to.publish(code, data);
+      },
       async consume(queue, group, onMessage) {
         const handler = (message) => onMessage(message.body);
         const consumer = (await subscriber()).consume(FIRST_QUEUE + queue, { group, window: WINDOW }, handler);

@@ -27,6 +27,7 @@ export const adapters: Record<string, RequirementName[]> = {
   'queues jetstream': ['nats-server'],
   'queues redis-raw': ['redis-server', 'bench-clients'],
   'queues jetstream-raw': ['nats-server'],
+  'queues bullmq': ['redis-server', 'bench-clients'],
   'amqp trunkline': [],
   'amqp rabbitmq': ['rabbitmq-server'],
 };

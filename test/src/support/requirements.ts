@@ -199,7 +199,7 @@ export const requirements = {
   'sse-clients': npmPackage('test/tools', 'htmx-ext-sse'),
   'catalogue-packages': npmPackage('test/tools', 'gtfs-realtime-bindings'),
   'typescript-5': npmPackage('test/tools', 'typescript'),
-  'bench-clients': npmPackage('bench', 'ioredis'),
+  'bench-clients': npmPackage('bench', 'bullmq'),
   'network-namespaces': {
     isMet: canCreateNetworks,
     packages: ['iproute2', 'nftables'],
