@@ -83,7 +83,7 @@ export class ChunkTable {
 
   insert(slot: number, { first, last, bytes }: Chunk, { sum, no, done }: Pick<Row, 'sum' | 'no' | 'done'>): void {
     // Bind integers as bigints. Bound as doubles, values above 2^51 would be stored as floating point.
-    this.statement('insert').run(
+    this.statement('insert').get(
       keyOf(slot, first),
       BigInt(last),
       BigInt(sum),
@@ -105,7 +105,7 @@ export class ChunkTable {
 
   /** Deletes the chunks that start at or before a sequence number. */
   deleteThrough(slot: number, sequence: number): void {
-    this.statement('deleteThrough').run(keyOf(slot, 0), keyOf(slot, sequence));
+    this.statement('deleteThrough').get(keyOf(slot, 0), keyOf(slot, sequence));
   }
 
   /** Deletes the chunks that lie entirely within a sequence range. */

@@ -1,11 +1,11 @@
 import { join } from 'node:path';
 import { TrunklineError } from '@trunkline/proto/errors';
-import type { Chunk, Commit } from '../../queues/storage/store.js';
+import type { Chunk } from '../../queues/storage/store.js';
 import { CommitMarker } from './commit-marker.js';
 import { makeDirectory } from './directory.js';
 import { faultOf, isCorrupt, isFlushFailure, isFull, isLocked } from './faults.js';
 import { type Database, prepare, readRows, readValue, type Statement } from './library.js';
-import type { Fault, PackedContents, SqliteOptions } from './messages.js';
+import type { Fault, PackedContents, ReceivedCommit, SqliteOptions } from './messages.js';
 import { Migration } from './migration.js';
 import { OpenFiles } from './open-files.js';
 import { PinnedFile } from './pinned-file.js';
@@ -58,6 +58,7 @@ export class StoreDatabase {
   private broken: Fault | undefined = undefined;
   private format: number;
   private readonly writeNumber: Statement;
+  private readonly countFreePages: Statement;
 
   constructor(options: SqliteOptions) {
     if (options.readOnly) this.broken = { code: 'STORE_FAILED', message: 'the store is open for reading only' };
@@ -77,6 +78,7 @@ export class StoreDatabase {
       this.queues = new QueueChunks(this.database, this.transactions, tables);
       this.migration = new Migration(this.transactions, tables, this.queues);
       this.writeNumber = prepare(this.database, 'UPDATE meta SET no = ?');
+      this.countFreePages = this.database.prepare('PRAGMA freelist_count');
     } catch (error) {
       this.database.close();
       throw error;
@@ -102,7 +104,7 @@ export class StoreDatabase {
     return { records: records.batches, queues, damages };
   }
 
-  commit(commit: Commit): void {
+  commit(commit: ReceivedCommit): void {
     const bytes = commit.append.reduce((sum, chunk) => sum + chunk.bytes.byteLength, 0);
     this.checkWritable(bytes, commit.append.length);
     try {
@@ -244,7 +246,7 @@ export class StoreDatabase {
     return !this.stalled && this.space.admit(bytes, pieces, log) && !this.stalled;
   }
 
-  private apply({ append, put, trim, drop, free = [] }: Commit, later: boolean): void {
+  private apply({ append, put, trim, drop, free = [] }: ReceivedCommit, later: boolean): void {
     const no = this.no + 1;
     let written = append.length > 0 && trim.length === 0 && drop.length === 0;
     for (const chunk of append) this.queues.append(chunk, no);
@@ -277,7 +279,7 @@ export class StoreDatabase {
    * Retries a commit that failed on a full disk or a corrupt page, this time leaving row deletions to background
    * cleanup. Rethrows other errors.
    */
-  private recover(error: unknown, commit: Commit): void {
+  private recover(error: unknown, commit: ReceivedCommit): void {
     if (isFull(error) && commit.append.length === 0) {
       this.checkpoint();
       this.space.release();
@@ -363,13 +365,13 @@ export class StoreDatabase {
   }
 
   private vacuum(quiet: boolean): boolean {
-    const free = readValue(this.database, 'PRAGMA freelist_count') as number;
+    const { freelist_count: free } = this.countFreePages.get() as { freelist_count: number };
     // While new messages are filling the free pages, shrinking the file would only make it grow again.
     const refilling = !quiet && free < this.freePages;
     this.freePages = free;
-    if (refilling) return false;
+    if (refilling || free <= SPARE_PAGES) return false;
     const pages = readValue(this.database, 'PRAGMA page_count') as number;
-    if (free <= SPARE_PAGES || free <= pages / 4) return false;
+    if (free <= pages / 4) return false;
     this.transactions.runWithoutFlush(() => this.database.exec(`PRAGMA incremental_vacuum(${VACUUM_PAGES})`));
     this.freePages -= VACUUM_PAGES;
     this.wrote(2 * VACUUM_PAGES * PAGE_BYTES);

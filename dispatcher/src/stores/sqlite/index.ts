@@ -1,8 +1,10 @@
 import { Worker } from 'node:worker_threads';
 import { TrunklineError } from '@trunkline/proto/errors';
 import type { Chunk, Commit, Store, StoreContents, StoreSnapshot } from '../../queues/storage/store.js';
+import { fitsSlot } from './commit-slot.js';
 import { errorOf } from './faults.js';
-import type { PackedContents, SqliteOptions, StoreReply, StoreRequest } from './messages.js';
+import { MAILBOX_SLOTS, Mailbox } from './mailbox.js';
+import type { PackedContents, SqliteOptions, StoreReply, StoreRequest, WorkerData } from './messages.js';
 import { unpackRecords } from './record-batches.js';
 
 export type { SqliteOptions } from './messages.js';
@@ -51,6 +53,7 @@ function contentsOf(packed: PackedContents): StoreContents {
 export class SqliteStore implements Store {
   private worker: Worker | undefined = undefined;
   private readonly pending = new Map<number, PendingRequest>();
+  private readonly mailbox = new Mailbox();
   private lastId = 0;
   private failures = 0;
   /** Reason why the store rejects requests, or undefined while the store is open. */
@@ -71,7 +74,7 @@ export class SqliteStore implements Store {
     // Limit the worker's young-generation heap to save memory. Its objects live for only one commit.
     const resourceLimits = { maxYoungGenerationSizeMb: 3 };
     const worker = new Worker(this.script, {
-      workerData: this.options,
+      workerData: { ...this.options, memory: this.mailbox.memory } satisfies WorkerData,
       resourceLimits,
       ...(typed ? { execArgv: [] } : {}),
     });
@@ -92,6 +95,11 @@ export class SqliteStore implements Store {
   }
 
   commit(commit: Commit): Promise<void> {
+    if (this.pending.size >= MAILBOX_SLOTS || !fitsSlot(commit)) return this.postCommit(commit);
+    return this.submit((id) => this.mailbox.slotFor(id).write(id, this.failures, commit));
+  }
+
+  private postCommit(commit: Commit): Promise<void> {
     const transfer: ArrayBuffer[] = [];
     const append = commit.append.map(({ queue, first, last, bytes }) => ({
       queue,
@@ -145,24 +153,25 @@ export class SqliteStore implements Store {
   }
 
   private request<T>(request: Bare<StoreRequest>, transfer: ArrayBuffer[] = []): Promise<T> {
-    if (this.closedReason !== undefined) return Promise.reject(new TrunklineError('STORE_FAILED', this.closedReason));
-    const id = ++this.lastId;
-    return new Promise<T>((resolve, reject) => {
-      this.pending.set(id, { resolve, reject });
-      try {
-        this.worker?.postMessage({ ...request, id }, transfer);
-      } catch (error) {
-        this.pending.delete(id);
-        reject(
-          new TrunklineError('STORE_FAILED', `sending the request to the worker thread: ${(error as Error).message}`, {
-            cause: error,
-          }),
-        );
-      }
-    });
+    return this.submit((id) => this.worker?.postMessage({ ...request, id }, transfer));
   }
 
-  private onReply(reply: StoreReply): void {
+  /** A request that cannot be sent uses up no ID, because the worker thread expects consecutive ones. */
+  private submit<T>(send: (id: number) => void): Promise<T> {
+    if (this.closedReason !== undefined) return Promise.reject(new TrunklineError('STORE_FAILED', this.closedReason));
+    try {
+      send(this.lastId + 1);
+    } catch (cause) {
+      const message = `sending the request to the worker thread: ${(cause as Error).message}`;
+      return Promise.reject(new TrunklineError('STORE_FAILED', message, { cause }));
+    }
+    const id = ++this.lastId;
+    this.mailbox.announce(id);
+    return new Promise<T>((resolve, reject) => this.pending.set(id, { resolve, reject }));
+  }
+
+  private onReply(message: StoreReply): void {
+    const reply = typeof message === 'number' ? { id: message, value: undefined } : message;
     const pending = this.pending.get(reply.id);
     if (pending === undefined) return;
     this.pending.delete(reply.id);

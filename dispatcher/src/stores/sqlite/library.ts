@@ -5,7 +5,10 @@ export type Bound = number | bigint | string | Uint8Array | null;
 
 export interface Statement {
   run(...bound: Bound[]): { readonly changes: number | bigint };
-  /** Returns the first result row as an object. */
+  /**
+   * Returns the first result row as an object. The writes of every commit use it too, because `run` would build an object
+   * with the number of changes.
+   */
   get(...bound: Bound[]): unknown;
   all(...bound: Bound[]): unknown[];
   setReadBigInts(enabled: boolean): void;

@@ -22,21 +22,33 @@ export interface SqliteOptions {
   readonly readOnly?: boolean;
 }
 
+export interface WorkerData extends SqliteOptions {
+  /** The memory of the `Mailbox`. */
+  readonly memory: SharedArrayBuffer;
+}
+
 /** A request from the store to its worker thread. The worker replies in request order. */
 export type StoreRequest =
   | { readonly id: number; readonly kind: 'open' | 'usage' | 'probe' | 'pin' | 'unpin' | 'close' }
   | { readonly id: number; readonly kind: 'readPinned'; readonly offset: number; readonly length: number }
   | { readonly id: number; readonly kind: 'read'; readonly queue: number; readonly from: number; readonly max: number }
-  | {
-      readonly id: number;
-      readonly kind: 'commit';
-      /**
-       * Number of failed commits that the main thread has seen. If the worker has counted more, it rejects this commit,
-       * which may depend on a failed one.
-       */
-      readonly failures: number;
-      readonly commit: Commit;
-    };
+  | CommitRequest;
+
+export interface CommitRequest {
+  readonly id: number;
+  readonly kind: 'commit';
+  /**
+   * Number of failed commits that the main thread has seen. If the worker has counted more, it rejects this commit,
+   * which may depend on a failed one.
+   */
+  readonly failures: number;
+  readonly commit: ReceivedCommit;
+}
+
+/** A commit whose record keys may already be encoded in UTF-8. */
+export interface ReceivedCommit extends Omit<Commit, 'put'> {
+  readonly put: ReadonlyMap<string | Uint8Array, Uint8Array | null>;
+}
 
 /**
  * The worker's reply when the store is opened. The key-value records are packed into a few large buffers (see
@@ -53,7 +65,9 @@ export interface Fault {
   readonly damage?: Damage;
 }
 
+/** A successful commit is answered with its bare ID, which is cheaper to send than an object. */
 export type StoreReply =
+  | number
   | { readonly id: number; readonly value: unknown }
   | {
       readonly id: number;

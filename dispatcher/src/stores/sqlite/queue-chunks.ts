@@ -131,7 +131,7 @@ export class QueueChunks {
   }
 
   /** Leaves the cuts of a commit to background cleanup. Call it after the transaction, which may be rolled back. */
-  cutLater({ cut = [], free = [] }: Commit): void {
+  cutLater({ cut = [], free = [] }: Pick<Commit, 'cut' | 'free'>): void {
     for (const { queue, first, last } of cut)
       for (const segment of this.segmentsOf(queue)) this.cuts.add(segment, first, last);
     for (const { queue, first, last } of this.cuts.isEmpty ? [] : free)

@@ -29,12 +29,12 @@ export class RecordTable {
   }
 
   /** Writes a record as part of commit number `no`. A `null` value deletes the record. */
-  write(key: string, value: Uint8Array | null, no: number): void {
+  write(key: string | Uint8Array, value: Uint8Array | null, no: number): void {
     // Bind the key as bytes. A key may contain NUL characters, and some versions of the SQLite binding truncate strings
     // at NUL.
-    const name = encoder.encode(key);
-    if (value === null) this.delete.run(name);
-    else this.upsert.run(name, value, BigInt(recordSum(name, value)), BigInt(no));
+    const name = typeof key === 'string' ? encoder.encode(key) : key;
+    if (value === null) this.delete.get(name);
+    else this.upsert.get(name, value, BigInt(recordSum(name, value)), BigInt(no));
   }
 
   /**

@@ -30,9 +30,9 @@ export class Transactions {
     try {
       if (flush !== this.flushing) this.database.exec(`PRAGMA synchronous = ${flush ? 'FULL' : 'NORMAL'}`);
       this.flushing = flush;
-      this.begin.run();
+      this.begin.get();
       write();
-      this.end.run();
+      this.end.get();
     } catch (error) {
       this.rollBack();
       for (const undo of this.undo.reverse()) undo();

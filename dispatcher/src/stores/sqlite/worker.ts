@@ -1,12 +1,15 @@
-import { MessageChannel, parentPort, workerData } from 'node:worker_threads';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { MessageChannel, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { TrunklineError } from '@trunkline/proto/errors';
 import type { Chunk } from '../../queues/storage/store.js';
 import { openingFault, StoreDatabase } from './database.js';
 import { faultOf } from './faults.js';
-import type { Fault, SqliteOptions, StoreReply, StoreRequest } from './messages.js';
+import { Mailbox } from './mailbox.js';
+import type { CommitRequest, Fault, StoreReply, StoreRequest, WorkerData } from './messages.js';
 
 /** Interval between housekeeping steps while commits are arriving, in milliseconds. */
 const STEP_EVERY = 20;
+const IDLE_STEP_EVERY = 1;
 
 const port = parentPort!;
 /**
@@ -15,13 +18,16 @@ const port = parentPort!;
  */
 const { port1: nowhere } = new MessageChannel();
 nowhere.close();
-const options = workerData as SqliteOptions;
+const options = workerData as WorkerData;
+const mailbox = new Mailbox(options.memory);
+/** ID of the last request that was taken from the mailbox. */
+let lastId = 0;
+/** The requests that the event loop has taken from the port while `serve` was waiting. */
+const delivered: StoreRequest[] = [];
 let database: StoreDatabase | undefined;
 let failures = 0;
 let lastFault: Fault | undefined;
 let commits = 0;
-let commitsAtStep = 0;
-let next: NodeJS.Timeout | undefined;
 
 function sendReply(reply: StoreReply, transfer: ArrayBuffer[] = []): void {
   port.postMessage(reply, transfer);
@@ -39,7 +45,6 @@ function open(id: number): void {
     database = new StoreDatabase(options);
     const contents = database.load(options.directory);
     sendReply({ id, value: contents }, buffersOf(contents.records.map((bytes) => ({ bytes }))));
-    scheduleHousekeeping();
   } catch (error) {
     const fault = openingFault(error, options.directory);
     try {
@@ -52,7 +57,7 @@ function open(id: number): void {
   }
 }
 
-function commit(request: StoreRequest & { kind: 'commit' }): void {
+function commit(request: CommitRequest): void {
   const { id } = request;
   try {
     if (request.failures === failures) opened().commit(request.commit);
@@ -64,10 +69,11 @@ function commit(request: StoreRequest & { kind: 'commit' }): void {
     sendReply({ id, fault: lastFault!, failures });
     return;
   }
-  sendReply({ id, value: undefined });
+  port.postMessage(id);
   // Free the written message buffers now, by transferring them to a closed port. This thread collects garbage so rarely
   // that tens of megabytes would otherwise accumulate.
-  nowhere.postMessage(undefined, buffersOf(request.commit.append));
+  const buffers = buffersOf(request.commit.append);
+  if (buffers.length > 0) nowhere.postMessage(undefined, buffers);
   database?.afterCommit();
   commits++;
 }
@@ -86,21 +92,7 @@ function respond(id: number, doing: string, run: () => unknown): void {
   }
 }
 
-/**
- * Schedules housekeeping, which runs in small steps: periodically while commits arrive, and continuously while idle.
- */
-function scheduleHousekeeping(): void {
-  next ??= setTimeout(housekeep, STEP_EVERY);
-}
-
-function housekeep(): void {
-  const quiet = commits === commitsAtStep;
-  commitsAtStep = commits;
-  const more = database?.housekeep(quiet) ?? false;
-  next = more || !quiet ? setTimeout(housekeep, quiet ? 0 : STEP_EVERY) : undefined;
-}
-
-port.on('message', (request: StoreRequest) => {
+function handle(request: StoreRequest): void {
   if (request.kind === 'commit') commit(request);
   else if (request.kind === 'read') {
     respond(request.id, 'reading', () => opened().read(request.queue, request.from, request.max));
@@ -111,12 +103,38 @@ port.on('message', (request: StoreRequest) => {
   else if (request.kind === 'readPinned') {
     respond(request.id, 'reading the backup', () => opened().readPinned(request.offset, request.length));
   } else if (request.kind === 'open') open(request.id);
-  else {
-    clearTimeout(next);
-    respond(request.id, 'closing', () => database?.close());
-    database = undefined;
-    port.close();
-    return;
+  else respond(request.id, 'closing', () => database?.close());
+}
+
+function takeRequest(): StoreRequest {
+  const slot = mailbox.slotFor(++lastId);
+  if (slot.id === lastId) return slot.read();
+  return delivered.shift() ?? receiveMessageOnPort(port)!.message;
+}
+
+/**
+ * Handles requests until the store is closed. Housekeeping runs between them in small steps: periodically while commits
+ * arrive, and continuously while idle.
+ */
+async function serve(): Promise<void> {
+  for (let period = STEP_EVERY; ; ) {
+    const commitsBefore = commits;
+    const stepAt = performance.now() + period;
+    for (let left = period; left > 0; left = stepAt - performance.now()) {
+      if (!mailbox.waitAfter(lastId, left)) continue;
+      const request = takeRequest();
+      handle(request);
+      if (request.kind === 'close') return;
+    }
+    const quiet = commits === commitsBefore;
+    const more = database?.housekeep(quiet) ?? false;
+    period = quiet && more ? IDLE_STEP_EVERY : STEP_EVERY;
+    // Native objects, such as collected statements, are freed only in the event loop.
+    await nextTurn();
+    if (quiet && !more) await mailbox.sleepAfter(lastId);
   }
-  scheduleHousekeeping();
-});
+}
+
+port.on('message', (request: StoreRequest) => delivered.push(request));
+await serve();
+port.close();
