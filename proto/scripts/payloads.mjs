@@ -1,10 +1,10 @@
 // Writes the typed payload codecs from the field tables of the schema.
 
 /**
- * Payloads that are sent per subscription, for example to every stream of a failed provider. They get straight-line
- * code, and only unusual values fall back to protobufjs.
+ * Payloads that are sent per job or per subscription, for example to every stream of a failed provider. They get
+ * straight-line code, and only unusual values fall back to protobufjs.
  */
-const FREQUENT = ['Cancel', 'Accepted', 'Status', 'Gap'];
+const FREQUENT = ['Cancel', 'Accepted', 'Status', 'Gap', 'Published', 'Settle'];
 
 /** Fields of protocol extensions, which a decoded payload has only if they are set. */
 const OPTIONAL = {
@@ -34,7 +34,10 @@ function fieldsOf(message, table) {
   return table.split(' ').map((text, index) => {
     const [name, kind, rule] = text.split(':');
     const field = { name, type: `Partial<${kind}>`, ...SCALARS[kind], isOptional: OPTIONAL[message]?.includes(name) };
-    if (rule === 'repeated') return { name, type: `${field.type}[]`, empty: '[]' };
+    if (rule === 'repeated') {
+      const packed = kind === 'uint64' && { write: 'packed', read: `reader.packed(fields.${name})` };
+      return { name, type: `${field.type}[]`, empty: '[]', tag: (index + 1) * 8 + 2, write: 'emptyList', ...packed };
+    }
     if (rule === 'always') return { name, type: `${field.type} | undefined`, empty: 'undefined' };
     return { ...field, tag: (index + 1) * 8 + field.wire };
   });
@@ -43,11 +46,13 @@ function fieldsOf(message, table) {
 const defaultsOf = (fields) => `{ ${fields.map(({ name, empty }) => `${name}: ${empty}`).join(', ')} }`;
 
 function readerOf(name, type, fields) {
-  const branches = fields.map(({ name, tag, read, isOptional }) =>
-    isOptional
-      ? `if (tag === ${tag}) { if (!(fields.${name} = ${read})) reader.odd = true; }`
-      : `if (tag === ${tag}) fields.${name} = ${read};`,
-  );
+  const branches = fields
+    .filter(({ read }) => read)
+    .map(({ name, tag, read, isOptional }) =>
+      isOptional
+        ? `if (tag === ${tag}) { if (!(fields.${name} = ${read})) reader.odd = true; }`
+        : `if (tag === ${tag}) fields.${name} = ${read};`,
+    );
   return `export function ${name}(batch: Uint8Array, start: number, end: number) {
   reader.begin(batch, start, end);
   const fields: ${type} = ${defaultsOf(fields.filter(({ isOptional }) => !isOptional))};

@@ -208,6 +208,8 @@ export const published: Codec<Published> = {
     const { stored, refused } = generated.published.decode(bytes);
     return { stored, refused: refused.map(refusal) };
   },
+  // The fast path reads only payloads without refusals.
+  read: (batch, start, end) => generated.readPublished(batch, start, end) as Published | undefined,
 };
 
 function refusal(fields: Partial<PublishRefusal>): PublishRefusal {

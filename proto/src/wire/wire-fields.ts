@@ -70,6 +70,15 @@ export class FieldReader {
     return value;
   }
 
+  /** Appends a packed list of varints to `values`, because a list may be split over several fields. */
+  packed(values: number[]): number[] {
+    const length = this.length();
+    const end = this.at + length;
+    while (this.at < end && !this.odd) values.push(this.varint());
+    if (this.at !== end) this.odd = true;
+    return values;
+  }
+
   /** Reads length-prefixed bytes as a view. */
   view(): Uint8Array {
     const length = this.length();
@@ -155,11 +164,29 @@ export class FieldWriter {
   /** Writes a u64 field of up to 2^53-1, unless the value is zero. */
   u64(tag: number, value: number): this {
     if (value <= 0xffffffff) return this.number(tag, value);
-    if (!Number.isSafeInteger(value) || !this.fits(MAX_VARINT_BYTES)) {
+    if (this.fits(1)) this.bytes[this.at++] = tag;
+    return this.varint(value);
+  }
+
+  /** Writes a packed list of u64 values, unless the list is empty. */
+  packed(tag: number, values: readonly number[]): this {
+    if (values.length === 0) return this;
+    const from = this.open(tag);
+    for (let index = 0; index < values.length && !this.odd; index++) this.varint(values[index]!);
+    return this.close(from);
+  }
+
+  /** Supports a list of any other type only if it is empty. */
+  emptyList(_tag: number, values: readonly unknown[]): this {
+    if (values.length > 0) this.odd = true;
+    return this;
+  }
+
+  private varint(value: number): this {
+    if (!Number.isSafeInteger(value) || value < 0 || !this.fits(MAX_VARINT_BYTES)) {
       this.odd = true;
       return this;
     }
-    this.bytes[this.at++] = tag;
     let rest = value;
     for (; rest > 127; rest = Math.floor(rest / 128)) this.bytes[this.at++] = (rest & 127) | 128;
     this.bytes[this.at++] = rest;

@@ -78,6 +78,33 @@ const kinds: Record<string, Kind> = {
     codec: payload.gap as payload.Codec<object>,
     values: fc.record({ count: u64, first: u64, last: u64, reason: text, request: u32 }, { requiredKeys: [] }),
   },
+  Published: {
+    codec: payload.published as payload.Codec<object>,
+    values: fc.record(
+      {
+        stored: fc.array(u64, { maxLength: 40, size: 'max' }),
+        refused: fc.array(fc.record({ first: u64, count: u64, code: text, message: text, retryable: fc.boolean() }), {
+          maxLength: 1,
+        }),
+      },
+      { requiredKeys: [] },
+    ),
+  },
+  Settle: {
+    codec: payload.settle as payload.Codec<object>,
+    values: fc.record(
+      {
+        call: u32,
+        ranges: fc.array(u64, { maxLength: 40, size: 'max' }),
+        delayMs: u64,
+        reason: text,
+        begun: u64,
+        stop: fc.boolean(),
+        idle: u32,
+      },
+      { requiredKeys: [] },
+    ),
+  },
 };
 
 /** Converts byte arrays of any class to plain arrays, for comparison. */
