@@ -65,7 +65,8 @@ export function nodeContext(
     clock: systemClock,
     timers,
     random: systemRandom,
-    flusher: new Flusher(queueMicrotask, onFault),
+    // A promise saves the `AsyncResource` of `queueMicrotask`, but would turn an uncaught exception into a rejection.
+    flusher: new Flusher(onFault ? (run) => void Promise.resolve().then(run) : queueMicrotask, onFault),
     turns: new Turns(systemClock, timers),
     afterInput: (run) => setImmediate(run),
     identity: processIdentity(options.name),

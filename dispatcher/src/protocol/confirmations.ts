@@ -1,4 +1,5 @@
 import { type Flushable, payload, Type } from '@trunkline/proto';
+import { hex } from '../core/hex.js';
 import type { Peer } from '../peers/peer.js';
 import type { Confirm, PublishRefusal } from '../queues/index.js';
 
@@ -12,12 +13,19 @@ export class Confirmations implements Flushable, Confirm {
   private stores: number[] = [];
   private refusals: (PublishRefusal & { first: number; count: number })[] = [];
   private dirty = false;
+  private id: string | undefined = undefined;
 
   constructor(
     private readonly peer: Peer,
     private readonly code: number,
     private readonly line: number,
   ) {}
+
+  /** The ID under which the queue deduplicates the publisher's messages. */
+  get publisherId(): string {
+    this.id ??= `${hex(this.peer.session.peer.instance)}-${this.line}`;
+    return this.id;
+  }
 
   stored(number: number, count: number, sequence: number): void {
     const { stores } = this;
@@ -48,6 +56,8 @@ export class Confirmations implements Flushable, Confirm {
     if (this.dirty) return;
     this.dirty = true;
     this.peer.core.context.flusher.add(this);
+    // Write the confirmations before the deliveries of the same commit, so that the next commit overlaps with their jobs.
+    this.peer.session.touch();
   }
 
   flush(): void {

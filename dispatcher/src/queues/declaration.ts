@@ -66,6 +66,7 @@ function withDefaults(options: QueueOptions): Required<QueueOptions> {
   return latestOptions;
 }
 
+const heads = new WeakMap<Declaration, string>();
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true });
 
@@ -109,6 +110,16 @@ export class Declaration implements QueueDeclaration {
     { last, floor, freed = 0 }: Omit<QueueState, 'removed'> & { readonly removed?: Iterable<Range> },
     orphaned = false,
   ): Uint8Array {
+    const head = heads.get(this) ?? this.encodeHead();
+    // The record of a queue that is being consumed changes with nearly every commit.
+    if (floor > 0) heads.set(this, head);
+    return encoder.encode(
+      `${head},"last":${last},"floor":${floor},"freed":${freed}${orphaned ? ',"orphaned":true' : ''}}`,
+    );
+  }
+
+  /** Returns the constant part of the record: a JSON object without its closing brace. */
+  private encodeHead(): string {
     const { code, name, amqp, options, by } = this;
     // Omit nested options that have their default, because this record is rewritten whenever messages are deleted.
     const stored = {
@@ -116,19 +127,7 @@ export class Declaration implements QueueDeclaration {
       retry: unlessDefault(options, 'retry'),
       deduplication: unlessDefault(options, 'deduplication'),
     };
-    const record = {
-      version: 1,
-      code,
-      name,
-      amqp,
-      by,
-      options: stored,
-      last,
-      floor,
-      freed,
-      ...(orphaned && { orphaned }),
-    };
-    return encoder.encode(JSON.stringify(record));
+    return JSON.stringify({ version: 1, code, name, amqp, by, options: stored }).slice(0, -1);
   }
 
   /**

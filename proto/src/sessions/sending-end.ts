@@ -160,7 +160,11 @@ export abstract class SendingEnd implements Flushable {
     if (outgoing.bytes === 0 && this.link.isDrained === true) outgoing.rewind();
   }
 
-  private touch(): void {
+  /**
+   * Schedules a flush. Sessions are flushed in the order of their first call.
+   * @internal
+   */
+  touch(): void {
     if (this.dirty) return;
     this.dirty = true;
     this.context.flusher.add(this);

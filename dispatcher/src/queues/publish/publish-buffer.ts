@@ -293,20 +293,18 @@ export class PublishBuffer {
     const taken = this.takePending(budget);
     if (taken.length === 0) return undefined;
     if (this.canShare(taken[0]!)) return this.sharedBatch(taken);
-    const byPublisher = new Map<Publisher | undefined, Run[]>();
     let bytes = 0;
     let count = 0;
     for (const run of taken) {
-      const runs = byPublisher.get(run.publisher);
-      if (runs === undefined) byPublisher.set(run.publisher, [run]);
-      else runs.push(run);
       bytes += run.end - run.start;
       count += run.count;
     }
     const { queue } = this;
-    const chunk = new CachedChunk(queue.assigned + 1, queue.assigned + count, queue.host.allocate(bytes));
+    // Consumers keep reading the chunk. The spare byte keeps the store from detaching its buffer (see `Commit.append`).
+    const memory = queue.durable ? queue.host.allocate(bytes + 1).subarray(0, bytes) : queue.host.allocate(bytes);
+    const chunk = new CachedChunk(queue.assigned + 1, queue.assigned + count, memory);
     const time = queue.time();
-    const runs = [...byPublisher.values()].flat();
+    const runs = groupedByPublisher(taken);
     let at = 0;
     let sequence = chunk.first;
     for (const run of runs) {
@@ -436,6 +434,17 @@ export class PublishBuffer {
     // Readers must not wait for messages that may stay here until the disk has space again.
     for (let left = kept.length > 0 ? this.waiting.size : 0; left > 0; left--) this.waiting.shift()?.done();
   }
+}
+
+function groupedByPublisher(runs: Run[]): Run[] {
+  if (runs.every(({ publisher }) => publisher === runs[0]!.publisher)) return runs;
+  const groups = new Map<Publisher | undefined, Run[]>();
+  for (const run of runs) {
+    const group = groups.get(run.publisher);
+    if (group === undefined) groups.set(run.publisher, [run]);
+    else group.push(run);
+  }
+  return [...groups.values()].flat();
 }
 
 const assigned = ({ confirm, sequence }: Run) => confirm.assigned?.(sequence);

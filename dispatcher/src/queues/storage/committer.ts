@@ -448,10 +448,8 @@ function write(store: Store, commit: Commit): Promise<void> {
   }
 }
 
-/** Copies the bytes, because the store may transfer them to another thread while consumers still read the chunk. */
 function appendOf({ queue, chunk }: PublishBatch): Commit['append'][number] {
-  const bytes = queue.host.allocate(chunk.size);
-  bytes.set(chunk.open(queue.host).bytes);
+  const { bytes } = chunk.open(queue.host);
   return { queue: queue.id, first: chunk.first, last: chunk.last, bytes };
 }
 

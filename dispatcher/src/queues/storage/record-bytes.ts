@@ -28,7 +28,7 @@ export class RecordWriter {
   }
 
   text(value: string): this {
-    return this.bytes(encoder.encode(value));
+    return value === '' ? this.integer(0) : this.bytes(encoder.encode(value));
   }
 
   finish(): Uint8Array {
