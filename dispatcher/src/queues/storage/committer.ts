@@ -244,6 +244,8 @@ export class Committer implements Flushable {
     const { store } = this.options;
     if (store === undefined) return;
     this.urgent = false;
+    // The waiting changes join this commit. Their timer would give later ones a commit that a publish must wait for.
+    this.options.timers.stop(this.lazyTimer);
     const budget = { bytes: Math.min(store.commitBytes ?? COMMIT_BYTES, this.fittingBytes), messages: COMMIT_MESSAGES };
     const batches = this.takeBatches(budget);
     const changed = this.takeQueueRecords();

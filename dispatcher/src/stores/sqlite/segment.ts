@@ -14,6 +14,8 @@ const AT_ONCE_BYTES = 8 * 1024 * 1024;
 const AT_ONCE_SEQUENCES = 4096;
 /** Maximum number of rows that one cleanup step deletes from one queue. */
 const RECLAIM_ROWS = 128;
+/** Number of newest chunks whose ends are remembered. */
+const RECENT_CHUNKS = 4;
 const MAX = Number.MAX_SAFE_INTEGER;
 
 /** The remaining work allowance of one background cleanup step. */
@@ -45,6 +47,8 @@ export class Segment implements Place {
    */
   private start = 0;
   private done = 0;
+  /** The ends of the newest chunks, oldest first. They save a query per commit while the consumers keep up. */
+  private recent: Pick<Row, 'last' | 'done'>[] | undefined = undefined;
 
   constructor(
     { table, slot }: Place,
@@ -75,7 +79,7 @@ export class Segment implements Place {
   /** Captures the in-memory state, and returns a function that restores it on rollback. */
   save(): () => void {
     const { table, slot, base, end, start, done, leftovers, sealed } = this;
-    return () => Object.assign(this, { table, slot, base, end, start, done, leftovers, sealed });
+    return () => Object.assign(this, { table, slot, base, end, start, done, leftovers, sealed, recent: undefined });
   }
 
   /**
@@ -126,6 +130,7 @@ export class Segment implements Place {
     if (this.end === undefined) this.base = first - 1;
     this.done = done;
     this.end = last;
+    if (this.recent !== undefined && this.recent.push({ last, done }) > RECENT_CHUNKS) this.recent.shift();
   }
 
   /**
@@ -195,6 +200,13 @@ export class Segment implements Place {
   }
 
   private moveBase(upTo: number, later: boolean): void {
+    this.recent ??= [];
+    const known = this.recent.find(({ last }) => last === upTo);
+    if (known !== undefined) {
+      this.base = upTo;
+      this.start = known.done;
+      return;
+    }
     try {
       const row = this.floor(upTo);
       if (row === undefined) return;

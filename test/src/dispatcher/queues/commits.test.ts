@@ -258,3 +258,20 @@ test('messages removed under an earlier store format stay removed', async () => 
   assert.deepEqual(other.sequences, [1, 6]);
   assert.equal(world.queue.depth, 2);
 });
+
+test('automatic acknowledgements need no commit of their own while publishes keep arriving', async () => {
+  const world = await MemoryQueueEngine.start();
+  const { member } = world.consume('g', 10);
+  await world.advance(100);
+  const { committer } = world.queues;
+  const before = committer.commits;
+  for (let sequence = 1; sequence <= 20; sequence++) {
+    world.publish(['job'], sequence, new Confirms());
+    await world.advance(5);
+    assert.deepEqual(member.ackSoon([{ first: sequence, last: sequence }]), []);
+    await world.advance(15);
+  }
+  assert.equal(committer.commits - before, 20);
+  await world.advance(36);
+  assert.equal(committer.commits - before, 21, 'the last one waits no longer than 50 ms');
+});

@@ -221,6 +221,16 @@ function chunks(check: Check): void {
     );
   });
 
+  check('trims by the chunks that were stored, not by those of a failed commit', async ({ store }) => {
+    const trim = (upTo: number) => [{ queue: 1, upTo }];
+    await store.commit(commit({ append: [chunk(1, 1), chunk(1, 2)], trim: trim(1) }));
+    await assert.rejects(store.commit(commit({ append: [chunk(1, 3), chunk(1, 9)] })));
+    await store.commit(commit({ append: [chunk(1, 3, 4), chunk(1, 5)], trim: trim(3) }));
+    assert.equal(ranges(await readAll(store, 1)), '3-4 5-5');
+    await store.commit(commit({ trim: trim(4) }));
+    assert.equal(ranges(await readAll(store, 1)), '5-5');
+  });
+
   check('reports disk usage', async ({ store }) => {
     const before = await store.usage();
     await store.commit(commit({ append: [chunk(1, 1, 1, 100_000)] }));
