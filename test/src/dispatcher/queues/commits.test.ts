@@ -267,11 +267,12 @@ test('automatic acknowledgements need no commit of their own while publishes kee
   const before = committer.commits;
   for (let sequence = 1; sequence <= 20; sequence++) {
     world.publish(['job'], sequence, new Confirms());
-    await world.advance(5);
+    await world.runtime.settle();
+    await world.runtime.advance(5);
     assert.deepEqual(member.ackSoon([{ first: sequence, last: sequence }]), []);
-    await world.advance(15);
+    await world.runtime.advance(15);
   }
   assert.equal(committer.commits - before, 20);
-  await world.advance(36);
+  await world.runtime.advance(36);
   assert.equal(committer.commits - before, 21, 'the last one waits no longer than 50 ms');
 });
