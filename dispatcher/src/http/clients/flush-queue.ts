@@ -7,12 +7,22 @@ const SLICE_MS = 5;
 export class FlushQueue {
   private readonly waiting = new Fifo<Flushable>();
   private scheduled = false;
+  private expectsMore = false;
+  /** Time after which the next slice no longer waits for further items. */
+  private gatherUntil: number | undefined = undefined;
 
   constructor(private readonly onFault: FaultListener | undefined) {}
 
   add(item: Flushable): void {
     this.waiting.push(item);
     this.schedule();
+  }
+
+  /** Postpones the next slice by one event-loop iteration. Repeated calls postpone it by at most one slice's time. */
+  expectMore(): void {
+    const now = performance.now();
+    this.gatherUntil ??= now + SLICE_MS;
+    this.expectsMore = now < this.gatherUntil;
   }
 
   private schedule(): void {
@@ -22,6 +32,12 @@ export class FlushQueue {
   }
 
   private run(): void {
+    if (this.expectsMore) {
+      this.expectsMore = false;
+      setImmediate(() => this.run());
+      return;
+    }
+    this.gatherUntil = undefined;
     const until = performance.now() + SLICE_MS;
     do {
       try {

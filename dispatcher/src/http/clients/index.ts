@@ -277,6 +277,8 @@ export class HttpClients implements StreamServices {
     const terms = { format, after, heartbeat: options.heartbeat, isLive: options.choice('start') === 'live' };
     const resumed = request.method === 'HEAD' ? undefined : after;
     this.inSession(call, (opened) => this.serveStream(call, opened, terms), resumed);
+    // Node.js accepts one connection per iteration, and pages that reconnect together are cheaper to serve together.
+    this.steps.expectMore();
   }
 
   private serveStream({ request, response, options }: Call, opened: OpenCall, terms: StreamTerms): void {
