@@ -38,7 +38,7 @@ export function compile(node: ASTNode, scope: Scope): Evaluate {
     case '[]':
       return precomputed(node, binary(compile(node.args[0], scope), compile(node.args[1], scope), lookUp));
     case 'call':
-      return compileCall(node, scope, compile);
+      return compileCall(node, scope, node.args[0] === 'int' ? compileTruncated : compile);
     case 'rcall':
       return compileMethod(node, scope, compile);
     case 'list':
@@ -229,7 +229,10 @@ function equality(nodes: readonly [ASTNode, ASTNode], positive: boolean, scope: 
 }
 
 function equalOrWarn(a: Value, b: Value, frame: Frame): boolean {
-  if (typeof a !== typeof b && mixesStringAndNumber(a, b)) frame.warn(STRING_AS_NUMBER);
+  if (typeof a !== typeof b && frame.onWarning !== undefined && mixesStringAndNumber(a, b)) {
+    // A string such as "N/A" equals no number after a conversion either.
+    if (/^[+-]?\.?\d/.test((typeof a === 'string' ? a : b) as string)) frame.warn(STRING_AS_NUMBER);
+  }
   return equal(a, b, frame);
 }
 
@@ -261,8 +264,18 @@ function order(nodes: readonly [ASTNode, ASTNode], operator: OrderOperator, scop
   });
 }
 
-function calculate(nodes: readonly [ASTNode, ASTNode], operator: ArithmeticOperator, scope: Scope): Evaluate {
-  const mayTruncate = operator === '/' && !nodes.every(hasFixedType);
+/** Compiles the argument of `int()`, in which an integer division changes no result. */
+function compileTruncated(node: ASTNode, scope: Scope): Evaluate {
+  return node.op === '/' ? calculate(node.args, '/', scope, false) : compile(node, scope);
+}
+
+function calculate(
+  nodes: readonly [ASTNode, ASTNode],
+  operator: ArithmeticOperator,
+  scope: Scope,
+  needsFraction = true,
+): Evaluate {
+  const mayTruncate = needsFraction && operator === '/' && !nodes.every(hasFixedType);
   return binary(compile(nodes[0], scope), compile(nodes[1], scope), (a, b, frame) => {
     const result = arithmetic(operator, a, b, frame);
     if (result === FAILED) {

@@ -170,7 +170,7 @@ export class ProviderSessions {
     });
     if (busy) return;
     provider.pacer.providerResumed();
-    this.registry.providerRecovered(provider);
+    this.registry.providerAvailable(provider);
   }
 
   private note(provider: Provider, severity: Severity, what: string): void {

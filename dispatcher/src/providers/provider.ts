@@ -38,8 +38,6 @@ export class Provider implements ProviderView {
   /** The provider's session, or undefined while the provider is disconnected. */
   session: Session | undefined = undefined;
   readonly upstreams = new UpstreamList();
-  /** @internal The merged streams that have left this provider out because it was unresponsive. */
-  readonly missedRequests = new WeakSet<object>();
   readonly pacer: Pacer;
   readonly prober: Prober;
   /** Set if the provider is another dispatcher. */

@@ -1,4 +1,5 @@
 // Applies a service's send handler to its connected providers.
+import { guarded } from '../core/guarded.js';
 import type { RequestView } from '../handlers/handlers.js';
 import type { Provider } from '../providers/provider.js';
 import type { Service } from './services.js';
@@ -15,10 +16,7 @@ export function chooseProviders(
   const { sendHandler, core, definition } = service;
   let up = service.candidates(request.code, without);
   if (up.length === 0 && without !== undefined) up = service.candidates(request.code);
-  if (up.length > 1 && up.some(({ busy }) => busy) && up.some(({ busy }) => !busy)) {
-    if (sendHandler.joins === true) for (const provider of up) if (provider.busy) provider.missedRequests.add(request);
-    up = up.filter(({ busy }) => !busy);
-  }
+  if (up.length > 1 && up.some(({ busy }) => busy) && up.some(({ busy }) => !busy)) up = up.filter(({ busy }) => !busy);
   const pins = sendHandler.pins === true;
   if (up.length === 0 || (up.length === 1 && !pins)) return up;
   const chosen = askSendHandler(service, request, up);
@@ -39,14 +37,20 @@ export function chooseProviders(
 
 /** Returns those of the given providers that the send handler selects, which may be none. */
 export function askSendHandler(
-  { core, sendHandler }: Service,
+  { core, sendHandler, definition }: Service,
   request: RequestView,
   up: readonly Provider[],
 ): readonly Provider[] {
   const fallback = sendHandler.pins === true ? [] : up.slice(0, 1);
-  const chosen = core.guard('send handler', () => sendHandler.choose(request, up), fallback);
+  const fail = (error: unknown) =>
+    core.handlerFailed('send handler', error, {
+      service: definition.name,
+      code: request.code,
+      handler: definition.sendHandler,
+    });
+  const chosen = guarded(() => sendHandler.choose(request, up), fallback, fail);
   if (Array.isArray(chosen)) return up.filter((provider) => chosen.includes(provider));
-  if (sendHandler.pins === true) core.handlerFailed('send handler', 'choose must return an array, and cannot be async');
+  if (sendHandler.pins === true) fail('choose must return an array, and cannot be async');
   return [];
 }
 

@@ -181,20 +181,8 @@ export class Registry implements ServiceOwner {
     }
   }
 
-  /** @internal Also adds the provider to the merged streams that opened while it was unresponsive. */
-  providerRecovered(provider: Provider): void {
-    this.providerAvailable(provider);
-    for (const service of this.services.values()) {
-      if (service.sendHandler.joins !== true) continue;
-      this.core.bulkTasks.each(this.streamsIn([], [service.definition]), (stream) => {
-        if (stream.service !== service || !provider.missedRequests.delete(stream)) return;
-        if (stream.upstreamOf(provider) === undefined) stream.assign();
-      });
-    }
-  }
-
-  /** Lets the streams that other providers do not serve try one that has connected or responds again. */
-  private providerAvailable(provider: Provider): void {
+  /** @internal Lets the streams that other providers do not serve try one that has connected or responds again. */
+  providerAvailable(provider: Provider): void {
     for (const service of this.services.values()) {
       const { providers, failoverAfter } = service.definition;
       if (providers !== 'dynamic' && (providers.length < 2 || !service.isStaticFor(provider))) continue;

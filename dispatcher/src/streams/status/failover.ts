@@ -70,6 +70,10 @@ export class Failover implements TimerOwner {
     this.advance(upstream, upstream.provider);
   }
 
+  canWaitElsewhere({ provider }: Upstream): boolean {
+    return this.waitsAt?.up === true && this.waitsAt !== provider;
+  }
+
   /** Leaves a provider at which the stream cannot wait. Returns false if there is no other. */
   skip(upstream: Upstream): boolean {
     const { stream, tried, kept } = this;
@@ -194,11 +198,12 @@ export function reviewFailover(stream: Stream, available?: Provider): void {
 }
 
 /**
- * Continues a failover that has reached a dispatcher which is not configured for the request. Returns false for any
- * other end of an upstream subscription.
+ * Continues a failover that has reached a dispatcher which is not configured for the request, or a standby that refuses
+ * a request which could wait for its first provider. Returns false for any other end of an upstream subscription.
  */
 export function skipsRejection(stream: Stream, upstream: Upstream, { code }: Ending): boolean {
   const { failover } = stream;
-  if (failover === undefined || upstream.servedBy !== 'dispatcher' || upstream.state !== 'requested') return false;
-  return NOT_CONFIGURED.includes(code) && failover.skip(upstream);
+  if (failover === undefined || upstream.state !== 'requested') return false;
+  if (upstream.servedBy === 'dispatcher') return NOT_CONFIGURED.includes(code) && failover.skip(upstream);
+  return code === 'REFUSED' && failover.canWaitElsewhere(upstream) && failover.skip(upstream);
 }

@@ -22,6 +22,8 @@ function stateOf(stream: Stream): State {
   const { definition, sendHandler } = stream.service;
   if (definition.failoverAfter === undefined || sendHandler.joins === true) return 'none';
   if (stream.status === 'live' || stream.isPushed || stream.isNumberedElsewhere) return 'none';
+  // The providers of a merged stream do not replace each other.
+  if (attemptsOf(stream).length > 1) return 'none';
   // Nothing distinguishes a hung handler from a slow call, so only `deadline` limits the first attempt.
   if (stream.status === 'pending' && stream.failover === undefined) return 'none';
   if (attemptsOf(stream).some((each) => each.state === 'requested' && !each.isUnserved)) return 'unanswered';
@@ -99,11 +101,9 @@ export class OutageWatch implements TimerOwner {
       this.review();
       return;
     }
-    const attempts = attemptsOf(stream);
-    const current = attempts.map(({ provider }) => provider);
+    const current = [upstream!.provider];
     if (responsiveProviders(stream).every((provider) => this.visited.includes(provider))) this.visited = current;
-    const failed = [...this.visited, ...current];
-    for (const attempt of attempts) leaveOutage(stream, attempt, failed);
+    leaveOutage(stream, upstream!, [...this.visited, ...current]);
     if (attemptsOf(stream).at(-1) === upstream) this.visited = current;
     else if (state === 'unanswered') this.missedAnswers++;
   }

@@ -24,6 +24,8 @@ for (const [text, matches, warning] of [
   ['-body.text < 1', false, STRING],
   ['double(body.price - body.close) / body.close > 0.05', true],
   ['int(body.price) / 100 == 1', true],
+  ['int(body.price / 100) == 1', true],
+  ['body.price == "N/A"', false],
   ['body.price / 10 == 11', true],
   ['body.half / 2 > 0', true],
   ['body.price / 0 > 0', false],

@@ -137,12 +137,12 @@ for (const kind of ['relay', 'static'] as const) {
     assert.deepEqual([subscription.state, runs], ['stale', [B]]);
   });
 
-  test(`${kind}: the refusal of a handler at a later entry ends the call`, async () => {
+  test(`${kind}: the refusal of a handler at a later entry ${kind === 'relay' ? 'ends the call' : 'lets the call wait'}`, async () => {
     const { world, serve, call } = await start(kind);
     await serve(B, () => Promise.reject(new TrunklineError('REFUSED', 'unknown symbol')));
     const result = call();
     await world.advance(50);
-    assert.equal(result.outcome, 'REFUSED');
+    assert.equal(result.outcome, kind === 'relay' ? 'REFUSED' : 'pending');
   });
 
   test(`${kind}: a stream tries an entry as soon as that responds again`, async () => {

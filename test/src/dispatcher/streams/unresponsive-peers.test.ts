@@ -99,28 +99,6 @@ for (const [where, start] of new Map(topologies).set('through a relay', relayedT
   });
 }
 
-test('a merged table that opens while a provider is silent gets its rows when it recovers', async () => {
-  const { system, client, advance } = await standalone({ keep: 'lastPerKey', sendHandler: 'all' });
-  const connections = ['a', 'b'].map((key) => {
-    const connection = system.dial(CENTRE);
-    const provider = new Provider();
-    provider.attach(connection);
-    provider.provide(CODE, (request) => {
-      request.respond(1, { key });
-      request.loaded();
-    });
-    return connection;
-  });
-  await advance(1000);
-  const resume = silence(connections[1]!);
-  await advance(7000);
-  const table = client().table(CODE);
-  await advance(1000);
-  resume();
-  await advance(2000);
-  assert.deepEqual([table.status, table.size], ['live', 2]);
-});
-
 const BOUND = 'tcp://127.0.0.1:7501';
 
 test('a bound provider first ends the session that a dispatcher replaces, and no other, even at maxSessions', async () => {

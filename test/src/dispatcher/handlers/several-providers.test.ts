@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { SendHandler } from '@trunkline/dispatcher';
+import type { Subscription } from '@trunkline/publisher/core';
+import { noHandlers } from '../../support/memory-dispatcher.js';
+import { MemorySystem } from '../../support/memory-system.js';
+import { CODE, observe } from '../../support/topologies.js';
+
+/** Opens a table that merges the first two of three providers, each of which has one row. */
+async function merged() {
+  const two: SendHandler = { choose: (_, up) => up.slice(0, 2) };
+  const system = await MemorySystem.start(
+    [{ code: CODE, keep: 'lastPerKey', sendHandler: 'two', failoverAfter: '1s' }],
+    { modules: { sendHandlers: { two: { path: './two.mjs' } } } },
+    { ...noHandlers, send: new Map([['two', two]]) },
+  );
+  const runs: Subscription[] = [];
+  const offers = ['a', 'b', 'c'].map((key) =>
+    system.provider().provide(CODE, (run) => {
+      runs.push(run);
+      run.respond(1, { key });
+      run.loaded();
+    }),
+  );
+  await system.advance(1000);
+  const table = system.client().table(CODE);
+  await system.advance(5000);
+  return { system, runs, offers, table };
+}
+
+test('a table keeps the rows of every selected provider, also when another one is replaced', async () => {
+  const { system, offers, table } = await merged();
+  assert.deepEqual([table.status, table.has('a'), table.has('b')], ['live', true, true]);
+  offers[0]!.withdraw();
+  await system.advance(10_000);
+  assert.deepEqual([table.status, table.has('b'), table.has('c')], ['live', true, true]);
+});
+
+test('failoverAfter does not exchange several selected providers for one', async () => {
+  const { system, runs } = await merged();
+  for (const run of runs) run.stale('down');
+  await system.advance(10_000);
+  assert.deepEqual(
+    runs.map(({ over }) => over),
+    [false, false],
+  );
+});
+
+test("a standby's refusal does not end a request that can wait for the primary's handler", async () => {
+  const providers = ['tcp://127.0.0.1:7501', 'tcp://127.0.0.1:7502'];
+  const system = await MemorySystem.start([{ code: CODE, providers }]);
+  const [primary, standby] = [await system.bind(providers[0]!), await system.bind(providers[1]!)];
+  let refusals = 0;
+  standby.provide(CODE, (run) => {
+    refusals++;
+    run.refuse();
+  });
+  await system.advance(5000);
+  const seen = observe(system.client().subscribe(CODE));
+  await system.advance(30_000);
+  assert.ok(refusals > 0 && refusals < 10, `${refusals} refusals`);
+  primary.provide(CODE, (run) => void run.respond('value'));
+  await system.advance(10_000);
+  assert.deepEqual(seen, ['live', 'value']);
+});
