@@ -111,6 +111,8 @@ export interface LeaseStore {
    * @internal
    */
   readonly records?: RecordBucket;
+  /** The same for the saved results of polls. */
+  readonly results?: RecordBucket;
   /**
    * Time since the connection has last proved to be open, in ms. The store can close it without this node noticing.
    * @internal

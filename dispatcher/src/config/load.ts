@@ -11,7 +11,7 @@ import { checkSchema } from './check-schema.js';
 import { JsonDocument } from './document.js';
 import { describeFileError } from './file-errors.js';
 import { checkCurve, readKeyFile } from './key-files.js';
-import { checkRefreshTokens, ownSourceServices } from './own-sources.js';
+import { checkRefreshTokens, checkSavedResults, ownSourceServices } from './own-sources.js';
 import { Placeholders } from './placeholders.js';
 import { ConfigurationError, type ConfigurationProblem } from './problems.js';
 import { ReferencedFiles } from './referenced-files.js';
@@ -57,6 +57,7 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
     ...service,
   }));
   checkRefreshTokens(document);
+  checkSavedResults(document);
   const sourceServices = configuredSources(input.services);
   const sources = buildSources(input.sources ?? {}, served, files, placeholders);
   const sourcesHash = input.cluster && sourcesFingerprint(input.sources ?? {}, input.services, placeholders);

@@ -15,6 +15,19 @@ export function checkRefreshTokens(document: JsonDocument): void {
   }
 }
 
+/** Warns about the services whose saved results a restart would lose. */
+export function checkSavedResults(document: JsonDocument): void {
+  const { sources = {}, services, dataDirectory, cluster } = document.value as ConfigurationInput;
+  if ((dataDirectory ?? cluster) !== undefined) return;
+  for (const [index, { source }] of services.entries()) {
+    if (source?.every === undefined || !(source.saveResults ?? sources[source.name ?? '']?.saveResults)) continue;
+    document.warn(
+      ['services', index, 'source'],
+      'a restart loses the results despite "saveResults"; set "dataDirectory"',
+    );
+  }
+}
+
 /** Returns the services whose sources the dispatcher runs itself, and warns about the other services with a source. */
 export function ownSourceServices(document: JsonDocument, placeholders: Placeholders): ServiceInput[] {
   const { services, cluster, defaults } = document.value as ConfigurationInput;

@@ -55,7 +55,7 @@ export async function writeState(file: string, state: SourceState): Promise<void
   await directory.sync().finally(() => directory.close());
 }
 
-/** Keeps the saved state of sources in the data directory. */
+/** Keeps the saved state of sources, or the results of their polls, in the data directory. */
 export class SourceStateFile implements RecordFile {
   private readonly file: string;
   /** The records that were read from the files of trials, which are deleted once this file has them. */
@@ -68,8 +68,9 @@ export class SourceStateFile implements RecordFile {
     private readonly directory: string,
     private readonly cluster: boolean,
     private readonly log: Log,
+    private readonly contents: 'state' | 'results' = 'state',
   ) {
-    this.file = stateFileOf(directory);
+    this.file = contents === 'state' ? stateFileOf(directory) : join(directory, 'source-results.json');
   }
 
   read(): SavedRecord[] {
@@ -89,7 +90,8 @@ export class SourceStateFile implements RecordFile {
     this.writing = written.catch((error: Error) => {
       if (error.message !== this.lastError) {
         const fields = { failure: 'source', file: this.file, error: error.message };
-        this.log.error(fields, 'cannot store the state of sources: a restart can lose rotated refresh tokens');
+        const harm = this.contents === 'state' ? 'can lose rotated refresh tokens' : 'repeats their polls';
+        this.log.error(fields, `cannot store the ${this.contents} of sources: a restart ${harm}`);
       }
       this.lastError = error.message;
     });
@@ -124,7 +126,10 @@ export class SourceStateFile implements RecordFile {
       return readState(file)?.records ?? [];
     } catch (error) {
       const fields = { failure: 'source', file, error: (error as Error).message };
-      this.log.error(fields, 'cannot read the saved state of sources: continuing without it');
+      this.log.error(
+        fields,
+        `cannot read the saved ${this.contents} of sources: continuing without ${this.contents === 'state' ? 'it' : 'them'}`,
+      );
       return undefined;
     }
   }

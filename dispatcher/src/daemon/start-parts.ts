@@ -102,8 +102,9 @@ export async function startParts(parts: Parts, startup: Startup): Promise<Runnin
   await sources.prepare(configuration);
   await sources.reload(configuration);
   if (directory !== undefined) {
-    const { records } = dispatcher.sourceRunners;
+    const { records, results } = dispatcher.sourceRunners;
     records.storeIn(parts.add(new SourceStateFile(directory, cluster !== undefined, log)));
+    results.storeIn(parts.add(new SourceStateFile(directory, cluster !== undefined, log, 'results')));
   }
   const pauseFile = pauseFileOf(directory, startup.file);
   if (pauseFile !== undefined) parts.add(new PauseFile(dispatcher, pauseFile));

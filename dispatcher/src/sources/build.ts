@@ -102,6 +102,7 @@ function buildService(
   const retention = { keep: service.keep ?? keepOfSource(given), maxKept: service.limits?.maxKept };
   const own = given.name === undefined ? { name: service.name ?? String(code), directory } : { source: given.name };
   const retry = service.retry !== undefined && { retry: serviceOptions.retry.read(service.retry as boolean) ?? false };
+  const saveResults = given.every !== undefined && (given.saveResults ?? sources[given.name ?? '']?.saveResults);
   return {
     kind: kind.name,
     code,
@@ -110,5 +111,6 @@ function buildService(
     ...retry,
     ...(given.once && serviceOptions.cache.read(service.cache) !== undefined && { isCached: true }),
     ...read(kind.service.options, given),
+    ...(saveResults && { saveResults }),
   } as SourceServiceDefinition;
 }

@@ -22,6 +22,7 @@ const TIMING = {
   name: 0,
   source: 0,
   env: 0,
+  saveResults: undefined,
 };
 /** The options of an HTTP source that change neither its requests nor the selection. */
 const HTTP_LIMITS = {
@@ -37,7 +38,7 @@ const HTTP_LIMITS = {
   proxy: 0,
 };
 /** The same for a polled service. */
-export const POLL_LIMITS = { every: 0, maxPages: 0, maxProcesses: 0, timeout: 0, retry: 0 };
+export const POLL_LIMITS = { every: 0, maxPages: 0, maxProcesses: 0, timeout: 0, retry: 0, saveResults: undefined };
 
 /** Whether the values that streams have may differ from those that the new definitions would select. */
 export function changesValues(previous: Setup, next: Setup): boolean {

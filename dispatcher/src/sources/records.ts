@@ -2,6 +2,14 @@
 
 /** Maximum length of a record's data, in characters. */
 export const MAX_RECORD_DATA = 24 * 1024;
+/** The same for the record with the poll results of a service. */
+export const MAX_RESULTS_DATA = 256 * 1024;
+/** The data of such a record without any result. Empty data would mean that a message has left it out. */
+export const NO_RESULTS = '-';
+
+/** Release 1.2.0 ignores an ID with an underscore, so its nodes never keep results among their tokens. */
+export const resultsIdOf = (code: number): string => `results_${code}`;
+export const isResultsId = (id: string): boolean => /^results_\d{1,10}$/.test(id);
 
 /** A value of which the highest version wins. Version 0 notes only that a runner has asked for the record. */
 export interface SavedRecord {
@@ -41,7 +49,8 @@ export const nextVersion = (version: number, date: number): number => Math.max(v
 
 export function isRecord(value: unknown): value is SavedRecord {
   const { id, version, data } = (value ?? {}) as Partial<SavedRecord>;
-  const hasId = typeof id === 'string' && /^[a-z\d-]{1,32}$/.test(id);
-  const hasData = typeof data === 'string' && data.length <= MAX_RECORD_DATA && /^[\w-]*$/.test(data);
+  const hasId = typeof id === 'string' && (/^[a-z\d-]{1,32}$/.test(id) || isResultsId(id));
+  const limit = hasId && isResultsId(id) ? MAX_RESULTS_DATA : MAX_RECORD_DATA;
+  const hasData = typeof data === 'string' && data.length <= limit && /^[\w-]*$/.test(data);
   return hasId && hasData && Number.isSafeInteger(version) && version! >= 0;
 }

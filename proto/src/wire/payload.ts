@@ -99,11 +99,12 @@ export interface SavedRecord extends Omit<generated.SavedRecord, 'shared'> {
   shared?: number;
 }
 /** The fields of a claim that require the feature `saved`. */
-type SavedFields = 'saved' | 'failing' | 'resumed' | 'credentials';
+type SavedFields = 'saved' | 'results' | 'failing' | 'resumed' | 'credentials';
 /** @internal */
 export interface SourceClaim
   extends Omit<generated.SourceClaim, SavedFields>,
-    Partial<Pick<generated.SourceClaim, Exclude<SavedFields, 'saved'>>> {
+    Partial<Pick<generated.SourceClaim, Exclude<SavedFields, 'saved' | 'results'>>> {
+  results?: SavedRecord[];
   saved?: SavedRecord[];
 }
 /** @internal */
@@ -121,7 +122,11 @@ export const sourceReport: Codec<SourceReport> = {
       sources: sources.slice(0, MAX_REPORTED_SOURCES).map((given) => completed(generated.sourceFigures, given)),
       claims: claims
         .slice(0, MAX_REPORTED_SOURCES)
-        .map(({ saved, ...given }) => ({ ...completed(generated.sourceClaim, given), saved: recordsOf(saved) })),
+        .map(({ saved, results, ...given }) => ({
+          ...completed(generated.sourceClaim, given),
+          saved: recordsOf(saved),
+          results: recordsOf(results, MAX_RESULT_RECORDS),
+        })),
     };
   },
 };
@@ -135,6 +140,7 @@ export interface SourceGrant {
   legacy: SourceLegacy | undefined;
   saved?: SavedRecord[];
   resumed?: number;
+  results?: SavedRecord[];
 }
 /** @internal */
 export interface SourceGrants extends Omit<generated.SourceGrants, 'grants'> {
@@ -147,10 +153,11 @@ export const sourceGrants: Codec<SourceGrants> = {
     const { grants, ...rest } = generated.sourceGrants.decode(bytes);
     return {
       ...rest,
-      grants: grants.map(({ legacy, saved, ...given }) => ({
+      grants: grants.map(({ legacy, saved, results, ...given }) => ({
         ...completed(generated.sourceGrant, given),
         legacy: legacy ? completed(generated.sourceLegacy, legacy) : undefined,
         saved: recordsOf(saved),
+        results: recordsOf(results, MAX_RESULT_RECORDS),
       })),
     };
   },
@@ -159,8 +166,14 @@ export const sourceGrants: Codec<SourceGrants> = {
 /** Maximum number of records of one source. Further records are ignored. */
 const MAX_SOURCE_RECORDS = 4;
 
-function recordsOf(given: readonly Partial<SavedRecord>[] = []): SavedRecord[] {
-  return given.slice(0, MAX_SOURCE_RECORDS).map((record) => completed(generated.savedRecord, record));
+/**
+ * Maximum number of services of one source that save their results.
+ * @internal
+ */
+export const MAX_RESULT_RECORDS = 1024;
+
+function recordsOf(given: readonly Partial<SavedRecord>[] = [], limit = MAX_SOURCE_RECORDS): SavedRecord[] {
+  return given.slice(0, limit).map((record) => completed(generated.savedRecord, record));
 }
 
 /** @internal */

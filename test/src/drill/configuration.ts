@@ -1,6 +1,7 @@
 import { SECRET } from '../support/shared-secret.js';
 import { PORTS, TOKEN } from './app/settings.js';
 import { CENTRALS, type Deployment, NATS_SERVERS } from './deployments.js';
+import { dailySourceAt } from './workloads/daily.js';
 import { returnHandlers } from './workloads/delayed.js';
 import { WORKLOADS } from './workloads/index.js';
 import { sourcesAt } from './workloads/sources.js';
@@ -9,8 +10,20 @@ export const MEMORY_LIMIT_MIB = 256;
 
 type IpOf = (machine: string) => string;
 
+interface Edition {
+  /** The number of reloads. */
+  readonly revision: number;
+  /** Whether no dispatcher runs the last release. */
+  readonly isUpgraded: boolean;
+}
+
 /** Returns a dispatcher's file. Its timings are the defaults, except that nodes have the `drain` of `deploy/cluster`. */
-export function dispatcherFile(name: string, { areas, home }: Deployment, ip: IpOf, revision: number): string {
+export function dispatcherFile(
+  name: string,
+  { areas, home }: Deployment,
+  ip: IpOf,
+  { revision, isUpgraded }: Edition,
+): string {
   const services = WORKLOADS.filter(({ area }) => areas.includes(area)).flatMap((each) =>
     each.services(ip('plant'), revision),
   );
@@ -38,7 +51,9 @@ export function dispatcherFile(name: string, { areas, home }: Deployment, ip: Ip
     // Each revision changes every live service and a role, and replaces a service.
     defaults: { limits: { maxStreams: 10_000 + revision } },
     services: [...(name === 'edge' ? relayed : services), { code: 2000 + revision }],
-    ...(name !== 'edge' && { sources: sourcesAt(ip('upstream')) }),
+    ...(name !== 'edge' && {
+      sources: { ...sourcesAt(ip('upstream')), daily: dailySourceAt(ip('upstream'), isUpgraded) },
+    }),
     ...(areas.includes('queues') && { amqp: { address: `${ip(name)}:${PORTS.amqp}` } }),
     ...(home && { drain: '20s', cluster: { name: 'drill', node: name, address: address(name), nats, home } }),
   });

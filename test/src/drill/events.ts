@@ -106,6 +106,8 @@ async function upgrade(system: System): Promise<void> {
     system,
     system.deployment.dispatchers.toSorted((a, b) => Number(a === home) - Number(b === home)),
   );
+  // Adds the options that the last release rejects.
+  await system.reload();
 }
 
 /** Makes every client log in again, with a token that expires before it can be renewed. */

@@ -27,6 +27,7 @@ export class System implements Disposable {
   private readonly ledgerFile: number;
   private readonly ip = (machine: string) => this.hosts.ip(machine);
   private revision = 0;
+  private beganWithRelease = false;
 
   constructor(
     readonly deployment: Deployment,
@@ -110,7 +111,8 @@ export class System implements Disposable {
   }
 
   private configure(dispatcher: string): string {
-    return this.write(`${dispatcher}.json`, dispatcherFile(dispatcher, this.deployment, this.ip, this.revision));
+    const edition = { revision: this.revision, isUpgraded: !this.beganWithRelease || this.revision > 0 };
+    return this.write(`${dispatcher}.json`, dispatcherFile(dispatcher, this.deployment, this.ip, edition));
   }
 
   /** Starts the processes of a machine. A dispatcher runs the build in `release`. */
@@ -120,6 +122,7 @@ export class System implements Disposable {
       return this.spawn(machine, machine, [CURRENT_NATS, '-c', file], NATS_HEALTH);
     }
     if ([...this.deployment.dispatchers, SPARE_NODE].includes(machine)) {
+      this.beganWithRelease ||= release !== this.checkout;
       const command = [join(release, 'cli/bin/trunkline.js'), 'dispatcher', '--config', this.configure(machine)];
       return this.spawn(machine, machine, [process.execPath, ...command], `${PORTS.http}/readyz`);
     }

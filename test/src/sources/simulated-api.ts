@@ -5,6 +5,7 @@ import { Budget } from '../../../dispatcher/dist/sources/process/budget.js';
 import { HttpSource } from '../../../dispatcher/dist/sources/process/http/http-source.js';
 import { Client } from '../../../dispatcher/dist/sources/process/network/client.js';
 import { Outlet } from '../../../dispatcher/dist/sources/process/outlet.js';
+import type { ResultRecord } from '../../../dispatcher/dist/sources/process/result-record.js';
 import { SourceError, SourceStatistics } from '../../../dispatcher/dist/sources/process/source.js';
 
 /** A subscription that records what a source sends, and has credit for a given number of responses. */
@@ -76,6 +77,7 @@ export class SimulatedApi {
   readonly warnings: object[] = [];
   answer: (request: SimulatedRequest) => SimulatedAnswer = () => ({ body: '1' });
   readonly source: HttpSource;
+  readonly results = new Map<number, ResultRecord>();
   private readonly clock = { now: () => this.now };
   private readonly timers = new Timers(this.clock);
   private readonly services: readonly HttpServiceDefinition[];
@@ -119,7 +121,7 @@ export class SimulatedApi {
         };
       },
     });
-    this.source = new HttpSource(client);
+    this.source = new HttpSource(client, this.results);
   }
 
   subscribe(id: number, service = 0): RecordingSubscription {

@@ -1,7 +1,13 @@
 import type { ConsumerConfig, JetStreamClient, JetStreamManager } from '@nats-io/jetstream';
 import type { Msg, NatsConnection as NatsClient, Subscription } from '@nats-io/transport-node';
 import type { Log } from '@trunkline/proto';
-import { isRecord, type RecordBucket, type RecordEvents, type SavedRecord } from '../../sources/records.js';
+import {
+  isRecord,
+  isResultsId,
+  type RecordBucket,
+  type RecordEvents,
+  type SavedRecord,
+} from '../../sources/records.js';
 import { readLease, writeLease } from '../membership/lease-codec.js';
 import type { Lease, LeaseEvents, LeaseStore } from '../ports.js';
 import { BucketWatch, parseMetadata } from './bucket-watch.js';
@@ -43,7 +49,16 @@ export class NatsLeaseStore implements LeaseStore {
     put: (record) => this.putRecord(record),
     isOld: (id) => this.ages.isOld(id),
   };
+  readonly results: RecordBucket = {
+    watch: (events) => {
+      this.resultEvents = events;
+    },
+    put: (record) => this.putRecord(record),
+    isOld: (id) => this.resultAges.isOld(id),
+  };
   private readonly ages = new RecordAges();
+  private readonly resultAges = new RecordAges();
+  private resultEvents: RecordEvents | undefined = undefined;
   private events: LeaseEvents | undefined = undefined;
   private recordEvents: RecordEvents | undefined = undefined;
   private client: NatsClient | undefined = undefined;
@@ -240,12 +255,18 @@ export class NatsLeaseStore implements LeaseStore {
       return;
     }
     if (!isRecord(record)) return;
-    if (this.watch.complete) this.ages.add(message.data.length, record);
-    this.recordEvents?.onRecord(record);
+    const isResults = isResultsId(record.id);
+    if (this.watch.complete) {
+      // Results are large, so they age the other records even when they are only written again.
+      this.ages.add(message.data.length, isResults ? undefined : record);
+      this.resultAges.add(message.data.length, record);
+    }
+    (isResults ? this.resultEvents : this.recordEvents)?.onRecord(record);
   }
 
   private receivedLease(node: string, revision: number, message: Msg): void {
     this.ages.add(message.data.length);
+    this.resultAges.add(message.data.length);
     const isRemoved = message.headers?.has(OPERATION) || message.headers?.has('Nats-Marker-Reason');
     const lease = isRemoved ? undefined : readLease(node, message.data);
     if (lease === undefined && !isRemoved)
@@ -262,6 +283,7 @@ export class NatsLeaseStore implements LeaseStore {
     if (this.watch.complete) return;
     this.watch.complete = true;
     this.recordEvents?.onComplete();
+    this.resultEvents?.onComplete();
     this.events?.onComplete(this.hasLostLeases && this.presence.nodes.size === 0);
     this.hasLostLeases = false;
   }
@@ -273,9 +295,11 @@ export class NatsLeaseStore implements LeaseStore {
     this.echoTimer = undefined;
     this.watch.forget();
     this.ages.clear();
+    this.resultAges.clear();
     this.removals.clear();
     this.presence.nodes.clear();
     this.recordEvents?.onReset();
+    this.resultEvents?.onReset();
     this.events?.onReset();
   }
 

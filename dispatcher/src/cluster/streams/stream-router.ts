@@ -136,6 +136,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     const runnerLeases: RunnerLeases = new RunnerLeases(this.membership, cluster, () => core.now());
     sourceRunners.cluster = runnerLeases;
     if (cluster.members.records !== undefined) sourceRunners.records.shareThrough(cluster.members.records);
+    if (cluster.members.results !== undefined) sourceRunners.results.shareThrough(cluster.members.results);
     this.links = new NodeLinks(this.membership, () => this.linkContext());
     this.finishing = new FinishingRequests(
       core,

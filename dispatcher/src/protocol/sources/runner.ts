@@ -126,7 +126,7 @@ export class Runner {
     const validMs = Math.floor(Math.min(maxGrant, GRANT_FRACTION * session.liveness.allowed));
     session.send(
       { type: Type.STATUS },
-      payload.sourceGrants.encode({ time: this.report.time, validMs, grants, ...standing }),
+      payload.sourceGrants.encode({ time: this.report.time, validMs, grants, keepsResults: true, ...standing }),
     );
   }
 }

@@ -48,7 +48,7 @@ export class SavedRecords implements RecordEvents {
 
   /** @param onChange Called when a record has a new version, and when that version is stored. */
   constructor(
-    private readonly core: Core,
+    protected readonly core: Core,
     private readonly onChange: (id: string) => void,
   ) {}
 
@@ -90,14 +90,16 @@ export class SavedRecords implements RecordEvents {
   /**
    * Takes the records that a runner has sent, and returns the answer for each.
    * @param room The size that the data in the whole answer may still have. The runner asks for the rest again.
+   * @param refreshes Whether this node keeps the records in the bucket.
    */
-  exchange(reported: readonly payload.SavedRecord[], room: { bytes: number }): payload.SavedRecord[] {
+  exchange(reported: readonly payload.SavedRecord[], room: { bytes: number }, refreshes = true): payload.SavedRecord[] {
     return reported.map((given) => {
       const { id } = given;
-      const entry = RUNNER_ID.test(id) && isRecord(given) ? this.ask(id) : undefined;
+      const entry = this.isOfRunner(id) && isRecord(given) ? this.ask(id) : undefined;
       // A runner must not wait for a record that cannot be kept.
       if (entry === undefined) return { id, version: given.version, data: '', stored: given.version };
-      if (given.data !== '' && given.version > 0) this.merge(given);
+      if (refreshes) this.keepInBucket(entry);
+      if (given.data !== '' && given.version > entry.record.version) this.accept(given);
       const { version, data } = entry.record;
       const isSent = version > given.version && room.bytes > 0;
       if (isSent) room.bytes -= data.length;
@@ -134,6 +136,27 @@ export class SavedRecords implements RecordEvents {
     this.progressed([]);
   }
 
+  protected isOfRunner(id: string): boolean {
+    return RUNNER_ID.test(id);
+  }
+
+  /** Takes a newer version from a runner. */
+  protected accept(record: SavedRecord): void {
+    this.merge(record);
+  }
+
+  /** The length of the data of all records. */
+  protected get size(): number {
+    return [...this.entries.values()].reduce((sum, { record }) => sum + record.data.length, 0);
+  }
+
+  /** Drops the oldest record that no runner has asked for lately. Returns false if there is none. */
+  protected dropUnused(): boolean {
+    const unused = [...this.entries.values()].filter(({ askedAt }) => this.core.now() - askedAt > USED_FOR);
+    const [oldest] = unused.sort((a, b) => a.record.version - b.record.version);
+    return oldest !== undefined && this.entries.delete(oldest.record.id);
+  }
+
   private ask(id: string): Entry | undefined {
     const now = this.core.now();
     // The empty record tells a later trial that the token is in use.
@@ -142,7 +165,6 @@ export class SavedRecords implements RecordEvents {
     const entry = this.entries.get(id);
     if (entry === undefined) return undefined;
     entry.askedAt = now;
-    this.keepInBucket(entry);
     return entry;
   }
 
@@ -155,11 +177,9 @@ export class SavedRecords implements RecordEvents {
   }
 
   private makeRoom(): boolean {
-    if (this.entries.size < MAX_RECORDS) return true;
-    const unused = [...this.entries.values()].filter(({ askedAt }) => this.core.now() - askedAt > USED_FOR);
-    const [oldest] = unused.sort((a, b) => a.record.version - b.record.version);
-    if (oldest === undefined) this.core.failures.note('limit', `sources use more than ${MAX_RECORDS} saved records`);
-    return oldest !== undefined && this.entries.delete(oldest.record.id);
+    if (this.entries.size < MAX_RECORDS || this.dropUnused()) return true;
+    this.core.failures.note('limit', `sources use more than ${MAX_RECORDS} saved records`);
+    return false;
   }
 
   private storedOf({ record, written, shared, offered }: Entry): number {

@@ -5,8 +5,10 @@ import type { Provider } from '../../providers/provider.js';
 import { type ConfiguredSource, reservedCodes, SOURCES_PROVIDER } from '../../sources/definitions.js';
 import { type Claim, ClaimIndex, elect, OTHER_PROVIDERS, Rank, yielding } from '../../sources/election.js';
 import { Ledger, type Report } from '../../sources/ledger.js';
+import { resultsIdOf } from '../../sources/records.js';
 import type { Registry } from '../../streams/registry.js';
 import { Pauses } from './pauses.js';
+import { ResultRecords } from './result-records.js';
 import { type Candidacy, Runner } from './runner.js';
 import { SavedRecords } from './saved-records.js';
 import { StreamDemand } from './stream-demand.js';
@@ -49,6 +51,7 @@ export class SourceRunners implements TimerOwner {
   cluster: RunnerCluster | undefined = undefined;
   readonly ledger = new Ledger();
   readonly records: SavedRecords;
+  readonly results: ResultRecords;
   readonly pauses: Pauses;
   readonly demand: StreamDemand;
   coverage: readonly SourceCoverage[] = [];
@@ -67,10 +70,11 @@ export class SourceRunners implements TimerOwner {
     private readonly core: Core,
     private readonly registry: Registry,
     private readonly configured: () => readonly ConfiguredSource[],
-    date: () => number,
+    private readonly date: () => number,
   ) {
     this.demand = new StreamDemand(core);
     this.records = new SavedRecords(core, (id) => this.recordChanged(id));
+    this.results = new ResultRecords(core, (id) => this.recordChanged(id));
     this.pauses = new Pauses(core, this.ledger, this.records, date);
   }
 
@@ -185,12 +189,14 @@ export class SourceRunners implements TimerOwner {
   }
 
   private awaitsRunner(): boolean {
-    const isHeld = ({ state, reported }: Candidacy) => state !== 'standby' && Boolean(reported.saved?.length);
+    const isHeld = ({ state, reported }: Candidacy) =>
+      state !== 'standby' && Boolean(reported.saved?.length || reported.results?.length);
     return [...this.runners.values()].some((runner) => !runner.isGone && [...runner.candidacies.values()].some(isHeld));
   }
 
   private recordChanged(id: string): void {
-    const uses = ({ reported }: Candidacy) => reported.saved?.some((record) => record.id === id);
+    const uses = ({ reported }: Candidacy) =>
+      [reported.saved, reported.results].some((records) => records?.some((record) => record.id === id));
     for (const runner of this.runners.values()) {
       // A lifting concerns every runner.
       if (Pauses.isLifting(id) || [...runner.candidacies.values()].some(uses)) runner.owesAnswer = true;
@@ -221,14 +227,20 @@ export class SourceRunners implements TimerOwner {
       if (candidacy === undefined || runner.closedAt !== undefined || !runner.savesState) continue;
       // A runner whose grant has lapsed still remembers results.
       runner.peer.session.send({ type: Type.STATUS, code }, bytes);
-      if (candidacy.state === 'granted') active++;
+      if (candidacy.state !== 'granted') continue;
+      active++;
+      const savesResults = candidacy.reported.results?.some(({ id }) => id === resultsIdOf(code));
+      if (params === undefined || !savesResults) this.results.discard(code, this.date());
     }
+    // Only a runner can find the result of one request.
+    if (!this.claims.of(code).some(({ held }) => held)) this.results.discard(code, this.date());
     return active;
   }
 
   close(): void {
     this.isClosed = true;
     this.records.close();
+    this.results.close();
     this.core.context.timers.stop(this.timer);
     this.demand.close();
   }
@@ -267,14 +279,17 @@ export class SourceRunners implements TimerOwner {
   private answer(runner: Runner, now: number): void {
     const room = { bytes: runner.peer.session.peerMaxMessage / 4 };
     const { maxGrant = Number.POSITIVE_INFINITY, isAlone: alone = false } = this.cluster ?? {};
-    runner.answer({ maxGrant, alone, clustered: this.records.isShared }, ({ codes, reported }) => {
+    runner.answer({ maxGrant, alone, clustered: this.records.isShared }, ({ codes, reported, state }) => {
       const legacy = this.ledger.legacyFor(runner.id, codes, now);
       // Only a provider that may serve a source can read and write records.
       if (!runner.savesState || codes.length === 0) return { legacy };
+      const allowed = new Set(codes.map(resultsIdOf));
+      const results = reported.results?.filter(({ id }) => allowed.has(id)) ?? [];
       return {
         legacy,
         resumed: this.pauses.resumedOf(codes),
         saved: this.records.exchange(reported.saved ?? [], room),
+        results: this.results.exchange(results, room, state === 'granted'),
       };
     });
   }

@@ -35,7 +35,7 @@ export const command = {
   service: {
     options,
     check(problems, at, given, templates) {
-      for (const name of ['missing', 'timeout']) {
+      for (const name of ['missing', 'timeout', 'saveResults']) {
         if (given.every === undefined && name in given) problems.report([...at, name], 'requires "every"', 'key');
       }
       if (given.every === undefined) {

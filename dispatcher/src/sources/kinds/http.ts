@@ -41,6 +41,7 @@ const sourceOptions = {
     100_000,
     'Maximum number of open event streams. Further requests fail with `LIMIT_EXCEEDED`.',
   ).default(100),
+  saveResults: flag('The default of `saveResults` for the polled services of this source.').with({ default: false }),
 };
 type Values = ValueOf<typeof sourceOptions>;
 
@@ -116,6 +117,7 @@ function checkMode(problems: Problems, at: Path, given: Dictionary, source: Dict
   if (every === undefined && once !== true) report('the required key "every" is missing');
   else if (every !== undefined && once === true) report('cannot be combined with "once"', 'every');
   if (batch === undefined && (each === undefined) !== (key === undefined)) report('set "each" and "key" together');
+  if (given.saveResults === true && once === true) report('cannot be combined with "once"', 'saveResults');
   if (batch !== undefined && once === true) report('cannot be combined with "batch"', 'once');
   if (each !== undefined || source.module !== undefined) {
     if (!isObject(next)) return;
@@ -157,7 +159,7 @@ function checkBody(problems: Problems, at: Path, post: unknown, source: Dictiona
   }
 }
 
-function build({ http, budget, burst, ...values }: Values) {
+function build({ http, budget, burst, saveResults: _, ...values }: Values) {
   const endpoint = endpointOf(http, values);
   return {
     kind: 'http' as const,

@@ -1,6 +1,6 @@
 // The options that find data in responses and messages.
 import { either, list, section } from '../../options/containers.js';
-import { choice, duration, matching, nonEmpty } from '../../options/values.js';
+import { choice, duration, flag, matching, nonEmpty } from '../../options/values.js';
 import { match, pointer } from './values.js';
 
 const LOCATION = 'a JSON Pointer such as "/id", or "#" for the name of the item';
@@ -33,6 +33,9 @@ export const stateOptions = {
     ['stale', 'empty'],
     'What a response without a list at `each` means: `"stale"` keeps the last state, and `"empty"` is an empty list.',
   ).with({ default: 'stale' }),
+  saveResults: flag(
+    'Whether the results of polls [survive restarts and takeovers](running-sources.md#saved-results).',
+  ).having({ defaultText: 'as in the source, or `false`' }),
 };
 
 /** The options of a source that pushes messages. */

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { OFFSET, payload, readU32, type Session, Type } from '@trunkline/proto';
 import type { Subscription } from '@trunkline/publisher';
 import type { Grants } from './permit.js';
+import type { ResultRecord } from './result-record.js';
 import type { Sharing } from './rotation-guard.js';
 import type { SavedBudget } from './saved-budget.js';
 import type { SealedRecord } from './sealed-record.js';
@@ -14,6 +15,8 @@ const REPORT_EVERY = 1000;
 const RENEWALS = 4;
 /** Minimum time between two versions of the values that change all the time, in ms. A regular report always has one. */
 const SEAL_EVERY = 900;
+/** Time for which new poll results are collected for one report, in ms. */
+const RESULTS_WITHIN = 50;
 /** Longest wait for a dispatcher to store a record, and for a source to come to rest before a handover, in ms. */
 const STORE_WITHIN = 3000;
 
@@ -22,6 +25,8 @@ export interface Stake {
   readonly grants: Grants;
   readonly saved: StoredState;
   readonly savedBudget: SavedBudget;
+  /** By service code. */
+  readonly results: Map<number, ResultRecord>;
 }
 
 /** The runner as its sessions see it. */
@@ -32,6 +37,8 @@ export interface Reporter {
   demanded(subscription: Subscription, demand: payload.Demand): void;
   /** Called with the latest lifting of a source's pause, in every answer. */
   resume(id: string, resumed: number): void;
+  /** Called after every valid grant. */
+  granted(id: string): void;
   invalidate(code: number, invalidation: payload.Invalidation): void;
 }
 
@@ -57,6 +64,7 @@ export class Dispatchers implements Sharing {
   private readonly runner = randomBytes(8).toString('hex');
   private readonly links = new Map<Session, Link>();
   private readonly nextReport: Timeout;
+  private readonly resultsReport: Timeout;
   /** Called after each answer and each lost session. */
   private readonly waiting = new Set<() => void>();
   private interval = REPORT_EVERY;
@@ -67,6 +75,7 @@ export class Dispatchers implements Sharing {
     private readonly context: SourceContext,
     private readonly reporter: Reporter,
   ) {
+    this.resultsReport = new Timeout(context.timers, () => this.report());
     this.nextReport = new Timeout(context.timers, () => this.report());
   }
 
@@ -97,12 +106,20 @@ export class Dispatchers implements Sharing {
     this.nextReport.start(0);
   }
 
+  resultsChanged(): void {
+    if (!this.resultsReport.active) this.resultsReport.start(RESULTS_WITHIN);
+  }
+
   report(): void {
     const { runner, state, reporter } = this;
     // An older dispatcher holds no election.
     for (const session of this.links.keys()) {
       if (state !== 'running' || session.peerFeatures.includes('runners')) continue;
-      for (const { grants } of reporter.stakes.values()) grants.set(session, Number.POSITIVE_INFINITY);
+      for (const [id, stake] of reporter.stakes) {
+        stake.grants.set(session, Number.POSITIVE_INFINITY);
+        adoptResults(stake, undefined, true);
+        reporter.granted(id);
+      }
     }
     const time = Math.floor(this.context.clock.now());
     if (time - this.sealedAt >= SEAL_EVERY) {
@@ -143,12 +160,13 @@ export class Dispatchers implements Sharing {
   }
 
   /** Resolves when a dispatcher has stored the current values of the records, or when none does. */
-  store(records: readonly SealedRecord[]): Promise<void> {
+  store(records: readonly SealedRecord[], results: readonly ResultRecord[] = []): Promise<void> {
     const wanted = records.map((record) => record.seal());
     return this.answeredUntil(() => {
       const links = [...this.links].flatMap(([session, link]) => (savesState(session) ? link : []));
       const isStoredAt = ({ records }: Link) =>
-        wanted.every(({ id, version }) => (records.get(id)?.stored ?? 0) >= version);
+        wanted.every(({ id, version }) => (records.get(id)?.stored ?? 0) >= version) &&
+        results.every(({ current: { id, version } }) => (records.get(id)?.stored ?? version) >= version);
       return links.length === 0 || links.some(isStoredAt);
     });
   }
@@ -174,7 +192,12 @@ export class Dispatchers implements Sharing {
   private settle(stakes: readonly Stake[]): Promise<void> {
     return this.inTime((done) => {
       void Promise.all(stakes.map(({ saved }) => saved.idle()))
-        .then(() => this.store(stakes.flatMap(({ saved }) => saved.records)))
+        .then(() =>
+          this.store(
+            stakes.flatMap(({ saved }) => saved.records),
+            stakes.flatMap(({ results }) => [...results.values()]),
+          ),
+        )
         .then(done);
       return () => {};
     });
@@ -197,21 +220,28 @@ export class Dispatchers implements Sharing {
   /** Adds the version of each record, and its data if the dispatcher is behind. The next reports have what does not fit. */
   private withRecords(claims: readonly payload.SourceClaim[], link: Link, session: Session): payload.SourceClaim[] {
     let room = session.peerMaxMessage / 4;
-    return claims.map((claim) => ({
-      ...claim,
-      saved: this.reporter.stakes.get(claim.id)!.saved.records.map(({ current: { id, version, data } }) => {
-        const isSent = version > (link.records.get(id)?.version ?? version) && data.length <= room;
-        if (isSent) room -= data.length;
-        return { id, version, data: isSent ? data : '', stored: 0 };
-      }),
-    }));
+    const offer = ({ current: { id, version, data } }: SealedRecord | ResultRecord) => {
+      const isSent = version > (link.records.get(id)?.version ?? version) && data.length <= room;
+      if (isSent) room -= data.length;
+      return { id, version, data: isSent ? data : '', stored: 0 };
+    };
+    const offerResults = (record: ResultRecord) => {
+      if (record.current.data.length > session.peerMaxMessage / 4)
+        record.note('warn', 'the results exceed a quarter of the "maxMessage" of the dispatcher');
+      return offer(record);
+    };
+    const { stakes } = this.reporter;
+    // Results get only the room that all tokens and budgets leave.
+    return claims
+      .map((claim) => ({ ...claim, saved: stakes.get(claim.id)!.saved.records.map(offer) }))
+      .map((claim) => ({ ...claim, results: [...stakes.get(claim.id)!.results.values()].map(offerResults) }));
   }
 
   private answered(session: Session, batch: Uint8Array, at: number): void {
     const answer = session.decode(payload.sourceGrants, batch, at);
     if (answer === undefined || this.state === 'closed') return;
     const link = this.links.get(session)!;
-    const records = answer.grants.flatMap(({ saved = [] }) => saved);
+    const records = answer.grants.flatMap(({ saved = [], results = [] }) => [...saved, ...results]);
     link.records = new Map(records.map(({ id, version, stored }) => [id, { version, stored }]));
     link.granted = answer.grants.flatMap(({ granted, saved = [] }) => (granted ? saved : []));
     if (answer.clustered) link.membership = answer.alone ? 'alone' : 'member';
@@ -221,13 +251,17 @@ export class Dispatchers implements Sharing {
     for (const check of [...this.waiting]) check();
   }
 
-  private apply(session: Session, link: Link, { time, validMs, grants: all }: payload.SourceGrants): void {
+  private apply(
+    session: Session,
+    link: Link,
+    { time, validMs, keepsResults, grants: all }: payload.SourceGrants,
+  ): void {
     const number = ++link.answers;
     const interval = Math.max(1, Math.min(REPORT_EVERY, validMs / RENEWALS));
     let isNews = interval < this.interval;
     this.interval = interval;
     const revoked: Stake[] = [];
-    for (const { id, granted, legacy, saved = [], resumed = 0 } of all) {
+    for (const { id, granted, legacy, saved = [], results = [], resumed = 0 } of all) {
       const stake = this.reporter.stakes.get(id);
       if (stake === undefined) continue;
       const isCurrent = !savesState(session) || this.adopt(id, stake, saved);
@@ -241,7 +275,10 @@ export class Dispatchers implements Sharing {
       this.reporter.resume(id, resumed);
       if (legacy !== undefined) grants.learn(legacy, validMs);
       if (isValid && !wasActive) savedBudget.restore();
-      if (isValid) isNews = grants.set(session, time + validMs) || isNews;
+      adoptResults(stake, keepsResults ? results : undefined, isValid);
+      if (!isValid) continue;
+      isNews = grants.set(session, time + validMs) || isNews;
+      this.reporter.granted(id);
     }
     if (isNews) this.reportSoon();
     if (revoked.length === 0) return;
@@ -261,6 +298,18 @@ export class Dispatchers implements Sharing {
       return theirs !== undefined && theirs.version <= record.current.version;
     });
     return results.every(Boolean);
+  }
+}
+
+/** @param given Undefined if the dispatcher is of a release that keeps no results. */
+function adoptResults({ results }: Stake, given: readonly payload.SavedRecord[] | undefined, isGranted: boolean): void {
+  const byId = new Map(given?.map((record) => [record.id, record]));
+  for (const record of results.values()) {
+    const theirs = byId.get(record.id);
+    if (theirs !== undefined) record.adopt(theirs);
+    if (given === undefined) record.note('warn', 'the dispatcher does not support "saveResults"; upgrade it');
+    if (isGranted)
+      record.isCurrent = given === undefined || (theirs !== undefined && theirs.version <= record.current.version);
   }
 }
 

@@ -12,6 +12,7 @@ import { RefreshTokens } from './network/refresh-token.js';
 import { Outlet } from './outlet.js';
 import { Grants, type Standing } from './permit.js';
 import { canMove, rejoin } from './reload.js';
+import { ResultRecord } from './result-record.js';
 import { RotationGuard } from './rotation-guard.js';
 import { SavedBudget } from './saved-budget.js';
 import { type Leave, type Source, type SourceContext, SourceStatistics } from './source.js';
@@ -87,6 +88,7 @@ export class SourceRunner implements Reporter {
   update(definition: SourcesDefinition, outdated?: string, standing?: payload.SourceLegacy): void {
     const { sources, services } = definition;
     this.definition = definition;
+    this.bindResults(services);
     const previous = this.shared;
     this.shared = new Map(
       Object.entries(sources).map(([name, each]) => [
@@ -133,7 +135,7 @@ export class SourceRunner implements Reporter {
     afresh: false | { standing: payload.SourceLegacy | undefined },
   ): Shared {
     const tenure = this.tenureOf(name, name);
-    const { grants: permit, saved, savedBudget } = tenure;
+    const { grants: permit, saved, savedBudget, results } = tenure;
     if (!isDeepStrictEqual(old?.definition, definition)) {
       const known = [...this.stakes.values()].flatMap((each) => each.saved.records);
       if (saved.bind(name, definition, known)) permit.suspend();
@@ -146,7 +148,7 @@ export class SourceRunner implements Reporter {
     const statistics = old?.statistics ?? new SourceStatistics(name, context);
     const standing = afresh ? afresh.standing : undefined;
     const previous = standing === undefined ? old?.source : undefined;
-    const source = openSource(definition, { context, statistics, permit, saved, savedBudget, previous });
+    const source = openSource(definition, { context, statistics, permit, saved, savedBudget, results, previous });
     if (standing !== undefined) source.inherit?.(standing);
     return { id: name, definition, statistics, source };
   }
@@ -157,12 +159,12 @@ export class SourceRunner implements Reporter {
     // The name of an entry in `sources` cannot start with a digit.
     const id = String(definition.code);
     const statistics = new SourceStatistics(definition.name, context);
-    const { grants: permit, saved } = this.tenureOf(id, definition.name);
+    const { grants: permit, saved, results } = this.tenureOf(id, definition.name);
     return {
       id,
       definition,
       statistics,
-      source: openSource(definition, { context, statistics, permit, saved, previous: undefined }),
+      source: openSource(definition, { context, statistics, permit, saved, results, previous: undefined }),
     };
   }
 
@@ -182,9 +184,38 @@ export class SourceRunner implements Reporter {
     });
     const saved = new StoredState((record) => this.dispatchers.store([record]), new RotationGuard(this.dispatchers));
     const savedBudget = new SavedBudget(saved, this.dispatchers, this.context.clock);
-    const tenure = { grants, saved, savedBudget, health: new Health(), resumed: 0, credentials: 0 };
+    const tenure = { grants, saved, savedBudget, results: new Map(), health: new Health(), resumed: 0, credentials: 0 };
     this.stakes.set(id, tenure);
     return tenure;
+  }
+
+  /** Gives a record to each service that saves its results, and takes those of the others away. */
+  private bindResults(services: readonly SourceServiceDefinition[]): void {
+    const used = new Set<ResultRecord>();
+    for (const service of services) {
+      if (!('saveResults' in service && service.saveResults)) continue;
+      const { code } = service;
+      const [id, source] = 'source' in service ? [service.source, service.source] : [String(code), service.name];
+      const { results } = this.tenureOf(id, source);
+      const record =
+        results.get(code) ??
+        new ResultRecord(code, {
+          changed: () => this.dispatchers.resultsChanged(),
+          log: (level, problem) => this.log[level]({ source, code, problem }, 'a poll result is not saved'),
+        });
+      if (results.size < payload.MAX_RESULT_RECORDS) results.set(code, record);
+      if (!results.has(code)) record.note('warn', `only ${results.size} services of a source can save their results`);
+      used.add(record);
+    }
+    for (const { results } of this.stakes.values())
+      for (const [code, record] of results) if (!used.has(record)) results.delete(code);
+  }
+
+  granted(id: string): void {
+    const source: Pick<Source<never>, 'restoreResults' | 'close'> | undefined = (
+      this.shared.get(id) ?? this.services.get(Number(id))?.running
+    )?.source;
+    source?.restoreResults?.();
   }
 
   resume(id: string, resumed: number): void {

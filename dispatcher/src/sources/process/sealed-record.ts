@@ -1,13 +1,11 @@
-import { createCipheriv, createDecipheriv, createHash, hkdfSync, randomBytes } from 'node:crypto';
+import { createHash, hkdfSync } from 'node:crypto';
 import { nextVersion, type SavedRecord } from '../records.js';
+import { decrypt, encrypt } from './cipher.js';
 
 /** Maximum size of the values in a stored record, in bytes. Those that have not changed for longest are left out. */
 const MAX_BYTES = 16 * 1024;
 /** Maximum number of values in memory. */
 const MAX_VALUES = 10_000;
-const CIPHER = 'aes-256-gcm';
-const NONCE_BYTES = 12;
-const TAG_BYTES = 16;
 
 const shortName = (name: string) => createHash('sha256').update(name).digest('base64url').slice(0, 16);
 
@@ -62,9 +60,7 @@ export class SealedRecord {
     };
     const text = JSON.stringify([...this.values].reverse().filter(fits).reverse());
     const version = nextVersion(this.sealed.version, date);
-    const nonce = randomBytes(NONCE_BYTES);
-    const cipher = createCipheriv(CIPHER, this.key, nonce).setAAD(Buffer.from(String(version)));
-    const data = Buffer.concat([nonce, cipher.update(text), cipher.final(), cipher.getAuthTag()]);
+    const data = encrypt(this.key, String(version), Buffer.from(text));
     this.sealed = { id: this.id, version, data: data.toString('base64url') };
     return this.sealed;
   }
@@ -74,10 +70,7 @@ export class SealedRecord {
     if (version <= this.sealed.version || data === '') return true;
     this.sealed = { id: this.id, version, data };
     try {
-      const bytes = Buffer.from(data, 'base64url');
-      const cipher = createDecipheriv(CIPHER, this.key, bytes.subarray(0, NONCE_BYTES), { authTagLength: TAG_BYTES });
-      cipher.setAAD(Buffer.from(String(version))).setAuthTag(bytes.subarray(-TAG_BYTES));
-      const text = Buffer.concat([cipher.update(bytes.subarray(NONCE_BYTES, -TAG_BYTES)), cipher.final()]);
+      const text = decrypt(this.key, String(version), Buffer.from(data, 'base64url'));
       this.values = new Map(JSON.parse(text.toString()));
       this.isChanged = false;
       return true;

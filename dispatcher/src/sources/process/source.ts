@@ -4,6 +4,7 @@ import { exponentialDelay } from '../../core/backoff.js';
 import type { SourceIo } from './io.js';
 import type { Outlet } from './outlet.js';
 import type { Permit, Standing } from './permit.js';
+import type { ResultRecord } from './result-record.js';
 import type { SavedBudget } from './saved-budget.js';
 import type { SavedState } from './saved-state.js';
 
@@ -45,6 +46,8 @@ export interface Source<Service, Joined extends Leave | Promise<Leave> = Leave> 
   invalidate?(service: Service, only?: { readonly params: unknown }): void;
   /** Forgets the remembered results that no stream reads, because memory is low. Returns their size in bytes. */
   forgetUnused?(): number;
+  /** Continues the polls that have waited for their saved results. */
+  restoreResults?(): void;
   /** The gauges that only the source knows. */
   figures(): Partial<payload.SourceFigures>;
   /** Releases connections, timers and processes. The streams have left before. */
@@ -60,6 +63,8 @@ export interface SourceSetting {
   readonly permit: Permit;
   readonly saved: SavedState;
   readonly savedBudget?: SavedBudget;
+  /** The records of the services that set `saveResults`, by code. */
+  readonly results?: ReadonlyMap<number, ResultRecord>;
 }
 
 /** Maximum size of the values that one source retains, in bytes. */

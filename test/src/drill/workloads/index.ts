@@ -1,6 +1,7 @@
 import { amqp } from './amqp.js';
 import { archive } from './archive.js';
 import { calls } from './calls.js';
+import { daily } from './daily.js';
 import { delayed } from './delayed.js';
 import { jobs } from './jobs.js';
 import { plant } from './plant.js';
@@ -11,4 +12,18 @@ import { standby } from './standby.js';
 import { table } from './table.js';
 import { ticks } from './ticks.js';
 
-export const WORKLOADS = [table, ticks, delayed, calls, archive, plant, sources, push, recording, jobs, amqp, standby];
+export const WORKLOADS = [
+  table,
+  ticks,
+  delayed,
+  calls,
+  archive,
+  plant,
+  sources,
+  daily,
+  push,
+  recording,
+  jobs,
+  amqp,
+  standby,
+];

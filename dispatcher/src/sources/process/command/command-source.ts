@@ -53,7 +53,7 @@ export class CommandSource implements Source<CommandServiceDefinition, Leave | P
       },
       begin: (target) => new CommandPass(commands, target, fetcher),
     };
-    this.poller = new Poller(fetcher);
+    this.poller = new Poller(fetcher, setting);
   }
 
   static open(definition: CommandServiceDefinition, setting: SourceSetting): CommandSource {
@@ -87,6 +87,10 @@ export class CommandSource implements Source<CommandServiceDefinition, Leave | P
 
   invalidate(service: CommandServiceDefinition, only?: { readonly params: unknown }): void {
     if (service.every !== undefined) this.poller.invalidate(service, only);
+  }
+
+  restoreResults(): void {
+    this.poller.restoreWaiting();
   }
 
   forgetUnused(): number {

@@ -8,6 +8,9 @@ import { addressOf } from './address.js';
 import { isPagingImplied, pagingOf } from './paging.js';
 import { type HttpPage, HttpPass } from './pass.js';
 
+/** Every poll refers to its scope, so they share one string. */
+const scopes = new WeakMap<HttpSourceDefinition, string>();
+
 /** Fetches the results of polls from an HTTP API. All polls share one instance of the module. */
 export class HttpFetcher implements Fetcher<HttpServiceDefinition> {
   readonly context;
@@ -24,6 +27,15 @@ export class HttpFetcher implements Fetcher<HttpServiceDefinition> {
 
   get limits(): HttpSourceDefinition {
     return this.client.definition;
+  }
+
+  get scope(): string {
+    const { url, headers, query, oauth, options, tls, module, errors } = this.client.definition;
+    const scope =
+      scopes.get(this.client.definition) ??
+      writeJson([url, Object.entries(headers).sort(), query, oauth, options, tls?.cert, module?.version, errors])!;
+    scopes.set(this.client.definition, scope);
+    return scope;
   }
 
   identify(target: Target<HttpServiceDefinition>, key: string | undefined): string {

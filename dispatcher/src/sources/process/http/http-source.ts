@@ -27,19 +27,28 @@ export class HttpSource implements Source<HttpServiceDefinition> {
   private readonly retained = { bytes: 0 };
   private ownCount = 0;
 
-  constructor(readonly client: Client<HttpSourceDefinition>) {
-    this.poller = new Poller(new HttpFetcher(client));
+  constructor(
+    readonly client: Client<HttpSourceDefinition>,
+    results?: SourceSetting['results'],
+  ) {
+    this.poller = new Poller(
+      new HttpFetcher(client),
+      results && { results, permit: client.permit, saved: client.saved },
+    );
     this.refresh = new Timeout(client.context.timers, () => this.savePositions());
   }
 
   static open(
     definition: HttpSourceDefinition,
-    { context, statistics, previous, permit, saved, savedBudget }: SourceSetting,
+    { context, statistics, previous, permit, saved, savedBudget, results }: SourceSetting,
   ): HttpSource {
     const old = previous instanceof HttpSource ? previous.client : undefined;
     const budget = old?.budget ?? new Budget(context.clock, definition.budget, permit, savedBudget);
     budget.limit = definition.budget;
-    return new HttpSource(new Client(definition, { context, statistics, budget, permit, saved, previous: old }));
+    return new HttpSource(
+      new Client(definition, { context, statistics, budget, permit, saved, previous: old }),
+      results,
+    );
   }
 
   /** @throws TrunklineError PARAMS_INVALID, LIMIT_EXCEEDED or REFUSED. */
@@ -76,6 +85,10 @@ export class HttpSource implements Source<HttpServiceDefinition> {
     for (const { feed } of this.streams.values()) feed.close();
     for (const timeout of [this.refresh, ...this.left.values()]) timeout.stop();
     this.client.close();
+  }
+
+  restoreResults(): void {
+    this.poller.restoreWaiting();
   }
 
   forgetUnused(): number {

@@ -13,7 +13,7 @@ import type { Target } from './poll.js';
 
 export type PolledService = Omit<Selection, 'topic'> &
   Repeatable &
-  Pick<HttpServiceDefinition, 'code' | 'isCached' | 'every' | 'batch' | 'maxPages' | 'post'> & {
+  Pick<HttpServiceDefinition, 'code' | 'isCached' | 'every' | 'batch' | 'maxPages' | 'post' | 'saveResults'> & {
     readonly retention?: Retention;
   };
 
@@ -56,6 +56,10 @@ export interface Fetcher<Service extends PolledService = PolledService> {
   };
   /** The instance of the module, once a request has been sent. */
   readonly hooks?: Hooks | undefined;
+  /** Creates that instance. */
+  loadHooks?(): Promise<unknown>;
+  /** Stands for everything in the source that can affect a result, including its credentials. */
+  readonly scope?: string;
   /**
    * Returns a text that is equal for the streams that begin with the same request.
    * @throws TrunklineError if the params or the key of a batch cannot be used.

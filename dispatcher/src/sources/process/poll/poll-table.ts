@@ -46,9 +46,18 @@ export class PollTable<Service extends PolledService> {
     return this.polls.get(poll.id) === poll;
   }
 
-  /** @throws TrunklineError if the params cannot be used. */
-  find(target: Target<Service>): Poll | undefined {
-    return this.polls.get(this.identify(target).id);
+  /** Returns the ID that the poll of a request has or would have, or undefined if the params cannot be used. */
+  idOf(target: Target<Service>): string | undefined {
+    try {
+      return this.identify(target).id;
+    } catch (error) {
+      if (error instanceof TrunklineError) return undefined;
+      throw error;
+    }
+  }
+
+  find(target: Target<Service>): Poll[] {
+    return [this.polls.get(this.idOf(target) ?? '') ?? []].flat();
   }
 
   /**

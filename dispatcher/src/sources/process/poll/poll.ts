@@ -37,6 +37,9 @@ export class Poll {
   minInterval = 0;
   /** The last complete response. */
   pages: readonly Page[] | undefined = undefined;
+  /** The Unix time in ms of that response, the fetcher's scope at its request, and whether it comes from a saved result. */
+  origin: { readonly date: number; readonly scope: string | undefined; readonly isRestored: boolean } | undefined =
+    undefined;
   /** Size of `pages`, in bytes. */
   bytes = 0;
   /** Number of times that `pages` has changed. */

@@ -1,4 +1,3 @@
-import { TrunklineError } from '@trunkline/proto';
 import type { Spender } from '../budget-queue.js';
 import type { Verdict } from '../error-rules.js';
 import { reactionTo } from '../failures.js';
@@ -10,6 +9,7 @@ import { ListCheck } from './list-check.js';
 import type { Poll, Reader, Target } from './poll.js';
 import { PollTable } from './poll-table.js';
 import { Results } from './results.js';
+import { type ResultSetting, type SavedResult, SavedResults } from './saved-results.js';
 import { StateReader } from './state-reader.js';
 
 /** Number of intervals without a poll after which a stream is stale. */
@@ -33,6 +33,7 @@ interface Job {
   readonly pass: Pass;
   polls: readonly Poll[];
   readonly isInvalidated: boolean;
+  readonly scope: string | undefined;
   /** Number of consecutive failures of the current page. */
   repeats: number;
 }
@@ -54,20 +55,31 @@ export class Poller<Service extends PolledService> implements Spender {
   private readonly nextRequest: Timeout;
   private readonly pauseEnd: Timeout;
   private readonly results: Results;
+  private readonly saved: SavedResults;
+  /** The polls whose saved results cannot be read yet. Those without a value are not sent meanwhile. */
+  private readonly restoring = new Set<Poll>();
   /** Number of requests in progress. */
   running = 0;
   averageInterval = 0;
 
-  constructor(private readonly fetcher: Fetcher<Service>) {
+  constructor(
+    private readonly fetcher: Fetcher<Service>,
+    setting?: ResultSetting,
+  ) {
+    this.saved = new SavedResults(fetcher, setting);
     const { timers } = fetcher.context;
     this.nextRequest = new Timeout(timers, () => this.sendDueRequests());
     this.pauseEnd = new Timeout(timers, () => this.resume());
     this.results = new Results(fetcher);
     this.table = new PollTable(fetcher, {
-      onDue: (poll) => (this.isQueued(poll) || poll.pass !== undefined ? this.markLate(poll) : this.schedule(poll)),
+      onDue: (poll) =>
+        this.isQueued(poll) || this.awaitsSaved(poll) || poll.pass !== undefined
+          ? this.markLate(poll)
+          : this.schedule(poll),
       onForget: (poll) => {
         this.dequeue(poll);
         this.unreachable.delete(poll);
+        this.restoring.delete(poll);
       },
     });
     fetcher.queue.onPause = () => this.markPaused();
@@ -80,7 +92,7 @@ export class Poller<Service extends PolledService> implements Spender {
   join(service: Service, outlet: Outlet): Leave {
     const { params } = outlet.subscription;
     // A reload can return a stream to a poll that it has left earlier, and whose values are older than its own.
-    for (const known of outlet.hasDelivered ? this.find({ service, params }) : [])
+    for (const known of outlet.hasDelivered ? this.table.find({ service, params }) : [])
       if (known.readers.size === 0 && known !== this.lastPolls.get(outlet)) this.table.forget(known);
     const poll = this.table.use({ service, params });
     this.lastPolls.set(outlet, poll);
@@ -89,6 +101,7 @@ export class Poller<Service extends PolledService> implements Spender {
     const reader: Reader = { service, params, state, listCheck: new ListCheck(), version: 0 };
     poll.readers.add(reader);
     poll.readersChanged();
+    if (service.saveResults || poll.origin?.isRestored) this.restore(poll);
     const isDue = this.dueIn(poll) <= 0;
     if (this.pause > 0 && isDue) poll.delay = this.pauseReason;
     // A remembered value that is overdue would look current, so the stream waits for the next poll. A stream that a
@@ -110,8 +123,11 @@ export class Poller<Service extends PolledService> implements Spender {
   /** Polls one request or all requests of a service as soon as the budget allows, and again if it is in progress. */
   invalidate(service: Service, only?: { readonly params: unknown }): void {
     if (service.once) return;
-    for (const poll of only === undefined ? this.table.all() : this.find({ service, params: only.params })) {
+    const id = only && this.table.idOf({ service, params: only.params });
+    if (only === undefined || id !== undefined) this.saved.discard([service], id);
+    for (const poll of only === undefined ? this.table.all() : this.table.find({ service, params: only.params })) {
       if (!poll.services.has(service.code)) continue;
+      this.saved.discard(poll.services.values(), poll.id);
       poll.isInvalidated = true;
       if (poll.refusal !== undefined && poll.readers.size === 0) this.table.forget(poll);
       else this.schedule(poll);
@@ -147,15 +163,6 @@ export class Poller<Service extends PolledService> implements Spender {
     this.pauseEnd.stop();
   }
 
-  private find(target: Target<Service>): Poll[] {
-    try {
-      return [this.table.find(target) ?? []].flat();
-    } catch (error) {
-      if (error instanceof TrunklineError) return [];
-      throw error;
-    }
-  }
-
   private leave(poll: Poll, reader: Reader): void {
     poll.readers.delete(reader);
     if (!this.table.has(poll)) return;
@@ -165,10 +172,73 @@ export class Poller<Service extends PolledService> implements Spender {
     } else if (reader.service.once || poll.pages?.some(isProvisional)) this.table.forget(poll);
     else {
       this.dequeue(poll);
+      this.restoring.delete(poll);
       poll.delay = undefined;
       poll.succeededAt = undefined;
       this.table.release(poll);
     }
+  }
+
+  // ---- Saved results ----
+
+  /** Continues the polls that have waited for their saved results. */
+  restoreWaiting(): void {
+    for (const poll of [...this.restoring]) {
+      this.restore(poll);
+      this.schedule(poll);
+    }
+  }
+
+  /** Gives a poll the newest result that its services have saved, and saves its own for those that have none. */
+  private restore(poll: Poll): void {
+    const { saved, fetcher } = this;
+    const services = [...new Set([...poll.readers].map(({ service }) => service))];
+    this.restoring.delete(poll);
+    if (poll.isInvalidated || (poll.pass ?? poll.failure) !== undefined) return;
+    const isPending = services.some((service) => saved.isPending(service));
+    // The hook `message` selects the values of a saved result too.
+    const needsHooks = fetcher.loadHooks !== undefined && fetcher.hooks === undefined;
+    if (isPending || needsHooks) {
+      this.restoring.add(poll);
+      if (poll.pages === undefined && !poll.due.active) poll.due.start(fetcher.limits.timeout);
+      if (!isPending) void this.restoreWithHooks(poll);
+      return;
+    }
+    for (const service of services) {
+      const result = saved.read(poll, service);
+      if (result !== undefined && result.date > (poll.origin?.date ?? 0)) this.adopt(poll, result);
+      else if (result === undefined && (!poll.origin?.isRestored || saved.has(poll, service)))
+        saved.write(poll, [service]);
+    }
+    if (!poll.origin?.isRestored) return;
+    // A service that shares the request may have had its own copy invalidated, or may not want saved results.
+    poll.isInvalidated = services.some((service) => !saved.has(poll, service));
+    const isFresh = !poll.isInvalidated && this.dueIn(poll) > 0;
+    poll.succeededAt = isFresh ? poll.polledAt : undefined;
+    if (isFresh) poll.delay = undefined;
+    if (isFresh || poll.delay !== undefined) this.results.deliver(poll);
+    else if (this.isQueued(poll)) poll.due.start(OUTDATED_LATE);
+  }
+
+  private awaitsSaved(poll: Poll): boolean {
+    return poll.pages === undefined && this.restoring.has(poll);
+  }
+
+  private async restoreWithHooks(poll: Poll): Promise<void> {
+    // If the module does not start, the poll's request reports that.
+    await this.fetcher.loadHooks!().catch(() => {});
+    if (!this.restoring.delete(poll)) return;
+    if (this.fetcher.hooks !== undefined) this.restore(poll);
+    this.schedule(poll);
+  }
+
+  private adopt(poll: Poll, { pages, date, minInterval }: SavedResult): void {
+    if (!this.table.retain(poll, pages)) return;
+    const { context, scope } = this.fetcher;
+    this.dequeue(poll);
+    poll.origin = { date, scope, isRestored: true };
+    poll.minInterval = minInterval;
+    poll.polledAt = context.clock.now() - Math.max(0, Date.now() - date);
   }
 
   // ---- Scheduling ----
@@ -207,6 +277,7 @@ export class Poller<Service extends PolledService> implements Spender {
 
   private schedule(poll: Poll): void {
     if (poll.readers.size === 0 || poll.pass !== undefined || poll.refusal !== undefined || this.isQueued(poll)) return;
+    if (this.awaitsSaved(poll)) return;
     if (poll.target.service.once && poll.pages !== undefined) return;
     const batch = poll.batched?.batch;
     const wait = this.dueIn(poll);
@@ -219,7 +290,7 @@ export class Poller<Service extends PolledService> implements Spender {
     batch?.due.add(poll);
     const isNew = poll.succeededAt === undefined && poll.failures === 0;
     (isNew ? this.queues.new : this.queues.running).set(poll, poll.waiters);
-    const isOutdated = poll.isInvalidated || poll.hasOutdatedReader;
+    const isOutdated = poll.isInvalidated || poll.hasOutdatedReader || (isNew && poll.origin?.isRestored);
     const intervals = poll.interval * (isNew ? LATE_INTERVALS : LATE_INTERVALS - 1);
     // A stream without a value must not look healthy for several long intervals.
     const late = isNew && poll.pages === undefined ? Math.min(intervals, this.fetcher.limits.timeout) : intervals;
@@ -266,7 +337,8 @@ export class Poller<Service extends PolledService> implements Spender {
   }
 
   spend(): void {
-    void this.send(this.nextJob());
+    const job = this.nextJob();
+    this.saved.hold(job.polls, this.send(job));
     this.sendDueRequests();
   }
 
@@ -299,7 +371,7 @@ export class Poller<Service extends PolledService> implements Spender {
       poll.isInvalidated = false;
       if (poll.hasOutdatedReader) poll.due.start(OUTDATED_LATE);
     }
-    return { pass, polls, isInvalidated, repeats: 0 };
+    return { pass, polls, isInvalidated, scope: fetcher.scope, repeats: 0 };
   }
 
   private continueLater(job: Job): void {
@@ -419,7 +491,7 @@ export class Poller<Service extends PolledService> implements Spender {
     this.unreachable.clear();
   }
 
-  private succeeded(polls: readonly Poll[], { pass, isInvalidated }: Job): void {
+  private succeeded(polls: readonly Poll[], { pass, isInvalidated, scope }: Job): void {
     const { statistics, context } = this.fetcher;
     const now = context.clock.now();
     const parts = this.results.divide(polls, pass);
@@ -442,10 +514,12 @@ export class Poller<Service extends PolledService> implements Spender {
       poll.succeededAt = poll.readers.size > 0 ? now : undefined;
       poll.minInterval = pass.minInterval;
       poll.failures = 0;
+      poll.origin = { date: Date.now(), scope, isRestored: false };
       this.finish(poll, undefined, undefined);
       this.results.deliver(poll, poll.readers, pass);
       // An announced removal from a list with pages needs a second pass.
       poll.isInvalidated ||= isInvalidated && [...poll.readers].some(({ state }) => state.hasDoubts);
+      this.saved.write(poll);
     }
     for (const poll of polls[0]!.batched?.batch.succeeded(polls) ?? []) this.sendAtOnce(poll);
   }
