@@ -373,18 +373,29 @@ export const resumeSource: Command = {
   summary: 'lift the pause of a rate-limited source, and restore its normal pace',
   operands: 'CODE',
   count: { min: 1, max: 1 },
-  options: { ...adminOptions, json: { help: 'print the result as JSON' } },
+  options: {
+    ...adminOptions,
+    json: { help: 'print the result as JSON' },
+    'reset-budget': { help: 'also forget the requests that the source has spent' },
+  },
   details: `CODE is any service of the source. The change applies to all nodes, and survives a restart.
 Exit codes: 3 request rejected, 4 timeout.`,
   run: (input) =>
     withClient(input, 'resume-source', async (client) => {
-      const result = await adminRequest(client, input, { do: 'resumeSource', code: input.code() });
+      const resetBudget = input.flag('reset-budget');
+      const result = await adminRequest(client, input, {
+        do: 'resumeSource',
+        code: input.code(),
+        ...(resetBudget && { resetBudget }),
+      });
+      if (resetBudget && !result.budgetReset)
+        throw new Failure(Exit.REFUSED, 'the dispatcher is of an older release, which cannot reset a budget');
       const seconds = Math.ceil((result.pauseMs as number) / 1000);
       const text =
         seconds > 0
           ? `lifted a pause of ${seconds} s`
           : 'the source was not paused; any wait for a refresh token is over';
-      stdout.line(input.flag('json') ? toJson(result) : text);
+      stdout.line(input.flag('json') ? toJson(result) : `${resetBudget ? 'reset the budget; ' : ''}${text}`);
       return Exit.OK;
     }),
 };

@@ -15,5 +15,6 @@ export function auditTarget(fields: Fields): string {
   });
   if (id !== undefined && fields.to !== undefined) parts.push(`to ${shown(fields.to)}`);
   if (fields.params !== undefined) parts.push(`params ${writeJson(fields.params)!.slice(0, MAX_VALUE).toWellFormed()}`);
+  if (fields.resetBudget === true) parts.push('resetBudget');
   return [...(id === undefined ? [] : [id]), ...parts].join(' ');
 }

@@ -44,7 +44,10 @@ export interface OperatedCluster {
   nodes(): readonly NodeState[];
 }
 
-type OperatedSources = Pick<SourceRunners, 'coverage' | 'pauses' | 'hasSource' | 'isHeldByOlder' | 'invalidate'>;
+type OperatedSources = Pick<
+  SourceRunners,
+  'coverage' | 'pauses' | 'hasSource' | 'isHeldByOlder' | 'canResetBudget' | 'invalidate'
+>;
 
 /** The dispatcher state and operations available to admin views and actions. */
 export interface AdminContext {

@@ -30,6 +30,8 @@ export interface Claim {
   readonly failing?: boolean | undefined;
   /** The latest lifting of a pause that the runner has applied. Undefined for an older runner, or at an older node. */
   readonly resumed?: number | undefined;
+  /** Whether the source has a budget that the runner and its node can reset. */
+  readonly resets?: boolean | undefined;
 }
 
 /** Claims by service code. */

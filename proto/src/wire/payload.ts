@@ -99,7 +99,7 @@ export interface SavedRecord extends Omit<generated.SavedRecord, 'shared'> {
   shared?: number;
 }
 /** The fields of a claim that require the feature `saved`. */
-type SavedFields = 'saved' | 'results' | 'failing' | 'resumed' | 'credentials';
+type SavedFields = 'saved' | 'results' | 'failing' | 'resumed' | 'credentials' | 'resets';
 /** @internal */
 export interface SourceClaim
   extends Omit<generated.SourceClaim, SavedFields>,
@@ -120,13 +120,11 @@ export const sourceReport: Codec<SourceReport> = {
     return {
       ...rest,
       sources: sources.slice(0, MAX_REPORTED_SOURCES).map((given) => completed(generated.sourceFigures, given)),
-      claims: claims
-        .slice(0, MAX_REPORTED_SOURCES)
-        .map(({ saved, results, ...given }) => ({
-          ...completed(generated.sourceClaim, given),
-          saved: recordsOf(saved),
-          results: recordsOf(results, MAX_RESULT_RECORDS),
-        })),
+      claims: claims.slice(0, MAX_REPORTED_SOURCES).map(({ saved, results, ...given }) => ({
+        ...completed(generated.sourceClaim, given),
+        saved: recordsOf(saved),
+        results: recordsOf(results, MAX_RESULT_RECORDS),
+      })),
     };
   },
 };
@@ -140,6 +138,7 @@ export interface SourceGrant {
   legacy: SourceLegacy | undefined;
   saved?: SavedRecord[];
   resumed?: number;
+  reset?: number;
   results?: SavedRecord[];
 }
 /** @internal */

@@ -13,6 +13,11 @@ export const resumeSource: Action = {
       maximum: 0xffff_ffff,
       required: true,
     },
+    resetBudget: {
+      description: 'Also forget the requests that the source has spent.',
+      type: 'boolean',
+      default: false,
+    },
   },
   async run({ sourceRunners }, fields) {
     const code = fields.code as number;
@@ -21,9 +26,13 @@ export const resumeSource: Action = {
       invalid(
         `the source of service ${code} is active in an older release, which cannot lift a pause: upgrade it first`,
       );
+    const resets = fields.resetBudget === true;
+    if (resets && !sourceRunners.canResetBudget(code))
+      invalid(`the source of service ${code} has no budget, or is active in an older release, which cannot reset it`);
     const { pauses } = sourceRunners;
     const pauseMs = pauses.remaining(code);
-    if (await pauses.lift(code)) return { pauseMs };
+    const shared = await Promise.all([pauses.lift(code), !resets || pauses.resetBudget(code)]);
+    if (shared.every(Boolean)) return { pauseMs, ...(resets && { budgetReset: true }) };
     const problem = 'the pause is lifted at this node, but the other nodes learn that only when it reaches NATS again';
     throw new TrunklineError('DISCONNECTED', problem, { retryable: true });
   },

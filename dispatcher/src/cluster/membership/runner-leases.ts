@@ -74,8 +74,8 @@ export class RunnerLeases implements RunnerCluster {
   }
 }
 
-const textOf = ({ runner, codes, rank, held, left, failing, resumed }: Claim): string =>
-  [runner, rank, held, left, failing, resumed, codes].join();
+const textOf = ({ runner, codes, rank, held, left, failing, resumed, resets }: Claim): string =>
+  [runner, rank, held, left, failing, resumed, resets, codes].join();
 
 /** An older node holds no election, so every source that it has a provider for is in use. */
 function claimsOfOlder(lease: Lease, sources: readonly ConfiguredSource[]): Claim[] {

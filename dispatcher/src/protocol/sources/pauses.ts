@@ -7,6 +7,8 @@ import type { SavedRecords } from './saved-records.js';
 
 /** Prefix of the record whose version rises whenever the pause of a service's source is lifted. */
 const LIFTING = 'resumed-';
+/** The same for a reset of its budget. */
+const RESET = 'reset-';
 /** Prefix of the record with the fingerprint of the credentials that the dispatcher's own runner had last. */
 const CREDENTIALS = 'credentials-';
 
@@ -20,7 +22,7 @@ export class Pauses {
   ) {}
 
   static isLifting(id: string): boolean {
-    return id.startsWith(LIFTING);
+    return id.startsWith(LIFTING) || id.startsWith(RESET);
   }
 
   /** Returns the remaining duration of the pause of a service's source, in ms. */
@@ -33,6 +35,18 @@ export class Pauses {
     const id = LIFTING + code;
     this.records.merge({ id, version: nextVersion(this.resumedOf([code]), this.date()), data: '' });
     return this.records.stored(id);
+  }
+
+  /** Makes the active runner forget what the service's source has spent. Resolves like `lift`. */
+  resetBudget(code: number): Promise<boolean> {
+    const id = RESET + code;
+    this.records.merge({ id, version: nextVersion(this.resetOf([code]), this.date()), data: '' });
+    return this.records.stored(id);
+  }
+
+  /** Returns the latest reset of any of the codes, or 0. */
+  resetOf(codes: readonly number[]): number {
+    return codes.reduce((latest, code) => Math.max(latest, this.records.get(RESET + code)?.version ?? 0), 0);
   }
 
   /** Returns the latest lifting of any of the codes, or 0. */

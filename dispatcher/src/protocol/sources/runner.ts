@@ -91,6 +91,7 @@ export class Runner {
       pause: remaining(reported.pauseMs),
       wait: remaining(reported.waitMs),
       pace: reported.pace || undefined,
+      resets: reported.resets || undefined,
       failing: reported.failing || undefined,
       resumed: this.savesState ? (reported.resumed ?? 0) : undefined,
     };

@@ -209,6 +209,12 @@ export class SourceRunners implements TimerOwner {
     return this.claims.of(code).length > 0 || this.configured().some(({ codes }) => codes.includes(code));
   }
 
+  /** Whether a reset of the code's budget takes effect, as far as the active runner is known. */
+  canResetBudget(code: number): boolean {
+    const held = this.claims.of(code).filter((claim) => claim.held);
+    return held.length === 0 || held.some(({ resets }) => resets);
+  }
+
   /** Whether the code's source is active at a runner or node that cannot lift a pause. */
   isHeldByOlder(code: number): boolean {
     const held = this.claims.of(code).filter((claim) => claim.held);
@@ -287,6 +293,7 @@ export class SourceRunners implements TimerOwner {
       const results = reported.results?.filter(({ id }) => allowed.has(id)) ?? [];
       return {
         legacy,
+        reset: this.pauses.resetOf(codes),
         resumed: this.pauses.resumedOf(codes),
         saved: this.records.exchange(reported.saved ?? [], room),
         results: this.results.exchange(results, room, state === 'granted'),

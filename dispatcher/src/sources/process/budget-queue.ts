@@ -45,6 +45,11 @@ export class BudgetQueue {
     if (!this.isAdmitting) this.admit();
   }
 
+  /** Ends the wait for a budget that has gained requests. */
+  wake(): void {
+    if (this.nextTurn.active) this.nextTurn.start(0);
+  }
+
   /** Applies the pause that a verdict asks for. Only an outage (5xx) leaves the pace as it is. */
   obey({ action, pause }: Verdict, status = 0): void {
     if (pause === undefined) return;

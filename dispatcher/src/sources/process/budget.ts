@@ -131,6 +131,25 @@ export class Budget {
     return 0;
   }
 
+  /** Takes back a request that was paid for at the given time, and then not sent. */
+  refund(paidAt: number): void {
+    // What has refilled since might have overflowed without the request, and could then exceed the budget.
+    const rest = Math.max(0, 1 - (this.clock.now() - paidAt) * this.rate);
+    this.tokens = Math.min(this.limit.burst, this.refill() + rest);
+    this.quota?.refund();
+  }
+
+  /** Fills the bucket. */
+  reset(): void {
+    this.refill();
+    this.tokens = this.limit.burst;
+  }
+
+  /** Whether requests wait for the bucket or the quota, rather than for a pause or a permit. */
+  get isSpent(): boolean {
+    return this.pause === 0 && this.permit.isValid && this.left === 0;
+  }
+
   /** Returns 0 if the saved state covers one more request, or else the time until the next attempt, in ms. */
   private save(): number {
     if (this.quota !== undefined) return this.quota.take(this.limit);

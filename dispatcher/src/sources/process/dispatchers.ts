@@ -37,8 +37,8 @@ export interface Reporter {
   demanded(subscription: Subscription, demand: payload.Demand): void;
   /** Called with the latest lifting of a source's pause, in every answer. */
   resume(id: string, resumed: number): void;
-  /** Called after every valid grant. */
-  granted(id: string): void;
+  /** Called after every valid grant, with the latest reset of the source's budget. */
+  granted(id: string, reset?: number): void;
   invalidate(code: number, invalidation: payload.Invalidation): void;
 }
 
@@ -261,7 +261,7 @@ export class Dispatchers implements Sharing {
     let isNews = interval < this.interval;
     this.interval = interval;
     const revoked: Stake[] = [];
-    for (const { id, granted, legacy, saved = [], results = [], resumed = 0 } of all) {
+    for (const { id, granted, legacy, saved = [], results = [], resumed = 0, reset } of all) {
       const stake = this.reporter.stakes.get(id);
       if (stake === undefined) continue;
       const isCurrent = !savesState(session) || this.adopt(id, stake, saved);
@@ -278,7 +278,7 @@ export class Dispatchers implements Sharing {
       adoptResults(stake, keepsResults ? results : undefined, isValid);
       if (!isValid) continue;
       isNews = grants.set(session, time + validMs) || isNews;
-      this.reporter.granted(id);
+      this.reporter.granted(id, reset);
     }
     if (isNews) this.reportSoon();
     if (revoked.length === 0) return;
@@ -313,4 +313,5 @@ function adoptResults({ results }: Stake, given: readonly payload.SavedRecord[] 
   }
 }
 
-const forOlder = ({ failing, resumed, credentials, ...claim }: payload.SourceClaim): payload.SourceClaim => claim;
+const forOlder = ({ failing, resumed, credentials, resets, ...claim }: payload.SourceClaim): payload.SourceClaim =>
+  claim;

@@ -211,11 +211,14 @@ export class SourceRunner implements Reporter {
       for (const [code, record] of results) if (!used.has(record)) results.delete(code);
   }
 
-  granted(id: string): void {
-    const source: Pick<Source<never>, 'restoreResults' | 'close'> | undefined = (
+  granted(id: string, reset = 0): void {
+    const source: Pick<Source<never>, 'restoreResults' | 'resetBudget' | 'close'> | undefined = (
       this.shared.get(id) ?? this.services.get(Number(id))?.running
     )?.source;
     source?.restoreResults?.();
+    if (!this.stakes.get(id)!.savedBudget.reset(reset)) return;
+    this.log.info({ source: id }, 'the budget of the source is reset');
+    source?.resetBudget?.();
   }
 
   resume(id: string, resumed: number): void {
@@ -335,7 +338,7 @@ export class SourceRunner implements Reporter {
         const isReached = statistics.takeStatuses().some((status) => provesRoute(status, stale < streams));
         const signs = { active, isSuspect: isSuspect && !isReached && standing.pauseMs === 0, counts: statistics };
         const failing = health.assess(signs, this.context.clock.now());
-        return { id, codes, active, ...standing, failing, resumed, credentials };
+        return { id, codes, active, ...standing, failing, resumed, credentials, resets: 'resetBudget' in source };
       }),
     };
   }

@@ -7,6 +7,8 @@ const RESERVED_FOR = 3_600_000;
 /** Share of the burst that a reservation covers beyond the request that needs it. */
 const RESERVED_SHARE = 1 / 4;
 const NAME = 'bucket';
+/** The name of the latest reset that has been applied. */
+const RESET = 'reset';
 
 /** States that the bucket has at least `left` tokens up to the Unix time `until`, and refills from then on. */
 interface Bound {
@@ -64,6 +66,18 @@ export class SavedBudget {
     }
     this.reservation.isStored ||= this.keepers.hasStored(record);
     return this.reservation.isStored;
+  }
+
+  /** Forgets what has been spent. Returns false if any runner has applied this reset before. */
+  reset(version: number): boolean {
+    const record = this.state.budget;
+    if (version === 0 || record === undefined || version <= Number(record.get(RESET) ?? 0)) return false;
+    record.set(RESET, String(version));
+    record.set(NAME, undefined);
+    this.known = undefined;
+    this.reservation = undefined;
+    this.quota.reset();
+    return true;
   }
 
   /** Gives the unused part of the reservation back. The source must have been active until now. */

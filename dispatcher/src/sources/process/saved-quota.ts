@@ -120,6 +120,13 @@ export class SavedQuota {
     this.write(reservation.record, [...this.entries, reservation]);
   }
 
+  /** Forgets all requests. */
+  reset(): void {
+    this.entries = [];
+    this.reservation = undefined;
+    this.write(this.state.budget!, []);
+  }
+
   /** Gives the unused part of the reservation back. */
   release(): void {
     const record = this.reservation?.record;

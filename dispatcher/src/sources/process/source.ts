@@ -48,6 +48,8 @@ export interface Source<Service, Joined extends Leave | Promise<Leave> = Leave> 
   forgetUnused?(): number;
   /** Continues the polls that have waited for their saved results. */
   restoreResults?(): void;
+  /** Fills the bucket, and retries the polls that have failed. */
+  resetBudget?(): void;
   /** The gauges that only the source knows. */
   figures(): Partial<payload.SourceFigures>;
   /** Releases connections, timers and processes. The streams have left before. */
@@ -151,7 +153,8 @@ export class SourceStatistics {
 
   /** Logs that a stream waits for a spent budget, and returns the problem. */
   spent(problem: string): string {
-    const advice = 'restarts do not reset the count; rename the source if it now uses another account';
+    const advice =
+      'restarts do not reset the count, so set "saveResults"; if the API has requests left, run "trunkline resume-source CODE --reset-budget"';
     if (this.warnings.allows())
       this.context.log.warn({ source: this.name, problem, advice }, 'source has spent its budget');
     return problem;

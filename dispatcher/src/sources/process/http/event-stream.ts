@@ -119,7 +119,9 @@ export class EventStream implements FeedReader {
         ...(position.next && { 'last-event-id': position.next }),
       };
       const given = requestFor(address, headers);
-      const request = await client.inTime('the request was not ready', () => client.prepare(given, hooks), signal);
+      const request = await client.beforeSending(
+        client.inTime('the request was not ready', () => client.prepare(given, hooks), signal),
+      );
       client.statistics.requests++;
       // Some servers send their headers only with the first message.
       feed.expectData(client.definition.timeout);

@@ -87,6 +87,12 @@ export class HttpSource implements Source<HttpServiceDefinition> {
     this.client.close();
   }
 
+  resetBudget(): void {
+    this.client.budget.reset();
+    this.client.queue.wake();
+    this.poller.reconfigured();
+  }
+
   restoreResults(): void {
     this.poller.restoreWaiting();
   }

@@ -109,12 +109,14 @@ export class HttpPass implements Pass {
   private async request(): Promise<Verdict | undefined> {
     const { client } = this;
     const { signal } = this.controller;
-    const hooks = await this.fetcher.loadHooks();
+    const hooks = await client.beforeSending(this.fetcher.loadHooks());
     const address = this.address!;
     const old = this.previous[this.pages.length];
     const isKnown = old?.address.url === address.url && address.body === undefined && !this.mayHideNextPage(old);
     const given = requestFor(address, isKnown ? old.validators : {});
-    const request = await client.inTime('the request was not ready', () => client.prepare(given, hooks), signal);
+    const request = await client.beforeSending(
+      client.inTime('the request was not ready', () => client.prepare(given, hooks), signal),
+    );
     client.statistics.requests++;
     const response = await client.exchange(request, signal);
     const { status, header, body } = response;

@@ -18,7 +18,6 @@ import { OAuth, type Requester } from './oauth.js';
 import { type AccessToken, RefreshTokens } from './refresh-token.js';
 import { TokenEndpoint } from './token-endpoint.js';
 import {
-  isUnsent,
   networkError,
   nodeTransport,
   type OpenResponse,
@@ -196,15 +195,6 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
    * @throws SourceError
    */
   async prepare(request: SourceRequest, hooks: Hooks): Promise<SourceRequest> {
-    try {
-      return await this.complete(request, hooks);
-    } catch (error) {
-      this.budget.quota?.refund();
-      throw error;
-    }
-  }
-
-  private async complete(request: SourceRequest, hooks: Hooks): Promise<SourceRequest> {
     const { definition, oauth } = this;
     const token = oauth && (await this.tokenOf(oauth));
     const url = new URL(request.url);
@@ -221,6 +211,22 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     }
     this.trace(prepared);
     return prepared;
+  }
+
+  /** Runs a step between paying for a request and sending it. If the step fails, the request costs nothing. */
+  async beforeSending<T>(step: Promise<T>): Promise<T> {
+    const paidAt = this.context.clock.now();
+    try {
+      return await step;
+    } catch (error) {
+      this.refund(paidAt);
+      throw error;
+    }
+  }
+
+  private refund(paidAt: number): void {
+    this.budget.refund(paidAt);
+    this.queue.wake();
   }
 
   /** @throws SourceError */
@@ -262,13 +268,17 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
    * @throws SourceError
    */
   async open(request: SourceRequest, signal: AbortSignal): Promise<OpenResponse> {
+    const paidAt = this.context.clock.now();
     try {
-      return await this.transport(
+      const response = await this.transport(
         { ...request, headers: { 'accept-encoding': 'gzip, br', ...request.headers } },
         signal,
+        () => this.refund(paidAt),
       );
+      // Only a proxy sends this status, instead of forwarding the request.
+      if (response.status === 407) this.refund(paidAt);
+      return response;
     } catch (error) {
-      if (isUnsent(error)) this.budget.quota?.refund();
       throw networkError(signal.aborted ? signal.reason : error);
     }
   }
@@ -334,7 +344,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     );
     let request: SourceRequest = { method: init.method ?? 'GET', url: url.href, headers, body: init.body };
     await this.queue.turn(this.closing.signal);
-    if (url.origin === own.origin) request = await this.prepare(request, Hooks.none(this.context));
+    if (url.origin === own.origin) request = await this.beforeSending(this.prepare(request, Hooks.none(this.context)));
     this.statistics.requests++;
     const { status, header, body } = await this.exchange(request);
     this.judge(request, { status, header });

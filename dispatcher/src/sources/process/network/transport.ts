@@ -1,6 +1,7 @@
 import { request as plainRequest, type RequestOptions } from 'node:http';
 import { request as secureRequest } from 'node:https';
 import { pipeline, type Readable } from 'node:stream';
+import type { TLSSocket } from 'node:tls';
 import { constants, createBrotliDecompress, createUnzip } from 'node:zlib';
 import type { SourceRequest } from '../../module.js';
 import type { Header } from '../rate-limit.js';
@@ -16,17 +17,16 @@ export interface OpenResponse {
   readonly chunks: AsyncIterable<Uint8Array>;
 }
 
-/** Sends one request without following redirects. Tests substitute a simulated API. */
-export type Transport = (request: SourceRequest, signal: AbortSignal) => Promise<OpenResponse>;
+/**
+ * Sends one request without following redirects. Tests substitute a simulated API.
+ * @param onUnsent Called before a failure if no connection was established, so that nothing has reached the server.
+ */
+export type Transport = (request: SourceRequest, signal: AbortSignal, onUnsent?: () => void) => Promise<OpenResponse>;
 
 const UNREACHABLE = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH)$/;
 const UNTRUSTED = /SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)/;
 
 export const isUntrusted = (error: unknown): boolean => UNTRUSTED.test(codeOf(error));
-
-/** Whether an error proves that the server has not received the request. A route can also fail after it has. */
-export const isUnsent = (error: unknown): boolean =>
-  /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN)$/.test(codeOf(error)) || isUntrusted(error);
 
 /** Describes a network error without its message, which can contain the URL or a header. */
 export function networkError(error: unknown, what = 'no response'): SourceError {
@@ -37,8 +37,12 @@ export function networkError(error: unknown, what = 'no response'): SourceError 
 }
 
 export function nodeTransport(optionsFor: (url: URL) => RequestOptions): Transport {
-  return ({ method, url: address, headers, body }, signal) =>
-    new Promise((resolve, reject) => {
+  return ({ method, url: address, headers, body }, signal, onUnsent) => {
+    let isConnected = false;
+    const connected = () => {
+      isConnected = true;
+    };
+    return new Promise<OpenResponse>((resolve, reject) => {
       const url = new URL(address);
       const send = url.protocol === 'https:' ? secureRequest : plainRequest;
       const encoded = withUtf8Id(headers);
@@ -50,9 +54,18 @@ export function nodeTransport(optionsFor: (url: URL) => RequestOptions): Transpo
         const header: Header = (name) => response.headers[name]?.toString() ?? null;
         resolve({ status: response.statusCode!, header, chunks: decompressed(response, header('content-encoding')) });
       });
+      request.on('socket', (socket) => {
+        const isSecure = url.protocol === 'https:';
+        if (request.reusedSocket || (isSecure ? (socket as TLSSocket).authorized : !socket.connecting)) connected();
+        else socket.once(isSecure ? 'secureConnect' : 'connect', connected);
+      });
       // Node.js writes the headers in the encoding of a string body.
       request.on('error', reject).end(encoded && typeof body === 'string' ? Buffer.from(body) : body);
+    }).catch((error) => {
+      if (!isConnected) onUnsent?.();
+      throw error;
     });
+  };
 }
 
 /** Encodes an event ID outside Latin-1 as UTF-8. Others stay, because many servers read their headers as Latin-1. */

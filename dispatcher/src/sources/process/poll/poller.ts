@@ -297,7 +297,8 @@ export class Poller<Service extends PolledService> implements Spender {
     // A poll that a frozen process has missed is late already.
     const isShown = [...poll.readers].some(({ state }) => state.outlet.hasDelivered);
     const overdue = isShown ? this.overdueBy(poll) : 0;
-    if (overdue >= late) this.markLate(poll);
+    if (poll.problem !== undefined) poll.due.start(isOutdated ? OUTDATED_LATE : this.fetcher.limits.timeout);
+    else if (overdue >= late) this.markLate(poll);
     else poll.due.start(Math.min(late - overdue, isOutdated ? OUTDATED_LATE : late));
     if (!this.nextRequest.active) this.nextRequest.start(batch !== undefined && isNew ? BATCH_DELAY : 0);
   }
@@ -314,11 +315,15 @@ export class Poller<Service extends PolledService> implements Spender {
 
   private markLate(poll: Poll): void {
     const { statistics, queue } = this.fetcher;
-    if (poll.problem !== undefined) return;
-    const { exhaustion } = queue.budget;
+    const { exhaustion, isSpent } = queue.budget;
+    // An earlier error or pause no longer explains why a poll that waits for the budget has no result.
+    if (poll.problem !== undefined && !(isSpent && this.isQueued(poll))) return;
+    const advice =
+      poll.target.service.saveResults || poll.target.service.once ? '' : '; "saveResults" keeps values across restarts';
     if (this.pause > 0) poll.delay = this.pauseReason;
     else if (exhaustion !== undefined)
-      poll.delay = statistics.reason(`polling is late: ${statistics.spent(exhaustion)}`);
+      poll.delay = statistics.reason(`polling is late: ${statistics.spent(exhaustion)}${advice}`);
+    else if (poll.failure !== undefined) poll.delay = statistics.reason('the next attempt waits for the budget');
     else if (poll.pages === undefined && poll.pass && this.starved.has(poll.pass))
       poll.delay = statistics.reason(`polling is late: ${this.burstAdvice}`);
     else if (poll.hasOutdatedReader) poll.delay = statistics.reason('waiting for the first response since the reload');
@@ -424,6 +429,7 @@ export class Poller<Service extends PolledService> implements Spender {
     }
     for (const poll of this.table.all()) {
       const isDue = poll.pass !== undefined || this.isQueued(poll) || this.dueIn(poll) <= 0;
+      if (poll.delay !== undefined && this.isQueued(poll)) poll.due.start(this.fetcher.limits.timeout);
       if (poll.delay === undefined || isDue) continue;
       poll.delay = undefined;
       this.results.deliver(poll);
