@@ -3,6 +3,7 @@ import { asDictionary, asList, type Dictionary, isObject, own, type Path } from 
 import { FILE_OPTIONS } from './kinds/endpoint.js';
 import { kinds } from './kinds/index.js';
 import type { SourceKind } from './kinds/kind.js';
+import { snapshotOptions } from './kinds/selection.js';
 import { type Problems, TemplateCheck } from './template-check.js';
 
 const sharedKinds = kinds.filter(({ source }) => source !== undefined);
@@ -84,7 +85,12 @@ function checkKeys(problems: Problems, at: Path, given: Dictionary, kind: Source
   for (const key of Object.keys(given)) {
     const owners = kinds.filter((each) => Object.hasOwn(each[level]?.options ?? {}, key));
     if (owners.length === 0 || owners.includes(kind)) continue;
-    problems.report([...at, key], `this option applies only to ${listed(owners.map(({ title }) => title))}`, 'key');
+    const advice = Object.hasOwn(snapshotOptions, key) ? '; a feed has it in "messages"' : '';
+    problems.report(
+      [...at, key],
+      `this option applies only to ${listed(owners.map(({ title }) => title))}${advice}`,
+      'key',
+    );
   }
   for (const [key, { traits }] of Object.entries(kind[level]!.options)) {
     if (traits.isRequired && given[key] === undefined) problems.report(at, `the required key "${key}" is missing`);

@@ -1,8 +1,8 @@
 import { list } from '../../options/containers.js';
 import { duration, integer, string } from '../../options/values.js';
 import type { ServiceOf, SourceKind } from './kind.js';
-import { stateOptions } from './selection.js';
-import { match, secretStrings } from './values.js';
+import { checkSnapshots, snapshotOptions, stateOptions } from './selection.js';
+import { secretStrings } from './values.js';
 
 export const COMMAND_TIMEOUT = '1m';
 
@@ -23,9 +23,7 @@ const options = {
   ).default(100),
   ...stateOptions,
   silence: duration('Time without output after which a command without `every` is stale and is restarted.'),
-  snapshotStart: match(
-    'Values by pointer of the line with which a running command begins each snapshot of a table, as after a reconnection of its own.',
-  ),
+  ...snapshotOptions,
   timeout: duration('Time after which a command with `every` is stopped.').with({ default: COMMAND_TIMEOUT }),
 };
 
@@ -45,8 +43,11 @@ export const command = {
         problems.report([...at, 'silence'], 'cannot be combined with "every"', 'key');
       else if ((given.each === undefined) !== (given.key === undefined))
         problems.report(at, 'set "each" and "key" together');
-      if (given.snapshotStart !== undefined && (given.removed === undefined || given.every !== undefined))
-        problems.report([...at, 'snapshotStart'], 'requires "removed", and cannot be combined with "every"', 'key');
+      checkSnapshots(problems, at, given, {});
+      for (const name of Object.keys(snapshotOptions)) {
+        if (given.every !== undefined && name in given)
+          problems.report([...at, name], 'cannot be combined with "every"', 'key');
+      }
       if (Array.isArray(given.command)) templates.command([...at, 'command'], given.command);
     },
     hasKeys: ({ key }) => key !== undefined,

@@ -7,7 +7,7 @@ import { type Problems, paramsOf, type TemplateCheck } from '../template-check.j
 import { bodyFormatOf } from './body-format.js';
 import { address, checkEndpoint, credentialsOf, endpointOf, endpointOptions } from './endpoint.js';
 import type { Later, ServiceOf, SourceKind } from './kind.js';
-import { feedOptions, locations, stateOptions } from './selection.js';
+import { checkSnapshots, feedOptions, locations, stateOptions } from './selection.js';
 import { pointer } from './values.js';
 
 export const DEFAULT_MAX_PAGES = 100;
@@ -188,6 +188,7 @@ export const http = {
     options: serviceOptions,
     check(problems, at, given, templates, source) {
       checkMode(problems, at, given, source);
+      checkSnapshots(problems, [...at, 'messages'], given.messages, source);
       checkTemplates(problems, at, given, templates);
       checkBody(problems, [...at, 'post'], given.post, source);
     },

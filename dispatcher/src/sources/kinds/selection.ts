@@ -1,6 +1,9 @@
 // The options that find data in responses and messages.
+
 import { either, list, section } from '../../options/containers.js';
+import { asDictionary, type Dictionary, type Path } from '../../options/json.js';
 import { choice, duration, flag, matching, nonEmpty } from '../../options/values.js';
+import type { Problems } from '../template-check.js';
 import { match, pointer } from './values.js';
 
 const LOCATION = 'a JSON Pointer such as "/id", or "#" for the name of the item';
@@ -38,6 +41,33 @@ export const stateOptions = {
   ).having({ defaultText: 'as in the source, or `false`' }),
 };
 
+/** The options by which a feed declares its snapshots. */
+export const snapshotOptions = {
+  snapshotStart: match(
+    'Values by pointer of the message that begins a new [snapshot](source-reference.md#snapshots) of a table.',
+  ),
+  snapshot: match('Values by pointer of a message that is the whole table. With `{}`, every message is.'),
+};
+
+/** Whether the options of a feed declare a table, from which keys can be removed. */
+export const declaresTable = ({
+  removed,
+  snapshot,
+  snapshotStart,
+}: {
+  removed?: unknown;
+  snapshot?: unknown;
+  snapshotStart?: unknown;
+} = {}): boolean => (removed ?? snapshot ?? snapshotStart) !== undefined;
+
+/** @param source The entry in `sources`, whose module can supply the keys. */
+export function checkSnapshots(problems: Problems, at: Path, messages: unknown, source: Dictionary): void {
+  const given = asDictionary(messages);
+  if ((given.key ?? source.module) !== undefined) return;
+  for (const name of Object.keys(snapshotOptions))
+    if (name in given) problems.report([...at, name], 'requires "key"', 'key');
+}
+
 /** The options of a source that pushes messages. */
 export const feedOptions = {
   topic: nonEmpty('a string', "Template of a stream's topic, spelled as in the feed's messages.").having({
@@ -49,5 +79,6 @@ export const feedOptions = {
     ...itemOptions,
     topic: locations('Location of the topic in each item. The values of a list of locations are joined with `:`.'),
     body: location('The part of each item that subscribers receive. Default: all of it.'),
+    ...snapshotOptions,
   }),
 };

@@ -4,7 +4,7 @@ import type { ValueOf } from '../../options/option.js';
 import { duration, integer, nonEmpty, plain } from '../../options/values.js';
 import { address, checkEndpoint, credentialsOf, endpointOf, endpointOptions } from './endpoint.js';
 import type { ServiceOf, SourceKind } from './kind.js';
-import { feedOptions } from './selection.js';
+import { checkSnapshots, feedOptions } from './selection.js';
 import { match } from './values.js';
 
 /** Minimum length of a string in a login message that is treated as a secret. Shorter strings are usually keywords. */
@@ -92,6 +92,7 @@ export const websocket = {
       if ((given.subscribe === undefined) !== (given.unsubscribe === undefined)) {
         problems.report(at, 'set "subscribe" and "unsubscribe" together');
       }
+      checkSnapshots(problems, [...at, 'messages'], given.messages, source);
       const inTopic = templates.text([...at, 'topic'], given.topic);
       for (const name of ['subscribe', 'unsubscribe']) templates.message([...at, name], given[name], inTopic);
     },

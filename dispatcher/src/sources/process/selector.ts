@@ -13,6 +13,8 @@ export interface Selection {
   readonly missing?: 'empty' | 'stale' | undefined;
   readonly where?: MessageMatch | undefined;
   readonly removed?: MessageMatch | undefined;
+  readonly snapshot?: MessageMatch | undefined;
+  readonly snapshotStart?: MessageMatch | undefined;
   readonly topic?: Pointers | undefined;
   readonly key?: Pointers | undefined;
   readonly body?: string | undefined;
@@ -133,6 +135,12 @@ export class Selector {
     if (!this.each.hasStar || !this.matches(value) || this.each.all(value)?.length !== 0 || reportsError(value))
       return undefined;
     return this.topic.length === 0 ? '' : this.topicOf({ name: '', value: undefined }, value);
+  }
+
+  /** Returns the topics that a message names, also in items that `where` excludes and beside an empty list. */
+  topicsOf(document: Document): string[] {
+    const members = [...this.membersOf(document), { name: '', value: undefined }];
+    return members.flatMap((member) => this.topicOf(member, document.value) || []);
   }
 
   /** Whether a member has the topic and the key of an item. */

@@ -149,10 +149,8 @@ export class CommandFeed implements FeedReader {
     traceItems(context, items);
     if (document === undefined) topics.deliver(items!);
     else {
-      if (this.startsSnapshot?.(document.value)) {
-        feed.startOver();
-        topics.snapshotBegan('');
-      }
+      // A command starts a snapshot after a reconnection of its own, which is a gap even for an empty table.
+      if (this.startsSnapshot?.(document.value)) feed.startOver();
       topics.received(document, items, selector);
     }
     return feed.handled();

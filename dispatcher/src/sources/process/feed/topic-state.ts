@@ -1,4 +1,5 @@
 import type { Retention } from '../../kinds/kind.js';
+import { declaresTable } from '../../kinds/selection.js';
 import { maxKeysOf, type Outlet } from '../outlet.js';
 import type { Item, Selection } from '../selector.js';
 import { MAX_RETAINED_BYTES, type SourceContext, type SourceStatistics } from '../source.js';
@@ -30,7 +31,7 @@ export interface FeedService {
  */
 export class TopicState {
   readonly outlets = new Set<Outlet>();
-  /** Whether the service has `removed`, or its module has removed a key. */
+  /** Whether the service declares a table, or its module has removed a key. */
   isTable: boolean;
   /** Size of `values`, in bytes. */
   bytes = 0;
@@ -55,7 +56,7 @@ export class TopicState {
     private readonly service: FeedService,
     private readonly parts: FeedParts,
   ) {
-    this.isTable = service.messages?.removed !== undefined;
+    this.isTable = declaresTable(service.messages);
   }
 
   /** Whether the topic has had data, also before a reload or a takeover. */
@@ -137,6 +138,22 @@ export class TopicState {
   snapshotBegan(): void {
     this.hasSnapshot = this.isTable;
     if (this.hasSnapshot) this.received('');
+  }
+
+  /** Prepares for the items of a declared snapshot. One without a known end is collected as after a reconnection. */
+  beginSnapshot(isWhole: boolean): void {
+    const startsOver = this.isLossy || (!isWhole && this.values.size > 0);
+    if (startsOver) this.restart();
+    if (this.phase === 'closed') this.setProblem(undefined);
+    if (startsOver) this.gap();
+    this.snapshotBegan();
+  }
+
+  /** Removes the rows that a message with the whole table has omitted, and completes the state. */
+  endSnapshot(keys: ReadonlySet<string>): void {
+    for (const key of this.values.keys())
+      if (key !== '' && !keys.has(key)) this.deliver({ topic: undefined, key, body: undefined });
+    this.finish();
   }
 
   /** Ends the wait for the initial keys. */

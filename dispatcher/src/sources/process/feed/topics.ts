@@ -5,6 +5,7 @@ import type { Outlet } from '../outlet.js';
 import type { Item, Misfit, Selector } from '../selector.js';
 import type { FeedOutput } from './feed.js';
 import { isHousekeeping, isKeepalive } from './housekeeping.js';
+import { type Snapshot, Snapshots } from './snapshots.js';
 import { type FeedParts, type FeedService, TopicState } from './topic-state.js';
 import { UnrequestedTopics } from './unrequested-topics.js';
 
@@ -15,6 +16,7 @@ const MAX_UNMATCHED = 20;
 export class Topics implements FeedOutput {
   private readonly requested = new Map<string, TopicState>();
   private readonly unrequested = new UnrequestedTopics();
+  private readonly snapshots: Snapshots;
   private isOpen = false;
   /** Whether the connection has had an item of any topic. */
   private hasItems = false;
@@ -27,7 +29,12 @@ export class Topics implements FeedOutput {
     private readonly service: FeedService,
     private readonly parts: FeedParts,
     private readonly selectedBy = '"messages"',
-  ) {}
+  ) {
+    this.snapshots = new Snapshots(service, parts.statistics, () => [
+      ...this.requested.keys(),
+      ...this.unrequested.names,
+    ]);
+  }
 
   get outlets(): Outlet[] {
     return [...this.requested.values()].flatMap(({ outlets }) => [...outlets]);
@@ -107,7 +114,9 @@ export class Topics implements FeedOutput {
   /** Handles a JSON message, given the items that have been selected from it. */
   received(document: Document, items: readonly (Item | Misfit)[] | undefined, selector: Selector): void {
     const emptied = items?.length === 0 ? selector.topicOfEmptyList(document) : undefined;
-    if (emptied !== undefined) this.snapshotBegan(emptied);
+    const snapshot = this.snapshots.of(document, items, selector);
+    if (snapshot !== undefined) this.deliverSnapshot(snapshot, document.text);
+    else if (emptied !== undefined) this.requested.get(emptied)?.snapshotBegan();
     else if (items?.length || (this.unmatched !== undefined && !selector.excludes(document)))
       this.deliver(items ?? [], document.text);
   }
@@ -133,10 +142,6 @@ export class Topics implements FeedOutput {
     }
   }
 
-  snapshotBegan(name: string): void {
-    this.requested.get(name)?.snapshotBegan();
-  }
-
   /** Completes the state, because the feed has nothing more to send. */
   finish(): void {
     for (const state of this.requested.values()) state.finish();
@@ -144,6 +149,14 @@ export class Topics implements FeedOutput {
 
   close(): void {
     for (const state of this.all()) state.close();
+  }
+
+  private deliverSnapshot({ isWhole, items, keys }: Snapshot, text: string): void {
+    const update = (name: string, change: (state: TopicState) => void) =>
+      this.requested.has(name) ? change(this.requested.get(name)!) : this.unrequested.update(name, change);
+    for (const name of keys.keys()) update(name, (state) => state.beginSnapshot(isWhole));
+    if (items.length > 0) this.deliver(items, text);
+    if (isWhole) for (const [name, present] of keys) update(name, (state) => state.endSnapshot(present));
   }
 
   private missed(problem: string): void {

@@ -15,6 +15,18 @@ export class UnrequestedTopics {
     return this.states.values();
   }
 
+  get names(): Iterable<string> {
+    return this.states.keys();
+  }
+
+  /** Changes the state of a topic, if it is remembered. */
+  update(name: string, change: (state: TopicState) => void): void {
+    const state = this.take(name);
+    if (state === undefined) return;
+    change(state);
+    this.put(name, state);
+  }
+
   take(name: string): TopicState | undefined {
     const state = this.states.get(name);
     if (this.states.delete(name)) this.bytes -= sizeOf(name, state!);

@@ -1,5 +1,6 @@
 import { writeJson } from '@trunkline/proto';
 import type { HttpServiceDefinition, HttpSourceDefinition } from '../../kinds/http.js';
+import { declaresTable } from '../../kinds/selection.js';
 import { type Document, parseDocument, textOf } from '../document.js';
 import type { Verdict } from '../error-rules.js';
 import { Feed, type FeedReader } from '../feed/feed.js';
@@ -74,7 +75,7 @@ export class EventStream implements FeedReader {
       },
     });
     // An answer and a table are complete only from the start of a response.
-    const isSaved = !service.once && service.resumes !== false && service.messages?.removed === undefined;
+    const isSaved = !service.once && service.resumes !== false && !declaresTable(service.messages);
     const request = writeJson([service.code, addressOf(definition, target)])!;
     this.position = new EventPosition(isSaved ? client.saved : undefined, request, writeJson(service.messages));
     this.origin = mayRestore ? 'unread' : 'own';

@@ -1,5 +1,6 @@
 import { type payload, TrunklineError, writeJson } from '@trunkline/proto';
 import type { HttpServiceDefinition, HttpSourceDefinition } from '../../kinds/http.js';
+import { declaresTable } from '../../kinds/selection.js';
 import { Budget } from '../budget.js';
 import { Client } from '../network/client.js';
 import type { Outlet } from '../outlet.js';
@@ -122,7 +123,7 @@ export class HttpSource implements Source<HttpServiceDefinition> {
     const topic = fillText(service.topic ?? '', params);
     const target = { service, params };
     const address = addressOf(client.definition, target);
-    const isOwn = service.once || service.messages?.removed !== undefined;
+    const isOwn = service.once || declaresTable(service.messages);
     const id = writeJson([service, address, isOwn && this.ownCount++])!;
     const { maxStreams } = client.definition;
     if (!streams.has(id) && streams.size >= maxStreams!) {

@@ -3,6 +3,8 @@ import type { Document } from '../document.js';
 import type { Verdict } from '../error-rules.js';
 import { reactionTo } from '../failures.js';
 import { isKeepalive } from '../feed/housekeeping.js';
+import type { Snapshot } from '../feed/snapshots.js';
+import type { TopicState } from '../feed/topic-state.js';
 import type { Hooks } from '../hooks.js';
 import type { Client } from '../network/client.js';
 import { type Item, type Misfit, traceItems } from '../selector.js';
@@ -29,7 +31,8 @@ export class Inbox {
       this.receivedError(group, verdict);
       return;
     }
-    const fromModule = hooks.has('message') ? (hooks.message(document) ?? []) : undefined;
+    const returned = hooks.has('message') ? hooks.message(document) : undefined;
+    const fromModule = hooks.has('message') ? (returned ?? []) : undefined;
     let hasTopic = false;
     let isDelivered = false;
     for (const router of this.routers.values()) {
@@ -45,7 +48,11 @@ export class Inbox {
         for (const route of router.routes.values()) snapshotBegan(route, group);
       }
       hasTopic ||= router.sawTopic || (fromModule?.length ?? 0) > 0;
-      for (const item of items ?? []) {
+      const snapshot = router.snapshotOf(document, fromModule === undefined ? items : returned);
+      if (snapshot !== undefined)
+        isDelivered =
+          this.update(router, group, snapshot, (state) => state.beginSnapshot(snapshot.isWhole)) || isDelivered;
+      for (const item of snapshot?.items ?? items ?? []) {
         if ('problem' in item && isKeepalive(document.text)) continue;
         const route = router.routes.get(topic === undefined ? '' : item.topic!);
         if (route === undefined && router.remembersTopics) this.remember(router, item);
@@ -54,9 +61,11 @@ export class Inbox {
         if ('problem' in item) this.lose([route.topic], group, item.problem);
         else {
           router.isProven = true;
-          this.deliver(route, item);
+          this.heard(route.topic);
+          route.state.deliver(item);
         }
       }
+      if (snapshot?.isWhole) this.update(router, group, snapshot, (state, keys) => state.endSnapshot(keys));
     }
     if (isDelivered) return;
     if (hasTopic) statistics.unmatched++;
@@ -65,6 +74,25 @@ export class Inbox {
       if (problem !== undefined)
         for (const topic of router.topicsOf(group)) topic.setProblem(statistics.failed(problem));
     }
+  }
+
+  /** Changes the state of each topic of a snapshot. Returns whether any of them is requested. */
+  private update(
+    router: Router,
+    group: TopicGroup,
+    snapshot: Snapshot,
+    change: (state: TopicState, keys: ReadonlySet<string>) => void,
+  ): boolean {
+    let isRequested = false;
+    for (const [name, keys] of snapshot.keys) {
+      const route = router.routes.get(name);
+      if (route === undefined) router.unrequested.update(name, (state) => change(state, keys));
+      if (route?.topic.group !== group) continue;
+      isRequested = true;
+      this.heard(route.topic);
+      change(route.state, keys);
+    }
+    return isRequested;
   }
 
   private remember(router: Router, item: Item | Misfit): void {
@@ -94,7 +122,7 @@ export class Inbox {
     }
   }
 
-  private deliver({ topic, state }: Route, item: Item): void {
+  private heard(topic: Topic): void {
     if (topic.isOutdated) topic.restart();
     topic.heardAt = this.client.context.clock.now();
     if (!topic.isConfirmed || topic.problem !== undefined || topic.owesGap) {
@@ -102,7 +130,6 @@ export class Inbox {
       topic.group.confirm(topic);
       this.client.statistics.succeeded();
     }
-    state.deliver(item);
   }
 
   private receivedError(group: TopicGroup, verdict: Verdict): void {

@@ -1,6 +1,7 @@
 import type { WebSocketServiceDefinition } from '../../kinds/websocket.js';
 import type { Document } from '../document.js';
 import { isHousekeeping } from '../feed/housekeeping.js';
+import { type Snapshot, Snapshots } from '../feed/snapshots.js';
 import { type FeedParts, TopicState } from '../feed/topic-state.js';
 import { UnrequestedTopics } from '../feed/unrequested-topics.js';
 import { maxKeysOf } from '../outlet.js';
@@ -27,6 +28,7 @@ export class Router {
   private otherTopic: string | undefined = undefined;
   /** Whether the feed sends topics unasked whose last values a later subscriber needs. */
   remembersTopics = false;
+  private readonly snapshots: Snapshots;
   private mentions = 0;
   private misses = 0;
 
@@ -35,6 +37,10 @@ export class Router {
     private readonly parts: FeedParts,
   ) {
     const { topic, messages } = service;
+    // The topics of a feed with subscribe messages have snapshots of their own.
+    this.snapshots = new Snapshots(service, parts.statistics, () =>
+      this.remembersTopics ? [...this.routes.keys(), ...this.unrequested.names] : [],
+    );
     if (messages !== undefined || topic === undefined)
       this.selector = new Selector(messages ?? {}, maxKeysOf(service) > 0);
   }
@@ -53,6 +59,10 @@ export class Router {
   select(document: Document): (Item | Misfit)[] | undefined {
     this.sawTopic = false;
     return this.selector?.select(document, this.hasTopic);
+  }
+
+  snapshotOf(document: Document, items: Snapshot['items'] | undefined): Snapshot | undefined {
+    return this.selector && this.snapshots.of(document, items, this.selector);
   }
 
   /** Returns the route whose list a message states to be empty. */

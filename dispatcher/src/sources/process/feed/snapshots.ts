@@ -1,0 +1,54 @@
+import type { Document } from '../document.js';
+import { reportsError } from '../error-objects.js';
+import { compileMatch } from '../pointer.js';
+import type { Item, Misfit, Selector } from '../selector.js';
+import type { SourceStatistics } from '../source.js';
+import type { FeedService } from './topic-state.js';
+
+const NO_TOPIC =
+  'a snapshot names no topic, so it removes no rows; if the topic is outside the items, start "messages.topic" with "$"';
+
+/** A message that the service declares to be a snapshot, or the start of one. */
+export interface Snapshot {
+  readonly isWhole: boolean;
+  readonly items: readonly (Item | Misfit)[];
+  /** The keys in the message, for each topic that it concerns. */
+  readonly keys: ReadonlyMap<string, ReadonlySet<string>>;
+}
+
+/** Recognizes the messages that `snapshot` and `snapshotStart` describe. */
+export class Snapshots {
+  private readonly isWhole;
+  private readonly isStart;
+  private readonly matches;
+
+  /** @param allTopics Returns the topics that a start without any topic concerns. */
+  constructor(
+    private readonly service: FeedService,
+    private readonly statistics: SourceStatistics,
+    private readonly allTopics: () => string[],
+  ) {
+    const { when, snapshot, snapshotStart } = service.messages ?? {};
+    this.matches = compileMatch(when);
+    this.isWhole = snapshot && compileMatch(snapshot);
+    this.isStart = snapshotStart && compileMatch(snapshotStart);
+  }
+
+  /** @param items What has been selected from the message, or undefined if it has no list. */
+  of(document: Document, items: Snapshot['items'] | undefined, selector: Selector): Snapshot | undefined {
+    const { value } = document;
+    const isWhole = items !== undefined && this.isWhole?.(value) === true;
+    if (!(isWhole || this.isStart?.(value)) || !this.matches(value)) return undefined;
+    const rows = items?.filter((item): item is Item => !('problem' in item)) ?? [];
+    // Neither an error nor unreadable items state that the table is empty.
+    if (isWhole && rows.length === 0 && (items.length > 0 || reportsError(value))) return undefined;
+    const hasTopics = this.service.topic !== undefined;
+    const named = hasTopics ? [...selector.topicsOf(document), ...rows.flatMap(({ topic }) => topic ?? [])] : [''];
+    const names = new Set(named.length > 0 || isWhole ? named : this.allTopics());
+    if (names.size === 0) this.statistics.advise(NO_TOPIC);
+    const keys = new Map([...names].map((name) => [name, new Set<string>()]));
+    for (const { topic = '', key } of rows) keys.get(hasTopics ? topic : '')?.add(key);
+    // A marker without a key is not a lost row.
+    return { isWhole, keys, items: selector.selection.each === undefined ? rows : (items ?? []) };
+  }
+}
