@@ -19,8 +19,10 @@ export default () => ({
   decode(bytes, { contentType }) {
     const declared = /^<\?xml[^>]*encoding=["']([\w-]+)/.exec(new TextDecoder().decode(bytes.subarray(0, 200)));
     const encoding = /charset="?([\w-]+)/i.exec(contentType)?.[1] ?? declared?.[1] ?? 'utf-8';
+    // Without `stream`, Node.js 20 decodes Windows-1252 as Latin-1.
+    const xml = new TextDecoder(encoding).decode(bytes, { stream: true });
     // Without validation, a truncated document would look like a shorter list.
-    const document = parser.parse(new TextDecoder(encoding).decode(bytes), true);
+    const document = parser.parse(xml, true);
     const feed = document.feed ?? document.rss?.channel ?? document['rdf:RDF'];
     if (feed === undefined) throw new Error('the response is neither RSS nor Atom');
     return list(feed.entry ?? feed.item).map(entryOf);

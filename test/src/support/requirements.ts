@@ -197,7 +197,7 @@ export const requirements = {
   vue: npmPackage('test/tools', '@vue/reactivity'),
   pg: npmPackage('test/tools', 'pg'),
   'sse-clients': npmPackage('test/tools', 'htmx-ext-sse'),
-  'catalogue-packages': npmPackage('test/tools', 'gtfs-realtime-bindings'),
+  'catalogue-packages': npmPackage('test/tools', 'csv-parse'),
   'typescript-5': npmPackage('test/tools', 'typescript'),
   'bench-clients': npmPackage('bench', 'bullmq'),
   'network-namespaces': {

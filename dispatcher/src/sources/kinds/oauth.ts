@@ -1,8 +1,8 @@
 import { dictionary, section } from '../../options/containers.js';
 import { asDictionary } from '../../options/json.js';
 import type { Out } from '../../options/option.js';
-import { choice, duration, nonEmpty, plain, string } from '../../options/values.js';
-import { address, secretStrings } from './values.js';
+import { choice, duration, matching, nonEmpty, plain, string } from '../../options/values.js';
+import { address, headerName, secretStrings } from './values.js';
 
 export const JWT_GRANT = 'urn:ietf:params:oauth:grant-type:jwt-bearer';
 
@@ -28,7 +28,10 @@ const jwt = section('Sends a signed [JWT assertion](source-reference.md#signed-a
 /** Ten years, in ms. No timer runs for a token's lifetime. */
 const MAX_LIFETIME = 3650 * 86_400_000;
 
-export const oauth = section('Obtains and renews an OAuth 2.0 access token.', {
+const place = (text: string) =>
+  matching(`^(/([^~/]|~[01])*)+$|${headerName.pattern}`, 'a header name or a JSON Pointer', text);
+
+export const oauth = section('Obtains and renews an OAuth 2.0 access token, or the session of another login.', {
   url: address('URL of the token endpoint.'),
   form: secretStrings('The fields of the token request, such as `grant_type` and `client_secret`.', 'The value.'),
   headers: secretStrings('Headers of the token request.', 'The value of the header.'),
@@ -37,10 +40,23 @@ export const oauth = section('Obtains and renews an OAuth 2.0 access token.', {
     MAX_LIFETIME,
   ).having({ defaultText: 'as the server states' }),
   jwt,
+  token: place(
+    'The location or header with the token of a [login](source-reference.md#logins). `"set-cookie"` takes all cookies.',
+  ).having({ defaultText: '`"/access_token"`' }),
+  expiresIn: place('The location or header with the lifetime of the token, in seconds.').having({
+    defaultText: '`"/expires_in"`',
+  }),
+  send: dictionary(
+    'The headers that carry the token, which is written as `{$token}`.',
+    matching('^[ -~]*$', 'printable ASCII text', 'The value of the header.'),
+    headerName,
+  ).having({ defaultText: 'a bearer token, or the cookies' }),
 })
   .having({ secret: 'value' })
   .checking((given, at, report) => {
-    const { form, jwt, refreshTokenLifetime } = asDictionary(given);
+    const { form, jwt, refreshTokenLifetime, send } = asDictionary(given);
+    if (send !== undefined && !Object.values(asDictionary(send)).some((value) => String(value).includes('{$token}')))
+      report([...at, 'send'], 'one of the headers must contain {$token}');
     if (refreshTokenLifetime !== undefined && asDictionary(form).refresh_token === undefined)
       report([...at, 'refreshTokenLifetime'], 'requires a "refresh_token" in "form"');
     const { key, claims } = asDictionary(jwt);

@@ -16,6 +16,21 @@ function grantToken({ method, body }: Call, prefix: string, more = {}) {
 }
 
 export const apis: Record<string, () => Vendor> = {
+  gocardless: () => ({
+    http({ path, body, headers }) {
+      if (path === '/api/v2/token/new/') {
+        assert.deepEqual(JSON.parse(body), { secret_id: 'gocardless-secret-id', secret_key: 'gocardless-secret-key' });
+        return { access: 'session', access_expires: 86_400 };
+      }
+      assert.deepEqual(
+        [path, headers.authorization],
+        ['/api/v2/accounts/gocardless-account/balances/', 'Bearer session'],
+      );
+      return { balances: [{ balanceType: 'expected' }] };
+    },
+    check: (watch) => receives(watch('gocardless-balances'), [{ balanceType: 'expected' }]),
+  }),
+
   github: () => ({
     http({ path, query, headers, body, origin, response }) {
       assert.equal(headers.authorization, 'Bearer github-token');

@@ -44,6 +44,19 @@ export const formats: Record<string, () => Vendor> = {
       ]),
   }),
 
+  xml: () => ({
+    http: ({ response }) =>
+      void response.end(
+        '<g:Envelope xmlns:g="g"><Cube><Cube time="2000-01-01"><Cube currency="USD" rate="1.10"/></Cube></Cube></g:Envelope>',
+      ),
+    check: (watch) => holds(watch('ecb-rates'), { USD: '1.10' }),
+  }),
+
+  csv: () => ({
+    http: ({ response }) => void response.end('id,place\n007,"Hilo, Hawaii"\n'),
+    check: (watch) => holds(watch('usgs-earthquakes'), { '007': { id: '007', place: 'Hilo, Hawaii' } }),
+  }),
+
   'gtfs-realtime': () => ({
     http({ response }) {
       // A trip with a route, the status STOPPED_AT and a timestamp. The second entity is an alert.

@@ -14,6 +14,7 @@ import type { Header } from '../rate-limit.js';
 import { MemoryState, type SavedState } from '../saved-state.js';
 import { type SourceContext, SourceError, type SourceStatistics, Timeout } from '../source.js';
 import { Agents } from './agent.js';
+import { addToken } from './login.js';
 import { OAuth, type Requester } from './oauth.js';
 import { type AccessToken, RefreshTokens } from './refresh-token.js';
 import { TokenEndpoint } from './token-endpoint.js';
@@ -202,7 +203,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     const missing = (definition.query ?? []).filter((pair) => !pairs.includes(pair));
     if (missing.length > 0) url.search = [...pairs.filter((pair) => pair !== ''), ...missing].join('&');
     const headers: Record<string, string> = { 'user-agent': 'trunkline', ...request.headers, ...definition.headers };
-    if (token !== undefined) headers.authorization = `Bearer ${token.text}`;
+    if (token !== undefined) addToken(oauth!.definition, token.text, headers);
     const changed = await hooks.request({ ...request, url: url.href, headers });
     const prepared = { ...changed, headers: { ...changed.headers } };
     if (token !== undefined) this.tokens.set(prepared.headers, token);

@@ -4,6 +4,7 @@ import { requestedPause } from '../rate-limit.js';
 import { Withheld } from '../rotation-guard.js';
 import { backoff, type SourceContext, SourceError, type SourceStatistics } from '../source.js';
 import { assertionFields, lacksSubject } from './assertion.js';
+import { isLogin, lifetimeOf, readToken } from './login.js';
 import type { AccessToken, Holder, RefreshToken } from './refresh-token.js';
 import type { TokenAnswer, TokenEndpoint } from './token-endpoint.js';
 
@@ -13,6 +14,8 @@ const RENEW_AFTER = 0.8;
 const MIN_MARGIN = 2000;
 /** Minimum time between two token requests, in ms. */
 const MIN_INTERVAL = 1000;
+/** The first and the longest delay after a login has been refused, in ms. */
+const LOGIN_BACKOFF = { first: 300_000, longest: 3_600_000 };
 /** Number of consecutive answers with 403 that count as a rejection. A single one usually concerns its URL. */
 const MAX_FORBIDDEN = 3;
 /** Time after which a token that a feed has not rejected counts as accepted, in ms. */
@@ -34,6 +37,8 @@ export class OAuth {
   private pending: Promise<void> | undefined = undefined;
   private failure: SourceError | undefined = undefined;
   private failures = 0;
+  /** Number of those failures in which the endpoint has refused the request. */
+  private refusals = 0;
   private notBefore = Number.NEGATIVE_INFINITY;
   /** Number of consecutive tokens that were rejected in a response, and in a message after a successful response. */
   private readonly rejections = { response: 0, message: 0 };
@@ -81,7 +86,8 @@ export class OAuth {
     await this.pending;
     const { token, failure } = this;
     // Another 401 would hide why there is no new token.
-    const isSpent = this.isRejected && failure?.cause instanceof Withheld;
+    const isSpent =
+      this.isRejected && failure !== undefined && (failure.cause instanceof Withheld || isLogin(this.definition));
     if (token !== undefined && !isSpent && (failure === undefined || this.context.clock.now() < token.expiresAt))
       return token;
     // No other runner would get a token either.
@@ -109,10 +115,16 @@ export class OAuth {
       if (now - token.issuedAt >= PROVEN_AFTER) this.rejections.message = 0;
       // An API that rejects every token must not cause a token request per poll.
       const count = ++this.rejections[place];
-      if (count > 1) this.notBefore = Math.max(this.notBefore, now + backoff(MIN_INTERVAL, count));
+      if (count > 1)
+        this.notBefore = Math.max(this.notBefore, now + (this.loginDelay(count - 1) || backoff(MIN_INTERVAL, count)));
       else if (this.failure === undefined) this.notBefore = Number.NEGATIVE_INFINITY;
     }
     return this.pending !== undefined || now >= this.notBefore;
+  }
+
+  /** Returns the delay after consecutive signs of a wrong password, in ms, or 0 for OAuth. */
+  private loginDelay(count: number): number {
+    return isLogin(this.definition) ? backoff(LOGIN_BACKOFF.first, count, LOGIN_BACKOFF.longest) : 0;
   }
 
   private async renew(requester: Requester): Promise<void> {
@@ -122,6 +134,7 @@ export class OAuth {
       this.isRejected = false;
       this.failure = undefined;
       this.failures = 0;
+      this.refusals = 0;
       this.forbidden = 0;
       this.notBefore = this.token.issuedAt + MIN_INTERVAL;
     } catch (error) {
@@ -133,7 +146,8 @@ export class OAuth {
         );
       const pause = error instanceof Refusal ? Math.min(error.pause, 3_600_000) : 0;
       const delay = error instanceof Withheld ? MIN_INTERVAL : backoff(MIN_INTERVAL, ++this.failures);
-      this.notBefore = clock.now() + Math.max(pause, delay);
+      const isRefused = error instanceof Refusal && error.status < 500;
+      this.notBefore = clock.now() + Math.max(pause, delay, isRefused ? this.loginDelay(++this.refusals) : 0);
     }
   }
 
@@ -168,15 +182,17 @@ export class OAuth {
 
   /** @throws Refusal */
   private tokenOf(issuedAt: number, answer: TokenAnswer): AccessToken {
-    const { access_token: text, expires_in: seconds, token_type: type } = answer.fields;
-    if (answer.status >= 300 || typeof text !== 'string' || !/^[!-~]+$/.test(text)) throw new Refusal(answer);
-    this.context.hide?.(text);
+    const { definition } = this;
+    const { token_type: type } = answer.fields;
+    const { text, secrets = [] } = readToken(definition, answer) ?? {};
+    if (text === undefined) throw new Refusal(answer, definition.token);
+    for (const secret of secrets) this.context.hide?.(secret);
     // RFC 6749 forbids the use of an unknown type, but servers give their bearer tokens all kinds of names.
-    if (typeof type === 'string' && type.toLowerCase() !== 'bearer')
+    if (definition.send === undefined && typeof type === 'string' && type.toLowerCase() !== 'bearer')
       this.statistics.advise(
-        'the "token_type" is not "Bearer", but the token is sent as one; the hook "request" of a module can change that',
+        'the "token_type" is not "Bearer", but the token is sent as one; "oauth.send" can change that',
       );
-    const lifetime = Number(seconds) > 0 ? Number(seconds) * 1000 : Number.POSITIVE_INFINITY;
+    const lifetime = lifetimeOf(definition, answer);
     const renewAfter = Math.min(lifetime * RENEW_AFTER, Math.max(lifetime / 2, lifetime - MIN_MARGIN));
     return { text, issuedAt, renewAt: issuedAt + renewAfter, expiresAt: issuedAt + lifetime };
   }
@@ -188,9 +204,9 @@ class Refusal extends SourceError {
   readonly pause: number;
   readonly status: number;
 
-  constructor({ status, header, fields: { error } }: TokenAnswer) {
+  constructor({ status, header, fields: { error } }: TokenAnswer, place = 'access_token') {
     const code = typeof error === 'string' && /^[a-z_]{1,40}$/.test(error) ? ` (${error})` : '';
-    super(`the token endpoint answered ${status}${code}${status < 300 ? ' without "access_token"' : ''}`);
+    super(`the token endpoint answered ${status}${code}${status < 300 ? ` without "${place}"` : ''}`);
     this.status = status;
     this.pause = Number(requestedPause(status, header)) || 0;
   }

@@ -15,6 +15,9 @@ export interface TokenAnswer {
   readonly status: number;
   readonly header: Header;
   readonly fields: Dictionary;
+  /** The JSON body, which need not be an object. */
+  readonly value: unknown;
+  readonly cookies: readonly string[];
 }
 
 /** Sends the token requests of a source on connections of their own, which outlive the source. */
@@ -74,9 +77,10 @@ export class TokenEndpoint {
     const agents = new Agents({ ...this.source, ...(tls && { tls }) });
     const transport = this.transport ?? nodeTransport((url) => agents.optionsFor(url));
     try {
-      const { status, header, chunks } = await transport(request, signal);
+      const { status, header, chunks, cookies = [] } = await transport(request, signal);
       const body = await readBody(chunks, MAX_ANSWER);
-      return { status, header, fields: asDictionary(body && parseDocument(body)?.value) };
+      const value = body && parseDocument(body)?.value;
+      return { status, header, cookies, value, fields: asDictionary(value) };
     } finally {
       agents.close();
     }

@@ -13,6 +13,8 @@ export type { SourceRequest };
 export interface OpenResponse {
   readonly status: number;
   readonly header: Header;
+  /** The Set-Cookie headers, which cannot be separated once they are joined. */
+  readonly cookies?: readonly string[] | undefined;
   /** The decompressed body. */
   readonly chunks: AsyncIterable<Uint8Array>;
 }
@@ -52,7 +54,12 @@ export function nodeTransport(optionsFor: (url: URL) => RequestOptions): Transpo
       const request = send(url, { ...optionsFor(url), method, headers: encoded ?? headers, signal }, (response) => {
         signal.removeEventListener('abort', abort);
         const header: Header = (name) => response.headers[name]?.toString() ?? null;
-        resolve({ status: response.statusCode!, header, chunks: decompressed(response, header('content-encoding')) });
+        resolve({
+          status: response.statusCode!,
+          header,
+          cookies: response.headers['set-cookie'],
+          chunks: decompressed(response, header('content-encoding')),
+        });
       });
       request.on('socket', (socket) => {
         const isSecure = url.protocol === 'https:';

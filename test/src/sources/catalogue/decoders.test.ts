@@ -1,0 +1,40 @@
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { requires } from '../../support/requirements.js';
+import { createProject } from './vendor.js';
+
+const packages = requires('catalogue-packages');
+const WINDOWS = 'text/plain; charset=windows-1252';
+
+/** Returns a function that decodes the bytes whose codes a text has. */
+async function decoderOf(t: TestContext, name: string, options = {}) {
+  const module = await import(pathToFileURL(join(createProject(t), `${name}.mjs`)).href);
+  return (text: string, contentType = '') =>
+    module.default({ options }).decode(Buffer.from(text, 'latin1'), { contentType });
+}
+
+test('the XML module keeps lists and values as they are, and rejects what it cannot read', packages, async (t) => {
+  const decode = await decoderOf(t, 'xml', { lists: '/a/b' });
+  assert.deepEqual(decode('<a/>'), { a: { b: [] } });
+  assert.deepEqual(decode('<error/>'), { error: '' });
+  assert.deepEqual(decode('<a><x:b id="007">&#233;\x80</x:b></a>', WINDOWS), {
+    a: { b: [{ '@id': '007', '#text': 'é€' }] },
+  });
+  for (const text of ['<a><b/>', '<a><c/><c/></a>', '<!DOCTYPE a [<!ENTITY e "x">]><a>&e;</a>', '<a>\x80</a>'])
+    assert.throws(() => decode(text), text);
+});
+
+test('the CSV module keeps every column, and rejects what is not its table', packages, async (t) => {
+  const decode = await decoderOf(t, 'csv', { key: 'id' });
+  assert.deepEqual(decode('\xef\xbb\xbfid,a,a\r\n007,1,2\n'), [{ id: '007', a: '1', 'a#3': '2' }]);
+  assert.deepEqual([decode('id\n\x80', WINDOWS), decode('id\n')], [[{ id: '€' }], []]);
+  for (const text of ['Service unavailable', 'id;a\n1;2', 'id,a\n1,2\nid,b\n3,4', 'id,a\n1', 'id\n\x80'])
+    assert.throws(() => decode(text), text);
+});
+
+test('the RSS module decodes Windows-1252', packages, async (t) => {
+  const decode = await decoderOf(t, 'rss');
+  assert.equal(decode('<feed><entry><title>\x80</title></entry></feed>', WINDOWS)[0].title, '€');
+});

@@ -1,0 +1,55 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { until } from '../support/wait.js';
+import { observe, startApi, startSources } from './harness.js';
+import { PATIENCE } from './servers.js';
+import { type SimulatedAnswer, SimulatedApi } from './simulated-api.js';
+import { sourceWith, TOKEN_URL } from './simulated-clients.js';
+
+async function run(oauth: object, login: SimulatedAnswer, seconds: number, status = 200) {
+  const api = new SimulatedApi({ budget: '100/1s', oauth: { url: TOKEN_URL, ...oauth } }, { every: '10s' });
+  api.answer = ({ path }) => (path === '/token' ? login : { status, body: '1' });
+  api.subscribe(1);
+  await api.run(seconds);
+  return { logins: api.requests.filter(({ path }) => path === '/token').length, headers: api.requests[1]?.headers };
+}
+
+test('a token from a body or a header is sent as declared, and renewed before it expires', async () => {
+  const answer = { body: '{"id":"a $& b","ttl":100}', headers: { 'x-id': 'a $& b', 'x-ttl': '100' } };
+  for (const places of [
+    { token: '/id', expiresIn: '/ttl' },
+    { token: 'X-Id', expiresIn: 'X-Ttl' },
+  ]) {
+    const { logins, headers } = await run({ ...places, send: { 'X-Session': 'id={$token}' } }, answer, 95);
+    assert.deepEqual([logins, headers!['x-session'], headers!.authorization], [2, 'id=a $& b', undefined]);
+  }
+  assert.throws(() => sourceWith({ oauth: { url: TOKEN_URL, send: { a: '{token}' } } }), /must contain/);
+});
+
+test('a wrong password is not repeated for five minutes, unlike a login during an outage', async () => {
+  const loginsOf = async (answer: SimulatedAnswer) => (await run({ token: '/id' }, answer, 299, 401)).logins;
+  assert.equal(await loginsOf({ status: 401 }), 1);
+  assert.equal(await loginsOf({ body: '{"success":false}' }), 1);
+  assert.equal(await loginsOf({ body: '{"id":"anonymous"}' }), 2);
+  assert.ok((await loginsOf({ status: 503 })) > 3);
+});
+
+test('the cookies of a redirect are sent, and replaced after a 401', async (t) => {
+  let logins = 0;
+  const api = await startApi(t, ({ url, headers: { cookie } }, response) => {
+    if (url !== '/login') return response.writeHead(logins < 2 ? 401 : 200).end(JSON.stringify(cookie));
+    const cookies = [
+      `id=${++logins}; Expires=Fri, 01 Jan 2100 00:00:00 GMT`,
+      'old=deleted; Max-Age=0',
+      'user=a=; Path=/',
+    ];
+    return response.writeHead(302, { location: '/', 'set-cookie': cookies }).end();
+  });
+  const source = { http: api.url, budget: '100/1s', oauth: { url: `${api.url}/login`, token: 'set-cookie' } };
+  const { client } = await startSources(t, { source }, [
+    { code: 1, source: { name: 'source', path: '/', every: '1h' } },
+  ]);
+  const { texts } = observe(client, 1);
+  await until(() => texts.length > 0, 'the session works', PATIENCE);
+  assert.deepEqual(texts, ['"id=2; user=a="']);
+});
