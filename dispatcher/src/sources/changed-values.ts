@@ -35,6 +35,7 @@ const HTTP_LIMITS = {
   grace: 0,
   silence: 0,
   errors: 0,
+  retryAfter: 0,
   proxy: 0,
 };
 /** The same for a polled service. */

@@ -5,7 +5,7 @@ import { hashOf } from '../../core/hash.js';
 import { either, section } from '../../options/containers.js';
 import { asDictionary, asList, type Dictionary, type Path } from '../../options/json.js';
 import type { ValueOf } from '../../options/option.js';
-import { duration, durationOrZero, fileText, flag, nonEmpty, pathText, size } from '../../options/values.js';
+import { choice, duration, durationOrZero, fileText, flag, nonEmpty, pathText, size } from '../../options/values.js';
 import type { ModuleDefinition } from '../module-code.js';
 import type { Problems } from '../template-check.js';
 import { errors } from './errors.js';
@@ -39,6 +39,10 @@ export const endpointOptions = {
   ).default('30s'),
   silence: duration('Time without any data after which a WebSocket or event stream is reconnected.').default('30s'),
   errors,
+  retryAfter: choice(
+    ['auto', 'always'],
+    'With `"always"`, the `Retry-After` of an error pauses the source even if it equals the reset time of a quota with requests left.',
+  ).with({ default: 'auto' }),
   oauth,
   tls: section('TLS settings.', {
     caFile: fileText('PEM file with the certificate authorities to trust instead of the usual ones.').storedAs('ca'),

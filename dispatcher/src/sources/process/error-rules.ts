@@ -41,6 +41,7 @@ export class ErrorRules {
   constructor(
     given: Parameters<typeof errorRulesOf>[0],
     private readonly redact: (text: string) => string,
+    private readonly trustsRetryAfter = () => false,
   ) {
     this.rules = errorRulesOf(given).map((rule) => ({
       ...rule,
@@ -58,7 +59,7 @@ export class ErrorRules {
   ofResponse(status: number, header: Header, document?: Document): Verdict {
     const verdict = this.match(document?.value, status, header);
     if (verdict !== undefined) return verdict;
-    const pause = requestedPause(status, header);
+    const pause = requestedPause(status, header, status, this.trustsRetryAfter());
     if (status < 400) return pause === undefined ? ACCEPT : { ...ACCEPT, pause };
     const problem = `the ${status === 407 ? 'proxy' : 'source'} answered ${status}`;
     if (pause !== undefined) return { action: 'pause', problem: `${problem} and asked for a pause`, pause };
@@ -106,7 +107,8 @@ export class ErrorRules {
     const seconds = secondsFrom?.startsWith('/')
       ? textAt(secondsFrom)
       : secondsFrom && header(secondsFrom.toLowerCase());
-    const pause = waitOf(seconds, header) ?? requestedPause(pausingStatus(rule, status), header, status);
+    const pause =
+      waitOf(seconds, header) ?? requestedPause(pausingStatus(rule, status), header, status, this.trustsRetryAfter());
     const verdict = { problem, pause, topic: textAt(rule.topic), isByRule: true };
     if (action === 'retry' && pause !== undefined && (status ?? 0) >= 400) return { ...verdict, action: 'pause' };
     return action === 'renew' ? { ...verdict, action: 'retry', rejectsToken: true } : { ...verdict, action };

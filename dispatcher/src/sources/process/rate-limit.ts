@@ -80,9 +80,10 @@ function withoutRepeatedReset(header: Header): Header {
 /**
  * Returns how long a response asks the client to send no requests, or undefined if it asks for no pause.
  * @param sent The real status, if an error rule has replaced it.
+ * @param isTrusted Whether the source declares that every Retry-After counts.
  */
-export function requestedPause(status: number, given: Header, sent = status): Pause | undefined {
-  const header = isRejection(status) || isRejection(sent) ? given : withoutRepeatedReset(given);
+export function requestedPause(status: number, given: Header, sent = status, isTrusted = false): Pause | undefined {
+  const header = isTrusted || isRejection(status) || isRejection(sent) ? given : withoutRepeatedReset(given);
   const isError = status >= 400;
   const inMs = header('retry-after-ms');
   if (isError && NUMBER.test(inMs ?? '')) return Number(inMs);

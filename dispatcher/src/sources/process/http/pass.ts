@@ -61,6 +61,8 @@ export class HttpPass implements Pass {
   private emptyPages = 0;
   /** Whether the last pass has kept only the first page. */
   private readonly wasAlone: boolean;
+  /** The validators of further pages do not apply if the credentials change during the pass. */
+  private readonly scope: string;
 
   /** @param previous The pages of the last pass. */
   constructor(
@@ -70,6 +72,7 @@ export class HttpPass implements Pass {
     private readonly fields: Fields,
   ) {
     this.address = addressOf(this.client.definition, target, fields);
+    this.scope = fetcher.scope;
     this.wasAlone = previous[0]?.standsAlone === true;
   }
 
@@ -113,7 +116,7 @@ export class HttpPass implements Pass {
     const address = this.address!;
     const old = this.previous[this.pages.length];
     const isKnown = old?.address.url === address.url && address.body === undefined && !this.mayHideNextPage(old);
-    const given = requestFor(address, isKnown ? old.validators : {});
+    const given = requestFor(address, isKnown && this.scope === this.fetcher.scope ? old.validators : {});
     const request = await client.beforeSending(
       client.inTime('the request was not ready', () => client.prepare(given, hooks), signal),
     );

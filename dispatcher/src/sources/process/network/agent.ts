@@ -1,6 +1,7 @@
 import { type ClientRequest, Agent as HttpAgent } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
-import { BlockList, isIP, type Socket } from 'node:net';
+import { BlockList, getDefaultAutoSelectFamilyAttemptTimeout, isIP, type Socket } from 'node:net';
+import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { HttpProxyAgent } from 'http-proxy-agent';
 import { HttpsProxyAgent } from 'https-proxy-agent';
 import type { EndpointDefinition } from '../../kinds/endpoint.js';
@@ -9,6 +10,13 @@ import { SourceError } from '../source.js';
 const SECURE = ['https:', 'wss:'];
 /** A proxy would reach its own host at these addresses. */
 const LOOPBACK = ['localhost', '127.0.0.0/8', '::1'];
+
+/** An idle connection is closed before most servers close it, so that a request does not meet a closing connection, in ms. */
+const IDLE_TIMEOUT = 4000;
+/** Time for a connection to one of several addresses, in ms. The 250 ms of Node.js 20 are too short for a distant host. */
+const ATTEMPT_TIMEOUT = 2000;
+/** Interval at which a request that waits for its tunnel is checked, in ms. Without a socket, its abort emits no event. */
+const CHECK_EVERY = 250;
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -47,7 +55,7 @@ export function proxyFromEnvironment({ protocol, hostname, port }: URL, environm
 export class Agents {
   private readonly agents = new Map<string, HttpAgent>();
 
-  constructor(private readonly definition: Pick<EndpointDefinition, 'tls' | 'proxy'>) {}
+  constructor(private readonly definition: Pick<EndpointDefinition, 'tls' | 'proxy' | 'timeout'>) {}
 
   /**
    * Returns the options of a request or WebSocket handshake.
@@ -58,7 +66,7 @@ export class Agents {
     const proxy =
       given === undefined ? proxyFromEnvironment(url, process.env) : typeof given === 'string' ? given : undefined;
     const id = `${url.protocol} ${proxy}`;
-    const agent = this.agents.get(id) ?? createAgent(url.protocol, proxy);
+    const agent = this.agents.get(id) ?? createAgent(url.protocol, proxy, this.definition.timeout);
     this.agents.set(id, agent);
     return { agent, ...tls };
   }
@@ -68,9 +76,13 @@ export class Agents {
   }
 }
 
-function createAgent(protocol: string, proxy: string | undefined): HttpAgent {
-  // An idle connection is closed before most servers close it, so that a request does not meet a closing connection.
-  const options = { keepAlive: true, timeout: 4000 };
+function createAgent(protocol: string, proxy: string | undefined, timeout: number): HttpAgent {
+  // A dead address must leave time for the next one.
+  const attempt = Math.max(
+    getDefaultAutoSelectFamilyAttemptTimeout(),
+    Math.min(ATTEMPT_TIMEOUT, Math.ceil(timeout / 5)),
+  );
+  const options = { keepAlive: true, timeout: IDLE_TIMEOUT, autoSelectFamilyAttemptTimeout: attempt };
   if (proxy === undefined) return SECURE.includes(protocol) ? new HttpsAgent(options) : new HttpAgent(options);
   if (!/^https?:\/\//.test(proxy) || !URL.canParse(proxy)) {
     throw new SourceError('the proxy in the environment is not an HTTP proxy; set "proxy" for this source', true);
@@ -81,12 +93,26 @@ function createAgent(protocol: string, proxy: string | undefined): HttpAgent {
 
 /** Reports a refused CONNECT as a failure of the proxy. The base class passes it on as the response of the source. */
 class TunnelAgent extends HttpsProxyAgent<string> {
+  constructor(...given: ConstructorParameters<typeof HttpsProxyAgent<string>>) {
+    super(...given);
+    // The base class discards the options of the pool.
+    this.options = { ...this.options, timeout: IDLE_TIMEOUT };
+  }
+
   override async connect(...[request, options]: Parameters<HttpsProxyAgent<string>['connect']>) {
     let status = 0;
     request.on('proxyConnect', ({ statusCode }: { statusCode: number }) => {
       status = statusCode;
     });
-    const socket = await super.connect(request, options);
+    const abandoned = new AbortController();
+    const check = setInterval(() => request.destroyed && abandoned.abort(), CHECK_EVERY).unref();
+    // The base class opens its socket with these options before it first waits.
+    Object.assign(this.connectOpts, { signal: abandoned.signal });
+    // It omits `host` from the handshake, so an IP address would be checked against the name of the proxy.
+    const identity = isIP(options.host ?? '') !== 0 && {
+      checkServerIdentity: (_: string, certificate: PeerCertificate) => checkServerIdentity(options.host!, certificate),
+    };
+    const socket = await super.connect(request, { ...options, ...identity }).finally(() => clearInterval(check));
     if (status === 200) return markConnecting(socket, request);
     socket.destroy();
     throw new SourceError(`the proxy answered ${status} instead of connecting`, true);

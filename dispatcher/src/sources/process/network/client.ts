@@ -29,6 +29,8 @@ import {
 
 /** Maximum size of an error body that is read, in bytes. */
 const MAX_ERROR_BODY = 64 * 1024;
+/** Shortest pause after a success that is logged, in ms. */
+const LOGGED_PAUSE = 60_000;
 /** Interval at which the age of a refresh token is checked, in ms. A takeover can make its renewal due at any time. */
 const CHECK_TOKEN_EVERY = 1000;
 
@@ -94,7 +96,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     this.context = context;
     this.statistics = statistics;
     this.budget = budget;
-    this.errors = new ErrorRules(definition.errors, context.redact);
+    this.errors = this.createRules();
     this.agents = new Agents(definition);
     this.transport = transport ?? nodeTransport((url) => this.agents.optionsFor(url));
     this.simulated = transport;
@@ -115,8 +117,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     const { definition: old, agents, context } = this;
     if (!canRenew(old, definition)) return false;
     this.definition = definition;
-    if (!isDeepStrictEqual(old.errors, definition.errors))
-      this.errors = new ErrorRules(definition.errors, context.redact);
+    if (!isDeepStrictEqual(old.errors, definition.errors)) this.errors = this.createRules();
     if (!isDeepStrictEqual([old.tls, old.proxy], [definition.tls, definition.proxy])) {
       this.agents = new Agents(definition);
       // The polls in progress can finish, and event streams then reconnect.
@@ -124,6 +125,10 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     }
     this.applyCredentials();
     return true;
+  }
+
+  private createRules(): ErrorRules {
+    return new ErrorRules(this.definition.errors, this.context.redact, () => this.definition.retryAfter === 'always');
   }
 
   private applyCredentials(): void {
@@ -200,7 +205,11 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     const token = oauth && (await this.tokenOf(oauth));
     const url = new URL(request.url);
     const pairs = url.search.slice(1).split('&');
-    const missing = (definition.query ?? []).filter((pair) => !pairs.includes(pair));
+    // The link to a next page may encode the same parameter differently.
+    const normalized = (pair: string) => String(new URLSearchParams(pair));
+    const missing = (definition.query ?? []).filter(
+      (pair) => !pairs.some((each) => normalized(each) === normalized(pair)),
+    );
     if (missing.length > 0) url.search = [...pairs.filter((pair) => pair !== ''), ...missing].join('&');
     const headers: Record<string, string> = { 'user-agent': 'trunkline', ...request.headers, ...definition.headers };
     if (token !== undefined) addToken(oauth!.definition, token.text, headers);
@@ -240,7 +249,12 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   judge({ headers }: SourceRequest, { status, header }: Omit<Response, 'body'>, document?: Document): Verdict {
     const verdict = this.errors.ofResponse(status, header, document);
     this.statistics.answered(status);
+    const wasPaused = this.budget.pause > 0;
     this.queue.obey(verdict, status);
+    if (verdict.action === 'accept' && !wasPaused && this.budget.pause >= LOGGED_PAUSE) {
+      const fields = { source: this.statistics.name, pauseMs: Math.ceil(this.budget.pause) };
+      this.context.log.info(fields, 'source pauses, as a successful response has asked');
+    }
     const token = this.tokens.get(headers);
     return { ...verdict, status, hasNewToken: token !== undefined && this.judgeToken(token, status, verdict) };
   }

@@ -36,7 +36,12 @@ export class TokenEndpoint {
     const request = {
       method: 'POST',
       url,
-      headers: { accept: 'application/json', 'content-type': 'application/x-www-form-urlencoded', ...headers },
+      headers: {
+        'user-agent': this.source.headers['user-agent'] ?? 'trunkline',
+        accept: 'application/json',
+        'content-type': 'application/x-www-form-urlencoded',
+        ...headers,
+      },
       body: isJson ? JSON.stringify(form) : new URLSearchParams(form).toString(),
     };
     const limit = Math.max(this.source.timeout, 'refresh_token' in form ? ROTATION_TIMEOUT : 0);

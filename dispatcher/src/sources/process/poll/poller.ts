@@ -363,12 +363,13 @@ export class Poller<Service extends PolledService> implements Spender {
     const first = (takesNew ? queues.new : queues.running).take();
     const { batched } = first;
     const polls = batched?.batch.gather(first) ?? this.table.sharing(first);
-    const { target, pages } = batched === undefined ? polls[0]! : first;
+    const { target, pages, origin } = batched === undefined ? polls[0]! : first;
     const keys = batched && polls.map((poll) => poll.batched!.key);
     const isInvalidated = polls.some((poll) => poll.isInvalidated);
     const known = (batched === undefined && pages) || [];
-    // A validator can miss a change, so an announced one is fetched without it.
-    const previous = isInvalidated ? known.map((page) => ({ ...page, validators: {} })) : known;
+    // A validator can miss a change, so an announced one is fetched without it. A new placeholder value can name another resource.
+    const previous =
+      isInvalidated || origin?.scope !== fetcher.scope ? known.map((page) => ({ ...page, validators: {} })) : known;
     const pass = fetcher.begin(target as Target<Service>, previous, keys);
     for (const poll of polls) {
       this.dequeue(poll);

@@ -116,7 +116,10 @@ export class FeedConnection {
       .on('pong', () => this.heard())
       .on('unexpected-response', (_, response) => this.rejected(request, response))
       .on('error', (error) => this.fail(describe(error)))
-      .on('close', (code) => this.fail(`the source closed the connection (${code})`));
+      .on('close', (code, reason) => {
+        const text = reason?.length > 0 ? `: ${client.context.redact(String(reason))}` : '';
+        this.fail(`the source closed the connection (${code})${text}`);
+      });
   }
 
   /** Ends the connection if a hook fails, because the module's state is then unknown. */
