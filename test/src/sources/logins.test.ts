@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { WebSocketServer } from 'ws';
 import { until } from '../support/wait.js';
 import { observe, startApi, startSources } from './harness.js';
 import { PATIENCE } from './servers.js';
@@ -52,4 +53,23 @@ test('the cookies of a redirect are sent, and replaced after a 401', async (t) =
   const { texts } = observe(client, 1);
   await until(() => texts.length > 0, 'the session works', PATIENCE);
   assert.deepEqual(texts, ['"id=2; user=a="']);
+});
+
+test('a WebSocket logs in again at once whenever a session that has worked expires', async (t) => {
+  let logins = 0;
+  const expired = new Set<unknown>();
+  const api = await startApi(t, (_, response) => response.end(`{"id":${++logins}}`));
+  const feeds = new WebSocketServer({
+    server: api.server,
+    verifyClient: ({ req }, done) => done(!expired.has(req.headers.authorization), 401),
+  });
+  feeds.on('connection', (socket, { headers }) => {
+    expired.add(headers.authorization);
+    socket.on('error', () => {}).send('{"n":1}');
+    socket.close();
+  });
+  const feed = { websocket: api.url.replace('http', 'ws'), dialEvery: '10ms', oauth: { url: api.url, token: '/id' } };
+  const { client } = await startSources(t, { feed }, [{ code: 1, source: { name: 'feed' } }]);
+  observe(client, 1);
+  await until(() => logins >= 3, 'the second session is replaced', PATIENCE);
 });

@@ -268,6 +268,11 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     return false;
   }
 
+  /** Notes a successful WebSocket handshake, so that the next rejection of a token counts as its expiry. */
+  upgraded(): void {
+    this.oauth?.accepted();
+  }
+
   /** Like `judge`, for a message on the connection that a request has opened. Returns undefined if it is no error. */
   judgeMessage({ headers }: SourceRequest, document: Document): Verdict | undefined {
     const verdict = this.errors.ofMessage(document);

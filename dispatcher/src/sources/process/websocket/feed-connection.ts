@@ -110,7 +110,10 @@ export class FeedConnection {
     const options = { ...client.agents.optionsFor(url), headers, maxPayload: definition.maxBody, autoPong: false };
     this.request = request;
     this.socket = (client.context.io?.openSocket(url, protocols, options) ?? new WebSocket(url, protocols, options))
-      .on('open', () => this.opened())
+      .on('open', () => {
+        client.upgraded();
+        this.opened();
+      })
       .on('message', (data, isBinary) => this.guarded(() => this.received(data as Buffer, isBinary)))
       .on('ping', (data) => this.pinged(data))
       .on('pong', () => this.heard())
