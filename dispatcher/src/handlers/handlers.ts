@@ -30,7 +30,10 @@ export interface SendHandler {
    * configuration are in that order, and others are in the order in which they registered.
    */
   choose(request: RequestView, up: readonly ProviderView[]): readonly ProviderView[];
-  /** Whether `choose` is called again for existing streams when another provider becomes available. */
+  /**
+   * Whether each selected provider has only a part of the data. `choose` is then called again for existing streams when
+   * another provider becomes available.
+   */
   readonly joins?: boolean;
   /**
    * Whether a request waits if `choose` selects no provider or fails. By default, the first provider then gets it, and a

@@ -4,8 +4,20 @@ import type { RequestView } from '../handlers/handlers.js';
 import type { Provider } from '../providers/provider.js';
 import type { Service } from './services.js';
 
-/** The services whose send handler has been overruled. Each warns once. */
-const overruled = new WeakSet<Service>();
+const OVERRULED =
+  'a send handler selected no provider, so the first one gets the request: give the handler "pins: true" to let requests wait';
+const MIRRORED =
+  'a send handler selected several providers, and any one of them is taken to have all the data: give the handler "joins: true" if each has a part, or else "joins: false"';
+
+const warnings = new WeakMap<Service, Set<string>>();
+
+function warnOnce(service: Service, { code }: RequestView, text: string): void {
+  const logged = warnings.get(service) ?? new Set<string>();
+  if (logged.has(text)) return;
+  warnings.set(service, logged.add(text));
+  const { name, sendHandler } = service.definition;
+  service.core.log.warn({ service: name, code, handler: sendHandler }, text);
+}
 
 /** Chooses the providers for a request. Unresponsive ones and those in `without` come last. */
 export function chooseProviders(
@@ -13,25 +25,20 @@ export function chooseProviders(
   request: RequestView,
   without?: readonly Provider[],
 ): readonly Provider[] {
-  const { sendHandler, core, definition } = service;
+  const { sendHandler } = service;
   let up = service.candidates(request.code, without);
   if (up.length === 0 && without !== undefined) up = service.candidates(request.code);
   if (up.length > 1 && up.some(({ busy }) => busy) && up.some(({ busy }) => !busy)) up = up.filter(({ busy }) => !busy);
   const pins = sendHandler.pins === true;
   if (up.length === 0 || (up.length === 1 && !pins)) return up;
   const chosen = askSendHandler(service, request, up);
+  if (chosen.length > 1 && sendHandler.joins === undefined) warnOnce(service, request, MIRRORED);
   if (chosen.length > 0) return chosen;
   if (pins) {
     const all = service.candidates(request.code);
     return all.length > up.length ? askSendHandler(service, request, all) : chosen;
   }
-  if (!overruled.has(service)) {
-    overruled.add(service);
-    core.log.warn(
-      { service: definition.name, code: request.code, handler: definition.sendHandler },
-      'a send handler selected no provider, so the first one gets the request: give the handler "pins: true" to let requests wait',
-    );
-  }
+  warnOnce(service, request, OVERRULED);
   return up.slice(0, 1);
 }
 

@@ -1,7 +1,6 @@
 import { Flag, joinBytes, Timer, type TimerOwner, Type } from '@trunkline/proto';
 import { relaysOf, sendToRelay } from '../delivery/announcements.js';
 import { reportUnknownGap } from '../status/continuity.js';
-import { attemptsOf } from '../status/failover.js';
 import type { Stream } from '../stream.js';
 import { tombstone } from './tombstones.js';
 
@@ -55,7 +54,7 @@ export class OutdatedKeys implements TimerOwner {
  * @param delay Time to wait for further keys, in ms.
  */
 export function initialStateLoaded(stream: Stream, delay = 0): void {
-  if (attemptsOf(stream).length > 1) return;
+  if (stream.service.sendHandler.joins && stream.upstreams.length > 1) return;
   const keys = outdatedKeys(stream);
   if (keys.length === 0 || delay === 0) deleteOutdated(stream, keys);
   else stream.ensureOutdatedKeys().wait(keys.length, delay);

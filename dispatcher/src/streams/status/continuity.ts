@@ -84,8 +84,7 @@ export function outdateKeys(stream: Stream): void {
  */
 export function beginRun(stream: Stream): boolean {
   const { answerLog, hasBegun } = stream;
-  // The keys of another provider that serves the stream too are still current.
-  if (stream.upstreams.filter(({ state }) => state === 'live').length <= 1) outdateKeys(stream);
+  outdateKeys(stream);
   if (hasBegun) for (const lane of stream.specialLanes?.all() ?? []) lane.restart();
   if (stream.status !== 'pending') stream.ensureContinuity().runBeganAt = stream.sequence;
   if (hasBegun && stream.needsRemovals) stream.ensureContinuity().restartedAt = stream.sequence;

@@ -10,6 +10,7 @@
 import { type ErrorCode, Timer, type TimerOwner } from '@trunkline/proto';
 import type { Provider } from '../../providers/provider.js';
 import { type Ending, requestBackoff, type Upstream } from '../../providers/upstream.js';
+import { hasCall } from '../answers/calls.js';
 import { askSendHandler, isAllowed } from '../provider-choice.js';
 import type { Stream } from '../stream.js';
 
@@ -205,5 +206,7 @@ export function skipsRejection(stream: Stream, upstream: Upstream, { code }: End
   const { failover } = stream;
   if (failover === undefined || upstream.state !== 'requested') return false;
   if (upstream.servedBy === 'dispatcher') return NOT_CONFIGURED.includes(code) && failover.skip(upstream);
-  return code === 'REFUSED' && failover.canWaitElsewhere(upstream) && failover.skip(upstream);
+  // A call whose handler has failed may have had effects, so it is not repeated.
+  const mayRepeat = code === 'REFUSED' || (code === 'HANDLER_FAILED' && !hasCall(stream));
+  return mayRepeat && failover.canWaitElsewhere(upstream) && failover.skip(upstream);
 }

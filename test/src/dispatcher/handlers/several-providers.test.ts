@@ -7,34 +7,39 @@ import { MemorySystem } from '../../support/memory-system.js';
 import { CODE, observe } from '../../support/topologies.js';
 
 /** Opens a table that merges the first two of three providers, each of which has one row. */
-async function merged() {
-  const two: SendHandler = { choose: (_, up) => up.slice(0, 2) };
+async function merged(declared: Pick<SendHandler, 'joins'> = {}) {
+  const two: SendHandler = { ...declared, choose: (_, up) => up.slice(0, 2) };
   const system = await MemorySystem.start(
     [{ code: CODE, keep: 'lastPerKey', sendHandler: 'two', failoverAfter: '1s' }],
     { modules: { sendHandlers: { two: { path: './two.mjs' } } } },
     { ...noHandlers, send: new Map([['two', two]]) },
   );
+  const warnings: string[] = [];
+  system.server.dispatcher.core.log.warn = (_, text) => void warnings.push(text);
   const runs: Subscription[] = [];
-  const offers = ['a', 'b', 'c'].map((key) =>
+  for (const key of 'abc') {
     system.provider().provide(CODE, (run) => {
       runs.push(run);
       run.respond(1, { key });
       run.loaded();
-    }),
-  );
+    });
+  }
   await system.advance(1000);
   const table = system.client().table(CODE);
   await system.advance(5000);
-  return { system, runs, offers, table };
+  return { system, runs, warnings, table };
 }
 
-test('a table keeps the rows of every selected provider, also when another one is replaced', async () => {
-  const { system, offers, table } = await merged();
-  assert.deepEqual([table.status, table.has('a'), table.has('b')], ['live', true, true]);
-  offers[0]!.withdraw();
-  await system.advance(10_000);
-  assert.deepEqual([table.status, table.has('b'), table.has('c')], ['live', true, true]);
-});
+for (const [declared, rows, warns] of [
+  [{ joins: true }, 2, false],
+  [{ joins: false }, 1, false],
+  [{}, 1, true],
+] as const) {
+  test(`two providers selected with ${JSON.stringify(declared)} give ${rows} of 2 rows and ${warns ? 'a' : 'no'} warning`, async () => {
+    const { warnings, table } = await merged(declared);
+    assert.deepEqual([table.size, /joins: true/.test(warnings.join())], [rows, warns]);
+  });
+}
 
 test('failoverAfter does not exchange several selected providers for one', async () => {
   const { system, runs } = await merged();
@@ -46,20 +51,22 @@ test('failoverAfter does not exchange several selected providers for one', async
   );
 });
 
-test("a standby's refusal does not end a request that can wait for the primary's handler", async () => {
-  const providers = ['tcp://127.0.0.1:7501', 'tcp://127.0.0.1:7502'];
-  const system = await MemorySystem.start([{ code: CODE, providers }]);
-  const [primary, standby] = [await system.bind(providers[0]!), await system.bind(providers[1]!)];
-  let refusals = 0;
-  standby.provide(CODE, (run) => {
-    refusals++;
-    run.refuse();
+for (const code of ['REFUSED', 'HANDLER_FAILED'] as const) {
+  test(`a standby's ${code} does not end a request that can wait for the primary's handler`, async () => {
+    const providers = ['tcp://127.0.0.1:7501', 'tcp://127.0.0.1:7502'];
+    const system = await MemorySystem.start([{ code: CODE, providers }]);
+    const [primary, standby] = [await system.bind(providers[0]!), await system.bind(providers[1]!)];
+    let refusals = 0;
+    standby.provide(CODE, (run) => {
+      refusals++;
+      run.refuse(code);
+    });
+    await system.advance(5000);
+    const seen = observe(system.client().subscribe(CODE));
+    await system.advance(30_000);
+    assert.ok(refusals > 0 && refusals < 10, `${refusals} refusals`);
+    primary.provide(CODE, (run) => void run.respond('value'));
+    await system.advance(10_000);
+    assert.deepEqual(seen, ['live', 'value']);
   });
-  await system.advance(5000);
-  const seen = observe(system.client().subscribe(CODE));
-  await system.advance(30_000);
-  assert.ok(refusals > 0 && refusals < 10, `${refusals} refusals`);
-  primary.provide(CODE, (run) => void run.respond('value'));
-  await system.advance(10_000);
-  assert.deepEqual(seen, ['live', 'value']);
-});
+}
