@@ -32,6 +32,8 @@ for (const limit of [{ maxMessages: 20 }, { maxBytes: 21_500 }, { maxMessages: 2
 test('a restart does not make a publish displace more', async () => {
   const { system, publish, queue } = await processed({ maxBytes: 21_500 });
   await settled(system, system.server.restart());
+  // The publisher reconnects after a random delay.
+  await system.advance(1000);
   await publish();
   assert.equal(queue().depth, 20);
 });

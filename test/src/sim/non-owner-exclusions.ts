@@ -14,6 +14,10 @@ export const exclusions: readonly { readonly reason: string; readonly tests: rea
     ],
   },
   {
+    reason: 'The test expects a shutdown to defer publishes, but a node forwards them to the home.',
+    tests: ['queues/in-flight-at-shutdown: a shutdown that defers'],
+  },
+  {
     reason: 'During a shutdown, a node accepts publishes only for its own disk queues (docs/running.md).',
     tests: ['queues/in-flight-at-shutdown: a running job can publish'],
   },

@@ -17,7 +17,7 @@ async function started(names: string[], handler: Partial<SendHandler> = {}) {
   const connect = async (name: string, isDown = false) => {
     const provider = system.provider();
     await system.advance(100);
-    if (name === 'south') southern.add(`session:${[...system.server.dispatcher.peers.keys()].at(-1)}`);
+    if (name === 'south') southern.add(`session:${[...system.server.owner.peers.keys()].at(-1)}`);
     const offer = provider.provide(CODE, (request) => {
       if (isDown) request.stale('down');
       else request.respond(name);
@@ -62,13 +62,13 @@ for (const [what, choose] of [
   test(`a request waits if a send handler with pins ${what}`, async () => {
     const { system, subscribe } = await started(['north'], { choose: choose as never });
     assert.deepEqual((await subscribe())(), []);
-    assert.ok(system.server.dispatcher.core.counters.handlerErrors > 0);
+    assert.ok(system.server.owner.core.counters.handlerErrors > 0);
   });
 }
 
 test('without pins, the first provider gets a request for which none is selected, with one warning', async (t) => {
   const { system, subscribe } = await started(['north', 'west'], { pins: false });
-  const warn = t.mock.method(system.server.dispatcher.core.log, 'warn');
+  const warn = t.mock.method(system.server.owner.core.log, 'warn');
   system.client().subscribe(CODE, { params: 1 }, () => {});
   assert.deepEqual((await subscribe())(), ['north']);
   assert.equal(warn.mock.calls.filter((call) => /pins: true/.test(call.arguments[1])).length, 1);

@@ -15,7 +15,7 @@ async function merged(declared: Pick<SendHandler, 'joins'> = {}) {
     { ...noHandlers, send: new Map([['two', two]]) },
   );
   const warnings: string[] = [];
-  system.server.dispatcher.core.log.warn = (_, text) => void warnings.push(text);
+  system.server.owner.core.log.warn = (_, text) => void warnings.push(text);
   const runs: Subscription[] = [];
   for (const key of 'abc') {
     system.provider().provide(CODE, (run) => {
