@@ -32,7 +32,7 @@ test('a wrong password is not repeated for five minutes, unlike a login during a
   assert.equal(await loginsOf({ status: 401 }), 1);
   assert.equal(await loginsOf({ body: '{"success":false}' }), 1);
   assert.equal(await loginsOf({ body: '{"id":"anonymous"}' }), 2);
-  assert.ok((await loginsOf({ status: 503 })) > 3);
+  for (const status of [404, 503]) assert.ok((await loginsOf({ status })) > 3);
 });
 
 test('the cookies of a redirect are sent, and replaced after a 401', async (t) => {
@@ -72,4 +72,35 @@ test('a WebSocket logs in again at once whenever a session that has worked expir
   const { client } = await startSources(t, { feed }, [{ code: 1, source: { name: 'feed' } }]);
   observe(client, 1);
   await until(() => logins >= 3, 'the second session is replaced', PATIENCE);
+});
+
+test('a cookie is renewed before it expires', async (t) => {
+  let logins = 0;
+  const api = await startApi(t, ({ url }, response) =>
+    response.writeHead(200, url === '/login' ? { 'set-cookie': `id=${++logins}; Max-Age=1` } : {}).end('1'),
+  );
+  const source = { http: api.url, budget: '100/1s', oauth: { url: `${api.url}/login`, token: 'set-cookie' } };
+  const { client } = await startSources(t, { source }, [
+    { code: 1, source: { name: 'source', path: '/', every: '500ms' } },
+  ]);
+  observe(client, 1);
+  await until(() => logins > 1, 'the source logs in again', PATIENCE);
+});
+
+test('a URL that rejects every session does not delay the login for the others', async () => {
+  const api = new SimulatedApi({ budget: '100/1s', oauth: { url: TOKEN_URL, token: '/id' } }, { every: '2s' });
+  let [session, served] = ['first', ''];
+  api.answer = ({ path, headers }) => {
+    if (path === '/token') return { body: JSON.stringify({ id: session }) };
+    if (path.includes('2') || headers.authorization !== `Bearer ${session}`) return { status: 401 };
+    served = session;
+    return { body: '1' };
+  };
+  api.subscribe(1);
+  await api.run(1);
+  api.subscribe(2);
+  await api.run(10);
+  session = 'second';
+  await api.run(30);
+  assert.equal(served, 'second');
 });

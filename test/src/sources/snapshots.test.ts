@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { ServerResponse } from 'node:http';
 import { test } from 'node:test';
 import { WebSocketServer } from 'ws';
 import { until } from '../support/wait.js';
@@ -70,4 +71,46 @@ test('a snapshot needs keys, and belongs in "messages"', () => {
     });
   assert.throws(check({ messages: { snapshot: {} } }), /requires "key"/);
   assert.throws(check({ snapshotStart: {} }), /a feed has it in "messages"/);
+});
+
+const SELECTION = { each: '/rows/*', key: '/id' };
+
+test('the start of a snapshot ends the previous one', async (t) => {
+  const api = await startApi(t, (_, response) => {
+    response.write(`${message('all', 'a', 1, 2)}\n`);
+    const repeating = setInterval(() => response.write(`${message('all', 'a', 1)}\n`), 200);
+    response.on('close', () => clearInterval(repeating));
+  });
+  const source = {
+    name: 'api',
+    path: '/',
+    stream: 'lines',
+    messages: { ...SELECTION, snapshotStart: { '/type': 'all' } },
+  };
+  const { client } = await startSources(t, { api: { http: api.url, budget: '1000/1s' } }, [{ code: 1, source }]);
+  const seen = observe(client, 1);
+  await until(() => seen.gaps > 0 && `${Object.keys(tableOf(seen))}` === '1', 'the omitted row is removed', PATIENCE);
+});
+
+test('after a reconnection, changes do not replace a table that declares its snapshot', async (t) => {
+  const responses = new Map<unknown, ServerResponse>();
+  const api = await startApi(t, ({ url }, response) => {
+    response.write(`${responses.has(url) ? message('change', 'a', 1) : message('all', 'a', 1, 2)}\n`);
+    responses.set(url, response);
+  });
+  // The second table declares no snapshot, and so shows when the wait for initial keys is over.
+  const services = [{ snapshot: { '/type': 'all' } }, { removed: { '/gone': true } }].map((more, at) => ({
+    code: at + 1,
+    source: { name: 'api', path: `/${at + 1}`, stream: 'lines', messages: { ...SELECTION, ...more } },
+  }));
+  const { client } = await startSources(t, { api: { http: api.url, budget: '1000/1s' } }, services);
+  const [declared, inferred] = [client.table(1), client.table(2)];
+  await Promise.all([declared.ready(), inferred.ready()]);
+  const first = responses.get('/1')!.destroy();
+  await until(() => responses.get('/1') !== first, 'the first feed reconnects', PATIENCE);
+  responses.get('/2')!.destroy();
+  await until(() => inferred.size === 1, 'the wait is over', PATIENCE);
+  assert.deepEqual([declared.status, declared.size], ['stale', 2]);
+  responses.get('/1')!.write(`${message('all', 'a', 1, 2, 3)}\n`);
+  await until(() => declared.status === 'live' && declared.size === 3, 'the snapshot arrives', PATIENCE);
 });

@@ -8,6 +8,9 @@ import type { FeedService } from './topic-state.js';
 const NO_TOPIC =
   'a snapshot names no topic, so it removes no rows; if the topic is outside the items, start "messages.topic" with "$"';
 
+const NO_ROWS =
+  'a message matches "snapshot" but has no readable list, so the table keeps its rows; add an error rule, or a module that supplies an empty list';
+
 /** A message that the service declares to be a snapshot, or the start of one. */
 export interface Snapshot {
   readonly isWhole: boolean;
@@ -37,11 +40,16 @@ export class Snapshots {
   /** @param items What has been selected from the message, or undefined if it has no list. */
   of(document: Document, items: Snapshot['items'] | undefined, selector: Selector): Snapshot | undefined {
     const { value } = document;
-    const isWhole = items !== undefined && this.isWhole?.(value) === true;
-    if (!(isWhole || this.isStart?.(value)) || !this.matches(value)) return undefined;
+    const isDeclaredWhole = this.isWhole?.(value) === true;
+    const isStart = this.isStart?.(value) === true;
+    if (!(isDeclaredWhole || isStart) || !this.matches(value)) return undefined;
+    const isWhole = isDeclaredWhole && items !== undefined;
     const rows = items?.filter((item): item is Item => !('problem' in item)) ?? [];
     // Neither an error nor unreadable items state that the table is empty.
-    if (isWhole && rows.length === 0 && (items.length > 0 || reportsError(value))) return undefined;
+    if (isWhole ? rows.length === 0 && (items.length > 0 || reportsError(value)) : !isStart) {
+      this.statistics.advise(NO_ROWS);
+      return undefined;
+    }
     const hasTopics = this.service.topic !== undefined;
     const named = hasTopics ? [...selector.topicsOf(document), ...rows.flatMap(({ topic }) => topic ?? [])] : [''];
     const names = new Set(named.length > 0 || isWhole ? named : this.allTopics());

@@ -47,6 +47,8 @@ export class TopicState {
   private hasSnapshot = false;
   /** Whether the wait for a table's snapshot has ended without any message, so that the snapshot may still come. */
   private isSilent = false;
+  /** Whether `snapshotStart` has begun the current load, so that the next start ends it. */
+  private isCollecting = false;
   private phase: 'closed' | 'loading' | 'complete' = 'closed';
   private initialKeys: InitialKeys | undefined = undefined;
   /** The streams that wait for the end of the snapshot. */
@@ -142,11 +144,13 @@ export class TopicState {
 
   /** Prepares for the items of a declared snapshot. One without a known end is collected as after a reconnection. */
   beginSnapshot(isWhole: boolean): void {
+    if (!isWhole && this.isCollecting) this.finish();
     const startsOver = this.isLossy || (!isWhole && this.values.size > 0);
     if (startsOver) this.restart();
     if (this.phase === 'closed') this.setProblem(undefined);
     if (startsOver) this.gap();
     this.snapshotBegan();
+    this.isCollecting = !isWhole;
   }
 
   /** Removes the rows that a message with the whole table has omitted, and completes the state. */
@@ -216,7 +220,11 @@ export class TopicState {
   private awaitKeys(): void {
     if (this.initialKeys !== undefined) return;
     const isBlocked = () => [...this.outlets].some((outlet) => outlet.isBlocked);
-    this.initialKeys = new InitialKeys(this.parts.context, isBlocked, () => this.finish());
+    this.initialKeys = new InitialKeys(this.parts.context, isBlocked, () => {
+      // Updates that precede a declared snapshot must not replace the subscribers' rows.
+      const awaitsSnapshot = this.service.messages?.snapshot !== undefined && !this.isCollecting && !this.isContinued;
+      if (!awaitsSnapshot || this.held.size === 0) this.finish();
+    });
     for (const { keys } of this.held) this.initialKeys.expect(keys);
     if (this.hasSnapshot) this.initialKeys.add('');
     // The values from before an outage are no sign that the feed has sent the current ones.
@@ -226,6 +234,7 @@ export class TopicState {
 
   private suspend(): void {
     this.phase = 'closed';
+    this.isCollecting = false;
     this.initialKeys?.stop();
     this.initialKeys = undefined;
   }

@@ -12,16 +12,23 @@ const usesCookies = ({ token }: OAuthDefinition) => token?.toLowerCase() === 'se
 const textAt = (place: string, { value, header }: TokenAnswer) =>
   place.startsWith('/') ? scalarText(new Pointer(place).first(value)) : (header(place.toLowerCase()) ?? undefined);
 
-/** Returns the values by name, without the cookies that the answer deletes (RFC 6265, section 5.3). */
-function cookiesOf({ cookies, header }: TokenAnswer): Map<string, string> {
-  const values = new Map<string, string>();
+interface Cookie {
+  readonly value: string;
+  /** In ms. Infinite for a session cookie. */
+  readonly lifetime: number;
+}
+
+/** Returns the cookies by name, without those that the answer deletes (RFC 6265, section 5.3). */
+function cookiesOf({ cookies, header }: TokenAnswer): Map<string, Cookie> {
+  const values = new Map<string, Cookie>();
   const now = Date.parse(header('date') ?? '') || Date.now();
   for (const cookie of cookies) {
     const [, name = '', value = ''] = /^([^=;]+)=([^;]*)/.exec(cookie)?.map((part) => part.trim()) ?? [];
     const maxAge = /;\s*max-age=(-?\d+)/i.exec(cookie)?.[1];
     const expires = Date.parse(/;\s*expires=([^;]*)/i.exec(cookie)?.[1] ?? '');
-    if (value === '' || (maxAge === undefined ? expires < now : Number(maxAge) <= 0)) values.delete(name);
-    else values.set(name, value);
+    const lifetime = maxAge === undefined ? expires - now : Number(maxAge) * 1000;
+    if (value === '' || lifetime <= 0) values.delete(name);
+    else values.set(name, { value, lifetime: lifetime || Number.POSITIVE_INFINITY });
   }
   return values;
 }
@@ -35,16 +42,22 @@ export function readToken(
   // A login form sets its cookie in a redirect.
   if (answer.status >= (token === undefined || token.startsWith('/') ? 300 : 400)) return undefined;
   const cookies = usesCookies(definition) ? cookiesOf(answer) : undefined;
-  const joined = cookies && [...cookies].map((pair) => pair.join('=')).join('; ');
+  const joined = cookies && [...cookies].map(([name, { value }]) => `${name}=${value}`).join('; ');
   const text = joined ?? (token === undefined ? answer.fields.access_token : textAt(token, answer));
   if (typeof text !== 'string' || !(token === undefined ? /^[!-~]+$/ : /^[!-~][ -~]*$/).test(text)) return undefined;
-  return { text, secrets: cookies ? [...cookies.values()] : [text.slice(text.lastIndexOf(' ') + 1)] };
+  return {
+    text,
+    secrets: cookies ? [...cookies.values()].map(({ value }) => value) : [text.slice(text.lastIndexOf(' ') + 1)],
+  };
 }
 
 /** Returns the lifetime of the token, in ms. Without a stated one, the token is used until it is rejected. */
-export function lifetimeOf({ expiresIn = '/expires_in' }: OAuthDefinition, answer: TokenAnswer): number {
-  const seconds = Number(textAt(expiresIn, answer));
-  return seconds > 0 ? seconds * 1000 : Number.POSITIVE_INFINITY;
+export function lifetimeOf(definition: OAuthDefinition, answer: TokenAnswer): number {
+  const seconds = Number(textAt(definition.expiresIn ?? '/expires_in', answer));
+  if (seconds > 0) return seconds * 1000;
+  if (!usesCookies(definition)) return Number.POSITIVE_INFINITY;
+  // Any of the cookies may be the session's.
+  return Math.max(...[...cookiesOf(answer).values()].map(({ lifetime }) => lifetime));
 }
 
 /** Adds the token to the headers of a request. Cookies join those of the source's `headers`. */

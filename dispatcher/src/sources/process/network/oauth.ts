@@ -16,6 +16,8 @@ const MIN_MARGIN = 2000;
 const MIN_INTERVAL = 1000;
 /** The first and the longest delay after a login has been refused, in ms. */
 const LOGIN_BACKOFF = { first: 300_000, longest: 3_600_000 };
+/** The statuses below 500 which state that a login has not reached the check of its password. */
+const NOT_CHECKED = [404, 408];
 /** Number of consecutive answers with 403 that count as a rejection. A single one usually concerns its URL. */
 const MAX_FORBIDDEN = 3;
 /** Time after which a token that a feed has not rejected counts as accepted, in ms. */
@@ -40,6 +42,8 @@ export class OAuth {
   /** Number of those failures in which the endpoint has refused the request. */
   private refusals = 0;
   private notBefore = Number.NEGATIVE_INFINITY;
+  /** The end of the wait after rejected sessions, which some servers issue for a wrong password. */
+  private noLoginBefore = Number.NEGATIVE_INFINITY;
   /** Number of consecutive tokens that were rejected in a response, and in a message after a successful response. */
   private readonly rejections = { response: 0, message: 0 };
   private forbidden = 0;
@@ -54,14 +58,13 @@ export class OAuth {
   current(requester: Requester): AccessToken | undefined {
     const { token, isRejected } = this;
     const now = this.context.clock.now();
-    if ((token === undefined || isRejected || now >= token.renewAt) && now >= this.notBefore)
-      void this.startRenewal(requester);
+    if ((token === undefined || isRejected || now >= token.renewAt) && this.mayRenew) void this.startRenewal(requester);
     return token !== undefined && !isRejected && now < token.expiresAt - MIN_MARGIN / 2 ? token : undefined;
   }
 
   /** Uses the refresh token once half of its lifetime has passed, so that it does not lapse while nobody subscribes. */
   keepAlive(requester: Requester): void {
-    if (this.pending !== undefined || this.context.clock.now() < this.notBefore) return;
+    if (this.pending !== undefined || !this.mayRenew) return;
     const term = requester.refreshToken!.termOf(requester.holder);
     const lifetime = Math.min(term?.stated ?? Infinity, this.definition.refreshTokenLifetime ?? Infinity);
     // The age of a token that has only been configured is unknown.
@@ -69,6 +72,10 @@ export class OAuth {
     const hasLapsed = age > lifetime && this.failure !== undefined;
     if (lifetime === Infinity || age < lifetime / 2 || hasLapsed) return;
     void this.startRenewal(requester).then(() => this.failure && this.statistics.failed(this.failure.message));
+  }
+
+  private get mayRenew(): boolean {
+    return this.context.clock.now() >= Math.max(this.notBefore, this.noLoginBefore);
   }
 
   private startRenewal(requester: Requester): Promise<void> {
@@ -97,6 +104,8 @@ export class OAuth {
   }
 
   accepted(): void {
+    // A session that works proves the password, even if another URL rejects it.
+    if (this.rejections.message <= 1) this.noLoginBefore = Number.NEGATIVE_INFINITY;
     this.rejections.response = 0;
     this.forbidden = 0;
   }
@@ -115,11 +124,12 @@ export class OAuth {
       if (now - token.issuedAt >= PROVEN_AFTER) this.rejections.message = 0;
       // An API that rejects every token must not cause a token request per poll.
       const count = ++this.rejections[place];
-      if (count > 1)
-        this.notBefore = Math.max(this.notBefore, now + (this.loginDelay(count - 1) || backoff(MIN_INTERVAL, count)));
-      else if (this.failure === undefined) this.notBefore = Number.NEGATIVE_INFINITY;
+      if (count > 1) {
+        this.notBefore = Math.max(this.notBefore, now + backoff(MIN_INTERVAL, count));
+        this.noLoginBefore = now + this.loginDelay(count - 1);
+      } else if (this.failure === undefined) this.notBefore = Number.NEGATIVE_INFINITY;
     }
-    return this.pending !== undefined || now >= this.notBefore;
+    return this.pending !== undefined || this.mayRenew;
   }
 
   /** Returns the delay after consecutive signs of a wrong password, in ms, or 0 for OAuth. */
@@ -138,7 +148,10 @@ export class OAuth {
       this.forbidden = 0;
       this.notBefore = this.token.issuedAt + MIN_INTERVAL;
     } catch (error) {
-      this.failure = new SourceError(`no access token: ${(error as Error).message}`, true);
+      const isRefused = error instanceof Refusal && error.status < 500 && !NOT_CHECKED.includes(error.status);
+      const loginDelay = isRefused ? this.loginDelay(++this.refusals) : 0;
+      const wait = loginDelay > 0 ? `; the next login waits ${Math.round(loginDelay / 60_000)} minutes` : '';
+      this.failure = new SourceError(`no access token: ${(error as Error).message}${wait}`, true);
       this.failure.cause = error;
       if (error instanceof Refusal && lacksSubject(this.definition))
         this.statistics.advise(
@@ -146,8 +159,7 @@ export class OAuth {
         );
       const pause = error instanceof Refusal ? Math.min(error.pause, 3_600_000) : 0;
       const delay = error instanceof Withheld ? MIN_INTERVAL : backoff(MIN_INTERVAL, ++this.failures);
-      const isRefused = error instanceof Refusal && error.status < 500;
-      this.notBefore = clock.now() + Math.max(pause, delay, isRefused ? this.loginDelay(++this.refusals) : 0);
+      this.notBefore = clock.now() + Math.max(pause, delay, loginDelay);
     }
   }
 
