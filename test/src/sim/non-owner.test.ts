@@ -28,12 +28,13 @@ const counts = { forwarded: 0, local: 0, excluded: 0 };
 
 function register(name: string, options: NodeTest.TestOptions, body: Body): void {
   const exclusion = exclusions.flatMap(({ tests }) => tests).find((start) => name.startsWith(start));
-  if (exclusion !== undefined) unused.delete(exclusion);
-  // A test of `topologies` starts its own dispatchers, so it would only repeat its first run.
-  if (exclusion !== undefined || topologies.some(([where]) => name.endsWith(` ${where}`))) {
+  if (exclusion !== undefined) {
+    unused.delete(exclusion);
     counts.excluded++;
     return;
   }
+  // A test of `topologies` already runs in a cluster, and would only repeat that run.
+  if (topologies.some(([where]) => name.endsWith(` ${where}`))) return;
   test(`${name}, through a non-owner node`, options, async (t) => {
     MemoryCluster.created.length = 0;
     await body(t);
