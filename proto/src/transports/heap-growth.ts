@@ -63,6 +63,7 @@ const sentinels = new FinalizationRegistry(() => {
 export function controlHeapGrowth(): void {
   followCollections();
   // V8 resets this flag to 2 whenever it creates a heap, as for the store's thread when a node becomes the home.
+  // The young generation can still grow until the thread is online.
   process.on('worker', (worker) => worker.once('online', () => applyFlag('semi-space-growth-factor')));
 }
 

@@ -62,8 +62,10 @@ async function measure(body: string): Promise<number> {
 test('the young generation stays limited after a worker thread has started', async () => {
   const growth = await measure(`
     updateYoungGrowth(${8 * MIB});
-    const before = youngSizeUnderLoad();
+    const initial = youngSizeUnderLoad();
     await once(new Worker('', { eval: true }), 'exit');
+    // A collection during the thread's start is not limited.
+    const before = Math.max(initial, sizeOf('new_space'));
     const result = youngSizeUnderLoad() - before;`);
   assert.ok(growth < MIB, `it grew by ${growth} bytes`);
 });
