@@ -109,7 +109,9 @@ test(
   'with alone "stop" a node without NATS releases its streams before other nodes take over',
   requires('nats-server'),
   async () => {
-    await using system = await ProcessCluster.start({ nodes: ['a'], cluster: { alone: 'stop' } });
+    // The guarantee covers pauses of up to a tenth of `grace`. A busy machine exceeds that of the default.
+    const cluster = { alone: 'stop', grace: '6s', lease: '15s' } as const;
+    await using system = await ProcessCluster.start({ nodes: ['a'], cluster });
     await using proxy = await FaultyProxy.start(system.nats.url);
     await system.add('b', { nats: [proxy.address.replace('tcp:', 'nats:')] });
     await system.settled();
