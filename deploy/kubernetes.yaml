@@ -91,8 +91,8 @@ spec:
       automountServiceAccountToken: false
       # Service links would set TRUNKLINE_PORT and similar variables in the container.
       enableServiceLinks: false
-      # Longer than the preStop hook and twice "drain", because the home node hands over its queues first.
-      terminationGracePeriodSeconds: 65
+      # Longer than the preStop hook plus the longest shutdown of a node, which is "drain" plus 60 seconds.
+      terminationGracePeriodSeconds: 90
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000

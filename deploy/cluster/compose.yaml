@@ -18,8 +18,8 @@ x-node: &node
   mem_limit: 1g
   ulimits:
     nofile: 65536
-  # The home node can wait for "drain" twice: for its consumers, and then for its other clients.
-  stop_grace_period: 60s
+  # A node can wait for "drain" three times. It exits by itself 60 seconds after "drain", so allow more than that.
+  stop_grace_period: 90s
 
 x-nats: &nats
   image: nats:2.12

@@ -13,11 +13,31 @@ import { requires } from '../support/requirements.js';
 import { composeFile } from './compose.js';
 import { argumentsOf, checkEntryPoint, TRUNKLINE } from './dockerfile.js';
 
-test('systemd accepts the unit without warnings', requires('systemd'), () => {
-  const unit = join(root, 'deploy/trunkline.service');
-  const { status, stderr } = spawnSync('systemd-analyze', ['verify', '--man=no', unit], { encoding: 'utf8' });
+test('systemd accepts the units without warnings', requires('systemd'), () => {
+  const units = ['trunkline', 'trunkline-nats', 'cores/trunkline@01'].map((name) =>
+    join(root, `deploy/${name}.service`),
+  );
+  const { status, stderr } = spawnSync('systemd-analyze', ['verify', '--man=no', ...units], { encoding: 'utf8' });
   assert.equal(status, 0, stderr);
-  assert.doesNotMatch(stderr, /trunkline\.service/);
+  assert.doesNotMatch(stderr, /trunkline\S*\.service/);
+});
+
+test('the template unit has the sandbox of the single unit', () => {
+  const sandboxOf = (unit: string) => /^LoadCredential=.*/ms.exec(read(`deploy/${unit}.service`))![0];
+  assert.equal(sandboxOf('cores/trunkline@'), sandboxOf('trunkline'));
+});
+
+test('no deployment kills a cluster node before its own shutdown timeout', () => {
+  const seconds = (file: string, pattern: RegExp) => Number(pattern.exec(read(`deploy/${file}`))![1]);
+  for (const [file, configuration] of [
+    ['cluster/node.conf', 'cluster/trunkline.json'],
+    ['cluster/compose.yaml', 'cluster/trunkline.json'],
+    ['cores/trunkline@.service', 'cores/node.json'],
+    ['kubernetes.yaml', 'kubernetes.yaml'],
+  ] as const) {
+    const allowed = seconds(file, /(?:TimeoutStopSec=|stop_grace_period: |terminationGracePeriodSeconds: )(\d+)/);
+    assert.ok(allowed > seconds(configuration, /"drain": "(\d+)s"/) + 60, file);
+  }
 });
 
 test("systemd accepts the unit with a cluster node's drop-in", requires('systemd'), (context) => {
@@ -32,7 +52,7 @@ test("systemd accepts the unit with a cluster node's drop-in", requires('systemd
   assert.equal(status, 0, stderr);
   assert.doesNotMatch(stderr, /node\.conf:\d+:/);
   assert.ok(stdout.includes(`Environment: TRUNKLINE_NODE=${hostname().split('.')[0]}\n`));
-  assert.match(stdout, /TimeoutStopSec: 1min\n/);
+  assert.match(stdout, /TimeoutStopSec: 1min 30s\n/);
 });
 
 test('the cluster nodes have the container settings of the single node', requires('docker-compose'), () => {

@@ -12,9 +12,11 @@ export function createSystemFolders(root: string): void {
 export const under = (root: string, text: string): string =>
   text.replace(/(?<=[ :=])\/(opt|etc|var|usr\/local)\//g, `${root}/$1/`);
 
-function settingOf(root: string, unit: string, key: string): string {
-  const text = under(root, readFileSync(join(root, `etc/systemd/system/${unit}.service`), 'utf8'));
-  return new RegExp(`^${key}=(.+)`, 'm').exec(text)![1]!;
+/** Returns a setting of an installed unit, or of a template's instance such as `trunkline@01`. */
+export function settingOf(root: string, unit: string, key: string): string {
+  const [name, instance = ''] = unit.split(/(?<=@)/);
+  const text = under(root, readFileSync(join(root, `etc/systemd/system/${name}.service`), 'utf8'));
+  return new RegExp(`^${key}=(.+)`, 'm').exec(text)![1]!.replaceAll('%i', instance);
 }
 
 /** Returns a shell command that starts a unit which needs only its working directory. */
@@ -22,10 +24,10 @@ export const plainUnitCommand = (root: string, unit: string): string =>
   `cd ${settingOf(root, unit, 'WorkingDirectory')} && exec ${settingOf(root, unit, 'ExecStart')}`;
 
 /** Returns a shell command that runs a command of the unit with the directories and the credential that systemd provides. */
-export function unitCommand(root: string, name: 'ExecStart' | 'ExecReload'): string {
-  const setting = (key: string) => settingOf(root, 'trunkline', key);
+export function unitCommand(root: string, name: 'ExecStart' | 'ExecReload', unit = 'trunkline'): string {
+  const setting = (key: string) => settingOf(root, unit, key);
   const [credential, file] = setting('LoadCredential').split(':');
-  const [state, credentials] = [join(root, 'var/lib', setting('StateDirectory')), join(root, 'credentials')];
+  const [state, credentials] = [join(root, 'var/lib', setting('StateDirectory')), join(root, 'credentials', unit)];
   const preparation = [`mkdir -p ${state} ${credentials}`, `cp ${file} ${credentials}/${credential}`];
   const command = setting(name).replace(/^\+/, '').replaceAll('$$', '$');
   // As seen with systemd 252: only ExecStart can read the credentials, and only a command with "+" can read root's files.
