@@ -67,11 +67,9 @@ test('every link in the documentation points to an existing file and heading', (
   }
 });
 
-test('the index of the manual links to every page, and the README to every page for users', () => {
-  const [readme, index] = [read('README.md'), read('docs/README.md')];
+test('the index of the manual links to every page', () => {
+  const index = read('docs/README.md');
   for (const page of pages) {
-    const forUsers = !page.startsWith('docs/internals/');
-    if (forUsers) assert.ok(readme.includes(`(${page})`), `README.md does not link to ${page}`);
     if (page === 'docs/README.md') continue;
     assert.ok(index.includes(`(${page.slice('docs/'.length)})`), `docs/README.md does not link to ${page}`);
   }

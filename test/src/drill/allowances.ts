@@ -44,7 +44,7 @@ export const ALLOWANCES: readonly Allowance[] = [
     kinds: ['lost'],
     workload: /-recorded$/,
     during: /: (freeze (home|node|NATS)|silence .*NATS servers)$/,
-    page: 'cluster.md',
+    page: 'cluster-reference.md',
     sentence: 'The owner loses its lease and cannot reach the home',
   },
   {
@@ -65,14 +65,14 @@ export const ALLOWANCES: readonly Allowance[] = [
     kinds: ['lost'],
     workload: /-recorded$/,
     during: /^(replicated|fixed-home): upgrade$/,
-    page: 'cluster.md',
+    page: 'upgrading.md',
     sentence: 'A node of release 1.2.0 discards its buffer for a stream that moves',
   },
   {
     kinds: ['outdated', 'failed', 'repeated'],
     workload: /./,
     during: /^(replicated|fixed-home): upgrade$/,
-    page: 'guarantees.md',
+    page: 'upgrading.md',
     sentence:
       'While a node of release 1.2.0 stops, its streams can stay `live` without updates, calls and posts can fail, and a job can run twice.',
   },
