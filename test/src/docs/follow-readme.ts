@@ -13,6 +13,7 @@ import { linkPackage, start, stepsOf } from './steps.js';
 const longRunning: Readonly<Record<string, RegExp>> = {
   'npm start': /dispatcher at tcp:/,
   curl: /"body":\{"city":"Oslo",.*\n/,
+  'node watch.mjs': /Oslo [\d.]+\n/,
   'node provide.mjs': /^/,
   'node subscribe.mjs': /(ACME \d+\.\d\d\n){3}/,
   'npx trunkline dispatcher': /dispatcher started/,
