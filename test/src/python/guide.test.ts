@@ -21,6 +21,11 @@ test(
       await succeed(t, commandOf('ticker.py'), options);
     });
 
+    await t.test('connection options and errors work', async (t) => {
+      assert.equal(await succeed(t, commandOf('connect.py'), options), 'connected\n');
+      assert.equal(await succeed(t, commandOf('failure.py'), options), 'UNKNOWN_SERVICE\n');
+    });
+
     await t.test('the FastAPI application provides and reads a service', async (t) => {
       commandOf('app.py');
       const env = { ...options.env, PYTHONPATH: join(folder, 'dist', readdirSync(join(folder, 'dist'))[0]!) };
