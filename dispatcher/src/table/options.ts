@@ -98,7 +98,7 @@ export const settings = {
     'Name of this installation, such as `"production"`, which the [console](console.md) shows in its header.',
   ).with({ maxLength: 64 }),
   drain: duration(
-    'Maximum time that a [graceful shutdown](running.md#graceful-shutdown) waits for in-flight responses and acknowledgements.',
+    'Maximum time that a [graceful shutdown](running.md#graceful-shutdown) waits for in-flight responses and acknowledgements. A cluster node can wait this long up to three times.',
   ).default('5s'),
   memory: section('Memory options.', {
     // A busy dispatcher needs about 150 MiB without any messages, so a lower limit could never be kept.

@@ -40,6 +40,7 @@ async function install(t: TestContext, home: number) {
   const prefix = join(root, 'opt/trunkline');
   await run(`mkdir -p ${prefix} && cd ${prefix} && ${linkPackage(repository)}`);
   const enabling = commands.findIndex((command) => command.startsWith('systemctl enable'));
+  // The link above replaces the first command, `npm install`. The fixed secret looks like a number to NATS.
   for (const command of commands.slice(1, enabling)) {
     await run(under(root, command.replace('openssl rand -hex 32', `echo ${'1e'.repeat(32)}`)));
   }
