@@ -1,9 +1,10 @@
 // Prints the API report of a built checkout: `node scripts/api/report.mjs [CHECKOUT]`. api/README.md has the format.
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { installOnDemand } from '../on-demand.mjs';
+import { RELEASED_FILE } from './released.mjs';
 import { TypePrinter } from './type-printer.mjs';
 
 // TypeScript 7 has no stable compiler API, so the declarations are read with TypeScript 5.
@@ -37,15 +38,11 @@ const program = ts.createProgram([...entries.values()], {
 const checker = program.getTypeChecker();
 const { SymbolFlags } = ts;
 
-const reports = new URL('../../api/', import.meta.url);
 /** The names that a release's report lists, such as `proto.Fifo` and `proto.Fifo#push`. */
 const released = new Set(
-  readdirSync(reports)
-    .filter((file) => /^[0-9a-f.]+\.txt$/.test(file))
-    .flatMap((file) => [
-      ...readFileSync(new URL(file, reports), 'utf8').matchAll(/^\w+ ([\w.$]+)(?:<.*?>)?(#[^\s?:]+)?\??: /gm),
-    ])
-    .flatMap(([, name, key = '']) => [name, name + key, name.replace(/\.\w+$/, '')]),
+  [...readFileSync(RELEASED_FILE, 'utf8').matchAll(/^\w+ ([\w.$]+)(?:<.*?>)?(#[^\s?:]+)?\??: /gm)].flatMap(
+    ([, name, key = '']) => [name, name + key, name.replace(/\.\w+$/, '')],
+  ),
 );
 
 const isInternal = (declared) => declared.getJsDocTags(checker).some((tag) => tag.name === 'internal');

@@ -1,7 +1,5 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { readdirSync } from 'node:fs';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { filesUnder, read, root, withoutComments } from '../docs/repository.js';
@@ -9,7 +7,10 @@ import { registryEnvironment } from '../support/registry.js';
 import { requires } from '../support/requirements.js';
 import { incompatible, reportLines, subjectOf } from './compatibility.js';
 
-const releases = readdirSync(join(root, 'api')).flatMap((name) => /^([0-9a-f.]+)\.txt$/.exec(name)?.[1] ?? []);
+const { readReleases, nextSection } = await import(new URL('../../../scripts/api/released.mjs', import.meta.url).href);
+const recorded: Map<string, Set<string>> = readReleases();
+const releases = [...recorded.keys()];
+const linesOf = (report: string) => (report === 'current' ? reportLines('current.txt') : [...recorded.get(report)!]);
 const exceptions = reportLines('exceptions.txt');
 /** These interfaces extend a class with private members. Only a subclass can implement one, and inherits new methods. */
 const INHERITED = [
@@ -23,14 +24,25 @@ let compiled: Promise<Map<string, string>> | undefined;
 
 /** Returns the incompatible lines of a report. The reports have most lines in common, so they share one compilation. */
 async function incompatibleIn(report: string): Promise<[line: string, error: string][]> {
-  compiled ??= incompatible([...new Set([...releases, 'current'].flatMap((name) => reportLines(`${name}.txt`)))]);
-  const lines = new Set(reportLines(`${report}.txt`));
+  compiled ??= incompatible([...new Set([...releases, 'current'].flatMap(linesOf))]);
+  const lines = new Set(linesOf(report));
   return [...(await compiled)].filter(([line]) => lines.has(line));
 }
 
 test('there is an API report for every release', () => {
   for (const release of ['2d09149', '974b0e0', '310997f1', 'c347545b', '1.1.0', '1.2.0'])
     assert.ok(releases.includes(release), release);
+});
+
+test('recording a release adds only its differences, and leaves earlier releases unchanged', () => {
+  const first = nextSection(new Map(), '1.0.0', '# comment\nkept\nremoved\n');
+  const second = nextSection(readReleases(first), '1.1.0', 'added\r\nkept\r\n');
+  assert.doesNotMatch(second, /kept/);
+  assert.deepEqual(Object.fromEntries(readReleases(first + second)), {
+    '1.0.0': new Set(['kept', 'removed']),
+    '1.1.0': new Set(['kept', 'added']),
+  });
+  assert.throws(() => nextSection(readReleases(first), '1.0.0', ''), /already recorded/);
 });
 
 for (const release of releases) {
@@ -97,7 +109,7 @@ test('api/current.txt can be recorded as a release, and promises no new internal
   const lines = reportLines('current.txt');
   assert.deepEqual(await incompatibleIn('current'), []);
   const nameOf = (line: string) => subjectOf(line).split(' ')[1]!;
-  const released = new Set(releases.flatMap((release) => reportLines(`${release}.txt`).map(nameOf)));
+  const released = new Set(releases.flatMap((release) => linesOf(release).map(nameOf)));
   const internal = new Set([...read('api/current.txt').matchAll(/^# @internal (\S+)/gm)].map(([, name]) => name));
   const added = lines.map(nameOf).filter((name) => !released.has(name));
   assert.deepEqual(
