@@ -215,10 +215,10 @@ export class QueueGroups {
 
   close(group: Group): void {
     group.close();
-    if (group.name === '') this.unnamedGroups?.delete(group);
+    if (!group.isNamed) this.unnamedGroups?.delete(group);
     else this.named.delete(group.name);
     this.advanced(group.position);
-    if (group.name !== '' || group.position < this.queue.last) this.queue.groupsChanged();
+    if (group.isNamed || group.position < this.queue.last) this.queue.groupsChanged();
   }
 
   /**

@@ -1,6 +1,6 @@
 import type { Range } from '../ranges.js';
 import type { Group } from './group.js';
-import { isReserved } from './retry-bypass.js';
+import { isLastAttempt } from './retry-bypass.js';
 
 /** Maximum number of suspects of each kind per group. Further messages get an ordinary last attempt. */
 const MAX_SUSPECTS = 1024;
@@ -34,7 +34,7 @@ export class CrashSuspects {
     for (const sequence of sequencesOf(running)) {
       const role = roles.get(sequence);
       const isEligible = role === undefined ? roles.size < MAX_SUSPECTS : role === 'involved';
-      if (!isEligible || !isReserved(group, group.states.countOf(sequence))) continue;
+      if (!isEligible || !isLastAttempt(group, group.states.countOf(sequence))) continue;
       roles.set(sequence, 'excused');
       isAny = true;
     }
@@ -68,7 +68,7 @@ export class CrashSuspects {
     for (const sequence of sequencesOf(begun)) {
       if (alone.size === MAX_SUSPECTS) return;
       const count = group.states.countOf(sequence);
-      if (count >= MIN_FAILURES && isReserved(group, count)) alone.add(sequence);
+      if (count >= MIN_FAILURES && isLastAttempt(group, count)) alone.add(sequence);
     }
   }
 

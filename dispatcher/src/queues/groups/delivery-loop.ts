@@ -112,14 +112,14 @@ export class DeliveryLoop {
 
   /**
    * Serves a consumer that has rejected its last message while the healthier consumers are busy. It gets the messages
-   * that have never failed, and then the retries that are not reserved. A single timeout does not exclude it from the rest.
+   * that have never failed, and then the retries that are not last attempts. A single timeout does not exclude it from the rest.
    */
   private deliverAroundRetry(member: Member, retry: ReadyRun): boolean {
     const { next, queue } = this.group;
-    const { untried, unreserved } = member.retryBypass;
+    const { untried, repeatable } = member.retryBypass;
     const first = untried.first();
     if (first === undefined && next <= queue.last) return this.deliverNew(member);
-    const run = first ?? unreserved.first() ?? (member.health.hasTimedOutOnce ? retry : undefined);
+    const run = first ?? repeatable.first() ?? (member.health.hasTimedOutOnce ? retry : undefined);
     return run !== undefined && this.redeliver(member, run);
   }
 
@@ -128,10 +128,10 @@ export class DeliveryLoop {
     const { states, next } = this.group;
     const run = states.firstReady(1, first);
     if (run === undefined && next <= last && member.selection?.isExhausted !== true) return this.deliverNew(member);
-    if (run === undefined || run.first > last) member.overdue = undefined;
+    if (run === undefined || run.first > last) member.clearOverdue();
     else if (member.selection?.hasExcluded(run.first) || (this.choice.isSecondBest && run.count > 0)) {
       this.skipped++;
-      member.overdue = { first: run.first + 1, last };
+      member.skipOverdue(run.first);
     } else return this.redeliver(member, run);
     return true;
   }
@@ -148,9 +148,9 @@ export class DeliveryLoop {
 
   /** Whether messages expire although no consumer asks for them. A busy group skips the check unless the queue has a TTL. */
   private get expiresUnread(): boolean {
-    const { rules, name, members, queue } = this.group;
+    const { rules, isNamed, members, queue } = this.group;
     if (queue.awaitsBroker) return false;
-    return rules.expireHead || (name !== '' && (members.length === 0 || queue.options.messageTtl > 0));
+    return rules.expireHead || (isNamed && (members.length === 0 || queue.options.messageTtl > 0));
   }
 
   /**
@@ -389,7 +389,7 @@ export class DeliveryLoop {
     if (group.mustWait(member, first)) return this.postpone(member, first);
     const isAlone = group.runsAlone(first) && this.takes.length === 0;
     if (isAlone && member.inFlight.size > 0) {
-      member.isolated = { sequence: first, isHeld: false };
+      member.isolateFor(first);
       return true;
     }
     let at = start + length;
@@ -432,9 +432,7 @@ export class DeliveryLoop {
     const deadline = group.queue.deadline();
     if (!member.noAck) member.inFlight.add(first, last, deadline);
     if (this.firstExpiry !== Number.POSITIVE_INFINITY) member.expiresAt(this.firstExpiry);
-    member.delivered += count;
-    member.probe?.delivered();
-    member.isolated = before > 0 && group.runsAlone(first) ? { sequence: first, isHeld: true } : undefined;
+    member.noteDelivery(first, count, before > 0);
     if (redelivered) member.lastRedelivery = member.inFlight.lastNumber;
     group.queue.counters.delivered += count;
     group.arm(deadline);

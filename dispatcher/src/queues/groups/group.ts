@@ -151,8 +151,13 @@ export class Group implements TimerOwner {
     return this.loop?.tooLargeSince;
   }
 
+  /** @internal False for the private group of a consumer that names none. */
+  get isNamed(): boolean {
+    return this.name !== '';
+  }
+
   get durable(): boolean {
-    return this.name !== '' && this.queue.durable;
+    return this.isNamed && this.queue.durable;
   }
 
   /** Sequence number up to which the group has finished with every message. Never decreases. */
@@ -266,7 +271,7 @@ export class Group implements TimerOwner {
       first: Math.max(first, next),
       last,
     }));
-    if (this.name === '') this.missed = missed;
+    if (!this.isNamed) this.missed = missed;
     else for (const { first, last } of missed) this.addUnreported(last - first + 1, first, last);
   }
 
@@ -291,7 +296,7 @@ export class Group implements TimerOwner {
 
   /** Tells a reconnected consumer without a group about its scheduled messages, in case it has missed the reports. */
   notifyScheduled(): void {
-    if (this.name !== '') return;
+    if (this.isNamed) return;
     const { states, next } = this;
     let sequence = this.position + 1;
     for (const { first, last } of [...states.settledIn(sequence, next - 1), { first: next, last: next }]) {
@@ -305,12 +310,12 @@ export class Group implements TimerOwner {
   }
 
   private reportScheduled(sequence: number): void {
-    if (this.name === '') for (const { port } of this.members) port.scheduled?.(sequence);
+    if (!this.isNamed) for (const { port } of this.members) port.scheduled?.(sequence);
   }
 
   /** Finishes a message that an operator has removed after the group had read it. */
   removed(sequence: number): void {
-    if (this.name === '' && this.isScheduled(sequence))
+    if (!this.isNamed && this.isScheduled(sequence))
       for (const { port } of this.members) port.lost(0, sequence, sequence, 'removed');
     this.settle(sequence, sequence);
     for (const member of this.members) member.removed(sequence);
@@ -325,7 +330,7 @@ export class Group implements TimerOwner {
     this.loop?.forget(member);
     if (lost && !isInterrupted) member.worker?.lost(member);
     member.worker?.remove(member);
-    if (this.name === '' && !(lost && this.queue.groupSet.detach(this, member.consumer))) {
+    if (!this.isNamed && !(lost && this.queue.groupSet.detach(this, member.consumer))) {
       this.queue.groupSet.close(this);
       return;
     }
@@ -547,7 +552,7 @@ export class Group implements TimerOwner {
 
   /** A consumer without a group tracks its own position, and needs to know that no redelivery will follow. */
   private reportDeadLetter(sequence: number): void {
-    if (this.name === '') for (const { port } of this.members) port.lost(0, sequence, sequence, 'dead letter');
+    if (!this.isNamed) for (const { port } of this.members) port.lost(0, sequence, sequence, 'dead letter');
   }
 
   /**

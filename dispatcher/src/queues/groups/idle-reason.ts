@@ -1,4 +1,5 @@
 import type { Member } from './member.js';
+import { Trouble } from './member-health.js';
 
 /** Explains to an operator why a consumer gets no messages. Undefined if it is working, or the group has no work for anyone. */
 export function idleReason(member: Member): string | undefined {
@@ -10,6 +11,6 @@ export function idleReason(member: Member): string | undefined {
   if (group.readyCount === 0 && group.members.every((other) => other.inFlight.bufferedCount === 0)) return undefined;
   if (member.selection?.isExhausted) return "its role's filter excludes the waiting jobs";
   if (member.port.room <= 0) return 'held back by flow control, or on standby';
-  if (group.rules.deal !== 'share' || health.trouble === 0) return undefined;
+  if (group.rules.deal !== 'share' || health.trouble === Trouble.NONE) return undefined;
   return health.isFailing ? 'paused after repeated failures' : 'failed its last job, so last attempts go to others';
 }

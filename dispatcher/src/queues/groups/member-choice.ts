@@ -1,6 +1,23 @@
+// Decides which consumer of a group gets the next job. An earlier rule takes precedence over a later one.
+//
+// 1. A consumer needs room (`Member.room`). `idle-reason.ts` explains the lack of it to operators.
+// 2. A round-robin group, as in AMQP, takes turns within the highest priority. Rules 3 to 6 do not apply to it.
+// 3. A failing consumer rests while a healthier one exists, and gets one job after each rest (`MemberHealth`).
+// 4. A retry goes to the healthiest consumers with a free handler, then to any with a free handler unless it is the
+//    last attempt, and then to the healthiest with room.
+// 5. A consumer whose handlers have all timed out comes last, unless its `RecoveryProbe` is due.
+// 6. The consumer with the fewest unacknowledged jobs is chosen. Equal ones take turns.
+//
+// Rules 3 and 4 are examined only if rules 5 and 6 point to a consumer that has failed its last job.
+//
+// `DeliveryLoop` then picks the job: first those that a timeout has held up (`Member.overdue`), then retries, and then
+// new ones. A less healthy consumer passes the retries (`RetryBypass`), and a job that may have crashed a
+// `WorkerProcess` runs alone (`CrashSuspects`). Later, `Rebalancer` recalls prefetched jobs for idle consumers.
+
 import type { Group } from './group.js';
 import type { Member } from './member.js';
-import { isReserved } from './retry-bypass.js';
+import { Trouble } from './member-health.js';
+import { isLastAttempt } from './retry-bypass.js';
 
 /** Maximum number of messages delivered to one consumer at a time while other consumers also have capacity. */
 const MAX_BATCH = 64;
@@ -24,7 +41,7 @@ export class MemberChoice {
     this.isSecondBest = false;
     if (this.group.rules.deal === 'turns') return this.roundRobin();
     const member = this.leastLoaded();
-    return member === undefined || member.health.trouble === 0 ? member : this.despiteFailures();
+    return member === undefined || member.health.trouble === Trouble.NONE ? member : this.despiteFailures();
   }
 
   /**
@@ -49,7 +66,7 @@ export class MemberChoice {
     let member: Member | undefined;
     if (failures > 0) {
       member = this.leastLoaded((each) => isHealthiest(each) && each.inFlight.hasFreeHandler);
-      if (!isReserved(group, failures)) member ??= this.leastLoaded((each) => each.mayBeFree && isAvailable(each));
+      if (!isLastAttempt(group, failures)) member ??= this.leastLoaded((each) => each.mayBeFree && isAvailable(each));
       member ??= this.leastLoaded(isHealthiest);
     }
     member ??= this.leastLoaded(isAvailable);
@@ -58,7 +75,7 @@ export class MemberChoice {
   }
 
   private hasHealthier(member: Member): boolean {
-    return member.health.trouble > 0 && this.group.members.some((other) => isHealthier(other, member));
+    return member.health.trouble > Trouble.NONE && this.group.members.some((other) => isHealthier(other, member));
   }
 
   /** Advances the round-robin position after a delivery to the chosen consumer. */

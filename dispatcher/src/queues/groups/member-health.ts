@@ -6,6 +6,9 @@ const MAX_REST = 5000;
 /** Time after which a busy consumer that acknowledges nothing is no reason for others to rest, in ms. */
 const MAX_BUSY = 5000;
 
+/** The levels of a consumer's health. A lower one is healthier. */
+export const Trouble = { NONE: 0, FAILED_LAST: 1, FAILING: 2 } as const;
+
 /** Tracks the rejections of one consumer since its last acknowledgement, like a circuit breaker. */
 export class MemberHealth {
   private failures = 0;
@@ -17,9 +20,9 @@ export class MemberHealth {
   /** Time at which the consumer was first seen without a free handler since its last acknowledgement, or -1. */
   private busySince = -1;
 
-  /** 0 for a healthy consumer, 1 after a rejection, and 2 for a failing consumer. */
   get trouble(): number {
-    return this.failures === 0 ? 0 : this.isFailing ? 2 : 1;
+    if (this.failures === 0) return Trouble.NONE;
+    return this.isFailing ? Trouble.FAILING : Trouble.FAILED_LAST;
   }
 
   get isFailing(): boolean {

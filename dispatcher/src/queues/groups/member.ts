@@ -126,10 +126,9 @@ export class Member {
   readonly health = new MemberHealth();
   /** Exists from the first retry that the consumer has to pass until its next acknowledgement. */
   private bypass: RetryBypass | undefined = undefined;
-  /** The messages that were waiting behind a job that timed out. This consumer gets them before that job's retry. */
-  overdue: Range | undefined = undefined;
+  private heldUp: Range | undefined = undefined;
   /** A message that must run alone. The consumer holds it, or is finishing its other messages to receive it. */
-  isolated: { readonly sequence: number; readonly isHeld: boolean } | undefined = undefined;
+  private isolated: { readonly sequence: number; readonly isHeld: boolean } | undefined = undefined;
   readonly worker: WorkerProcess | undefined = undefined;
   /** Whether the consumer reports that a handler has ended after its timeout. If not, it gets single test messages. */
   reportsIdle = false;
@@ -249,7 +248,32 @@ export class Member {
     if (this.reportsIdle || isProbed) this.failed(begun, true);
     this.lastProbe = isProbed ? new RecoveryProbe(this) : undefined;
     if (!this.inFlight.isStuck || queue.options.retry === 'immediate') return;
-    this.overdue = { first: newest.last + 1, last: queue.last };
+    this.heldUp = { first: newest.last + 1, last: queue.last };
+  }
+
+  /** The messages that were waiting behind a job that timed out. This consumer gets them before that job's retry. */
+  get overdue(): Range | undefined {
+    return this.heldUp;
+  }
+
+  /** Leaves the overdue messages up to this one to other consumers. */
+  skipOverdue(sequence: number): void {
+    this.heldUp &&= { first: sequence + 1, last: this.heldUp.last };
+  }
+
+  clearOverdue(): void {
+    this.heldUp = undefined;
+  }
+
+  /** Stops deliveries until the consumer has finished its messages, because this one must run alone. */
+  isolateFor(sequence: number): void {
+    this.isolated = { sequence, isHeld: false };
+  }
+
+  noteDelivery(first: number, count: number, isRetry: boolean): void {
+    this.delivered += count;
+    this.probe?.delivered();
+    this.isolated = isRetry && this.group.runsAlone(first) ? { sequence: first, isHeld: true } : undefined;
   }
 
   /** Whether the consumer's own filter, if any, allows the message at offset `at`. */
@@ -396,7 +420,7 @@ export class Member {
         purged.last = Math.max(purged.last, end);
       }
       // A consumer without a group tracks its own position, which must move past a removed message.
-      if (group.name !== '') continue;
+      if (group.isNamed) continue;
       for (let sequence = Math.max(first, end + 1); sequence <= last; sequence++) {
         if (group.isDone(sequence)) port.lost(0, sequence, sequence, 'removed');
       }

@@ -2,7 +2,7 @@ import { Timer } from '@trunkline/proto';
 import type { Group } from './group.js';
 import type { Member } from './member.js';
 import { restEnd } from './member-choice.js';
-import { isReserved } from './retry-bypass.js';
+import { isLastAttempt } from './retry-bypass.js';
 
 /** Time for which a prefetched message must wait beside an idle consumer before it is moved, in ms. */
 const PATIENCE = 50;
@@ -63,7 +63,7 @@ export class Rebalancer {
     }
     for (const { first, last } of busy.inFlight.bufferedRanges) {
       for (let sequence = first; sequence <= last; sequence++) {
-        if (!isReserved(this.group, states.countOf(sequence))) return true;
+        if (!isLastAttempt(this.group, states.countOf(sequence))) return true;
       }
     }
     return false;

@@ -4,20 +4,20 @@ import type { Member } from './member.js';
 import type { ReadyRun } from './message-states.js';
 
 /** Whether a message that has failed `count` times is on its last retry, which only the healthiest consumers get. */
-export function isReserved({ queue }: Group, count: number): boolean {
+export function isLastAttempt({ queue }: Group, count: number): boolean {
   return count > 0 && count + 1 === queue.options.maxDeliveries;
 }
 
 /** Finds the ready messages behind the retries that a consumer should not get, because it has just rejected a message. */
 export class RetryBypass {
   readonly untried: ReadySearch;
-  readonly unreserved: ReadySearch;
+  readonly repeatable: ReadySearch;
   private readonly maxDeliveries: number;
 
   constructor(private readonly member: Member) {
     this.maxDeliveries = member.group.queue.options.maxDeliveries;
     this.untried = new ReadySearch(member, (count) => count === 0);
-    this.unreserved = new ReadySearch(member, (count) => !isReserved(member.group, count));
+    this.repeatable = new ReadySearch(member, (count) => !isLastAttempt(member.group, count));
   }
 
   get isCurrent(): boolean {
@@ -27,7 +27,7 @@ export class RetryBypass {
   /** Called when messages become ready again. */
   returned(first: number, last: number): void {
     this.untried.returned(first, last);
-    this.unreserved.returned(first, last);
+    this.repeatable.returned(first, last);
   }
 }
 
