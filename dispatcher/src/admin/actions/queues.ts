@@ -6,11 +6,11 @@ import {
   readU32,
   readU53,
   shown,
-  Timer,
   TrunklineError,
 } from '@trunkline/proto';
 import type { VirtualHostRight } from '../../access/role.js';
 import { hex } from '../../core/hex.js';
+import { sleep } from '../../core/waiting.js';
 import type { Group, MessageFilter, Queue } from '../../queues/index.js';
 import { nativeCopy, storedAt } from '../../queues/storage/stored-message.js';
 import { danglingReferences } from '../../table/plan/reference-effects.js';
@@ -293,7 +293,7 @@ async function peek(queue: Queue, terms: PeekTerms): Promise<{ items: object[]; 
     }
     if (examined < MAX_EXAMINED) continue;
     examined = 0;
-    await new Promise<void>((resolve) => queue.timers.start(new Timer({ onTimer: () => resolve() }), 0));
+    await sleep(queue.timers, 0);
     if (queue.closed) break;
     next = Math.max(next, queue.floor + 1);
   }

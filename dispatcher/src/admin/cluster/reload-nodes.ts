@@ -1,4 +1,5 @@
-import { Timer, TrunklineError } from '@trunkline/proto';
+import { TrunklineError } from '@trunkline/proto';
+import { sleep, withDeadline } from '../../core/waiting.js';
 import type { AdminContext } from '../context.js';
 
 /** Time for which the reload of a node is awaited, in ms. */
@@ -17,15 +18,8 @@ export async function reloadNodes(
   isDryRun: boolean,
 ): Promise<object> {
   const { timers } = core.context;
-  const attempt = (node: string) =>
-    new Promise<string>((resolve, reject) => {
-      const late = new TrunklineError('TIMEOUT', 'the node has not answered, and may still reload');
-      const timer = new Timer({ onTimer: () => reject(late) });
-      timers.start(timer, RELOAD_WITHIN);
-      reload(node)
-        .then(resolve, reject)
-        .finally(() => timers.stop(timer));
-    });
+  const late = () => new TrunklineError('TIMEOUT', 'the node has not answered, and may still reload');
+  const attempt = (node: string) => withDeadline(timers, RELOAD_WITHIN, () => reload(node), late);
   const resultOf = async (node: string, isLost = false) => {
     try {
       if (isLost)
@@ -44,7 +38,6 @@ export async function reloadNodes(
   const nodes = [...results, await resultOf(cluster!.self)].sort((a, b) => (a.node < b.node ? -1 : 1));
   if (isDryRun) return { nodes, ...contact };
   const differing = () => cluster!.nodes().flatMap(({ node, differs }) => (differs ? node : []));
-  for (const end = core.now() + LEASES_WITHIN; differing().length > 0 && core.now() < end; )
-    await new Promise((onTimer) => timers.start(new Timer({ onTimer }), POLL));
+  for (const end = core.now() + LEASES_WITHIN; differing().length > 0 && core.now() < end; ) await sleep(timers, POLL);
   return { nodes, differing: differing(), ...contact };
 }

@@ -1,6 +1,7 @@
-import { Timer, TrunklineError } from '@trunkline/proto';
+import { TrunklineError } from '@trunkline/proto';
 import type { Columns, ListColumn, Moment } from '../../core/columns.js';
 import type { Core } from '../../core/core.js';
+import { sleep } from '../../core/waiting.js';
 import type { List } from './list.js';
 
 /** Maximum number of rows per live list for which rates are tracked. */
@@ -78,7 +79,7 @@ export class Rates {
   private async takeBaseline(core: Core, scan: () => Promise<void>): Promise<void> {
     await scan();
     const left = Math.max(0, this.sampledAt + FIRST_INTERVAL_MS - core.now());
-    await new Promise<void>((resolve) => core.context.timers.start(new Timer({ onTimer: () => resolve() }), left));
+    await sleep(core.context.timers, left);
     this.dueAt = Number.NEGATIVE_INFINITY;
   }
 

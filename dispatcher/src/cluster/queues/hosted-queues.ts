@@ -1,4 +1,4 @@
-import { type SessionContext, Timer, TrunklineError } from '@trunkline/proto';
+import { Timer, TrunklineError } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import { Consumer } from '../../protocol/consumer.js';
@@ -139,8 +139,4 @@ export class HostedQueues {
     await this.queues.close();
     this.queues.discard(MOVED);
   }
-}
-
-export function pause({ timers }: SessionContext, ms: number): Promise<void> {
-  return new Promise((resolve) => timers.start(new Timer({ onTimer: () => resolve() }), ms));
 }

@@ -8,6 +8,7 @@ import {
   TrunklineError,
   writeU32,
 } from '@trunkline/proto';
+import { sleep } from '../../core/waiting.js';
 import type { Recording, RemoteRecording } from '../../streams/recorder.js';
 import type { Stream } from '../../streams/stream.js';
 import type { RecordDefinition } from '../../table/service.js';
@@ -17,7 +18,6 @@ import type { Lease, RecordingBarrier } from '../ports.js';
 import type { NodeCalls } from '../rpc/node-calls.js';
 import { unavailableError } from '../rpc/node-session.js';
 import type { StreamRouter, UnstoredRecordings } from '../streams/stream-router.js';
-import { pause } from './hosted-queues.js';
 import { type BacklogEvents, type RecordedBatch, RecordingBacklog } from './recording-backlog.js';
 import { RecordingCatchUp } from './recording-catch-up.js';
 import { RecordingOrder } from './recording-order.js';
@@ -321,7 +321,7 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
     const { membership, self } = this.router;
     const ownsStreams = () => membership.state === 'leaving' && membership.nodes.get(self)?.lease.share !== 0;
     const isPending = () => ownsStreams() || core.bulkTasks.behind || this.awaitedNodes().includes(self);
-    while (core.now() < this.deadline && isPending()) await pause(core.context, STOP_POLL_MS);
+    while (core.now() < this.deadline && isPending()) await sleep(core.context.timers, STOP_POLL_MS);
   }
 
   get isSending(): boolean {

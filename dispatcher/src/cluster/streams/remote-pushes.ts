@@ -1,4 +1,5 @@
 import { joinBytes, keyBytes, knownCode, paramsKey, readU32, Timer, TrunklineError, writeU32 } from '@trunkline/proto';
+import { sleep, withDeadline } from '../../core/waiting.js';
 import { notPushed, type PushedEvent, type PushOutcome, type PushRouter, type Receipt } from '../../protocol/pushes.js';
 import type { ClusterHost } from '../cluster-node.js';
 import type { NodeCalls } from '../rpc/node-calls.js';
@@ -51,7 +52,7 @@ export class RemotePushes implements PushRouter {
       for (;;) {
         await offer();
         if (!outcomes.includes('unowned') || core.stopping || core.now() + RETRY_MS >= deadline) return;
-        await new Promise((onTimer) => core.context.timers.start(new Timer({ onTimer }), RETRY_MS));
+        await sleep(core.context.timers, RETRY_MS);
       }
     });
     return outcomes;
@@ -102,12 +103,12 @@ export class RemotePushes implements PushRouter {
 
   private call(node: string, request: Uint8Array, deadline: number): Promise<Uint8Array> {
     const { core } = this.host;
-    return new Promise((resolve, reject) => {
-      const timer = new Timer({ onTimer: () => reject(new TrunklineError('TIMEOUT')) });
-      core.context.timers.start(timer, Math.max(0, deadline - core.now()));
-      const answered = this.calls.call(node, 'push', request).then(resolve, reject);
-      void answered.then(() => core.context.timers.stop(timer));
-    });
+    return withDeadline(
+      core.context.timers,
+      Math.max(0, deadline - core.now()),
+      () => this.calls.call(node, 'push', request),
+      () => new TrunklineError('TIMEOUT'),
+    );
   }
 
   private receive(request: Uint8Array): Answer[] {

@@ -62,6 +62,3 @@ export function endingOf(batch: Uint8Array, at: number): Ending {
   const code = knownCode(given || 'COMPLETED', 'REFUSED');
   return { code, message: message || errorCodes[code], retryable, exit, hidden };
 }
-
-export const isSuccess = ({ code, exit = 0 }: Ending): boolean =>
-  code === 'COMPLETED' || (code === 'EXITED' && exit === 0);

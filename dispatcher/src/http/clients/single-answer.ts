@@ -1,6 +1,7 @@
 import { incompleteAnswer, payload, readU32, singleMessage, TrunklineError, Type } from '@trunkline/proto';
+import { isSuccess } from '../../providers/upstream.js';
 import type { StreamMember } from '../../streams/delivery/member.js';
-import { endingOf, isSuccess, refusalOf, SessionError } from './errors.js';
+import { endingOf, refusalOf, SessionError } from './errors.js';
 import { StreamMessage } from './event-formats.js';
 import type { LocalSession, SessionListener } from './local-session.js';
 

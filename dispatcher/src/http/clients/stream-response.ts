@@ -12,10 +12,11 @@ import {
   TrunklineError,
   Type,
 } from '@trunkline/proto';
+import { isSuccess } from '../../providers/upstream.js';
 import { ResumePosition } from '../../streams/delivery/resume-position.js';
 import { LOADING_REASON } from '../../streams/retained/load.js';
 import type { HttpResponder } from '../responses.js';
-import { type Ending, endingOf, errorFields, isSuccess, refusalOf } from './errors.js';
+import { type Ending, endingOf, errorFields, refusalOf } from './errors.js';
 import type { EventCache, EventFormat } from './event-formats.js';
 import { END_ID, type EventId, toBase64 } from './event-id.js';
 import { EventSocket, type SocketServices } from './event-socket.js';

@@ -1,4 +1,5 @@
-import { readU32, Timer, TrunklineError } from '@trunkline/proto';
+import { readU32, TrunklineError } from '@trunkline/proto';
+import { sleep } from '../../core/waiting.js';
 import { MIB } from '../../options/units.js';
 import { State } from '../groups/message-page.js';
 import { AMQP_GROUP, type MessageFilter } from '../options.js';
@@ -298,7 +299,7 @@ class Redrive {
         this.onIdle = resolve;
       });
     }
-    await new Promise<void>((resolve) => this.source.timers.start(new Timer({ onTimer: () => resolve() }), 0));
+    await sleep(this.source.timers, 0);
   }
 
   private count({ code, group, hadExpired }: RedriveRoute): void {
