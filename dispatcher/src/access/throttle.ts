@@ -12,6 +12,11 @@ export class Throttle {
     private readonly maxKeys = Number.POSITIVE_INFINITY,
   ) {}
 
+  /** @internal Whether `maxKeys` was reached at the last event. */
+  get isFull(): boolean {
+    return this.passed.size >= this.maxKeys;
+  }
+
   /** Returns whether an event of this kind may pass now. If so, its next interval begins. */
   allows(key = ''): boolean {
     const { passed } = this;

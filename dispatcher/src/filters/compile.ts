@@ -4,7 +4,15 @@ import { type ArithmeticOperator, arithmetic, lengthCost, negate } from './arith
 import { compileCall, compileMethod } from './calls.js';
 import { FilterCompileError, isConstant, isLiteral } from './environment.js';
 import { binary, type Evaluate, Frame, type Scope, unary } from './evaluate.js';
-import { hasFixedType, INTEGER_DIVISION, isTruncated, mixesStringAndNumber, STRING_AS_NUMBER } from './pitfalls.js';
+import { toDouble } from './functions.js';
+import {
+  asNumber,
+  hasFixedType,
+  INTEGER_DIVISION,
+  isTruncated,
+  mixesStringAndNumber,
+  STRING_AS_NUMBER,
+} from './pitfalls.js';
 import {
   compare,
   double,
@@ -38,7 +46,7 @@ export function compile(node: ASTNode, scope: Scope): Evaluate {
     case '[]':
       return precomputed(node, binary(compile(node.args[0], scope), compile(node.args[1], scope), lookUp));
     case 'call':
-      return compileCall(node, scope, node.args[0] === 'int' ? compileTruncated : compile);
+      return compileCall(node, scope, compile);
     case 'rcall':
       return compileMethod(node, scope, compile);
     case 'list':
@@ -55,10 +63,9 @@ export function compile(node: ASTNode, scope: Scope): Evaluate {
       return unary(compile(node.args, scope), (value) => (typeof value === 'boolean' ? !value : FAILED));
     case '-_':
       if (node.args.op === 'value') return constant(literal(node.args.args, node.pos, true));
-      return unary(compile(node.args, scope), (value, frame) => {
-        if (typeof value === 'string') frame.warn(STRING_AS_NUMBER);
-        return negate(value);
-      });
+      return unary(compile(node.args, scope), (value, frame) =>
+        negate(typeof value === 'string' && frame.remedies(STRING_AS_NUMBER) ? asNumber(value) : value),
+      );
     case '==':
     case '!=':
       return equality(node.args, node.op === '==', scope);
@@ -222,18 +229,15 @@ function equality(nodes: readonly [ASTNode, ASTNode], positive: boolean, scope: 
     return (frame) => {
       const value = left(frame);
       if (typeof value === typeof expected) return (value === expected) === positive;
-      return failed(value) ? value : equalOrWarn(value, expected, frame) === positive;
+      return failed(value) ? value : equalOperands(value, expected, frame) === positive;
     };
   }
-  return binary(left, right, (a, b, frame) => equalOrWarn(a, b, frame) === positive);
+  return binary(left, right, (a, b, frame) => equalOperands(a, b, frame) === positive);
 }
 
-function equalOrWarn(a: Value, b: Value, frame: Frame): boolean {
-  if (typeof a !== typeof b && frame.onWarning !== undefined && mixesStringAndNumber(a, b)) {
-    // A string such as "N/A" equals no number after a conversion either.
-    if (/^[+-]?\.?\d/.test((typeof a === 'string' ? a : b) as string)) frame.warn(STRING_AS_NUMBER);
-  }
-  return equal(a, b, frame);
+function equalOperands(a: Value, b: Value, frame: Frame): boolean {
+  const converts = typeof a !== typeof b && mixesStringAndNumber(a, b) && frame.remedies(STRING_AS_NUMBER);
+  return converts ? equal(asNumber(a), asNumber(b), frame) : equal(a, b, frame);
 }
 
 type OrderOperator = '<' | '<=' | '>' | '>=';
@@ -257,31 +261,20 @@ function order(nodes: readonly [ASTNode, ASTNode], operator: OrderOperator, scop
   return binary(compile(nodes[0], scope), compile(nodes[1], scope), (a, b, frame) => {
     if (typeof a === 'number' && typeof b === 'number') return numbers(a, b);
     if (typeof a === 'string' || a instanceof Uint8Array) frame.spend(lengthCost(a.length));
-    const order = compare(a, b);
-    if (order !== undefined) return holds(order);
-    if (mixesStringAndNumber(a, b)) frame.warn(STRING_AS_NUMBER);
-    return FAILED;
+    let order = compare(a, b);
+    if (order === undefined && frame.remedies(STRING_AS_NUMBER)) order = compare(asNumber(a), asNumber(b));
+    return order === undefined ? FAILED : holds(order);
   });
 }
 
-/** Compiles the argument of `int()`, in which an integer division changes no result. */
-function compileTruncated(node: ASTNode, scope: Scope): Evaluate {
-  return node.op === '/' ? calculate(node.args, '/', scope, false) : compile(node, scope);
-}
-
-function calculate(
-  nodes: readonly [ASTNode, ASTNode],
-  operator: ArithmeticOperator,
-  scope: Scope,
-  needsFraction = true,
-): Evaluate {
-  const mayTruncate = needsFraction && operator === '/' && !nodes.every(hasFixedType);
+function calculate(nodes: readonly [ASTNode, ASTNode], operator: ArithmeticOperator, scope: Scope): Evaluate {
+  const mayTruncate = operator === '/' && !nodes.every(hasFixedType);
   return binary(compile(nodes[0], scope), compile(nodes[1], scope), (a, b, frame) => {
     const result = arithmetic(operator, a, b, frame);
-    if (result === FAILED) {
-      if (mixesStringAndNumber(a, b) || (typeof a === 'string' && typeof b === 'string')) frame.warn(STRING_AS_NUMBER);
-    } else if (mayTruncate && frame.onWarning !== undefined && isTruncated(a, b, result)) frame.warn(INTEGER_DIVISION);
-    return result;
+    if (result === FAILED)
+      return frame.remedies(STRING_AS_NUMBER) ? arithmetic(operator, asNumber(a), asNumber(b), frame) : FAILED;
+    const keepsFraction = mayTruncate && isTruncated(a, b, result) && frame.remedies(INTEGER_DIVISION);
+    return keepsFraction ? arithmetic(operator, toDouble(a), b, frame) : result;
   });
 }
 
@@ -296,7 +289,7 @@ function membership(nodes: readonly [ASTNode, ASTNode], scope: Scope): Evaluate 
     return unary(element, (value, frame) => {
       const isString = typeof value === 'string';
       const hasSameType = isString ? hasStrings : hasNumbers;
-      if (!hasSameType && mixesStringAndNumber(value, known[0])) frame.warn(STRING_AS_NUMBER);
+      if (!hasSameType && frame.remedies(STRING_AS_NUMBER)) return isIn(value, known, frame);
       return members.has(isString ? value : mapKey(value));
     });
   }
@@ -307,10 +300,8 @@ function isIn(element: Value, container: Value, frame: Frame): Value {
   if (Array.isArray(container)) {
     for (const item of container) {
       frame.spend(1);
-      if (equal(element, item, frame)) return true;
+      if (equalOperands(element, item, frame)) return true;
     }
-    if (container.length > 0 && container.every((item) => mixesStringAndNumber(element, item)))
-      frame.warn(STRING_AS_NUMBER);
     return false;
   }
   return kindOf(container) === 'map' ? lookUp(container, element) !== undefined : FAILED;

@@ -23,12 +23,15 @@ export const NO_INPUT: FilterInput = Object.freeze({ tag: '', key: '', attrs: Ob
 export class Frame extends Budget {
   input: FilterInput = NO_INPUT;
   readonly locals: Value[] = [];
-  /** Receives the first warning, and is undefined afterwards. */
-  onWarning: ((warning: string) => void) | undefined = undefined;
+  /** Whether the evaluation has met one of the operations in `pitfalls.ts`. */
+  hasPitfall = false;
+  /** The pitfall whose remedy this evaluation applies, to find out whether that changes the result. */
+  remedied: string | undefined = undefined;
 
-  warn(warning: string): void {
-    this.onWarning?.(warning);
-    this.onWarning = undefined;
+  /** Notes a pitfall, and returns whether to apply its remedy. */
+  remedies(pitfall: string): boolean {
+    this.hasPitfall = true;
+    return this.remedied === pitfall;
   }
 }
 

@@ -3,6 +3,7 @@ import { TrunklineError } from '@trunkline/proto';
 import { chain, compile, every } from './compile.js';
 import { children, FilterCompileError, parseFilter } from './environment.js';
 import { type Evaluate, type FilterInput, Frame, NO_INPUT } from './evaluate.js';
+import { pitfallCheck } from './pitfalls.js';
 import { FilterSource } from './source.js';
 import { checkTypes } from './types.js';
 
@@ -92,21 +93,25 @@ export class Filter {
   }
 }
 
+function run(evaluate: Evaluate, frame: Frame): unknown {
+  frame.left = MAX_FILTER_STEPS;
+  try {
+    return evaluate(frame);
+  } catch {
+    // Treat an exception as an evaluation error. Possible causes are the step limit, an unreadable message and an
+    // oversized string.
+    frame.locals.fill(undefined);
+    return null;
+  }
+}
+
 function predicate(evaluate: Evaluate, onError: () => void, onWarning: (warning: string) => void): Predicate {
   const frame = new Frame();
-  frame.onWarning = onWarning;
+  const check = pitfallCheck(frame, () => run(evaluate, frame), onWarning);
   return (input) => {
-    let result: unknown;
     frame.input = input;
-    frame.left = MAX_FILTER_STEPS;
-    try {
-      result = evaluate(frame);
-    } catch {
-      // Treat an exception as an evaluation error. Possible causes are the step limit, an unreadable message and an
-      // oversized string.
-      frame.locals.fill(undefined);
-      result = null;
-    }
+    const result = run(evaluate, frame);
+    if (frame.hasPitfall) check(result === true);
     frame.input = NO_INPUT; // Release the message for garbage collection.
     if (result === true) return true;
     if (result !== false && result !== undefined) onError();
@@ -123,7 +128,7 @@ export interface FilterCompilerOptions {
    * result.
    */
   readonly onEvaluationError?: (text: string) => void;
-  /** Called at most once per compiled filter, when it drops a remainder or mixes a string and a number. */
+  /** Called at most once per compiled filter, when a dropped remainder or a number in a string decides its result. */
   readonly onWarning?: (text: string, warning: string) => void;
 }
 

@@ -75,7 +75,7 @@ function toUint(value: Value): Value {
   return typeof value === 'string' && /^\d{1,20}$/.test(value) ? uint(BigInt(value)) : FAILED;
 }
 
-function toDouble(value: Value): Value {
+export function toDouble(value: Value): Value {
   const number = numeric(value);
   if (number !== undefined) return double(Number(number));
   if (typeof value !== 'string' || value.length > 400) return FAILED;

@@ -47,6 +47,11 @@ export class FilterSource {
   }
 }
 
+/** Replaces the strings, numbers and comments of a filter with `?`, because they can contain personal data. */
+export function withoutLiterals(text: string): string {
+  return text.replace(PARTS, (part) => (part === '.' ? part : '?')).replace(/\b\d[\w.]*/g, '?');
+}
+
 function bytesLiteral(
   part: string,
   { prefix = '', content = '' }: Readonly<Record<string, string | undefined>>,
