@@ -58,9 +58,8 @@ const LONGEST_DELAY = 30_000;
 const STABLE_AFTER = 10_000;
 /** Time for which a table waits for an end-of-keys marker that the dispatcher does not expect, in milliseconds. */
 const MARK_WAIT = 60_000;
-const MARKER_HINT = '(a handler of provide completes it with loaded())';
-const LOADING = `waiting for the provider to send the current state ${MARKER_HINT}`;
-const RELOADING = `waiting for the current state ${MARKER_HINT}`;
+const LOADING = 'waiting for the provider to send the current state';
+const RELOADING = 'waiting for the current state';
 const LOST = 'responses were lost, or the dispatcher does not retain all keys';
 const UNDECODED = 'some values cannot be decoded';
 

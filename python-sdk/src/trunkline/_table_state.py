@@ -36,9 +36,8 @@ STABLE_AFTER = 10
 # Seconds for which a table waits for an end-of-keys marker that the dispatcher does not expect.
 MARK_WAIT = 60
 
-MARKER_HINT = "(a handler of provide completes it with loaded(), in Python SnapshotEnd())"
-LOADING = f"waiting for the provider to send the current state {MARKER_HINT}"
-RELOADING = f"waiting for the current state {MARKER_HINT}"
+LOADING = "waiting for the provider to send the current state"
+RELOADING = "waiting for the current state"
 LOST = "responses were lost, or the dispatcher does not retain all keys"
 UNDECODED = "some values cannot be decoded"
 

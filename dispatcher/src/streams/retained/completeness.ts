@@ -26,7 +26,7 @@ const isAsking = ({ state }: Upstream): boolean => state === 'queued' || state =
 export class Completeness implements InferenceEvents {
   /** The phase that was last reported to subscribers. */
   phase: number = LoadPhase.LOADING;
-  /** Why a merged table cannot finish loading, as last reported to subscribers, or an empty string. */
+  /** Why a table cannot finish loading, as last reported to subscribers, or an empty string. */
   obstacle = '';
   /** Whether the state has been complete before, so that the retained responses are an earlier, whole state. */
   wasComplete = false;

@@ -30,6 +30,7 @@ const ADVICE =
   'the provider has not reported when its table is complete: use provideTable, or call loaded() in every call of the handler and set "loadWait" above the longest load, or set "loadWait": "0s" if it sends only changes';
 const EARLY_RETURN =
   'a handler has returned without rows or loaded(), so its table is still loading: call loaded() on every path, also if there are no rows, or use provideTable; if the rows follow later, set "loadWait" above the longest load';
+const UNMARKED = 'waiting for the handler to call loaded(), or in Python to yield SnapshotEnd()';
 
 /** How handlers have marked the end of their keys: by calling `loaded()`, or only by returning after a key. */
 type Marking = 'called' | 'implied';
@@ -127,6 +128,7 @@ export class InferredLoad extends Load {
   }
 
   override start(): void {
+    this.obstacle = '';
     super.start();
     this.steps = 0;
     this.silentSteps = 0;
@@ -215,8 +217,11 @@ export class InferredLoad extends Load {
 
   private advise(advice = ADVICE): void {
     const { stream, upstream } = this;
-    if (stream.isTable && upstream.servedBy === 'handler' && !sendsOnlyChanges(stream))
-      stream.service.markings.advise(stream, advice);
+    if (!stream.isTable || upstream.servedBy !== 'handler' || sendsOnlyChanges(stream)) return;
+    stream.service.markings.advise(stream, advice);
+    if (this.phase !== 'loading' || !this.isAwaited) return;
+    this.obstacle = UNMARKED;
+    stream.completeness?.reviewObstacle();
   }
 
   /** Counts one step of `loadWait`, and returns whether the wait continues. */

@@ -5,7 +5,7 @@ import type { Stream } from '../stream.js';
 /** Interval for checking whether a provider that has reported a loss is available again, in ms. */
 const REPAIR_POLL = 3000;
 
-export const LOADING_REASON = 'waiting for the current state (a handler of provide completes it with loaded())';
+export const LOADING_REASON = 'waiting for the current state';
 
 /**
  * - `loading`: the provider is sending its state.
@@ -38,7 +38,7 @@ export interface LoadEvents {
  */
 export class Load implements TimerOwner {
   phase: Phase = 'loading';
-  /** An upstream dispatcher's explanation of why its load cannot finish. */
+  /** Why the load cannot finish, as found here or by an upstream dispatcher. */
   obstacle = '';
   /** The stream's sequence number when the state began, or was lost. */
   protected after = 0;

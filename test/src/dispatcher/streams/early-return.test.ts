@@ -37,3 +37,13 @@ test('a load within loadWait, a running handler and an outage cause no warning',
   ];
   for (const { warnings } of results) assert.equal(warnings, 0);
 });
+
+test('the reason of a table from provideTable does not name loaded()', async () => {
+  const system = await MemorySystem.start([{ code: 1, keep: 'lastPerKey' }]);
+  system.provider().provideTable(1, () => {});
+  await system.advance(1000);
+  const table = system.client().table(1);
+  await system.advance(70_000);
+  assert.equal(table.status, 'loading');
+  assert.doesNotMatch(table.reason, /loaded\(\)/);
+});
