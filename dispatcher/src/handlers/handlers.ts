@@ -35,11 +35,6 @@ export interface SendHandler {
    * another provider becomes available.
    */
   readonly joins?: boolean;
-  /**
-   * Whether a request waits if `choose` selects no provider or fails. By default, the first provider then gets it, and a
-   * single provider gets it without a call of `choose`.
-   */
-  readonly pins?: boolean;
 }
 
 /**

@@ -31,6 +31,8 @@ export interface RelayPort {
   refusalOf(code: number): Ending | undefined;
   /** Returns the upstream dispatcher's latest explanation of why the request is pending, if it has given one. */
   noticeOf(upstream: Upstream): Missing;
+  /** @internal The message of that notice. */
+  noticeTextOf(upstream: Upstream): string;
 }
 
 /** A process that serves requests. Identified by its static address, or by the session in which it sent OFFER. */

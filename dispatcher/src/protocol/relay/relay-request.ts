@@ -49,6 +49,7 @@ export class RelayRequest {
   isLoadedBySnapshot = false;
   /** Code of the last NOTICE about this request from the upstream dispatcher. ACCEPTED changes it to TIMEOUT. */
   notice: Missing = '';
+  noticeText = '';
   /** True after a failover from another provider, when an unknown number of responses may have been missed. */
   private mayHaveMissed = false;
 

@@ -237,6 +237,10 @@ export class Relay implements RelayPort {
     return this.requests.get(generation)?.notice ?? '';
   }
 
+  noticeTextOf({ generation }: Upstream): string {
+    return this.requests.get(generation)?.noticeText ?? '';
+  }
+
   /** Ends an upstream subscription whose route forms a loop. */
   refuse(upstream: Upstream, ending: Ending): void {
     const request = this.requests.get(upstream.generation);
@@ -431,14 +435,14 @@ export class Relay implements RelayPort {
   /** Handles a NOTICE that requests are pending at the upstream dispatcher, because a provider is absent or silent. */
   private notice(session: Session, batch: Uint8Array, at: number): void {
     const notice = session.decode(payload.notice, batch, at);
-    const { code, ranges = [] } = notice ?? {};
+    const { code, ranges = [], message = '' } = notice ?? {};
     if (code !== 'NOT_PROVIDED' && code !== 'DISCONNECTED' && code !== 'TIMEOUT') return;
     for (let index = 0; index + 1 < ranges.length; index += 2) {
       const [first, last] = [ranges[index]!, ranges[index + 1]!];
       if (last - first >= this.requests.size) {
         for (const request of [...this.requests.values()])
-          if (request.id >= first && request.id <= last) wait(request, code);
-      } else for (let id = first; id <= last; id++) wait(this.requests.get(id), code);
+          if (request.id >= first && request.id <= last) wait(request, code, message);
+      } else for (let id = first; id <= last; id++) wait(this.requests.get(id), code, message);
     }
   }
 
@@ -506,9 +510,10 @@ export class Relay implements RelayPort {
 
 const SOURCE_SILENT = 'provider silent';
 
-function wait(request: RelayRequest | undefined, notice: Missing): void {
+function wait(request: RelayRequest | undefined, notice: Missing, text: string): void {
   if (request?.line !== 0) return;
   request.notice = notice;
+  request.noticeText = text;
   const { upstream } = request;
   if (notice === 'NOT_PROVIDED' && upstream.state === 'requested') upstream.notProvided();
   else upstream.events.waits(upstream);

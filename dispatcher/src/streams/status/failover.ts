@@ -5,24 +5,20 @@
 //    the position from which that dispatcher continues without a gap.
 // 3. When no provider is left, the stream waits there, or else at the first one that had no handler or provider.
 // 4. The next round begins after a backoff. A provider that connects, recovers or offers the code is tried at once.
+// 5. While the stream can wait at one provider, the rejection of another does not end it.
 //
 // With the service option `failoverAfter`, `outage.ts` applies these rules to a provider whose source is unavailable.
-import { type ErrorCode, Timer, type TimerOwner } from '@trunkline/proto';
+import { Timer, type TimerOwner } from '@trunkline/proto';
+import { builtInSendHandlers } from '../../handlers/options.js';
 import type { Provider } from '../../providers/provider.js';
-import { type Ending, requestBackoff, type Upstream } from '../../providers/upstream.js';
+import { type Ending, isSuccess, requestBackoff, type Upstream } from '../../providers/upstream.js';
 import { hasCall } from '../answers/calls.js';
-import { askSendHandler, isAllowed } from '../provider-choice.js';
+import { askSendHandler, warnOnce } from '../provider-choice.js';
 import type { Stream } from '../stream.js';
 
-/** The codes with which the configuration of an upstream dispatcher rules out a request. */
-const NOT_CONFIGURED: readonly ErrorCode[] = [
-  'UNKNOWN_SERVICE',
-  'FORBIDDEN',
-  'LIMIT_EXCEEDED',
-  'CONFIG_INVALID',
-  'RETURN_HANDLER_NOT_ALLOWED',
-  'OVERFLOW_NOT_ALLOWED',
-];
+const REJECTED = 'a standby has rejected a request, which keeps waiting for its first provider';
+/** Maximum length of a rejection in a notice or log line, in characters. */
+const MAX_REJECTION = 200;
 
 /** Number of times that the backoff doubles. It stays short, because a relay does not report a new provider. */
 const MAX_DOUBLINGS = 2;
@@ -30,7 +26,9 @@ const MAX_DOUBLINGS = 2;
 /** A stream's search for a provider. It exists from the first failure until the stream has been served for a while. */
 export class Failover implements TimerOwner {
   /** The providers that have failed in this round. */
-  private readonly tried = new Map<Provider, 'unserved' | 'skipped'>();
+  private readonly tried = new Map<Provider, 'unserved' | 'skipped' | 'rejected'>();
+  /** The last error that has not ended the stream. */
+  rejection: string | undefined = undefined;
   private waitsAt: Provider | undefined = undefined;
   private lastKept: Upstream | undefined = undefined;
   private rounds = 0;
@@ -51,7 +49,7 @@ export class Failover implements TimerOwner {
     const isOnly = this.stream.upstreams.length === 1;
     if (upstream === this.kept && !isOnly) return;
     if (isOnly && upstream.servedBy === 'dispatcher' && upstream.state === 'stale') this.lastKept = upstream;
-    if (isWaiting) this.waitsAt ??= provider;
+    if (isWaiting && !this.waitsAt?.up) this.waitsAt = provider;
     this.tried.set(provider, 'unserved');
     this.advance(upstream, provider);
   }
@@ -71,16 +69,26 @@ export class Failover implements TimerOwner {
     this.advance(upstream, upstream.provider);
   }
 
-  canWaitElsewhere({ provider }: Upstream): boolean {
-    return this.waitsAt?.up === true && this.waitsAt !== provider;
+  /** Returns true if the stream continues after an error, because it can wait at another provider. */
+  skipsRejection(upstream: Upstream, ending: Ending): boolean {
+    const { stream } = this;
+    const { provider, state } = upstream;
+    const place = this.kept?.provider ?? this.waitsAt;
+    if (state !== 'requested' || isSuccess(ending) || !place?.up || place === provider) return false;
+    if (!this.skip(upstream, 'rejected')) return false;
+    this.rejection = `${ending.code}: ${ending.message}`.slice(0, MAX_REJECTION);
+    warnOnce(stream.service, stream, REJECTED, { provider: provider.label, error: this.rejection });
+    return true;
   }
 
   /** Leaves a provider at which the stream cannot wait. Returns false if there is no other. */
-  skip(upstream: Upstream): boolean {
+  skip(upstream: Upstream, outcome: 'skipped' | 'rejected' = 'skipped'): boolean {
     const { stream, tried, kept } = this;
     if (upstream === kept || !mayMove(stream, upstream)) return false;
-    tried.set(upstream.provider, 'skipped');
-    const other = kept?.provider ?? responsiveProviders(stream).find((provider) => tried.get(provider) !== 'skipped');
+    tried.set(upstream.provider, outcome);
+    const other =
+      kept?.provider ??
+      responsiveProviders(stream).find((provider) => (tried.get(provider) ?? 'unserved') === 'unserved');
     if (other !== undefined) this.advance(upstream, other);
     return other !== undefined;
   }
@@ -143,7 +151,9 @@ export class Failover implements TimerOwner {
     // The timers of many streams can expire together.
     stream.core.bulkTasks.after(() => {
       if (this.timer.active || stream.failover !== this) return;
-      this.tried.clear();
+      // A call may have had effects before it failed, so the rounds do not repeat it.
+      for (const [provider, outcome] of this.tried)
+        if (outcome !== 'rejected' || !hasCall(stream)) this.tried.delete(provider);
       if (stream.hasLiveUpstream && !stream.outage?.isOngoing) this.close();
       reviewFailover(stream);
     });
@@ -156,7 +166,7 @@ export class Failover implements TimerOwner {
 }
 
 export const responsiveProviders = (stream: Stream): Provider[] =>
-  stream.service.candidates(stream.code).filter((each) => !each.busy && isAllowed(stream.service, stream, each));
+  stream.service.candidates(stream.code).filter(({ busy }) => !busy);
 
 /** Returns a stream's upstream subscriptions, without the one that it keeps while it asks another provider. */
 export const attemptsOf = ({ upstreams, failover }: Stream): Upstream[] =>
@@ -189,24 +199,15 @@ export function leaveOutage(stream: Stream, upstream: Upstream, failed: readonly
 export function reviewFailover(stream: Stream, available?: Provider): void {
   if (available !== undefined) stream.failover?.forget(available);
   const upstreams = attemptsOf(stream);
+  const { sendHandler, failoverAfter } = stream.service.definition;
+  // A custom send handler may have chosen the only provider with the right data, so only a failure starts a search.
+  const searches = failoverAfter !== undefined || builtInSendHandlers.includes(sendHandler);
+  const leavesStale = searches || stream.failover !== undefined;
   for (const upstream of upstreams) {
     // If a send handler has chosen several providers, it wants each of them once that has a handler.
-    if (upstreams.length === 1 && upstream.isUnserved) failOver(stream, upstream, true);
+    if (searches && upstreams.length === 1 && upstream.isUnserved) failOver(stream, upstream, true);
     else if (upstream.provider.busy) upstream.providerBusy();
-    else if (upstream.state === 'stale' && upstream.provider !== available) failOver(stream, upstream);
+    else if (leavesStale && upstream.state === 'stale' && upstream.provider !== available) failOver(stream, upstream);
   }
   stream.outage?.check(available);
-}
-
-/**
- * Continues a failover that has reached a dispatcher which is not configured for the request, or a standby that refuses
- * a request which could wait for its first provider. Returns false for any other end of an upstream subscription.
- */
-export function skipsRejection(stream: Stream, upstream: Upstream, { code }: Ending): boolean {
-  const { failover } = stream;
-  if (failover === undefined || upstream.state !== 'requested') return false;
-  if (upstream.servedBy === 'dispatcher') return NOT_CONFIGURED.includes(code) && failover.skip(upstream);
-  // A call whose handler has failed may have had effects, so it is not repeated.
-  const mayRepeat = code === 'REFUSED' || (code === 'HANDLER_FAILED' && !hasCall(stream));
-  return mayRepeat && failover.canWaitElsewhere(upstream) && failover.skip(upstream);
 }

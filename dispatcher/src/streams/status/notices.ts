@@ -14,6 +14,9 @@ const MAX_STREAMS_PER_TURN = 5000;
 /** Maximum length of the `ranges` array in one NOTICE. Each range of request IDs takes two numbers. */
 const MAX_NUMBERS = 2048;
 
+/** Precedes a standby's error in the message of a notice. */
+const STANDBY = 'a standby answered ';
+
 /** One session's pending request IDs by service code, as pairs of first and last ID. */
 type WaitingRequests = Map<number, number[]>;
 
@@ -57,7 +60,8 @@ export class Notices {
     const last = peer.isDownstream ? stream.lastRelayNotice : stream.lastNotice;
     if (last === '') {
       if (peer.isDownstream && missingForRelays(stream, last) !== '') this.relays.add(stream);
-    } else if (takesNotices(peer.session)) send(peer.session, stream.code, last, [request, request], this.obstacle());
+    } else if (takesNotices(peer.session))
+      send(peer.session, stream.code, last, [request, request], this.obstacle() ?? rejectionOf(stream, last));
   }
 
   close(): void {
@@ -71,6 +75,8 @@ class NoticeQueue implements TimerOwner {
   private readonly waiting = new Fifo<Stream>();
   /** Number of streams in `waiting` that have waited for a full notice interval and are due to be checked. */
   private due = 0;
+  /** The rejection that a stream's subscribers were last told of. */
+  private readonly rejections = new WeakMap<Stream, string>();
   private readonly timer = new Timer(this);
 
   constructor(
@@ -103,8 +109,17 @@ class NoticeQueue implements TimerOwner {
     for (let index = 0; index < count; index++) {
       const stream = this.waiting.shift()!;
       const missing = missingOf(stream, stream[last]);
-      if (missing === stream[last] || missing === '') continue;
+      const rejection = rejectionOf(stream, missing);
+      const isKnown = rejection === undefined || rejection === this.rejections.get(stream);
+      if ((missing === stream[last] && isKnown) || missing === '') continue;
       stream[last] = missing;
+      if (rejection !== undefined) {
+        this.rejections.set(stream, rejection);
+        const sessions = new Map<Session, WaitingRequests>();
+        collect(stream, isDownstream, sessions);
+        sendAll(sessions, missing, rejection);
+        continue;
+      }
       if (!found.has(missing)) found.set(missing, new Map());
       collect(stream, isDownstream, found.get(missing)!);
     }
@@ -116,6 +131,15 @@ class NoticeQueue implements TimerOwner {
     this.core.context.timers.stop(this.timer);
     this.waiting.take();
   }
+}
+
+/** Describes the error with which a standby has answered the request, here or at an upstream dispatcher. */
+function rejectionOf(stream: Stream, missing: Missing): string | undefined {
+  if (missing !== 'NOT_PROVIDED') return undefined;
+  if (stream.failover?.rejection !== undefined) return STANDBY + stream.failover.rejection;
+  const [upstream] = stream.upstreams;
+  const relayed = upstream?.provider.relay?.noticeTextOf(upstream) ?? '';
+  return relayed.includes(STANDBY) ? relayed.slice(relayed.indexOf(STANDBY)) : undefined;
 }
 
 const hasRelay = ({ lanes }: Stream): boolean =>

@@ -3,7 +3,7 @@ import { type Ending, isSuccess, type Upstream, type UpstreamEvents } from '../.
 import type { Stream } from '../stream.js';
 import { beginRun, breakAnswer, reportUnknownGap } from './continuity.js';
 import { missedDeadline } from './deadline.js';
-import { failOver, reviewFailover, skipsRejection } from './failover.js';
+import { failOver, reviewFailover } from './failover.js';
 import { watchOutage } from './outage.js';
 import { ensureSource, isRetried, mayRetry, watchSource } from './source-health.js';
 import { ANSWERED, BOUNDARY, providerLost, RESTART, updateStatus } from './stream-status.js';
@@ -64,7 +64,8 @@ export const upstreamEvents: UpstreamEvents = {
 
   ended(upstream, ending, isFinal) {
     const stream = streamOf(upstream);
-    if (!skipsRejection(stream, upstream, ending)) end(upstream, ending, isFinal, isRetried(stream, upstream, ending));
+    if (stream.failover?.skipsRejection(upstream, ending)) return;
+    end(upstream, ending, isFinal, isRetried(stream, upstream, ending));
   },
 
   overdue(upstream) {

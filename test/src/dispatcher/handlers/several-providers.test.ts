@@ -7,8 +7,8 @@ import { MemorySystem } from '../../support/memory-system.js';
 import { CODE, observe } from '../../support/topologies.js';
 
 /** Opens a table that merges the first two of three providers, each of which has one row. */
-async function merged(declared: Pick<SendHandler, 'joins'> = {}) {
-  const two: SendHandler = { ...declared, choose: (_, up) => up.slice(0, 2) };
+async function merged(declared: Partial<SendHandler> = {}) {
+  const two: SendHandler = { choose: (_, up) => up.slice(0, 2), ...declared };
   const system = await MemorySystem.start(
     [{ code: CODE, keep: 'lastPerKey', sendHandler: 'two', failoverAfter: '1s' }],
     { modules: { sendHandlers: { two: { path: './two.mjs' } } } },
@@ -70,3 +70,13 @@ for (const code of ['REFUSED', 'HANDLER_FAILED'] as const) {
     assert.deepEqual(seen, ['live', 'value']);
   });
 }
+
+test('the first provider gets a request for which none is selected, with one warning', async () => {
+  const { system, warnings, table } = await merged({ choose: () => [] });
+  system.client().table(CODE, 1);
+  await system.advance(1000);
+  assert.deepEqual(
+    [[...table.keys()], warnings.filter((text) => /selected no provider/.test(text)).length],
+    [['a'], 1],
+  );
+});

@@ -81,10 +81,17 @@ for (const kind of ['relay', 'static'] as const) {
     assert.deepEqual(new Set(outcomes[0]!.map(({ outcome }) => outcome)), new Set([B, C]));
   });
 
-  for (const count of [2, 3]) {
-    test(`${kind}: a send handler can pin a request to one of ${count} entries`, async () => {
+  for (const [count, by] of [
+    [2, 'ID'],
+    [3, 'ID'],
+    [2, 'index'],
+    [3, 'index'],
+  ] as const) {
+    test(`${kind}: a send handler can pin a request to one of ${count} entries by ${by}`, async () => {
       const { world, serve, call, providers } = await start(kind);
-      const pinned: SendHandler = { choose: (_, up) => up.filter(({ id }) => id.endsWith(A)) };
+      const pinned: SendHandler = {
+        choose: (_, up) => (by === 'ID' ? up.filter(({ id }) => id.endsWith(A)) : [up[0]!]),
+      };
       const services = [{ code: 1, sendHandler: 'pinned', providers: providers.slice(0, count) }];
       const configuration = configure(services, {
         listen: [EDGE],
@@ -137,12 +144,35 @@ for (const kind of ['relay', 'static'] as const) {
     assert.deepEqual([subscription.state, runs], ['stale', [B]]);
   });
 
-  test(`${kind}: the refusal of a handler at a later entry ${kind === 'relay' ? 'ends the call' : 'lets the call wait'}`, async () => {
-    const { world, serve, call } = await start(kind);
-    await serve(B, () => Promise.reject(new TrunklineError('REFUSED', 'unknown symbol')));
-    const result = call();
-    await world.advance(50);
-    assert.equal(result.outcome, kind === 'relay' ? 'REFUSED' : 'pending');
+  for (const code of ['REFUSED', 'FORBIDDEN', 'PARAMS_INVALID', 'HANDLER_FAILED'] as const) {
+    test(`${kind}: a standby's ${code} lets a call wait for the primary, whose own error ends it`, async () => {
+      const { world, serve, call, runs } = await start(kind);
+      await serve(B, () => {
+        throw code === 'HANDLER_FAILED' ? new Error('down') : new TrunklineError(code, 'passive');
+      });
+      const result = call();
+      await world.advance(30_000);
+      assert.equal(result.outcome, 'pending');
+      await serve(A, (run) => run.refuse('REFUSED'));
+      assert.deepEqual([result.outcome, runs], ['REFUSED', [B, A]]);
+    });
+  }
+
+  test(`${kind}: waiting subscribers learn of a standby's error, also behind a further relay`, async () => {
+    const { world, client, serve } = await start(kind);
+    const further = 'tcp://127.0.0.1:7404';
+    await world.start(further, [{ code: 1, providers: [relayTo(EDGE)] }]);
+    const reasons: string[] = [];
+    const watch = (at: number, each: Client) =>
+      each.subscribe(1).on('waiting', ({ message }) => (reasons[at] = message));
+    watch(0, client);
+    watch(1, new Client(world.dial(further)));
+    await world.advance(3000);
+    await serve(B, () => Promise.reject(new TrunklineError('REFUSED', 'passive')));
+    await world.advance(12_000);
+    watch(2, new Client(world.dial(EDGE)));
+    await world.advance(1000);
+    assert.deepEqual(reasons, Array(3).fill('waiting: no provider for service 1: a standby answered REFUSED: passive'));
   });
 
   test(`${kind}: a stream tries an entry as soon as that responds again`, async () => {
