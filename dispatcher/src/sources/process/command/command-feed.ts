@@ -48,7 +48,11 @@ export class CommandFeed implements FeedReader {
     this.first = first;
     this.startsSnapshot = service.snapshotStart && compileMatch(service.snapshotStart);
     if (selectsItems(service)) {
-      const topics = new Topics({ messages: service, retention: service.retention! }, parts, '"each" or "where"');
+      const topics = new Topics(
+        { messages: service, retention: service.retention!, isStartOptional: true },
+        parts,
+        '"each" or "where"',
+      );
       this.selection = { selector: new Selector(service, maxKeysOf(service) > 0), topics };
       topics.add('', outlet);
     }

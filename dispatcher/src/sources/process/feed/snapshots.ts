@@ -3,6 +3,7 @@ import { reportsError } from '../error-objects.js';
 import { compileMatch } from '../pointer.js';
 import type { Item, Misfit, Selector } from '../selector.js';
 import type { SourceStatistics } from '../source.js';
+import type { SeenSnapshots } from './snapshot-wait.js';
 import type { FeedService } from './topic-state.js';
 
 const NO_TOPIC =
@@ -20,7 +21,10 @@ export interface Snapshot {
 }
 
 /** Recognizes the messages that `snapshot` and `snapshotStart` describe. */
-export class Snapshots {
+export class Snapshots implements SeenSnapshots {
+  count = 0;
+  isUnasked = true;
+  hasStarted = false;
   private readonly isWhole;
   private readonly isStart;
   private readonly matches;
@@ -50,6 +54,8 @@ export class Snapshots {
       this.statistics.advise(NO_ROWS);
       return undefined;
     }
+    this.count++;
+    this.hasStarted ||= !isWhole;
     const hasTopics = this.service.topic !== undefined;
     const named = hasTopics ? [...selector.topicsOf(document), ...rows.flatMap(({ topic }) => topic ?? [])] : [''];
     const names = new Set(named.length > 0 || isWhole ? named : this.allTopics());

@@ -4,6 +4,7 @@ import { maxKeysOf, type Outlet } from '../outlet.js';
 import type { Item, Selection } from '../selector.js';
 import { MAX_RETAINED_BYTES, type SourceContext, type SourceStatistics } from '../source.js';
 import { InitialKeys } from './initial-keys.js';
+import { type SeenSnapshots, SnapshotWait } from './snapshot-wait.js';
 
 /** Estimated memory of a retained message in addition to its text, in bytes. */
 export const ENTRY_BYTES = 100;
@@ -21,6 +22,8 @@ export interface FeedService {
   readonly topic?: string | undefined;
   readonly messages?: Selection | undefined;
   readonly retention: Retention;
+  /** Whether the first rows are a snapshot even without `snapshotStart`, as those of a command are. */
+  readonly isStartOptional?: boolean;
 }
 
 /**
@@ -51,14 +54,23 @@ export class TopicState {
   private isCollecting = false;
   private phase: 'closed' | 'loading' | 'complete' = 'closed';
   private initialKeys: InitialKeys | undefined = undefined;
+  private readonly snapshotWait: SnapshotWait | undefined = undefined;
   /** The streams that wait for the end of the snapshot. */
   private readonly held = new Set<Outlet>();
 
   constructor(
     private readonly service: FeedService,
     private readonly parts: FeedParts,
+    seen: SeenSnapshots = { count: 0, isUnasked: true, hasStarted: false },
   ) {
     this.isTable = declaresTable(service.messages);
+    const { snapshot, snapshotStart } = service.messages ?? {};
+    if (snapshot === undefined && (snapshotStart === undefined || service.isStartOptional)) return;
+    this.snapshotWait = new SnapshotWait(seen, parts, () => {
+      // The silence of a topic that was asked for may be a failed subscription.
+      if (seen.isUnasked) this.snapshotBegan();
+      this.endSnapshotWait();
+    });
   }
 
   /** Whether the topic has had data, also before a reload or a takeover. */
@@ -94,6 +106,7 @@ export class TopicState {
   /** Reports an outage, or with undefined, that the topic's messages can arrive. */
   setProblem(problem: string | undefined): void {
     const hasEnded = this.problem !== undefined && problem === undefined;
+    if (this.problem === undefined && problem !== undefined) this.snapshotWait?.outageBegan();
     this.problem = problem;
     if (problem !== undefined) this.suspend();
     // The state has missed the changes during the outage, so it must be incomplete before the stream is live.
@@ -109,6 +122,7 @@ export class TopicState {
   restart(): void {
     this.isContinued = false;
     this.hasSnapshot = false;
+    this.snapshotWait?.restart();
     // A held stream would receive the values of the previous subscription after its gap, as if they were current.
     if (!this.isTable && this.outlets.size > 0 && this.held.size === 0) return;
     this.close();
@@ -130,6 +144,7 @@ export class TopicState {
   deliver({ key, body, isRow }: Item): void {
     if ((body === undefined || isRow) && !this.isTable) this.becomeTable();
     if (this.phase === 'closed') this.setProblem(undefined);
+    if (key !== '' && this.snapshotWait?.state === 'started') this.endSnapshotWait();
     // A message without a key, such as a heartbeat or an error, is no part of a table's snapshot.
     if (key !== '' || !this.isTable) this.received(key);
     this.retain(key, body);
@@ -151,6 +166,7 @@ export class TopicState {
     if (startsOver) this.gap();
     this.snapshotBegan();
     this.isCollecting = !isWhole;
+    if (!isWhole) this.snapshotWait?.started();
   }
 
   /** Removes the rows that a message with the whole table has omitted, and completes the state. */
@@ -164,6 +180,7 @@ export class TopicState {
   finish(): void {
     if (this.phase !== 'loading') return;
     this.isSilent = this.isTable && !this.isContinued && this.initialKeys?.hasBegun === false;
+    this.snapshotWait?.end();
     this.suspend();
     this.phase = 'complete';
     for (const outlet of [...this.outlets]) this.complete(outlet);
@@ -217,14 +234,15 @@ export class TopicState {
     outlet.setProblem(this.problem ?? (isWaiting ? this.parts.statistics.reason(wait) : undefined));
   }
 
+  private endSnapshotWait(): void {
+    this.snapshotWait!.end();
+    if (this.outlets.size > 0) this.awaitKeys();
+  }
+
   private awaitKeys(): void {
-    if (this.initialKeys !== undefined) return;
+    if (this.initialKeys !== undefined || this.snapshotWait?.proceed()) return;
     const isBlocked = () => [...this.outlets].some((outlet) => outlet.isBlocked);
-    this.initialKeys = new InitialKeys(this.parts.context, isBlocked, () => {
-      // Updates that precede a declared snapshot must not replace the subscribers' rows.
-      const awaitsSnapshot = this.service.messages?.snapshot !== undefined && !this.isCollecting && !this.isContinued;
-      if (!awaitsSnapshot || this.held.size === 0) this.finish();
-    });
+    this.initialKeys = new InitialKeys(this.parts.context, isBlocked, () => this.finish());
     for (const { keys } of this.held) this.initialKeys.expect(keys);
     if (this.hasSnapshot) this.initialKeys.add('');
     // The values from before an outage are no sign that the feed has sent the current ones.
@@ -235,6 +253,7 @@ export class TopicState {
   private suspend(): void {
     this.phase = 'closed';
     this.isCollecting = false;
+    this.snapshotWait?.suspend();
     this.initialKeys?.stop();
     this.initialKeys = undefined;
   }

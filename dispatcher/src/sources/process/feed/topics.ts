@@ -183,7 +183,7 @@ export class Topics implements FeedOutput {
   }
 
   private create(): TopicState {
-    const state = new TopicState(this.service, this.parts);
+    const state = new TopicState(this.service, this.parts, this.snapshots);
     if (this.isOpen || this.problem !== undefined) state.setProblem(this.problem);
     return state;
   }

@@ -53,7 +53,7 @@ export class Router {
   };
 
   createState(): TopicState {
-    return new TopicState(this.service, this.parts);
+    return new TopicState(this.service, this.parts, this.snapshots);
   }
 
   select(document: Document): (Item | Misfit)[] | undefined {
@@ -62,6 +62,7 @@ export class Router {
   }
 
   snapshotOf(document: Document, items: Snapshot['items'] | undefined): Snapshot | undefined {
+    this.snapshots.isUnasked = this.remembersTopics;
     return this.selector && this.snapshots.of(document, items, this.selector);
   }
 
