@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { Agent } from 'node:http';
 import { createServer } from 'node:https';
-import { type AddressInfo, connect } from 'node:net';
+import { type AddressInfo, connect, Socket } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { WebSocketServer } from 'ws';
 import { Agents } from '../../../dispatcher/dist/sources/process/network/agent.js';
+import { raceConnections } from '../../../dispatcher/dist/sources/process/network/connection-race.js';
 import { nodeTransport, readBody } from '../../../dispatcher/dist/sources/process/network/transport.js';
 import { repository } from '../support/command.js';
 import { until } from '../support/wait.js';
@@ -28,7 +30,7 @@ test('a tunnel checks the certificate of an IP address, and has an idle timeout'
     socket.on('error', () => {}).write('HTTP/1.1 200 OK\r\n\r\n');
     socket.pipe(connect(port, '127.0.0.1').on('error', () => {})).pipe(socket);
   });
-  const agents = new Agents({ proxy: proxy.url, tls: { ca: cert }, timeout: 10_000 });
+  const agents = new Agents({ proxy: proxy.url, tls: { ca: cert } });
   t.after(() => {
     agents.close();
     server.close().closeAllConnections();
@@ -44,11 +46,7 @@ test('a tunnel checks the certificate of an IP address, and has an idle timeout'
 test('an unanswered CONNECT is closed when its request is aborted', async (t) => {
   const proxy = await startApi(t, () => {});
   const controller = new AbortController();
-  const request = get(
-    new Agents({ proxy: proxy.url, timeout: 10_000 }),
-    proxy.url.replace('http', 'https'),
-    controller.signal,
-  );
+  const request = get(new Agents({ proxy: proxy.url }), proxy.url.replace('http', 'https'), controller.signal);
   const [, socket] = await once(proxy.server, 'connect');
   t.after(() => socket.destroy());
   socket.resume();
@@ -57,11 +55,48 @@ test('an unanswered CONNECT is closed when its request is aborted', async (t) =>
   await until(() => socket.readableEnded, 'the connection is closed');
 });
 
-test('each address of a host gets a share of the timeout', () => {
-  const attemptOf = (timeout: number) =>
-    Object(new Agents({ timeout }).optionsFor(new URL('http://127.0.0.1')).agent).options
-      .autoSelectFamilyAttemptTimeout;
-  assert.deepEqual([5000, 60_000].map(attemptOf), [1000, 2000]);
+for (const winner of [0, 1, undefined]) {
+  test(`after an unanswered address, ${['the next address', 'a patient connection', 'nothing'][winner ?? 2]} connects`, async () => {
+    const sockets = [new Socket(), new Socket()];
+    const attempts: unknown[] = [];
+    const outcomes: unknown[] = [];
+    const connecting = new Set<Socket>();
+    const createConnection = (options: Record<string, unknown>) =>
+      sockets[attempts.push(options.autoSelectFamilyAttemptTimeout) - 1];
+    const agent = Object(raceConnections({ createConnection } as unknown as Agent, connecting));
+    agent.createConnection({ host: 'localhost' }, (error: Error | null, socket: Socket) =>
+      outcomes.push(error?.message ?? sockets.indexOf(socket)),
+    );
+    sockets[0]!.emit('connectionAttemptTimeout');
+    if (winner === undefined) for (const socket of sockets) socket.destroy(new Error('refused'));
+    else sockets[winner]!.emit('connect');
+    await until(() => connecting.size === 0, 'the losers are closed');
+    assert.deepEqual([attempts, outcomes], [[undefined, 2000], [winner ?? 'refused']]);
+  });
+}
+
+test('an aborted request closes its unfinished connection', async () => {
+  const connecting = new Set<Socket>();
+  const agent = raceConnections(new Agent(), connecting);
+  const controller = new AbortController();
+  const request = nodeTransport(() => ({ agent, lookup() {} }))(
+    { method: 'GET', url: 'http://localhost', headers: {} },
+    controller.signal,
+  );
+  assert.equal(connecting.size, 1);
+  controller.abort();
+  await assert.rejects(request);
+  await until(() => connecting.size === 0, 'the connection is closed');
+});
+
+test('a host name is connected to, and a refusal keeps its code', async (t) => {
+  const api = await startApi(t, (_, response) => response.end('1'));
+  const url = api.url.replace('127.0.0.1', 'localhost');
+  const agents = new Agents({});
+  assert.equal(String(await readBody((await get(agents, url)).chunks, 10)), '1');
+  agents.close();
+  await once(api.server.close(), 'close');
+  await assert.rejects(get(new Agents({}), url), { code: /^E(CONNREFUSED|ADDRNOTAVAIL)$/ });
 });
 
 test('the close reason of a WebSocket is shown without secrets', async (t) => {

@@ -51,7 +51,8 @@ export function nodeTransport(optionsFor: (url: URL) => RequestOptions): Transpo
       // A proxy agent does not notice an abort until it has connected.
       const abort = () => reject(signal.reason);
       signal.addEventListener('abort', abort);
-      const request = send(url, { ...optionsFor(url), method, headers: encoded ?? headers, signal }, (response) => {
+      const options = { ...optionsFor(url), method, headers: encoded ?? headers, signal, connectSignal: signal };
+      const request = send(url, options, (response) => {
         signal.removeEventListener('abort', abort);
         const header: Header = (name) => response.headers[name]?.toString() ?? null;
         resolve({
