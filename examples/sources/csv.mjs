@@ -1,26 +1,48 @@
 // Reads CSV with a header as a list of objects. Values stay strings.
 import { parse } from 'csv-parse/sync';
 
-export default ({ options: { key, separator = ',', skip = '0', encoding: configured } }) => ({
+function textOf(bytes, encoding) {
+  try {
+    const decoder = new TextDecoder(encoding, { fatal: true });
+    // Without `stream`, Node.js 20 decodes Windows-1252 as Latin-1.
+    return decoder.decode(bytes, { stream: true }) + decoder.decode();
+  } catch {
+    throw new Error(`the response is not ${encoding}; set "options.encoding", for example to "windows-1252"`);
+  }
+}
+
+function recordsOf(text, format) {
+  try {
+    return parse(text, format);
+  } catch ({ code, lines }) {
+    // The library's message quotes the data, and every subscriber would see it.
+    throw new Error(`invalid CSV in line ${lines} of the table (${code})`);
+  }
+}
+
+export default ({ options: { key, separator = ',', skip = '0', encoding: configured, singleHeader } }) => ({
   decode(bytes, { contentType }) {
     const marked = { fffe: 'utf-16le', feff: 'utf-16be', efbb: 'utf-8' }[Buffer.from(bytes).toString('hex', 0, 2)];
     const encoding = marked ?? configured ?? /charset="?([\w-]+)/i.exec(contentType)?.[1] ?? 'utf-8';
-    const decoder = new TextDecoder(encoding, { fatal: true });
-    // Without `stream`, Node.js 20 decodes Windows-1252 as Latin-1.
-    const text = decoder.decode(bytes, { stream: true }) + decoder.decode();
+    // The lines above the header need not be valid CSV.
+    const text = textOf(bytes, encoding)
+      .split(/(?<=\n|\r(?!\n))/)
+      .slice(Number(skip))
+      .join('');
     const format = {
       delimiter: separator,
       record_delimiter: ['\r\n', '\n', '\r'],
-      from_line: Number(skip) + 1,
+      relax_quotes: true,
       trim: true,
       skip_empty_lines: true,
       skip_records_with_empty_values: true,
     };
-    const [header = []] = parse(text, { ...format, to: 1, relax_quotes: true });
+    const [header = []] = recordsOf(text, { ...format, to: 1 });
     // An error message is valid CSV without rows, and would otherwise empty the table.
     if (!header.includes(key)) throw new Error(`the header has no column "${key}"; check "separator" and "skip"`);
-    const rows = parse(text, format).slice(1);
-    if (rows.some((row) => row[header.indexOf(key)] === key)) throw new Error('the response has a second header');
+    const rows = recordsOf(text, format).slice(1);
+    if (singleHeader !== 'true' && rows.some((row) => row[header.indexOf(key)] === key))
+      throw new Error('the response has a second header; if that line is a row, set "options.singleHeader" to "true"');
     // A repeated name gets its position, as in "sky_cover#5".
     const seen = new Set();
     const names = header.map((name, at) => (seen.has(name) ? `${name}#${at + 1}` : seen.add(name) && name));

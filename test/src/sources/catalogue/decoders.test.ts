@@ -38,3 +38,18 @@ test('the RSS module decodes Windows-1252', packages, async (t) => {
   const decode = await decoderOf(t, 'rss');
   assert.equal(decode('<feed><entry><title>\x80</title></entry></feed>', WINDOWS)[0].title, '€');
 });
+
+test('the XML module reads mixed text and careless declarations, and quotes no data in errors', packages, async (t) => {
+  const decode = await decoderOf(t, 'xml');
+  assert.equal(decode('<a>Do <b>not</b> drink</a>').a['#text'], 'Do not drink');
+  for (const start of ['\n<?xml version="1.0"?>', '<?xml version="1.0" encoding="UTF-16"?>'])
+    assert.deepEqual(decode(`${start}<a>1</a>`), { a: '1' });
+  assert.throws(() => decode('<a>private'), /^Error: invalid XML in line 1, column \d+$/);
+});
+
+test('the CSV module reads stray quotes and any preamble, and quotes no data in errors', packages, async (t) => {
+  const decode = await decoderOf(t, 'csv', { key: 'id', skip: '1', singleHeader: 'true' });
+  assert.deepEqual(decode('"Report\r\nid,a\r\nid,24" monitor'), [{ id: 'id', a: '24" monitor' }]);
+  assert.throws(() => decode('\nid\n"private'), /^Error: invalid CSV in line 2 of the table \(\w+\)$/);
+  assert.throws(() => decode('\nid\n\xe9'), /options.encoding/);
+});
