@@ -394,7 +394,7 @@ Exit codes: 3 request rejected, 4 timeout.`,
       const text =
         seconds > 0
           ? `lifted a pause of ${seconds} s`
-          : 'the source was not paused; any wait for a refresh token is over';
+          : 'the source was not paused; any wait for a login or a refresh token is over';
       stdout.line(input.flag('json') ? toJson(result) : `${resetBudget ? 'reset the budget; ' : ''}${text}`);
       return Exit.OK;
     }),

@@ -170,5 +170,7 @@ function outcomeOf(
   if (!hasPlainProvider && sources.removed.has(code)) return 'sourceless';
   if (sources.outdated.has(code) && judgeParams(stream, next) !== 'same') return 'params';
   if (fate.mustFetch) return 'restarted';
-  return sources.renewed.has(code) ? 'keptValues' : sources.restarted.has(code) ? 'restarted' : undefined;
+  if (!sources.renewed.has(code)) return sources.restarted.has(code) ? 'restarted' : undefined;
+  const awaitsValues = stream.history?.hasValues === false && stream.completeness?.isLoading !== false;
+  return awaitsValues ? undefined : 'keptValues';
 }

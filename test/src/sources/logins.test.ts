@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { WebSocketServer } from 'ws';
 import { until } from '../support/wait.js';
-import { observe, startApi, startSources } from './harness.js';
+import { definitionOf, observe, startApi, startSources } from './harness.js';
 import { PATIENCE } from './servers.js';
 import { type SimulatedAnswer, SimulatedApi } from './simulated-api.js';
 import { sourceWith, TOKEN_URL } from './simulated-clients.js';
@@ -10,9 +10,14 @@ import { sourceWith, TOKEN_URL } from './simulated-clients.js';
 async function run(oauth: object, login: SimulatedAnswer, seconds: number, status = 200) {
   const api = new SimulatedApi({ budget: '100/1s', oauth: { url: TOKEN_URL, ...oauth } }, { every: '10s' });
   api.answer = ({ path }) => (path === '/token' ? login : { status, body: '1' });
-  api.subscribe(1);
+  const { events } = api.subscribe(1);
   await api.run(seconds);
-  return { logins: api.requests.filter(({ path }) => path === '/token').length, headers: api.requests[1]?.headers };
+  return {
+    api,
+    events,
+    logins: api.requests.filter(({ path }) => path === '/token').length,
+    headers: api.requests[1]?.headers,
+  };
 }
 
 test('a token from a body or a header is sent as declared, and renewed before it expires', async () => {
@@ -32,7 +37,7 @@ test('a wrong password is not repeated for five minutes, unlike a login during a
   assert.equal(await loginsOf({ status: 401 }), 1);
   assert.equal(await loginsOf({ body: '{"success":false}' }), 1);
   assert.equal(await loginsOf({ body: '{"id":"anonymous"}' }), 2);
-  for (const status of [404, 503]) assert.ok((await loginsOf({ status })) > 3);
+  for (const status of [404, 409, 429, 503]) assert.ok((await loginsOf({ status })) > 3);
 });
 
 test('the cookies of a redirect are sent, and replaced after a 401', async (t) => {
@@ -103,4 +108,74 @@ test('a URL that rejects every session does not delay the login for the others',
   session = 'second';
   await api.run(30);
   assert.equal(served, 'second');
+});
+
+test('only another token or refusalWait makes a refused login wait', async () => {
+  const loginsOf = async (oauth: object) => (await run(oauth, { status: 401 }, 100)).logins;
+  const defaults = { token: '/access_token', expiresIn: '/expires_in', send: { authorization: 'Bearer {$token}' } };
+  for (const oauth of [{}, defaults, { token: '/id', refusalWait: '0s' }]) assert.equal(await loginsOf(oauth), 4);
+  assert.equal(await loginsOf({ refusalWait: '1m' }), 2);
+});
+
+for (const [what, answer] of [
+  ['a refused login', { status: 401 }],
+  ['rejected sessions', { body: '{"id":"anonymous"}' }],
+] as const) {
+  test(`the wait after ${what} is shown, ends on time and doubles`, async () => {
+    const { api, events } = await run({ token: '/id' }, answer, 905, 401);
+    const times = api.requests.filter(({ path }) => path === '/token').map(({ at }) => Math.round(at / 1000));
+    assert.deepEqual([...new Set(times)], [0, 300, 900]);
+    assert.match(events[0]!, /logins are paused for 300 s/);
+  });
+}
+
+test('resume-source ends the wait after a refused login', async (t) => {
+  let status = 401;
+  const api = await startApi(t, (_, response) => response.writeHead(status).end('{"id":1}'));
+  const source = { http: api.url, budget: '100/1s', oauth: { url: api.url, token: '/id' } };
+  const { client } = await startSources(t, { source }, [
+    { code: 1, source: { name: 'source', path: '/', every: '1h' } },
+  ]);
+  const { texts, reasons } = observe(client, 1);
+  await until(() => /logins are paused/.test(reasons.join()), 'the login is refused', PATIENCE);
+  status = 200;
+  await client.request(0, { params: { do: 'resumeSource', code: 1 } });
+  await until(() => texts.length > 0, 'the source logs in', PATIENCE);
+});
+
+test('a password that is corrected before the first value causes no warning of kept values', async (t) => {
+  const api = await startApi(t, (_, response) => response.writeHead(401).end());
+  const sources = (password: string) => ({
+    source: { http: api.url, budget: '100/1s', oauth: { url: api.url, form: { password } } },
+  });
+  const services = [{ code: 1, source: { name: 'source', path: '/', every: '1h' } }];
+  const { client, reload } = await startSources(t, sources('wrong'), services);
+  const { reasons } = observe(client, 1);
+  await until(() => /401/.test(reasons.join()), 'the login is refused', PATIENCE);
+  assert.doesNotMatch(JSON.stringify(await reload(sources('right'), services)), /previous credentials/);
+});
+
+test('a session lasts as long as expiresIn says, or else as its shortest cookie', async () => {
+  const answer = { headers: { 'set-cookie': 'lang=en; Max-Age=31536000\nroute=1\nid=1; Max-Age=100' } };
+  for (const [expiresIn, expected, advice] of [
+    [undefined, 2, /different lifetimes/],
+    ['45s', 3, /^\[\]$/],
+    ['3600', 2, /no number of seconds/],
+  ] as const) {
+    const { api, logins } = await run({ token: 'set-cookie', expiresIn }, answer, 95);
+    assert.equal(logins, expected);
+    assert.match(JSON.stringify(api.warnings), advice);
+  }
+});
+
+test('a JSON login takes any values, and hides nested passwords', async () => {
+  const form = { id: 1, method: 'login', params: { password: 'nested-secret', remember: true } };
+  const oauth = { url: TOKEN_URL, form, headers: { 'Content-Type': 'application/json' } };
+  assert.equal((await run(oauth, {}, 1)).api.requests[0]!.body, JSON.stringify(form));
+  const { secrets } = definitionOf({
+    sources: { api: { http: 'http://127.0.0.1', budget: '100/1s', oauth } },
+    services: [{ code: 1, source: { name: 'api', path: '/', every: '1h' } }],
+  });
+  assert.ok(secrets.includes('nested-secret'));
+  assert.throws(() => sourceWith({ oauth: { url: TOKEN_URL, form } }), /must be a string, unless/);
 });

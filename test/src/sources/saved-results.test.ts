@@ -3,12 +3,15 @@ import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { silentLog } from '@trunkline/proto';
+import { Provider } from '@trunkline/publisher/core';
 import { SourceStateFile } from '../../../dispatcher/dist/daemon/source-state-file.js';
 import { ResultRecords } from '../../../dispatcher/dist/protocol/sources/result-records.js';
 import { ResultRecord } from '../../../dispatcher/dist/sources/process/result-record.js';
+import { SourceRunner } from '../../../dispatcher/dist/sources/process/runner.js';
 import { isRecord, type SavedRecord } from '../../../dispatcher/dist/sources/records.js';
 import { repository } from '../support/command.js';
 import { restartAndReload } from './daily-polls.js';
+import { definitionOf } from './harness.js';
 import { SimulatedApi } from './simulated-api.js';
 import { settled, sourceWith } from './simulated-clients.js';
 
@@ -146,4 +149,33 @@ test('a result that was saved in format 1 can be read', async (t) => {
   const [saved] = new SourceStateFile(folder, false, silentLog, 'results').read();
   const api = machineOf(t)({ saved });
   assert.deepEqual([await api.read(), api.requests], [['{"rate":7}'], []]);
+});
+
+test('at most 1,024 services of a source save their results, and the log names the others', async () => {
+  const warnings: object[] = [];
+  const runner = new SourceRunner(new Provider(), { ...silentLog, warn: (fields) => void warnings.push(fields) });
+  const services = Array.from({ length: 1025 }, (_, at) => ({
+    code: at + 1,
+    source: { name: 'api', path: '/', every: '1h' },
+  }));
+  runner.update(definitionOf({ sources: { api: { http: 'http://127.0.0.1', ...SOURCE } }, services }));
+  const { size } = runner.stakes.get('api')!.results;
+  await runner.close();
+  assert.equal(size, 1024);
+  assert.deepEqual(warnings, [
+    { source: 'api', code: 1025, problem: 'only 1024 services of a source can save their results' },
+  ]);
+});
+
+test('the log of a spent budget advises saveResults only if it is not set', async () => {
+  for (const saveResults of [false, true]) {
+    const api = new SimulatedApi({ budget: '1/1d', saveResults }, { every: '1h' });
+    Object.defineProperty(api.source.client.budget, 'exhaustion', { value: 'the budget is spent' });
+    for (const id of [1, 2]) api.subscribe(id);
+    await api.run(30);
+    assert.deepEqual(
+      api.warnings.map((each) => /saveResults/.test(JSON.stringify(each))),
+      [!saveResults],
+    );
+  }
 });

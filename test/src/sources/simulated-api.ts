@@ -117,6 +117,7 @@ export class SimulatedApi {
         return {
           status: answer.status ?? 200,
           header: (name) => answer.headers?.[name] ?? null,
+          cookies: answer.headers?.['set-cookie']?.split('\n'),
           chunks: chunks(answer.body),
         };
       },

@@ -1,7 +1,7 @@
 import { dictionary, section } from '../../options/containers.js';
-import { asDictionary } from '../../options/json.js';
+import { asDictionary, type Dictionary } from '../../options/json.js';
 import type { Out } from '../../options/option.js';
-import { choice, duration, matching, nonEmpty, plain, string } from '../../options/values.js';
+import { choice, duration, durationOrZero, matching, nonEmpty, plain, string } from '../../options/values.js';
 import { address, headerName, secretStrings } from './values.js';
 
 export const JWT_GRANT = 'urn:ietf:params:oauth:grant-type:jwt-bearer';
@@ -33,7 +33,12 @@ const place = (text: string) =>
 
 export const oauth = section('Obtains and renews an OAuth 2.0 access token, or the session of another login.', {
   url: address('URL of the token endpoint.'),
-  form: secretStrings('The fields of the token request, such as `grant_type` and `client_secret`.', 'The value.'),
+  form: dictionary(
+    'The fields of the token request, such as `grant_type` and `client_secret`.',
+    plain<unknown>('A string, or any value if the request is JSON.', { writeOnly: true }),
+  )
+    .having({ secret: 'value' })
+    .orElse({}),
   headers: secretStrings('Headers of the token request.', 'The value of the header.'),
   refreshTokenLifetime: duration(
     'Time after which an unused refresh token lapses. It is renewed after half of this time, also without subscribers.',
@@ -43,7 +48,9 @@ export const oauth = section('Obtains and renews an OAuth 2.0 access token, or t
   token: place(
     'The location or header with the token of a [login](source-reference.md#logins). `"set-cookie"` takes all cookies.',
   ).having({ defaultText: '`"/access_token"`' }),
-  expiresIn: place('The location or header with the lifetime of the token, in seconds.').having({
+  expiresIn: place(
+    'The location or header with the lifetime of the token in seconds, or a duration such as `"30m"`.',
+  ).having({
     defaultText: '`"/expires_in"`',
   }),
   send: dictionary(
@@ -51,10 +58,19 @@ export const oauth = section('Obtains and renews an OAuth 2.0 access token, or t
     matching('^[ -~]*$', 'printable ASCII text', 'The value of the header.'),
     headerName,
   ).having({ defaultText: 'a bearer token, or the cookies' }),
+  refusalWait: durationOrZero('Time without logins after a [refused one](source-reference.md#refused-logins).').having({
+    defaultText: '`"0s"` if `token` is `"/access_token"`, otherwise `"5m"`',
+  }),
 })
   .having({ secret: 'value' })
   .checking((given, at, report) => {
-    const { form, jwt, refreshTokenLifetime, send } = asDictionary(given);
+    const { form, jwt, refreshTokenLifetime, send, headers } = asDictionary(given);
+    for (const [name, value] of Object.entries(asDictionary(form))) {
+      if (typeof value === 'string') continue;
+      if (name === 'refresh_token') report([...at, 'form', name], 'must be a string');
+      else if (!postsJson(asDictionary(headers)))
+        report([...at, 'form', name], 'must be a string, unless "oauth.headers" has the Content-Type of JSON');
+    }
     if (send !== undefined && !Object.values(asDictionary(send)).some((value) => String(value).includes('{$token}')))
       report([...at, 'send'], 'one of the headers must contain {$token}');
     if (refreshTokenLifetime !== undefined && asDictionary(form).refresh_token === undefined)
@@ -69,7 +85,16 @@ export const oauth = section('Obtains and renews an OAuth 2.0 access token, or t
     } else if ((asDictionary(claims).iss ?? found.issuer ?? asDictionary(form).client_id) === undefined) {
       report([...at, 'jwt'], 'set the issuer in "claims.iss"');
     }
+  })
+  .convert((given) => {
+    const texts = Object.entries(given.form).filter((field): field is [string, string] => typeof field[1] === 'string');
+    const form: Readonly<Record<string, string>> = Object.fromEntries(texts);
+    // `json` is the whole body, if that has more than strings.
+    return { ...given, form, ...(texts.length < Object.keys(given.form).length && { json: given.form }) };
   });
+
+export const postsJson = (headers: Dictionary): boolean =>
+  Object.entries(headers).some(([name, value]) => /^content-type$/i.test(name) && /json/i.test(String(value)));
 
 export type OAuthDefinition = Out<typeof oauth>;
 
@@ -91,8 +116,13 @@ export function signingKeyOf(text: string): SigningKey | undefined {
 }
 
 /** Returns the secret values of the section, except its headers. A log shows a key line by line. */
-export function oauthSecrets({ form, jwt }: OAuthDefinition): string[] {
-  const fields = Object.entries(form).filter(([name]) => /secret|password|token|assertion$/.test(name));
+export function oauthSecrets({ form, json, jwt }: OAuthDefinition): string[] {
   const lines = signingKeyOf(jwt?.key ?? '')?.pem.split(/\r?\n/) ?? [];
-  return [...fields.map(([, value]) => value), ...lines.filter((line) => !line.startsWith('-----'))];
+  return [...secretsIn(json ?? form), ...lines.filter((line) => !line.startsWith('-----'))];
+}
+
+function secretsIn(value: unknown, path = ''): string[] {
+  if (typeof value === 'object' && value !== null)
+    return Object.entries(value).flatMap(([name, each]) => secretsIn(each, `${path}/${name}`));
+  return /secret|password|token|assertion$/.test(path) ? [String(value)] : [];
 }

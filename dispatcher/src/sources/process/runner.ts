@@ -229,6 +229,7 @@ export class SourceRunner implements Reporter {
     tenure.grants.resume();
     this.dispatchers.reportSoon();
     const source = this.shared.get(id)?.source;
+    source?.resumeLogins?.();
     const { left, pauseMs, waitMs, pace } = source?.standing ?? NO_LIMITS;
     if (pauseMs === 0 && (pace === 0 || pace === FULL_PACE)) return;
     this.log.info({ source: id }, 'the pause of the source is lifted');

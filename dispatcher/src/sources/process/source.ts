@@ -48,6 +48,8 @@ export interface Source<Service, Joined extends Leave | Promise<Leave> = Leave> 
   forgetUnused?(): number;
   /** Continues the polls that have waited for their saved results. */
   restoreResults?(): void;
+  /** Ends the wait after a refused login. */
+  resumeLogins?(): void;
   /** Fills the bucket, and retries the polls that have failed. */
   resetBudget?(): void;
   /** The gauges that only the source knows. */
@@ -154,7 +156,7 @@ export class SourceStatistics {
   /** Logs that a stream waits for a spent budget, and returns the problem. */
   spent(problem: string): string {
     const advice =
-      'restarts do not reset the count, so set "saveResults"; if the API has requests left, run "trunkline resume-source CODE --reset-budget"';
+      'restarts do not reset the count; if the API has requests left, run "trunkline resume-source CODE --reset-budget"';
     if (this.warnings.allows())
       this.context.log.warn({ source: this.name, problem, advice }, 'source has spent its budget');
     return problem;

@@ -90,7 +90,7 @@ export class CommandSource implements Source<CommandServiceDefinition, Leave | P
   }
 
   restoreResults(): void {
-    this.poller.restoreWaiting();
+    this.poller.restorer.restoreWaiting();
   }
 
   forgetUnused(): number {

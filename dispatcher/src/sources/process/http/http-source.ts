@@ -36,6 +36,7 @@ export class HttpSource implements Source<HttpServiceDefinition> {
       new HttpFetcher(client),
       results && { results, permit: client.permit, saved: client.saved },
     );
+    client.onLoginDue = () => this.poller.retryFailed();
     this.refresh = new Timeout(client.context.timers, () => this.savePositions());
   }
 
@@ -72,6 +73,10 @@ export class HttpSource implements Source<HttpServiceDefinition> {
     return true;
   }
 
+  resumeLogins(): void {
+    this.client.resumeLogins();
+  }
+
   get standing(): Standing {
     return this.client.budget.standing;
   }
@@ -95,7 +100,7 @@ export class HttpSource implements Source<HttpServiceDefinition> {
   }
 
   restoreResults(): void {
-    this.poller.restoreWaiting();
+    this.poller.restorer.restoreWaiting();
   }
 
   forgetUnused(): number {

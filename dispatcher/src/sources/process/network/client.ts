@@ -68,6 +68,8 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   readonly queue: BudgetQueue;
   readonly saved: SavedState;
   readonly permit: Permit;
+  /** Called when the wait after a refused login is over. */
+  onLoginDue = () => {};
   private readonly transport: Transport;
   private oauth: OAuth | undefined = undefined;
   private requester: Requester | undefined = undefined;
@@ -137,7 +139,12 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     const { oauth } = definition;
     if (!isDeepStrictEqual(oauth, this.oauth?.definition))
       this.oauth = oauth && new OAuth(oauth, this.context, this.statistics);
+    if (this.oauth !== undefined) this.oauth.onLoginDue = () => this.onLoginDue();
     this.replaceRequester(oauth && this.requesterFor(oauth));
+  }
+
+  resumeLogins(): void {
+    this.oauth?.resume();
   }
 
   private requesterFor({ url, form }: OAuthDefinition): Requester {
@@ -256,7 +263,9 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
       this.context.log.info(fields, 'source pauses, as a successful response has asked');
     }
     const token = this.tokens.get(headers);
-    return { ...verdict, status, hasNewToken: token !== undefined && this.judgeToken(token, status, verdict) };
+    const hasNewToken = token !== undefined && this.judgeToken(token, status, verdict);
+    const problem = verdict.problem && (this.oauth?.explain(verdict.problem) ?? verdict.problem);
+    return { ...verdict, status, hasNewToken, problem };
   }
 
   /** Returns true if the response rejects the token, and repeating the request gets a newer one. */
@@ -280,7 +289,9 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     this.statistics.answered();
     this.queue.obey(verdict);
     const token = verdict.rejectsToken ? this.tokens.get(headers) : undefined;
-    return token === undefined ? verdict : { ...verdict, hasNewToken: this.oauth!.rejected(token, 'message') };
+    if (token === undefined) return verdict;
+    const hasNewToken = this.oauth!.rejected(token, 'message');
+    return { ...verdict, hasNewToken, problem: this.oauth!.explain(verdict.problem) };
   }
 
   /**

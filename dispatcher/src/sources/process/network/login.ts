@@ -1,11 +1,17 @@
 // Where a token is in the answer of its endpoint, and how requests carry it.
+import { parseDuration } from '../../../options/units.js';
 import type { OAuthDefinition } from '../../kinds/oauth.js';
 import { Pointer, scalarText } from '../pointer.js';
 import type { TokenAnswer } from './token-endpoint.js';
 
-/** Whether the endpoint is declared to differ from OAuth. Such servers often lock an account after a few failures. */
-export const isLogin = ({ token, expiresIn, send }: OAuthDefinition): boolean =>
-  (token ?? expiresIn ?? send) !== undefined;
+const NO_LIFETIME =
+  'the login has no number of seconds at "oauth.expiresIn"; correct it, or set a duration such as "30m"';
+const SEVERAL_LIFETIMES =
+  'the cookies of the login have different lifetimes, and the shortest counts; to log in less often, set "oauth.expiresIn" to a duration';
+
+/** Returns the first wait after a refused login, in ms. Servers with their own kind of login often lock an account. */
+export const refusalWaitOf = ({ refusalWait, token = '/access_token' }: OAuthDefinition): number =>
+  refusalWait ?? (token === '/access_token' ? 0 : 300_000);
 
 const usesCookies = ({ token }: OAuthDefinition) => token?.toLowerCase() === 'set-cookie';
 
@@ -52,12 +58,16 @@ export function readToken(
 }
 
 /** Returns the lifetime of the token, in ms. Without a stated one, the token is used until it is rejected. */
-export function lifetimeOf(definition: OAuthDefinition, answer: TokenAnswer): number {
-  const seconds = Number(textAt(definition.expiresIn ?? '/expires_in', answer));
-  if (seconds > 0) return seconds * 1000;
+export function lifetimeOf(definition: OAuthDefinition, answer: TokenAnswer, advise: (text: string) => void): number {
+  const { expiresIn } = definition;
+  const stated = parseDuration(expiresIn) ?? 1000 * Number(textAt(expiresIn ?? '/expires_in', answer));
+  if (stated > 0) return stated;
+  if (expiresIn !== undefined) advise(NO_LIFETIME);
   if (!usesCookies(definition)) return Number.POSITIVE_INFINITY;
   // Any of the cookies may be the session's.
-  return Math.max(...[...cookiesOf(answer).values()].map(({ lifetime }) => lifetime));
+  const lifetimes = new Set([...cookiesOf(answer).values()].map(({ lifetime }) => lifetime));
+  if (lifetimes.size > 1) advise(SEVERAL_LIFETIMES);
+  return Math.min(...lifetimes);
 }
 
 /** Adds the token to the headers of a request. Cookies join those of the source's `headers`. */

@@ -1,10 +1,11 @@
 import { isDeepStrictEqual } from 'node:util';
+import { exponentialDelay } from '../../../core/backoff.js';
 import type { OAuthDefinition } from '../../kinds/oauth.js';
 import { requestedPause } from '../rate-limit.js';
 import { Withheld } from '../rotation-guard.js';
-import { backoff, type SourceContext, SourceError, type SourceStatistics } from '../source.js';
+import { backoff, type SourceContext, SourceError, type SourceStatistics, Timeout } from '../source.js';
 import { assertionFields, lacksSubject } from './assertion.js';
-import { isLogin, lifetimeOf, readToken } from './login.js';
+import { lifetimeOf, readToken, refusalWaitOf } from './login.js';
 import type { AccessToken, Holder, RefreshToken } from './refresh-token.js';
 import type { TokenAnswer, TokenEndpoint } from './token-endpoint.js';
 
@@ -14,10 +15,10 @@ const RENEW_AFTER = 0.8;
 const MIN_MARGIN = 2000;
 /** Minimum time between two token requests, in ms. */
 const MIN_INTERVAL = 1000;
-/** The first and the longest delay after a login has been refused, in ms. */
-const LOGIN_BACKOFF = { first: 300_000, longest: 3_600_000 };
+/** The time up to which `refusalWait` doubles, in ms. */
+const MAX_REFUSAL_WAIT = 3_600_000;
 /** The statuses below 500 which state that a login has not reached the check of its password. */
-const NOT_CHECKED = [404, 408];
+const NOT_CHECKED = [404, 408, 409, 429];
 /** Number of consecutive answers with 403 that count as a rejection. A single one usually concerns its URL. */
 const MAX_FORBIDDEN = 3;
 /** Time after which a token that a feed has not rejected counts as accepted, in ms. */
@@ -42,8 +43,11 @@ export class OAuth {
   /** Number of those failures in which the endpoint has refused the request. */
   private refusals = 0;
   private notBefore = Number.NEGATIVE_INFINITY;
-  /** The end of the wait after rejected sessions, which some servers issue for a wrong password. */
-  private noLoginBefore = Number.NEGATIVE_INFINITY;
+  /** Runs after a refused login, or after rejected sessions, which some servers issue for a wrong password. */
+  private readonly loginWait: Timeout;
+  private loginWaitMs = 0;
+  /** Called when that wait has expired or has been lifted. */
+  onLoginDue = () => {};
   /** Number of consecutive tokens that were rejected in a response, and in a message after a successful response. */
   private readonly rejections = { response: 0, message: 0 };
   private forbidden = 0;
@@ -52,7 +56,21 @@ export class OAuth {
     readonly definition: OAuthDefinition,
     private readonly context: SourceContext,
     private readonly statistics: SourceStatistics,
-  ) {}
+  ) {
+    this.loginWait = new Timeout(context.timers, () => this.onLoginDue());
+  }
+
+  /** Adds the wait for the next login, if there is one, to the description of a problem. */
+  explain(problem: string): string {
+    if (!this.loginWait.active) return problem;
+    return `${problem}; logins are paused for ${Math.ceil(this.loginWaitMs / 1000)} s, or until "trunkline resume-source"`;
+  }
+
+  resume(): void {
+    if (!this.loginWait.active) return;
+    this.notBefore = Number.NEGATIVE_INFINITY;
+    this.loginWait.start(0);
+  }
 
   /** Starts a renewal if one is due. Returns the token if a request need not wait for that. */
   current(requester: Requester): AccessToken | undefined {
@@ -75,7 +93,7 @@ export class OAuth {
   }
 
   private get mayRenew(): boolean {
-    return this.context.clock.now() >= Math.max(this.notBefore, this.noLoginBefore);
+    return this.context.clock.now() >= this.notBefore && !this.loginWait.active;
   }
 
   private startRenewal(requester: Requester): Promise<void> {
@@ -94,7 +112,9 @@ export class OAuth {
     const { token, failure } = this;
     // Another 401 would hide why there is no new token.
     const isSpent =
-      this.isRejected && failure !== undefined && (failure.cause instanceof Withheld || isLogin(this.definition));
+      this.isRejected &&
+      failure !== undefined &&
+      (failure.cause instanceof Withheld || refusalWaitOf(this.definition) > 0);
     if (token !== undefined && !isSpent && (failure === undefined || this.context.clock.now() < token.expiresAt))
       return token;
     // No other runner would get a token either.
@@ -105,7 +125,7 @@ export class OAuth {
 
   accepted(): void {
     // A session that works proves the password, even if another URL rejects it.
-    if (this.rejections.message <= 1) this.noLoginBefore = Number.NEGATIVE_INFINITY;
+    if (this.rejections.message <= 1 && this.refusals === 0) this.loginWait.stop();
     this.rejections.response = 0;
     this.forbidden = 0;
   }
@@ -126,15 +146,19 @@ export class OAuth {
       const count = ++this.rejections[place];
       if (count > 1) {
         this.notBefore = Math.max(this.notBefore, now + backoff(MIN_INTERVAL, count));
-        this.noLoginBefore = now + this.loginDelay(count - 1);
+        this.pauseLogins(count - 1);
       } else if (this.failure === undefined) this.notBefore = Number.NEGATIVE_INFINITY;
     }
     return this.pending !== undefined || this.mayRenew;
   }
 
-  /** Returns the delay after consecutive signs of a wrong password, in ms, or 0 for OAuth. */
-  private loginDelay(count: number): number {
-    return isLogin(this.definition) ? backoff(LOGIN_BACKOFF.first, count, LOGIN_BACKOFF.longest) : 0;
+  /** @param count The number of consecutive signs of a wrong password. */
+  private pauseLogins(count: number): void {
+    const first = refusalWaitOf(this.definition);
+    if (first === 0 || this.loginWait.active) return;
+    const wait = exponentialDelay(first, Math.max(first, MAX_REFUSAL_WAIT), count - 1);
+    this.loginWaitMs = Math.max(wait, Math.ceil(this.notBefore - this.context.clock.now()));
+    this.loginWait.start(this.loginWaitMs);
   }
 
   private async renew(requester: Requester): Promise<void> {
@@ -148,18 +172,17 @@ export class OAuth {
       this.forbidden = 0;
       this.notBefore = this.token.issuedAt + MIN_INTERVAL;
     } catch (error) {
-      const isRefused = error instanceof Refusal && error.status < 500 && !NOT_CHECKED.includes(error.status);
-      const loginDelay = isRefused ? this.loginDelay(++this.refusals) : 0;
-      const wait = loginDelay > 0 ? `; the next login waits ${Math.round(loginDelay / 60_000)} minutes` : '';
-      this.failure = new SourceError(`no access token: ${(error as Error).message}${wait}`, true);
-      this.failure.cause = error;
       if (error instanceof Refusal && lacksSubject(this.definition))
         this.statistics.advise(
           'the assertion has no "sub"; if the token endpoint requires it, set it in "oauth.jwt.claims"',
         );
       const pause = error instanceof Refusal ? Math.min(error.pause, 3_600_000) : 0;
       const delay = error instanceof Withheld ? MIN_INTERVAL : backoff(MIN_INTERVAL, ++this.failures);
-      this.notBefore = clock.now() + Math.max(pause, delay, loginDelay);
+      this.notBefore = clock.now() + Math.max(pause, delay);
+      if (error instanceof Refusal && error.status < 500 && !NOT_CHECKED.includes(error.status))
+        this.pauseLogins(++this.refusals);
+      this.failure = new SourceError(this.explain(`no access token: ${(error as Error).message}`), true);
+      this.failure.cause = error;
     }
   }
 
@@ -204,7 +227,7 @@ export class OAuth {
       this.statistics.advise(
         'the "token_type" is not "Bearer", but the token is sent as one; "oauth.send" can change that',
       );
-    const lifetime = lifetimeOf(definition, answer);
+    const lifetime = lifetimeOf(definition, answer, (advice) => this.statistics.advise(advice));
     const renewAfter = Math.min(lifetime * RENEW_AFTER, Math.max(lifetime / 2, lifetime - MIN_MARGIN));
     return { text, issuedAt, renewAt: issuedAt + renewAfter, expiresAt: issuedAt + lifetime };
   }

@@ -1,5 +1,7 @@
+import { writeJson } from '@trunkline/proto';
 import { asDictionary, type Dictionary } from '../../../options/json.js';
 import type { EndpointDefinition } from '../../kinds/endpoint.js';
+import { postsJson } from '../../kinds/oauth.js';
 import { parseDocument } from '../document.js';
 import type { Header } from '../rate-limit.js';
 import { type SourceContext, SourceError, Timeout } from '../source.js';
@@ -31,8 +33,7 @@ export class TokenEndpoint {
 
   /** @throws SourceError */
   async post(form: Readonly<Record<string, string>>): Promise<TokenAnswer> {
-    const { url, headers } = this.source.oauth!;
-    const isJson = Object.entries(headers).some(([name, value]) => /^content-type$/i.test(name) && /json/i.test(value));
+    const { url, headers, json } = this.source.oauth!;
     const request = {
       method: 'POST',
       url,
@@ -42,7 +43,7 @@ export class TokenEndpoint {
         'content-type': 'application/x-www-form-urlencoded',
         ...headers,
       },
-      body: isJson ? JSON.stringify(form) : new URLSearchParams(form).toString(),
+      body: postsJson(headers) ? writeJson({ ...json, ...form }) : new URLSearchParams(form).toString(),
     };
     const limit = Math.max(this.source.timeout, 'refresh_token' in form ? ROTATION_TIMEOUT : 0);
     const controller = new AbortController();

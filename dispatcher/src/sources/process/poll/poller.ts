@@ -8,8 +8,9 @@ import { type Fetcher, isProvisional, type Page, type Pass, type PolledService }
 import { ListCheck } from './list-check.js';
 import type { Poll, Reader, Target } from './poll.js';
 import { PollTable } from './poll-table.js';
+import { Restorer } from './restorer.js';
 import { Results } from './results.js';
-import { type ResultSetting, type SavedResult, SavedResults } from './saved-results.js';
+import { type ResultSetting, SavedResults } from './saved-results.js';
 import { StateReader } from './state-reader.js';
 
 /** Number of intervals without a poll after which a stream is stale. */
@@ -56,8 +57,7 @@ export class Poller<Service extends PolledService> implements Spender {
   private readonly pauseEnd: Timeout;
   private readonly results: Results;
   private readonly saved: SavedResults;
-  /** The polls whose saved results cannot be read yet. Those without a value are not sent meanwhile. */
-  private readonly restoring = new Set<Poll>();
+  readonly restorer: Restorer<Service>;
   /** Number of requests in progress. */
   running = 0;
   averageInterval = 0;
@@ -73,14 +73,20 @@ export class Poller<Service extends PolledService> implements Spender {
     this.results = new Results(fetcher);
     this.table = new PollTable(fetcher, {
       onDue: (poll) =>
-        this.isQueued(poll) || this.awaitsSaved(poll) || poll.pass !== undefined
+        this.isQueued(poll) || this.restorer.isAwaited(poll) || poll.pass !== undefined
           ? this.markLate(poll)
           : this.schedule(poll),
       onForget: (poll) => {
         this.dequeue(poll);
         this.unreachable.delete(poll);
-        this.restoring.delete(poll);
+        this.restorer.forget(poll);
       },
+    });
+    this.restorer = new Restorer(fetcher, this.saved, this.table, {
+      schedule: (poll) => this.schedule(poll),
+      dequeue: (poll) => this.dequeue(poll),
+      deliver: (poll) => this.results.deliver(poll),
+      outdated: (poll) => this.isQueued(poll) && poll.due.start(OUTDATED_LATE),
     });
     fetcher.queue.onPause = () => this.markPaused();
   }
@@ -101,7 +107,7 @@ export class Poller<Service extends PolledService> implements Spender {
     const reader: Reader = { service, params, state, listCheck: new ListCheck(), version: 0 };
     poll.readers.add(reader);
     poll.readersChanged();
-    if (service.saveResults || poll.origin?.isRestored) this.restore(poll);
+    if (service.saveResults || poll.origin?.isRestored) this.restorer.restore(poll);
     const isDue = this.dueIn(poll) <= 0;
     if (this.pause > 0 && isDue) poll.delay = this.pauseReason;
     // A remembered value that is overdue would look current, so the stream waits for the next poll. A stream that a
@@ -147,9 +153,13 @@ export class Poller<Service extends PolledService> implements Spender {
   reconfigured(): void {
     for (const poll of this.table.all()) {
       if (poll.refusal !== undefined && poll.readers.size === 0) this.table.forget(poll);
-      else if (poll.failures > 0) this.retryNow(poll);
     }
+    this.retryFailed();
     this.nextRequest.start(0);
+  }
+
+  retryFailed(): void {
+    for (const poll of this.table.all()) if (poll.failures > 0) this.retryNow(poll);
   }
 
   forgetUnused(): number {
@@ -172,73 +182,11 @@ export class Poller<Service extends PolledService> implements Spender {
     } else if (reader.service.once || poll.pages?.some(isProvisional)) this.table.forget(poll);
     else {
       this.dequeue(poll);
-      this.restoring.delete(poll);
+      this.restorer.forget(poll);
       poll.delay = undefined;
       poll.succeededAt = undefined;
       this.table.release(poll);
     }
-  }
-
-  // ---- Saved results ----
-
-  /** Continues the polls that have waited for their saved results. */
-  restoreWaiting(): void {
-    for (const poll of [...this.restoring]) {
-      this.restore(poll);
-      this.schedule(poll);
-    }
-  }
-
-  /** Gives a poll the newest result that its services have saved, and saves its own for those that have none. */
-  private restore(poll: Poll): void {
-    const { saved, fetcher } = this;
-    const services = [...new Set([...poll.readers].map(({ service }) => service))];
-    this.restoring.delete(poll);
-    if (poll.isInvalidated || (poll.pass ?? poll.failure) !== undefined) return;
-    const isPending = services.some((service) => saved.isPending(service));
-    // The hook `message` selects the values of a saved result too.
-    const needsHooks = fetcher.loadHooks !== undefined && fetcher.hooks === undefined;
-    if (isPending || needsHooks) {
-      this.restoring.add(poll);
-      if (poll.pages === undefined && !poll.due.active) poll.due.start(fetcher.limits.timeout);
-      if (!isPending) void this.restoreWithHooks(poll);
-      return;
-    }
-    for (const service of services) {
-      const result = saved.read(poll, service);
-      if (result !== undefined && result.date > (poll.origin?.date ?? 0)) this.adopt(poll, result);
-      else if (result === undefined && (!poll.origin?.isRestored || saved.has(poll, service)))
-        saved.write(poll, [service]);
-    }
-    if (!poll.origin?.isRestored) return;
-    // A service that shares the request may have had its own copy invalidated, or may not want saved results.
-    poll.isInvalidated = services.some((service) => !saved.has(poll, service));
-    const isFresh = !poll.isInvalidated && this.dueIn(poll) > 0;
-    poll.succeededAt = isFresh ? poll.polledAt : undefined;
-    if (isFresh) poll.delay = undefined;
-    if (isFresh || poll.delay !== undefined) this.results.deliver(poll);
-    else if (this.isQueued(poll)) poll.due.start(OUTDATED_LATE);
-  }
-
-  private awaitsSaved(poll: Poll): boolean {
-    return poll.pages === undefined && this.restoring.has(poll);
-  }
-
-  private async restoreWithHooks(poll: Poll): Promise<void> {
-    // If the module does not start, the poll's request reports that.
-    await this.fetcher.loadHooks!().catch(() => {});
-    if (!this.restoring.delete(poll)) return;
-    if (this.fetcher.hooks !== undefined) this.restore(poll);
-    this.schedule(poll);
-  }
-
-  private adopt(poll: Poll, { pages, date, minInterval }: SavedResult): void {
-    if (!this.table.retain(poll, pages)) return;
-    const { context, scope } = this.fetcher;
-    this.dequeue(poll);
-    poll.origin = { date, scope, isRestored: true };
-    poll.minInterval = minInterval;
-    poll.polledAt = context.clock.now() - Math.max(0, Date.now() - date);
   }
 
   // ---- Scheduling ----
@@ -277,7 +225,7 @@ export class Poller<Service extends PolledService> implements Spender {
 
   private schedule(poll: Poll): void {
     if (poll.readers.size === 0 || poll.pass !== undefined || poll.refusal !== undefined || this.isQueued(poll)) return;
-    if (this.awaitsSaved(poll)) return;
+    if (this.restorer.isAwaited(poll)) return;
     if (poll.target.service.once && poll.pages !== undefined) return;
     const batch = poll.batched?.batch;
     const wait = this.dueIn(poll);
@@ -322,7 +270,7 @@ export class Poller<Service extends PolledService> implements Spender {
       poll.target.service.saveResults || poll.target.service.once ? '' : '; "saveResults" keeps values across restarts';
     if (this.pause > 0) poll.delay = this.pauseReason;
     else if (exhaustion !== undefined)
-      poll.delay = statistics.reason(`polling is late: ${statistics.spent(exhaustion)}${advice}`);
+      poll.delay = statistics.reason(`polling is late: ${statistics.spent(exhaustion + advice)}`);
     else if (poll.failure !== undefined) poll.delay = statistics.reason('the next attempt waits for the budget');
     else if (poll.pages === undefined && poll.pass && this.starved.has(poll.pass))
       poll.delay = statistics.reason(`polling is late: ${this.burstAdvice}`);

@@ -122,6 +122,10 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     return () => this.leave(service, route, outlet);
   }
 
+  resumeLogins(): void {
+    this.client.resumeLogins();
+  }
+
   get standing(): Standing {
     const wait = Math.min(this.definition.dialEvery, this.parts.dialing.notBefore - this.parts.context.clock.now());
     return { ...this.client.budget.standing, waitMs: Math.max(0, Math.ceil(wait)) };
