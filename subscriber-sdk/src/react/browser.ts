@@ -4,10 +4,21 @@ import { consoleLog, openConnection } from '@trunkline/proto/browser';
 import type { ReactElement } from 'react';
 import { type TrunklineProviderProps, useProvider } from './provider.js';
 
-export { type Hooks, keepPreviousData, typedHooks, useClient, useTable, useValue } from './hooks.js';
+export {
+  type EventHooks,
+  type Hooks,
+  keepPreviousData,
+  typedHooks,
+  useClient,
+  useEvents,
+  useTable,
+  useValue,
+} from './hooks.js';
 export type { TrunklineProviderProps } from './provider.js';
 export type {
   TableState,
+  UseEventsOptions,
+  UseEventsResult,
   UseTableOptions,
   UseTableResult,
   UseValueOptions,

@@ -1,4 +1,4 @@
-import { type BodyOf, type CodeOf, encodeParams, paramsKey, type ServiceTypes } from '@trunkline/proto';
+import { type BodyOf, type CodeOf, encodeParams, type ParamsOf, paramsKey, type ServiceTypes } from '@trunkline/proto';
 import { useCallback, useInsertionEffect, useMemo, useRef, useSyncExternalStore } from 'react';
 import { type Client, latestOf } from '../client.js';
 import type { Message } from '../message.js';
@@ -6,14 +6,19 @@ import type { TableOptions } from '../options.js';
 import type { Table } from '../table.js';
 import type { ParamsAnd, Parsed, TypedClient } from '../typed-client.js';
 import { type Run, startOf } from './early-data.js';
+import { type EventListeners, EventReader } from './event-reader.js';
 import { useClientSource, useCounter, useLatest } from './provider.js';
 import type { Store } from './store.js';
 import { clientStore, type Shape, tableStore, type View } from './stores.js';
 import type {
   EarlyData,
+  EventHandler,
+  EventsState,
   GivenRows,
   TableHookOptions,
   TableState,
+  UseEventsOptions,
+  UseEventsResult,
   UseTableOptions,
   UseTableResult,
   UseValueResult,
@@ -137,6 +142,50 @@ export function useValue<Value>(code: number, params?: unknown, options: ValueHo
   return useMemo(() => ({ value: result[0], ...result[1] }), [result]);
 }
 
+/**
+ * Calls a handler once for each event of a stream, in order. The hook keeps its position across renders, reconnects and
+ * new tokens of the same user, and starts over for another user or other params.
+ * @param code Service code.
+ * @param params Parameters of the stream, which are compared by value.
+ * @param onEvent May be written inline: the hook calls the function of the latest render.
+ */
+export function useEvents<Value = unknown>(
+  code: number,
+  params: unknown,
+  onEvent: EventHandler<Value>,
+  options: UseEventsOptions<Value> = {},
+): UseEventsResult {
+  const { enabled = true, decode = (message) => message.json() as Value, onGap, ...terms } = options;
+  const source = useClientSource();
+  const [attempt, retry] = useCounter();
+  const request = JSON.stringify([code, identityOf(params), terms]);
+  const reader = useMemo(() => new EventReader(code, { ...terms, params }), [source.login, request]);
+  const listeners = useLatest<EventListeners>({
+    message: (message) => onEvent(decode(message), message),
+    gap: (gap) => onGap?.(gap),
+  });
+  const committed = useRef<object | undefined>(undefined);
+  const store: Store<EventsState> = useMemo(
+    () =>
+      reader.store(enabled ? source : undefined, () => (committed.current === store ? listeners.current : undefined)),
+    [reader, source, enabled, attempt],
+  );
+  useInsertionEffect(() => {
+    committed.current = store;
+    return () => {
+      committed.current = undefined;
+    };
+  }, [store]);
+  const state = useStore(store);
+  const latest = useLatest({ source, reader, error: state.error });
+  const refetch = useCallback(() => {
+    latest.current.source.recover(latest.current.error);
+    latest.current.reader.rewindIfCompleted();
+    retry();
+  }, []);
+  return useMemo(() => ({ ...state, refetch }), [state]);
+}
+
 /** Pass this function as `placeholderData` to keep the previous data on the page while new params load. */
 export function keepPreviousData<Data>(previous: Data | undefined): Data | undefined {
   return previous;
@@ -174,7 +223,18 @@ export interface Hooks<Services extends ServiceTypes<Services>> {
   useClient(): TypedClient<Services> | undefined;
 }
 
+/** Separate from `Hooks`, so that an application's mock of that interface does not need this hook. */
+export interface EventHooks<Services extends ServiceTypes<Services>> {
+  /** Calls a handler once for each event of a stream, in order. */
+  useEvents<Code extends CodeOf<Services>, Value = Parsed<BodyOf<Services[Code]>>>(
+    code: Code,
+    params: ParamsOf<Services[Code]>,
+    onEvent: EventHandler<NoInfer<Value>>,
+    options?: UseEventsOptions<Value>,
+  ): UseEventsResult;
+}
+
 /** Returns the hooks with types that check codes and params against `Services`, and give values the declared type. */
-export function typedHooks<Services extends ServiceTypes<Services>>(): Hooks<Services> {
-  return { useTable, useValue, useClient } as unknown as Hooks<Services>;
+export function typedHooks<Services extends ServiceTypes<Services>>(): Hooks<Services> & EventHooks<Services> {
+  return { useTable, useValue, useEvents, useClient } as unknown as Hooks<Services> & EventHooks<Services>;
 }

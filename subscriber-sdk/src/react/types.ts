@@ -1,5 +1,7 @@
 import type { TrunklineError } from '@trunkline/proto';
-import type { TableOptions } from '../options.js';
+import type { Message } from '../message.js';
+import type { SubscribeOptions, TableOptions } from '../options.js';
+import type { GapEvent } from '../subscriptions/subscription.js';
 import type { TableStatus } from '../table.js';
 
 /** What a hook shows until its subscription has loaded. `Given` is the form in which it accepts its `Data`. */
@@ -68,3 +70,32 @@ export interface UseTableResult<Value = unknown> extends TableState<Value>, Hook
 
 /** The result of `useValue`. */
 export interface UseValueResult<Value = unknown> extends ValueState<Value>, HookControls {}
+
+/** Handles one event. If it returns a promise, the next event waits for it. */
+export type EventHandler<Value> = (event: Value, message: Message) => unknown;
+
+/** The options of `useEvents`. */
+export interface UseEventsOptions<Value = unknown> extends Pick<SubscribeOptions, 'filter' | 'overflow'> {
+  /** Whether the hook begins with the retained events (`kept`, the default) or with the next one (`live`). */
+  readonly start?: 'kept' | 'live';
+  /** Whether to subscribe. While it is false, the hook keeps its position. Default: true. */
+  readonly enabled?: boolean;
+  /** Converts a message to its event. Default: `message.json()`. */
+  readonly decode?: (message: Message) => Value;
+  /** Called when events may have been lost. */
+  readonly onGap?: ((gap: GapEvent) => unknown) | undefined;
+}
+
+export interface EventsState extends HookState {
+  /** How often events may have been lost, for this user and these params. */
+  readonly gaps: number;
+}
+
+/** The result of `useEvents`. */
+export interface UseEventsResult extends EventsState {
+  /**
+   * Subscribes again after the last event, and reconnects if the connection has failed. The function never changes its
+   * identity.
+   */
+  readonly refetch: () => void;
+}

@@ -43,6 +43,10 @@ useValue(1001);
 useValue(1001, { symbol: '' }, { initialData: 'text' });
 useValue(1001, { symbol: '' }, { placeholderData: keepPreviousData }).value?.price.toFixed();
 useTable<number>(1, {}, { placeholderData: keepPreviousData, initialData: [['a', 1]] }).refetch();
+const { useEvents } = typedHooks<Services>();
+useEvents(1001, { symbol: '' }, ({ price }) => price.toFixed()).gaps.toFixed();
+// @ts-expect-error params of another type
+useEvents(1001, { symbol: 1 }, () => {});
 const state = { status: 'live', reason: '', error: undefined } as const;
 export const mockedTable: ReturnType<typeof useTable> = { rows: new Map(), ...state };
 export const mockedValue: ReturnType<typeof useValue> = { value: undefined, ...state };
