@@ -77,8 +77,8 @@ function groupedBy(entries) {
   return { groups: [{ name, debugName: 'entry points' }], includeDependenciesRecursively: false };
 }
 
-async function bundle(entries, dir, platform) {
-  const build = await rolldown({
+function prepare(entries, platform) {
+  return rolldown({
     input: Object.fromEntries([...entries].map(([file, name]) => [basename(name, '.js'), file])),
     cwd: root,
     platform,
@@ -92,6 +92,10 @@ async function bundle(entries, dir, platform) {
     checks: { moduleLevelDirective: false },
     plugins: [{ name: 'compiled-modules', load }],
   });
+}
+
+async function bundle(entries, dir, platform) {
+  const build = await prepare(entries, platform);
   const { output: files } = await build.generate({
     dir,
     chunkFileNames: 'chunk-[hash].js',
@@ -104,6 +108,39 @@ async function bundle(entries, dir, platform) {
   mkdirSync(dir);
   await Promise.all(files.map((chunk) => write(join(dir, chunk.fileName), chunk)));
 }
+
+/** The globals that Jest's jsdom environment lacks, with the Node.js modules that have them. */
+const ABSENT_IN_JSDOM = { TextEncoder: 'util', TextDecoder: 'util', MessageChannel: 'worker_threads' };
+
+/** Writes the SDKs for Jest, whose `require` cannot load ES modules. Runtimes and bundlers keep using those. */
+async function bundleCommonJs(entries, dir, platform) {
+  const build = await prepare(entries, platform);
+  await build.write({
+    dir,
+    format: 'cjs',
+    entryFileNames: '[name].cjs',
+    chunkFileNames: 'chunk-[hash].cjs',
+    codeSplitting: groupedBy(entries),
+    keepNames: true,
+    strict: true,
+    comments: false,
+    dynamicImportInCjs: false,
+    intro: Object.entries(ABSENT_IN_JSDOM)
+      .map(
+        ([name, from]) =>
+          `const ${name} = globalThis.${name} ?? globalThis.process?.getBuiltinModule?.('${from}').${name};`,
+      )
+      .join('\n'),
+  });
+}
+
+/**
+ * The dispatcher has ES modules as dependencies and imports its users' modules, so Node.js itself has to load it. In a
+ * test's context, Jest replaces both `process` and `createRequire`.
+ */
+const COMMONJS_DISPATCHER = `const { createRequire } = require('node:vm').runInThisContext('process').getBuiltinModule('module');
+module.exports = createRequire(__filename)('../dispatcher.js');
+`;
 
 /** An import that only fixes the order of chunks. No module has side effects, and users' bundlers warn about it. */
 const UNUSED_CHUNK = /^import "\.\/chunk-[\w-]+\.js";$/gm;
@@ -133,4 +170,12 @@ function noticeOf(name) {
 rmSync(output, { recursive: true, force: true });
 await bundle(nodeEntries, output, 'node');
 await bundle(exportedAs('browser'), join(output, 'browser'), 'browser');
+const sdkFiles = new Set(exportedAs('browser').values());
+await bundleCommonJs(
+  new Map([...nodeEntries].filter(([, file]) => sdkFiles.has(file))),
+  join(output, 'commonjs'),
+  'node',
+);
+await bundleCommonJs(exportedAs('browser'), join(output, 'commonjs/browser'), 'browser');
+writeFileSync(join(output, 'commonjs/dispatcher.cjs'), COMMONJS_DISPATCHER);
 writeFileSync(join(output, 'LICENSES'), inlined.map(noticeOf).join('\n'));

@@ -85,6 +85,7 @@ async function main() {
   if (options.install) {
     await installPrograms(options.suite === 'long');
     for (const folder of ['tools/', '../bench/']) installOnDemand(new URL(folder, import.meta.url));
+    if (options.suite === 'long') installOnDemand(new URL('runners/', import.meta.url));
   }
   process.env[REQUIRE_ALL_VARIABLE] = options.requireAll ? '1' : '';
   if (!options.released) return runInBatches(files, options);

@@ -58,10 +58,13 @@ class BrowserAlarm implements Alarm {
   private readonly channel = new MessageChannel();
 
   constructor(private readonly advance: () => void) {
-    (this.channel.port1 as unknown as { onmessage: () => void }).onmessage = () => {
+    const port = this.channel.port1 as unknown as { onmessage: () => void; unref?(): void };
+    port.onmessage = () => {
       this.posted = false;
       this.advance();
     };
+    // Under jsdom, this is a port of Node.js, which would keep the test runner from exiting.
+    port.unref?.();
   }
 
   set(deadline: number): void {

@@ -6,6 +6,7 @@ export { type FaultListener, reportFault } from './fault.js';
 export { Fifo } from './fifo.js';
 export type * from './globals.js';
 export { IdMap } from './id-map.js';
+export { keepUnproxied } from './keep-unproxied.js';
 export { KnownOptions } from './known-options.js';
 export { aborted, onAbort } from './on-abort.js';
 export {

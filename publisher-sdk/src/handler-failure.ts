@@ -56,7 +56,11 @@ function sendable(thrown: unknown): TrunklineError | undefined {
 /** Returns true if `thrown` is a subscription's end reason, or an abort error caused by it. Never throws. */
 export function isReason(reason: TrunklineError | undefined, thrown: unknown): boolean {
   try {
-    return thrown === reason || (thrown instanceof Error && (thrown.cause === reason || thrown.name === 'AbortError'));
+    if (thrown === reason) return true;
+    // Under Jest, the errors of Node.js belong to another realm.
+    const isError =
+      thrown instanceof Error || /^\[object (Error|DOMException)]$/.test(Object.prototype.toString.call(thrown));
+    return isError && ((thrown as Error).cause === reason || (thrown as Error).name === 'AbortError');
   } catch {
     return false;
   }

@@ -5,6 +5,7 @@ import {
   Flag,
   type Header,
   isThenable,
+  keepUnproxied,
   keyBytes,
   LoadPhase,
   payload,
@@ -73,6 +74,10 @@ const COMPLETED = new TrunklineError('COMPLETED');
 
 /** @internal The provider's side of one stream in one session. */
 export class ProviderSubscription implements Subscription {
+  static {
+    keepUnproxied(ProviderSubscription, 'ProviderSubscription');
+  }
+
   private state: State = 'starting';
   private reason: TrunklineError | undefined = undefined;
   private cleanup: (() => unknown) | undefined = undefined;

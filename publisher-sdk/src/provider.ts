@@ -4,6 +4,7 @@ import {
   Emitter,
   FIRST_APPLICATION_TYPE,
   integer,
+  keepUnproxied,
   type Log,
   type Meta,
   payload,
@@ -115,6 +116,10 @@ const taken = new WeakSet<Connection>();
  * no I/O itself: it uses an outgoing connection (`attach`) or accepts connections from dispatchers (`host`).
  */
 export class Provider implements AsyncDisposable {
+  static {
+    keepUnproxied(Provider, 'Provider');
+  }
+
   /** Current connection state. */
   state: ProviderState = 'disconnected';
   /** Reason why the provider closed. Undefined until then. */

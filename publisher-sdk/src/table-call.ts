@@ -1,4 +1,13 @@
-import { type ErrorCode, Flag, isThenable, paramsKey, shown, Timer, TrunklineError } from '@trunkline/proto';
+import {
+  type ErrorCode,
+  Flag,
+  isThenable,
+  keepUnproxied,
+  paramsKey,
+  shown,
+  Timer,
+  TrunklineError,
+} from '@trunkline/proto';
 import { messageOf } from '@trunkline/proto/internal/thrown';
 import { type Deferred, deferred } from './deferred.js';
 import { handlerFailure } from './handler-failure.js';
@@ -22,6 +31,10 @@ export function tableHandler(handler: TableHandler): Handler {
 
 /** One call of a table's handler. */
 class TableCall implements ProvidedTable {
+  static {
+    keepUnproxied(TableCall, 'TableCall');
+  }
+
   readonly #subscription: ProviderSubscription;
   readonly #sender: TableSender;
   readonly #pending = new PendingReplacements();

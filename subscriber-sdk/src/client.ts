@@ -3,6 +3,7 @@ import {
   encodeMessage,
   FIRST_APPLICATION_TYPE,
   integer,
+  keepUnproxied,
   type Log,
   type Meta,
   OFFSET,
@@ -86,6 +87,10 @@ const clients = new WeakMap<Connection, Client>();
  * `connect`. After a reconnect, the client resubscribes automatically. A connection has at most one client.
  */
 export class Client extends Events<ClientEvents> implements AsyncDisposable {
+  static {
+    keepUnproxied(Client, 'Client');
+  }
+
   #state: ClientState = 'disconnected';
   #closed: Promise<void> | undefined;
   #reason: TrunklineError | undefined;

@@ -1,4 +1,4 @@
-import { Fifo, type TrunklineError } from '@trunkline/proto';
+import { Fifo, keepUnproxied, type TrunklineError } from '@trunkline/proto';
 import type { Message } from './message.js';
 
 interface NextWaiter<Item> {
@@ -33,6 +33,10 @@ const done: IteratorReturnResult<undefined> = Object.freeze({ done: true, value:
 
 /** Async iterator behind a `for await` loop over a subscription or consumer. */
 export class MessageIterator<Item = Message> implements AsyncIterableIterator<Item, undefined> {
+  static {
+    keepUnproxied(MessageIterator, 'MessageIterator');
+  }
+
   private readonly waiters = new Fifo<NextWaiter<Item>>();
   /** Messages yielded but not yet finished. There are several only after concurrent `next()` calls. */
   private readonly given = new Fifo<Item>();

@@ -1,6 +1,7 @@
 import {
   aborted,
   incompleteAnswer,
+  keepUnproxied,
   LoadPhase,
   type Log,
   onAbort,
@@ -71,6 +72,10 @@ export let endTable: (table: Table<unknown>, error: TrunklineError, failed: bool
  * reconnect or a restart of the provider, the table keeps its previous contents until the new state is complete.
  */
 export class Table<Value = unknown> extends Events<TableEvents> implements ReadonlyMap<string, Value>, AsyncDisposable {
+  static {
+    keepUnproxied(Table, 'Table');
+  }
+
   #rows = new Map<string, Value>();
   /** Receives the responses. It differs from `#rows` while a new state is incomplete. */
   #target = this.#rows;

@@ -1,4 +1,5 @@
 import { TrunklineError } from '../errors.js';
+import { isBytes } from './is-bytes.js';
 import type { AttributeValue } from './meta.js';
 
 /** The digits of `Number.MAX_SAFE_INTEGER` (2^53-1), as ASCII bytes. */
@@ -104,7 +105,7 @@ export function writeJson(value: unknown): string | undefined {
  * @internal
  */
 export function markedJson(value: AttributeValue): unknown {
-  if (value instanceof Uint8Array) return { base64: btoa(String.fromCharCode(...value)) };
+  if (isBytes(value)) return { base64: btoa(String.fromCharCode(...value)) };
   if (typeof value !== 'number' || (Number.isFinite(value) && !Object.is(value, -0))) return value;
   return { double: Object.is(value, -0) ? '-0' : String(value) };
 }

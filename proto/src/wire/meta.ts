@@ -1,4 +1,5 @@
 import { TrunklineError } from '../errors.js';
+import { isBytes } from './is-bytes.js';
 import { trunkline } from './schema.js';
 import { isWellFormed } from './text.js';
 
@@ -137,7 +138,7 @@ function encodeValue(name: string, value: unknown): trunkline.Value.$Properties 
       if (value >= 0n && value <= MAX_UINT) return { uint: long(value) as never };
       throw new TrunklineError('META_INVALID', `attribute ${name} does not fit in 64 bits`);
     default:
-      if (value instanceof Uint8Array) return { bytes: value };
+      if (isBytes(value)) return { bytes: value };
       throw new TrunklineError('META_INVALID', `attribute ${name} must be a string, number, bigint, boolean or bytes`);
   }
 }

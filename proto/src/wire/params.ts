@@ -1,5 +1,6 @@
 import { TrunklineError } from '../errors.js';
 import { textOf } from '../thrown.js';
+import { isBytes } from './is-bytes.js';
 import { type JsonFault, JsonReader } from './json.js';
 import { isWellFormed } from './text.js';
 
@@ -25,7 +26,7 @@ const strictUtf8 = /* @__PURE__ */ new TextDecoder('utf-8', { fatal: true, ignor
  */
 export function encodeParams(value: unknown): Uint8Array {
   if (value === undefined) return new Uint8Array(0);
-  if (value instanceof Uint8Array) return new Uint8Array(value);
+  if (isBytes(value)) return new Uint8Array(value);
   return encodeText(paramsText(value));
 }
 
@@ -34,7 +35,7 @@ export function encodeParams(value: unknown): Uint8Array {
  * @internal
  */
 export function packParams(value: unknown): Uint8Array | string {
-  if (value === undefined || value instanceof Uint8Array) return encodeParams(value);
+  if (value === undefined || isBytes(value)) return encodeParams(value);
   const text = paramsText(value);
   return isAscii(text) ? text : utf8.encode(text);
 }

@@ -1,4 +1,5 @@
 import { fields as schema } from '../generated/fields.js';
+import { isBytes } from './is-bytes.js';
 
 /*
  * Table-driven protobuf codec for browsers. It produces the same bytes and values as the generated codec with a tenth
@@ -121,7 +122,7 @@ function integerOf(value: number | boolean | Bits): bigint {
 }
 
 function isDefault(value: unknown): boolean {
-  if (value instanceof Uint8Array) return value.length === 0;
+  if (isBytes(value)) return value.length === 0;
   if (typeof value === 'object' && value !== null && 'low' in value) return integerOf(value as Bits) === 0n;
   return value === 0 || value === '' || value === false;
 }

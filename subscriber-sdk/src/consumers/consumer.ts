@@ -1,6 +1,7 @@
 import {
   Fifo,
   isThenable,
+  keepUnproxied,
   type Log,
   type payload,
   type Session,
@@ -72,6 +73,10 @@ const MAX_TRACKED = 100_000;
  * to the group for redelivery, and the consumer resumes after the reconnect.
  */
 export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<QueueMessage>, AsyncDisposable {
+  static {
+    keepUnproxied(Consumer, 'Consumer');
+  }
+
   /** Current state of the consumer. */
   state: ConsumerState = 'pending';
   /**

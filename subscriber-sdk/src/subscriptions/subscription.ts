@@ -1,5 +1,6 @@
 import {
   type ErrorCode,
+  keepUnproxied,
   keyBytes,
   type Log,
   type Timers,
@@ -198,6 +199,10 @@ export let inputOf: (subscription: Subscription) => SubscriptionInput;
  * the last message received, which may be ahead of the last message delivered.
  */
 export class Subscription extends Events<SubscriptionEvents> implements AsyncIterable<Message>, AsyncDisposable {
+  static {
+    keepUnproxied(Subscription, 'Subscription');
+  }
+
   #state: SubscriptionState = 'pending';
   #epoch = '';
   #accepted = false;

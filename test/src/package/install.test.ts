@@ -107,4 +107,29 @@ test('the tarball installs into an empty folder without running scripts', requir
     const typescript = createRequire(import.meta.url).resolve('typescript/package.json');
     return assertCompiles(t, installation, join(dirname(typescript), 'bin', 'tsc'));
   });
+
+  await t.test('a bundle has one copy of an SDK that is both imported and required', async () => {
+    const stdin = {
+      contents: `export * from 'trunkline/subscriber'; console.log(require('trunkline/subscriber'));`,
+      resolveDir: installation.folder,
+    };
+    for (const platform of ['browser', 'node'] as const) {
+      const { metafile } = await build({ stdin, platform, format: 'esm', bundle: true, write: false, metafile: true });
+      assert.doesNotMatch(Object.keys(metafile.inputs).join(), /lib\/commonjs/);
+    }
+  });
+
+  await t.test('the SDKs work where require cannot load ES modules, as in Jest', async () => {
+    const address = await installation.startDispatcher([{ code: 1 }]);
+    const program = `Promise.all(['publisher', 'subscriber'].map((name) => require('trunkline/' + name).connect('${address}')))
+      .then(async ([provider, client]) => {
+        provider.provide(1, () => 42);
+        console.log((await client.request(1)).text());
+        await Promise.all([client.close(), provider.close()]);
+      })`;
+    assert.equal(
+      await run(t, installation.folder, process.execPath, '--no-experimental-require-module', '--eval', program),
+      '42\n',
+    );
+  });
 });

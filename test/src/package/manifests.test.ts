@@ -31,7 +31,15 @@ test('the combined package has the same exports and dependencies as the workspac
       const types = target.default.replace('.', `./${folder}`).replace(/\.js$/, '.d.ts');
       const browser = browserExports.includes(combined) ? { browser: `./lib/browser/${file}` } : {};
       const server = combined === './react' ? { 'react-server': './lib/react-server.js' } : {};
-      return [combined, { types, ...server, ...browser, default: `./lib/${file}` }];
+      const require = {
+        ...(browser.browser && {
+          browser: { module: browser.browser, default: `./lib/commonjs/browser/${file.replace('.js', '.cjs')}` },
+        }),
+        ...Object.fromEntries(['module', 'module-sync', 'bun', 'deno'].map((loader) => [loader, `./lib/${file}`])),
+        default: `./lib/commonjs/${file.replace('.js', '.cjs')}`,
+      };
+      const forJest = browser.browser || combined === './dispatcher' ? { require } : {};
+      return [combined, { types, ...server, ...forJest, ...browser, default: `./lib/${file}` }];
     }),
   );
   assert.deepEqual(whole.exports, { ...Object.fromEntries(exports), './package.json': './package.json' });

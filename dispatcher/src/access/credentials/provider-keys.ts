@@ -1,3 +1,4 @@
+import util from 'node:util';
 import type { KeyProviderDefinition, KeyWatcher } from '../access.js';
 import { isSameKey, type PublicKey } from './public-keys.js';
 
@@ -26,7 +27,7 @@ export class ProviderKeys {
   /** Downloads the keys, or joins the download in progress. Never rejects. */
   refresh(): Promise<void> {
     if (this.download === undefined) {
-      const abort = new AbortController();
+      const abort = controllerForFetch();
       this.download = { abort, done: this.run(abort) };
     }
     return this.download.done;
@@ -82,5 +83,15 @@ export class ProviderKeys {
     this.keys = keys;
     this.problem = '';
     if (isWithdrawn) this.watcher.keysWithdrawn();
+  }
+}
+
+/** jsdom replaces the global `AbortController` with one whose signals `fetch` rejects. */
+function controllerForFetch(): AbortController {
+  try {
+    return util.transferableAbortController();
+  } catch {
+    // Other runtimes may lack this function.
+    return new AbortController();
   }
 }

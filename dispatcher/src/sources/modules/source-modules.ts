@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events';
 import { type SourcesDefinition, withoutSecrets } from '../definitions.js';
 import type { ModuleCode, ModuleDefinition } from '../module-code.js';
 import { type ProbeResult, probeModule } from './probe.js';
@@ -60,9 +59,7 @@ export class SourceModules {
   private retryTimer: NodeJS.Timeout | undefined = undefined;
   private readonly closing = new AbortController();
 
-  constructor(private readonly events: ModuleEvents) {
-    setMaxListeners(0, this.closing.signal);
-  }
+  constructor(private readonly events: ModuleEvents) {}
 
   /** Tests every module, for `trunkline check`. */
   static async check(definition: SourcesDefinition): Promise<ModuleProblem[]> {

@@ -1,0 +1,34 @@
+// The short form of `test-runners.long.ts`, with the parts of jsdom and Vue that matter to the package.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { root } from '../docs/repository.js';
+import { requires } from '../support/requirements.js';
+import { run } from './installation.js';
+
+const program = `
+import { createRequire } from 'node:module';
+import { runInNewContext } from 'node:vm';
+const { ref } = createRequire(process.cwd() + '/test/tools/')('@vue/reactivity');
+globalThis.AbortController = class {
+  signal = { addEventListener() {}, removeEventListener() {} };
+  abort() {}
+};
+const { Daemon } = await import('trunkline/dispatcher');
+const daemon = await Daemon.start({ configuration: { services: [{ code: 1, keep: 'lastPerKey' }], log: { level: 'error' } } });
+const open = async (name) => ref(await (await import('trunkline/' + name)).connect(daemon.address)).value;
+const [provider, client] = [await open('publisher'), await open('subscriber')];
+provider.provideTable(1, (rows) => ref(rows).value.replace([['a', rows.params]]));
+const table = ref(client.table(1, runInNewContext('Uint8Array.of(55)'))).value;
+await table.ready();
+console.log(table.get('a'), ref(client.subscribe(1)).value.state);
+await Promise.all([client.close(), provider.close()]);
+await daemon.stop();
+`;
+
+test(
+  'the package works in Vue state, with a foreign AbortController and bytes of another realm',
+  requires('vue'),
+  async (t) => {
+    assert.equal(await run(t, root, process.execPath, '--input-type=module', '--eval', program), '7 pending\n');
+  },
+);
