@@ -87,7 +87,10 @@ export class Modules {
     this.core = core;
     this.daemon = options.daemon ?? {};
 
-    this.authenticator = new Authenticator({ context, log, audit, bulkTasks, credentials, date }, configuration);
+    this.authenticator = new Authenticator(
+      { context, log, audit, claimWarnings: this.core.claimWarnings, bulkTasks, credentials, date },
+      configuration,
+    );
     this.renewals = new TokenRenewals(this.authenticator, date);
     this.statics = new StaticProviders(core, (provider) => this.providerSessions.dial(provider));
     this.registry = new Registry(core, configuration.services, handlers, (address) => this.statics.get(address));

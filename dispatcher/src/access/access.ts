@@ -31,6 +31,8 @@ export interface JwtDefinition {
   readonly audience?: string | undefined;
   /** Name or dotted path of the claim that contains the client's roles. */
   readonly role: string;
+  /** Name or dotted path of the claim that names the user. Default: `sub`, if it is a string. */
+  readonly user?: string | undefined;
   /** Role of a token that names no defined role. If undefined, such a token is rejected. */
   readonly defaultRole?: string | undefined;
   /** Allowed clock skew between the token issuer and the dispatcher, in milliseconds. */
@@ -53,7 +55,7 @@ export interface AccessDefinition {
 
 /** The claims of a verified JSON Web Token. */
 export interface Claims {
-  /** Display name, taken from the `sub` claim. */
+  /** Display name, taken from `sub` or the configured claim. */
   readonly name: string;
   /** The role name or names in the token. Names that the configuration does not define are ignored. */
   readonly role: string | readonly string[];

@@ -2,15 +2,13 @@ import { type Log, TrunklineError } from '@trunkline/proto';
 import { Access, type AccessDefinition, type CredentialTools, type PresentedKey, type Principal } from './access.js';
 import type { AuditTrail } from './audit.js';
 import { AuthenticationError } from './authentication-error.js';
+import type { ClaimWarnings } from './claim-warnings.js';
 import { type ExpiryClock, LivePrincipals } from './live-principals.js';
 import { RecentMap } from './recent-map.js';
-import { Throttle } from './throttle.js';
 
 /** Bounds the verified tokens that are kept: about 8,000 of the usual length. */
 const TOKEN_CHARACTERS = 4 * 1024 * 1024;
 const TOKEN_OVERHEAD = 512;
-/** Minimum interval between two warnings about the same claim of a role, in ms. */
-const CLAIM_WARNING_MS = 60_000;
 
 /** The authenticated principal, or the reason why authentication failed. */
 export type AuthResult = Principal | TrunklineError;
@@ -25,6 +23,7 @@ interface AuthSettings {
 interface AuthServices extends ExpiryClock {
   readonly log: Log;
   readonly audit: AuditTrail;
+  readonly claimWarnings: ClaimWarnings;
   readonly bulkTasks: { each<Item>(items: Iterator<Item>, run: (item: Item) => void): void };
   readonly credentials: CredentialTools | undefined;
 }
@@ -42,7 +41,6 @@ export class Authenticator {
   private version = 0;
   /** The tokens that have been verified under the current version. An HTTP client sends its token with every call. */
   private readonly verified = new RecentMap<Principal>(TOKEN_CHARACTERS, TOKEN_OVERHEAD);
-  private readonly claimWarnings: Throttle;
 
   constructor(
     private readonly services: AuthServices,
@@ -50,7 +48,6 @@ export class Authenticator {
   ) {
     this.access = new Access(settings.access, settings.tokens, services.credentials);
     this.principals = new LivePrincipals(services);
-    this.claimWarnings = new Throttle(services.context.clock, CLAIM_WARNING_MS);
     this.configureCredentials();
   }
 
@@ -71,7 +68,7 @@ export class Authenticator {
       const found = this.access.recheck(live.current);
       if (found === undefined) live.revoke('the configuration has changed');
       else {
-        this.checkClaims(found);
+        this.services.claimWarnings.check(found);
         live.update(found);
       }
     });
@@ -123,22 +120,9 @@ export class Authenticator {
     const isCostly = !(found instanceof TrunklineError) && (found.by === 'signature' || found.by === 'hash');
     if (!isCostly) return found;
     this.verified.set(token, found);
-    this.checkClaims(found);
+    this.services.claimWarnings.check(found);
+    this.services.claimWarnings.checkUser(found, this.settings.access?.jwt?.user);
     return found;
-  }
-
-  /**
-   * Warns of a claim with which a role's expression cannot match, because the client sees only an empty stream. Reading
-   * the value as a list of one would be a guess: `!(key in claims.blocked)` would let "a b" see both a and b.
-   */
-  private checkClaims({ name, role }: Principal): void {
-    for (const mistyped of role.findMistypedClaims()) {
-      if (!this.claimWarnings.allows(JSON.stringify([mistyped.role, mistyped.claim]))) continue;
-      this.services.log.warn(
-        { user: name, ...mistyped, expected: 'list' },
-        'a claim is not a list, so the expression of the role does not match: issue the claim as a list',
-      );
-    }
   }
 
   /**

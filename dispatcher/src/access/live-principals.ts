@@ -10,6 +10,8 @@ export interface PrincipalHolder {
   permissionsChanged(before: Principal): void;
   /** Called once when the credentials have expired or were withdrawn. The holder must close. */
   accessRevoked(reason: string): void;
+  /** Replaces `accessRevoked` when an operator disconnects the user. Returns whether a connection was closed. */
+  kick?(reason: string): boolean;
   /** Counts the AMQP consumers that would end if the holder had this principal, or none. */
   countAmqpLosses?(next: Principal | undefined): number;
 }
@@ -68,6 +70,15 @@ export class LivePrincipal implements TimerOwner {
     if (!this.all.has(this)) return;
     this.release();
     this.holder.accessRevoked(reason);
+  }
+
+  /** Closes the holder for an operator. Returns whether a connection was closed. */
+  kick(): boolean {
+    const reason = 'an operator disconnected the user';
+    if (!this.all.has(this)) return false;
+    if (this.holder.kick !== undefined) return this.holder.kick(reason);
+    this.revoke(reason);
+    return true;
   }
 
   /** Stops all updates. The holder calls this method when it closes. */

@@ -161,6 +161,10 @@ const jwt = section(
     requireExpiry: flag('Whether tokens without `exp` are rejected.').having({
       defaultText: '`false` with `keysFile`, otherwise `true`',
     }),
+    user: short(
+      'the name of a claim',
+      'Name or dotted path of the claim that [names the user](jwt.md#naming-the-user), as a string or an integer.',
+    ).having({ defaultText: '`sub`, if it is a string' }),
   },
 );
 

@@ -9,6 +9,12 @@ export interface Restriction {
   readonly expression: string;
 }
 
+export interface StreamRequest {
+  readonly code: number;
+  /** The encoded params, with one character per byte. */
+  readonly params: string;
+}
+
 /** @throws TrunklineError FILTER_INVALID */
 export function compileRestriction(expression: string): { condition: Condition; template: ClaimsTemplate } {
   const condition = new Condition(expression, { params: 'dyn', claims: 'dyn' }, MAX_FILTER_STEPS);
@@ -40,9 +46,14 @@ export class RoleExpressions {
     return true;
   }
 
-  findMistyped(claims: unknown): MistypedClaim[] {
-    const templates = [this.filter, ...this.restrictions.map(({ template }) => template)];
-    return templates.flatMap((template) => template.findMistyped(claims));
+  /** Checks all expressions, or only those that apply to a request. */
+  findMistyped(claims: unknown, request?: StreamRequest): MistypedClaim[] {
+    const restrictions = this.restrictions.filter(
+      ({ from, to }) => !request || (from <= request.code && request.code <= to),
+    );
+    const params = request && restrictions.length > 0 ? canonicalParams(request.params) : undefined;
+    const templates = [this.filter, ...restrictions.map(({ template }) => template)];
+    return templates.flatMap((template) => template.findUnfit(claims, params));
   }
 
   /** Returns a text that differs between two sets of claims only if a restriction reads a claim that differs. */

@@ -1,7 +1,8 @@
 import { TrunklineError } from '@trunkline/proto';
+import type { MistypedClaim } from '../filters/index.js';
 import { Pattern } from '../filters/pattern.js';
 import { type AccessValues, rights } from './options.js';
-import { type Restriction, RoleExpressions } from './role-expressions.js';
+import { type Restriction, RoleExpressions, type StreamRequest } from './role-expressions.js';
 
 /** Permissions that apply to service codes. */
 export const verbs = ['subscribe', 'provide', 'publish', 'consume'] as const;
@@ -115,12 +116,12 @@ export class AccessRole {
   }
 
   /**
-   * Returns the client's claims that have a single value where an expression of the role needs a list.
+   * Returns the client's claims that are missing, or have another type than an expression of the role needs.
    * @internal
    */
-  findMistypedClaims(): { readonly role: string; readonly claim: string; readonly type: string }[] {
+  findMistypedClaims(request?: StreamRequest): (MistypedClaim & { readonly role: string })[] {
     return this.parts.flatMap(({ name, expressions, claims }) =>
-      claims === undefined ? [] : expressions.findMistyped(claims).map((found) => ({ role: name, ...found })),
+      claims === undefined ? [] : expressions.findMistyped(claims, request).map((found) => ({ role: name, ...found })),
     );
   }
 

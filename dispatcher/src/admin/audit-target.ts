@@ -2,7 +2,19 @@ import { shown, writeJson } from '@trunkline/proto';
 import type { Fields } from './input.js';
 
 /** The inputs that name the object of an action, in the order in which the audit log lists them. */
-const NAMED = ['name', 'source', 'destination', 'exchange', 'key', 'group', 'sequence', 'connection', 'file', 'vhost'];
+const NAMED = [
+  'name',
+  'source',
+  'destination',
+  'exchange',
+  'key',
+  'group',
+  'sequence',
+  'connection',
+  'file',
+  'vhost',
+  'user',
+];
 const MAX_VALUE = 255;
 
 /** Describes the object of an admin request, such as `4001 group "billing"` or `name "jobs" vhost "/"`. */

@@ -54,6 +54,11 @@ export class EntryLogin implements PrincipalHolder {
     this.send({ revoked });
   }
 
+  /** The home node closes and counts the connection. */
+  kick(): boolean {
+    return false;
+  }
+
   close(): void {
     this.isClosed = true;
     this.login?.release();

@@ -1,6 +1,7 @@
 import type { Flushable, Log, Session, SessionContext } from '@trunkline/proto';
 import { textOf } from '@trunkline/proto/internal/thrown';
 import { AuditTrail } from '../access/audit.js';
+import { ClaimWarnings } from '../access/claim-warnings.js';
 import { RefusedOrigins } from '../access/refused-origins.js';
 import { Throttle } from '../access/throttle.js';
 import { FilterCompiler } from '../filters/index.js';
@@ -73,6 +74,7 @@ export class Core implements Flushable {
   readonly limits: Limits;
   readonly users = new Users();
   readonly refusedOrigins: RefusedOrigins;
+  readonly claimWarnings: ClaimWarnings;
   readonly bulkTasks: BulkTaskQueue;
   readonly background: Background;
   readonly memory: MemoryBudget;
@@ -120,6 +122,7 @@ export class Core implements Flushable {
     this.stalls = new StallWatch(context);
     this.limits = new Limits(context.clock, log, audit, failures);
     this.refusedOrigins = new RefusedOrigins(context.clock, log, audit);
+    this.claimWarnings = new ClaimWarnings(context.clock, log);
     this.scratch.set(context.random.bytes(8));
     this.filters = new FilterCompiler({
       onEvaluationError: () => this.counters.filterErrors++,

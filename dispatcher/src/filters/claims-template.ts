@@ -1,4 +1,6 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
+import { isVariable, MACROS, memberPath, NAME } from './claim-paths.js';
+import { findUnfitClaims, type MistypedClaim, typeName } from './claim-types.js';
 import { children, FilterCompileError, parseFilter } from './environment.js';
 import { FilterSource } from './source.js';
 import { lookUp, MAX_INT } from './values.js';
@@ -25,15 +27,6 @@ interface Reference {
   readonly use: ListUse | undefined;
 }
 
-/** A claim that an expression reads as a list, but that has a single value. */
-export interface MistypedClaim {
-  readonly claim: string;
-  readonly type: string;
-}
-
-const NAME = 'claims';
-const MACROS = new Set(['all', 'exists', 'exists_one', 'filter', 'map']);
-
 /**
  * An expression that reads a client's token claims. Binding replaces each claim with a literal, which gives an ordinary
  * filter. Clients with equal claims therefore share one evaluation, and other cluster nodes need no claims.
@@ -41,6 +34,7 @@ const MACROS = new Set(['all', 'exists', 'exists_one', 'filter', 'map']);
  */
 export class ClaimsTemplate {
   private readonly references: Reference[] = [];
+  private readonly root: ASTNode | undefined = undefined;
   /** The paths of the claims that `in` or a macro iterates over, by name. */
   private readonly lists = new Map<string, readonly string[]>();
   /** The claims that are compared with a variable, as in `key == claims.desks || key in claims.desks`. */
@@ -51,7 +45,8 @@ export class ClaimsTemplate {
     if (!text.includes(NAME)) return;
     const source = new FilterSource(text);
     try {
-      this.collect(parseFilter(source.text), source, false, undefined);
+      this.root = parseFilter(source.text);
+      this.collect(this.root, source, false, undefined);
     } catch (error) {
       throw error instanceof FilterCompileError ? error.at(source.offsetOf(error.offset) + 1) : error;
     }
@@ -79,12 +74,17 @@ export class ClaimsTemplate {
     });
   }
 
+  /** Returns the claims that are missing, or whose type does not fit the expression or a request's params. */
+  findUnfit(claims: unknown, params?: unknown): MistypedClaim[] {
+    return this.usesClaims ? [...this.findMistyped(claims), ...findUnfitClaims(this.root!, claims, params)] : [];
+  }
+
   /** Returns the claims for which the expression needs a list and provides for no single value. */
   findMistyped(claims: unknown): MistypedClaim[] {
     return [...this.lists].flatMap(([claim, path]) => {
       const value = path.reduce(lookUp, claims);
       const isSingle = value !== undefined && (typeof value !== 'object' || value === null);
-      return isSingle && !this.compared.has(claim) ? [{ claim, type: typeName(value) }] : [];
+      return isSingle && !this.compared.has(claim) ? [{ claim, type: typeName(value), expected: 'list' }] : [];
     });
   }
 
@@ -126,19 +126,11 @@ export class ClaimsTemplate {
   }
 }
 
-const typeName = (value: unknown): string =>
-  value === null ? 'null' : typeof value === 'bigint' ? 'number' : typeof value;
+/** Matches a string literal, or the text with which `bind` replaces the word `claims`. */
+const BOUND = /"(?:[^"\\]|\\.)*"|dyn\(\{(?:"(?:[^"\\]|\\.)*"|[^"()])*\}\)/g;
 
-/** Splits `x.a["b"]` into `x` and the names `a` and `b`. */
-function memberPath(node: ASTNode): { root: ASTNode; path: string[] } {
-  const path: string[] = [];
-  let root = node;
-  for (let name = memberName(root); name !== undefined; name = memberName(root)) {
-    path.unshift(name);
-    root = children(root)[0]!;
-  }
-  return { root, path };
-}
+/** Returns a bound expression with the claims' names in place of their values, except those that the index looks up. */
+export const unbound = (text: string): string => text.replaceAll(BOUND, (found) => (found[0] === '"' ? found : NAME));
 
 /** Returns how a node uses one of its operands, given how the node's own result is used. */
 function useOfOperand(node: ASTNode, index: number, use: ListUse | undefined): ListUse | undefined {
@@ -168,17 +160,6 @@ function normalized(value: unknown, use: ListUse | undefined): unknown {
 }
 
 const byText = ([a]: readonly [string, unknown], [b]: readonly [string, unknown]) => (a < b ? -1 : a > b ? 1 : 0);
-
-function isVariable(node: ASTNode | undefined, name: string): boolean {
-  return node?.op === 'id' && node.args === name;
-}
-
-/** Returns the name in `x.name` or `x["name"]`, or undefined for any other expression. */
-function memberName(node: ASTNode): string | undefined {
-  if (node.op === '.') return node.args[1];
-  const index = node.op === '[]' ? node.args[1] : undefined;
-  return index?.op === 'value' && typeof index.args === 'string' ? index.args : undefined;
-}
 
 /** Returns a copy of an object that contains only the member at a path. */
 function extract(value: unknown, [name, ...rest]: readonly string[], use: ListUse | undefined): unknown {

@@ -1,5 +1,6 @@
 export { MAX_NESTED_MACROS } from './calls.js';
-export { ClaimsTemplate, type MistypedClaim } from './claims-template.js';
+export type { MistypedClaim } from './claim-types.js';
+export { ClaimsTemplate } from './claims-template.js';
 export { Condition } from './condition.js';
 export {
   DEFAULT_MAX_FILTER_LENGTH,

@@ -104,6 +104,7 @@ export class ClientAdmission implements Admission {
   admit(peer: Peer, service: Service, code: number, fields: payload.KeyedRequest): Overflow {
     const { limits, name } = service.definition;
     checkParams(service, fields.key);
+    peer.core.claimWarnings.check(peer.principal, { code, params: fields.key });
     if (!peer.principal.role.allowsStream(code, fields.key)) throw peer.forbidden('subscribe', code);
     if (service.subscribers >= limits.maxSubscribers && !this.reclaimSubscriber(peer, service)) {
       throw new TrunklineError(

@@ -14,6 +14,11 @@ export class SessionAccess implements PrincipalHolder {
     this.peer.revoke(reason);
   }
 
+  kick(reason: string): boolean {
+    this.peer.session.close('KICKED', reason);
+    return true;
+  }
+
   /** Ends the subscriptions that are no longer permitted. A change that affects anything else closes the session. */
   permissionsChanged({ role: before }: Principal): void {
     const { peer } = this;
@@ -25,6 +30,7 @@ export class SessionAccess implements PrincipalHolder {
     }
     peer.core.bulkTasks.each(forbidden.values(), (member) => {
       if (member.left || peer.session.state !== 'open') return;
+      peer.core.claimWarnings.check(peer.principal, member);
       const { code, message } = role.allowsStream(member.code, member.params)
         ? peer.forbiddenGroup('subscribe', member.code, member.lane.options.group)
         : peer.forbidden('subscribe', member.code);

@@ -34,8 +34,16 @@ export async function verifyJwt(token: string, keys: readonly PublicKey[], defin
   else await checkSignature(token, header, keys);
   checkRecipient(payload, definition);
   const expires = checkValidity(payload, definition);
-  const name = typeof payload.sub === 'string' ? payload.sub.slice(0, MAX_NAME) : '';
-  return { name, role: rolesOf(payload, definition), expires, readAll: claimsReader(token) };
+  const readAll = claimsReader(token);
+  const name = userOf(payload, definition, readAll).slice(0, MAX_NAME);
+  return { name, role: rolesOf(payload, definition), expires, readAll };
+}
+
+/** Returns an empty name for a number that may have been rounded, because two users could share it. */
+function userOf({ sub }: JWTPayload, { user }: JwtDefinition, readAll: () => unknown): string {
+  if (user === undefined) return typeof sub === 'string' ? sub : '';
+  const value = claimAt(readAll(), user);
+  return typeof value === 'string' || typeof value === 'bigint' || Number.isSafeInteger(value) ? String(value) : '';
 }
 
 /** Parses the claims again when they are needed, because `JSON.parse` would round two 64-bit IDs to the same number. */
@@ -68,7 +76,7 @@ async function checkMac(token: string, { secret = [] }: JwtDefinition): Promise<
   let detail = '';
   for (const text of secret) {
     try {
-      await compactVerify(token, Buffer.from(text));
+      await compactVerify(token, new Uint8Array(Buffer.from(text)));
       return;
     } catch (error) {
       detail ||= detailOf(error);

@@ -2,6 +2,7 @@ import { brokerActions } from '../amqp/actions.js';
 import { type Action, atBroker } from '../operation.js';
 import { backupActions } from './backup.js';
 import { invalidate } from './invalidate.js';
+import { kickUser } from './kick-user.js';
 import { queueActions } from './queues.js';
 import { reload } from './reload.js';
 import { resumeSource } from './resume-source.js';
@@ -26,6 +27,7 @@ export const actions: Readonly<Record<string, Action>> = {
   reload,
   invalidate,
   resumeSource,
+  kickUser,
   ...queueActions,
   ...backupActions,
   ...atBroker(brokerActions),

@@ -95,7 +95,9 @@ export class Post {
 
   private add(params: string, { body, json }: PublishedLine, meta?: Partial<Meta>): void {
     const { code, user, url } = this;
-    if (!user.principal.role.allowsPush(code, params)) {
+    const isAllowed = user.principal.role.allowsPush(code, params);
+    if (!isAllowed || this.events.length === 0) user.core.claimWarnings.check(user.principal, { code, params });
+    if (!isAllowed) {
       user.core.audit.note(user.subject, 'provide', `${code}`, 'FORBIDDEN');
       throw user.principal.role.refusal(`may not post to ${code} with these params`);
     }
