@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { namedToken } from '../dispatcher/access/secured-daemon.js';
 import { Site } from '../dispatcher/http/clients/site.js';
-import { blocksOf } from '../docs/repository.js';
+import { blocksOf, read } from '../docs/repository.js';
 import { Browser } from '../support/browser.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { FaultyProxy } from '../support/faulty-proxy.js';
@@ -18,6 +18,7 @@ const RECORD_EVENTS = `globalThis.seen = []; globalThis.gaps = 0;
   globalThis.EventSource = class extends EventSource {
     constructor(url) {
       super(url);
+      if (url.includes('BTC')) globalThis.prices = this;
       this.addEventListener('message', ({ data }) => seen.push(JSON.parse(data).price));
       this.addEventListener('gap', () => gaps++);
     }
@@ -34,6 +35,7 @@ test('EventSource in Chromium behind nginx', requires('linux', 'chromium', 'ngin
   await using front = await FaultyProxy.start(`:${port}`);
   const root = temporaryFolder(t);
   writeFileSync(join(root, 'index.html'), blockOf('html'));
+  writeFileSync(join(root, 'follow-stream.js'), read('examples/web/follow-stream.js'));
   const server = blockOf('nginx')
     .replace('/var/www/prices', root)
     .replace('127.0.0.1:7480', back.address.replace('tcp://', ''));
@@ -61,7 +63,7 @@ test('EventSource in Chromium behind nginx', requires('linux', 'chromium', 'ngin
   await t.test('the page recovers after status 502 from the proxy', async () => {
     back.sever(true);
     await until(() => back.connections > 6, 'nginx fails to reach the dispatcher', LIMIT);
-    assert.equal(await shown('status'), 'not connected');
+    assert.equal(await shown('status'), 'disconnected: no connection');
     source.respond({ price: -1 });
     back.sever(false);
     await until(async () => (await shown('price')) === '-1', 'the missed event arrives', LIMIT);

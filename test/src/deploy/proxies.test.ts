@@ -7,6 +7,7 @@ import { request } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
+import { connect as connectTls } from 'node:tls';
 import { WebSocket } from 'ws';
 import { trunkline } from '../support/command.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
@@ -61,6 +62,19 @@ for (const name of ['nginx', 'haproxy'] as const) {
       assert.equal(await status('/bus/api/definitions', basic, 'POST', `{${' '.repeat(2_000_000)}}`), 200);
       const large = await send('/bus/api/queues', { authorization: `Basic ${btoa(`a:${'t'.repeat(16 * 1024)}`)}` });
       assert.match(await text(large), /not_authorised/);
+    });
+
+    await t.test('browsers get HTTP/2, so that their streams share a connection', async () => {
+      const socket = connectTls({
+        ...connection,
+        host: '127.0.0.1',
+        port: proxy.port,
+        ALPNProtocols: ['h2', 'http/1.1'],
+      });
+      await once(socket, 'secureConnect');
+      const { alpnProtocol } = socket;
+      socket.destroy();
+      assert.equal(alpnProtocol, 'h2');
     });
 
     await t.test('a live view is not buffered', async () => {

@@ -1,20 +1,22 @@
-// Runs the scripts of the manual's pages on a virtual clock. The tests in `browser` run them in Chromium.
+// Runs `follow-stream.js` on a virtual clock. The tests in `browser` run it in Chromium.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runInNewContext } from 'node:vm';
-import { blocksOf } from './repository.js';
+import { blocksOf, scriptOf, withFollowStream } from './repository.js';
 
 const STEP = 100;
 const HOUR = 3_600_000;
 
 /** Loads a page whose streams are live, and send a heartbeat every 5 seconds over a link with a delay. */
-function load(file: string) {
+function load(script = scriptOf(blocksOf('docs/http.md')('html'))) {
   const window = new EventTarget();
   const world = {
     delay: 0,
     pageClock: 0,
     dispatcherClock: 1e12,
     opened: 0,
+    tokens: 0,
+    outage: '',
     isWarned: false,
     window,
     price: '',
@@ -38,13 +40,16 @@ function load(file: string) {
     }
   }
   class EventSource extends EventTarget {
+    onerror = () => {};
     private readonly timer = schedule(() => this.send('heartbeat', { time: now + world.dispatcherClock }), 0, 5000);
 
     constructor() {
       super();
       world.opened++;
       world.send = (name, fields) => this.send(name, fields);
-      this.send('status', { state: 'live' });
+      if (world.outage === 'dispatcher') schedule(() => this.onerror(), 0);
+      else if (world.outage === 'service') this.send('end', { retryable: true });
+      else this.send('status', { state: 'live' });
     }
 
     private send(name: string, fields: object): void {
@@ -59,10 +64,17 @@ function load(file: string) {
   const elementOf = (id: string) => ({
     set textContent(text: string) {
       if (id === 'price') world.price = text;
-      else world.isWarned = text === 'not connected';
+      else world.isWarned = text.startsWith('disconnected');
     },
   });
-  runInNewContext(/<script>(.*)<\/script>/s.exec(blocksOf(file)('html'))![1]!, {
+  runInNewContext(withFollowStream(script), {
+    URLSearchParams,
+    AbortSignal,
+    fetch: async () => {
+      world.tokens++;
+      return { ok: world.outage !== 'application' };
+    },
+    clearTimeout: timers.delete.bind(timers),
     EventSource,
     addEventListener: window.addEventListener.bind(window),
     removeEventListener: window.removeEventListener.bind(window),
@@ -75,46 +87,44 @@ function load(file: string) {
   return world;
 }
 
-for (const file of ['docs/http.md', 'docs/tutorial.md']) {
-  test(`the page of ${file} warns while its link is late, and recovers`, async () => {
-    const page = load(file);
-    for (; page.delay < 9000; page.delay += 1000) await page.advance(5000);
-    assert.deepEqual([page.opened, page.isWarned], [1, false]);
-    for (; page.delay < 20_000; page.delay += 1000) await page.advance(5000);
-    assert.equal(page.isWarned, true);
-    page.delay = 0;
-    await page.advance(20_000);
-    assert.equal(page.isWarned, false);
-  });
+test('the page warns while its link is late, and recovers', async () => {
+  const page = load();
+  for (; page.delay < 9000; page.delay += 1000) await page.advance(5000);
+  assert.deepEqual([page.opened, page.isWarned], [1, false]);
+  for (; page.delay < 20_000; page.delay += 1000) await page.advance(5000);
+  assert.equal(page.isWarned, true);
+  page.delay = 0;
+  await page.advance(20_000);
+  assert.equal(page.isWarned, false);
+});
 
-  test(`the page of ${file} frees its connection in the back/forward cache, and then reopens it once`, async () => {
-    const page = load(file);
-    await page.advance(1000);
-    page.window.dispatchEvent(new Event('pagehide'));
-    page.window.dispatchEvent(new Event('pagehide'));
-    assert.equal(page.isWarned, true);
-    await page.advance(5000);
-    assert.deepEqual([page.opened, page.isWarned], [2, false]);
-  });
+test('the page frees its connection in the back/forward cache, and then reopens it once', async () => {
+  const page = load();
+  await page.advance(1000);
+  page.window.dispatchEvent(new Event('pagehide'));
+  page.window.dispatchEvent(new Event('pagehide'));
+  assert.equal(page.isWarned, true);
+  await page.advance(5000);
+  assert.deepEqual([page.opened, page.isWarned], [2, false]);
+});
 
-  test(`the page of ${file} reopens at most once when a clock jumps, and still notices silence`, async () => {
-    for (const clock of ['pageClock', 'dispatcherClock'] as const) {
-      for (const jump of [HOUR, -HOUR, 12_000, -12_000]) {
-        const page = load(file);
-        await page.advance(12_000);
-        page[clock] += jump;
-        await page.advance(120_000);
-        assert.ok(page.opened <= 2 && !page.isWarned, `${clock} ${jump}`);
-        page.delay = Infinity;
-        await page.advance(16_500);
-        assert.equal(page.isWarned, true);
-      }
+test('the page reopens at most once when a clock jumps, and still notices silence', async () => {
+  for (const clock of ['pageClock', 'dispatcherClock'] as const) {
+    for (const jump of [HOUR, -HOUR, 12_000, -12_000]) {
+      const page = load();
+      await page.advance(12_000);
+      page[clock] += jump;
+      await page.advance(120_000);
+      assert.ok(page.opened <= 2 && !page.isWarned, `${clock} ${jump}`);
+      page.delay = Infinity;
+      await page.advance(16_500);
+      assert.equal(page.isWarned, true);
     }
-  });
-}
+  }
+});
 
 test('the page of docs/http.md marks a value from before a gap', async () => {
-  const page = load('docs/http.md');
+  const page = load();
   for (const [name, price] of [
     ['gap', 'unknown'],
     ['message', '7'],
@@ -124,5 +134,41 @@ test('the page of docs/http.md marks a value from before a gap', async () => {
     page.send(name, { price: '7' });
     await page.advance(1000);
     assert.equal(page.price, price);
+  }
+});
+
+const WITH_TOKEN = `addEventListener('stop', followStream('/stream', {}, { tokenUrl: '/cookie' }))`;
+
+for (const outage of ['dispatcher', 'application', 'service']) {
+  test(`the page backs off while the ${outage} fails, and retries quickly once it has recovered`, async () => {
+    const page = load(WITH_TOKEN);
+    await page.advance(1000);
+    page.outage = outage;
+    page.window.dispatchEvent(new Event('pagehide'));
+    await page.advance(300_000);
+    assert.ok(page.tokens > 10 && page.tokens <= 25, `${page.tokens} requests`);
+    page.outage = '';
+    await page.advance(32_000);
+    const { opened } = page;
+    page.window.dispatchEvent(new Event('pagehide'));
+    await page.advance(2500);
+    assert.equal(page.opened, opened + 1);
+  });
+}
+
+test('a stream stays closed if it is stopped during the request for a token, while open or in a pause', async () => {
+  for (const [ms, outage] of [
+    [0, ''],
+    [5000, ''],
+    [5000, 'dispatcher'],
+  ] as const) {
+    const page = load(WITH_TOKEN);
+    page.outage = outage;
+    if (ms > 0) await page.advance(ms);
+    page.window.dispatchEvent(new Event('stop'));
+    const { opened } = page;
+    page.delay = Infinity;
+    await page.advance(60_000);
+    assert.equal(page.opened, opened);
   }
 });

@@ -148,7 +148,7 @@ for (const outage of OUTAGES) {
     const code = exampleAt(port, 'docs/notifications.md', 'function notify').replace('<?php', '');
     const { stdout } = await run('php', [
       '-r',
-      `${code} try { notify('ada', []); } catch (Exception $e) { echo $e->getMessage(); }`,
+      `${code} try { notify('inbox', ['user' => 'ada'], []); } catch (Exception $e) { echo $e->getMessage(); }`,
     ]);
     assert.match(stdout, /the event was not accepted$/);
   });

@@ -14,11 +14,10 @@ import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { codeBlocks, exampleAt, failingApi, OUTAGES, runExample, withOutage } from './failing-system.js';
-import { filesUnder, read, root } from './repository.js';
+import { filesUnder, read, root, scriptOf, withFollowStream } from './repository.js';
 
 const WORKERS = ['await bill(', 'fetch(url'];
 const TABLES = ['db.onChange', 'new WebSocket', 'shop.example', 'db.once'];
-const PAGES = ['docs/http.md', 'docs/notifications.md', 'docs/tutorial.md'];
 const ROWS = [{ id: 'a', sku: 'a' }];
 
 const sleep = (_ms: number, value: unknown, options: object) => pause(10, value, options);
@@ -43,9 +42,9 @@ test('every code block that calls another system is run against its outages', ()
     'docs/queues.md': WORKERS,
     'docs/tables.md': TABLES,
     'docs/providers.md': ['weather.example'],
-    'docs/http.md': ['new EventSource', 'fetchEventSource'],
-    'docs/notifications.md': ['new EventSource', 'function notify'],
-    'docs/tutorial.md': ['new EventSource'],
+    'docs/http.md': ['fetchEventSource'],
+    // `browser/notifications.test.ts` makes the token route fail.
+    'docs/notifications.md': ['/token.php', 'function notify'],
   };
   for (const page of filesUnder('.', '.md').filter((path) => /^docs\/|^([\w-]+\/)?README/.test(path))) {
     const blocks = codeBlocks(page);
@@ -126,25 +125,24 @@ for (const outage of OUTAGES) {
   }
 
   for (const [page, mark] of [
-    ...PAGES.map((each) => [each, 'new EventSource']),
+    ['docs/http.md', 'followStream'],
     ['docs/http.md', 'fetchEventSource'],
   ]) {
     test(`"${mark}" in ${page} reconnects after its server ${outage}`, requires('sse-clients'), async (t) => {
-      const api = await failingApi(t, outage, ({ url }, response) => {
-        if (url === '/token.php') response.end('"ada"');
-        else
-          response
-            .writeHead(200, { 'content-type': 'text/event-stream' })
-            .write('data: {"price":7,"celsius":7,"text":7}\n\n');
+      const api = await failingApi(t, outage, (_, response) => {
+        response.writeHead(200, { 'content-type': 'text/event-stream' }).write('data: {"price":7}\n\n');
       });
       const browser = fakeBrowser(t, api.url);
       const code = exampleAt(api.port, page!, mark!);
-      void runExample(/<script>(.*)<\/script>/s.exec(code)?.[1] ?? fetchEventSource() + code, browser.scope);
+      void runExample(
+        mark === 'followStream' ? withFollowStream(scriptOf(code)) : fetchEventSource() + code,
+        browser.scope,
+      );
       await until(() => browser.attempts > 1, 'the page has tried again');
       await api.recover();
       await until(() => browser.shown.includes(7), 'the page shows the value');
       assert.deepEqual(
-        browser.shown.filter((each) => each !== 'not connected'),
+        browser.shown.filter((each) => each !== 'disconnected: no connection'),
         [7],
       );
     });
@@ -207,8 +205,6 @@ function fakeBrowser(t: TestContext, origin: string) {
     set textContent(value: unknown) {
       shown.push(value);
     },
-    appendChild: (child: object) => child,
-    replaceChildren() {},
   };
   const events = { addEventListener() {}, removeEventListener() {} };
   const window = {
@@ -222,8 +218,7 @@ function fakeBrowser(t: TestContext, origin: string) {
   const scope = {
     ...window,
     window,
-    document: { ...events, getElementById: () => element, createElement: () => element },
-    sessionStorage: {},
+    document: { ...events, getElementById: () => element },
     EventSource: class extends EventSource {
       constructor(url: string) {
         super(new URL(url, origin), { fetch: window.fetch });

@@ -68,3 +68,9 @@ export function blocksOf(page: string): (language: string, index?: number) => st
   const blocks = [...read(page).matchAll(/^```(\w+)\n(.*?)^```/gms)];
   return (language, index = 0) => blocks.filter(([, name]) => name === language)[index]![2]!;
 }
+
+/** Returns the script of a page with `follow-stream.js` in place of its import. */
+export const withFollowStream = (script: string): string =>
+  read('examples/web/follow-stream.js').replace(/^export /m, '') + script.replace(/^ *import .*/m, '');
+
+export const scriptOf = (html: string): string => /<script.*>\n([^<]*)<\/script>/.exec(html)![1]!;

@@ -14,7 +14,7 @@ export async function startNginx(t: TestContext, folder: string, port: number, s
   assert.match(server, /listen 8080/);
   const site = server.replace('listen 8080', `listen 127.0.0.1:${port}`);
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
-  const http = `access_log off; gzip on; gzip_types *; ${temporary.join(' ')}\n${site}`;
+  const http = `types { text/html html; text/javascript js; } access_log off; gzip on; gzip_types *; ${temporary.join(' ')}\n${site}`;
   writeFileSync(join(folder, 'nginx.conf'), `daemon off; pid nginx.pid; error_log stderr; events {} http { ${http} }`);
   const args = ['-p', folder, '-e', 'stderr', '-c', 'nginx.conf'];
   const child = spawn(findPrograms('nginx', SERVER_PATH)[0]!, args, { stdio: 'ignore' });
