@@ -15,6 +15,7 @@ import { type CodeUse, noticeChangedOffers } from './protocol/unused-offers.js';
 import type { StaticProviders } from './providers/static-providers.js';
 import type { Queues } from './queues/index.js';
 import { changedSources } from './sources/changed-values.js';
+import { memoryEffects } from './streams/memory-shortage.js';
 import type { Recorder } from './streams/recorder.js';
 import type { Registry } from './streams/registry.js';
 import { streamEffects } from './streams/reload-effects.js';
@@ -236,6 +237,7 @@ export class Reloader implements ConfigurationState {
       ...atQueues,
       ...(this.effectsAtHome.get(configuration) ?? []),
       ...streamEffects(this.parts.registry, next, sources, replacedServices(active, next, sources.outdated)),
+      ...memoryEffects(this.parts.core, this.parts.registry, configuration.memoryLimit),
       ...sessionEffects({ ...this.parts, queueName }, active, next),
       ...urlEffects(active, next),
       ...restartEffects(active, configuration, this.parts.queues()),

@@ -10,6 +10,25 @@ groups:
         annotations:
           summary: The dispatcher at {{ $labels.instance }} is not responding.
 
+      # The start time varies in releases before 1.3, which are left out because they lack trunkline_problems.
+      - alert: TrunklineRestarting
+        expr: changes((process_start_time_seconds and ignoring (kind, severity, service) trunkline_problems)[30m:15s]) >= 3
+        labels:
+          severity: warning
+        annotations:
+          summary: "The dispatcher at {{ $labels.instance }} has restarted {{ $value }} times in 30 minutes."
+          action: Find the reason in the logs of the dispatcher and its supervisor.
+
+      # The other kinds of problems have rules of their own.
+      - alert: TrunklineProblem
+        expr: sum by (job, kind, service) (trunkline_problems{kind=~"calls|unanswered|incomplete|orphaned", severity!="info"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ or $labels.service $labels.job }} has had a problem of the kind {{ $labels.kind }} for 5 minutes."
+          action: trunkline top
+
       - alert: TrunklineSourceStale
         expr: trunkline_streams{status="stale"} > 0
         for: 1m

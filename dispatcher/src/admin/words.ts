@@ -104,3 +104,12 @@ export function idleConsumerLines(members: readonly { readonly idle?: string }[]
   for (const { idle } of members) if (idle !== undefined) counts.set(idle, (counts.get(idle) ?? 0) + 1);
   return [...counts].map(([reason, count]) => `${counted(count, 'idle consumer')}: ${reason}`);
 }
+
+/**
+ * Counts a group's backlog: the messages that are due and that no consumer has started.
+ * @internal
+ */
+export function backlogOf(group: { waiting: number; delayed?: number; prefetched?: number }): number {
+  const { waiting, delayed = 0, prefetched = 0 } = group;
+  return waiting - delayed + prefetched;
+}

@@ -143,14 +143,15 @@ export const failureCauses = {
   request: {
     severity: 'warning',
     what: ['request refused', 'requests refused'],
-    advice: 'The client has received the reason. Correct its request, or the service.',
-    command: 'services --sort -requestsRefused',
+    advice:
+      "For HANDLER_FAILED, read the provider's log. Otherwise the client has received the reason: correct its request, or the service.",
+    command: 'services --sort -requestsFailed',
     isRoutine: true,
   },
   provider: {
     severity: 'warning',
     what: ['stream ended by an error of its provider', 'streams ended by an error of their provider'],
-    advice: "Subscribers have received the reason. Check the provider's log.",
+    advice: "Subscribers have received the error code. Check the provider's log.",
     command: 'providers',
     isRoutine: true,
   },

@@ -15,6 +15,8 @@ export type Metric<T> = readonly [
   labels: string,
   help: string,
   value: (of: T, at: Moment) => number,
+  /** `isSparse` omits the series while it is 0. */
+  options?: { readonly suffix?: MetricSample[2]; readonly isSparse?: boolean },
 ];
 
 /** Returns the metrics that the columns of an admin list declare. */
@@ -74,7 +76,7 @@ export class LabelledMetrics<T> {
       const metric = this.metrics[index]!;
       const value = metric[4](source, at);
       const before = counted?.[index] ?? 0;
-      if (metric[1] !== 'counter') sums[index]! += value;
+      if (metric[1] === 'gauge') sums[index]! += value;
       else if (value > before) {
         sums[index]! += value - before;
         if (counted === undefined) {
@@ -89,7 +91,7 @@ export class LabelledMetrics<T> {
   private use(name: string): number[] {
     const known = this.series.get(name);
     if (this.used.has(name)) return known!;
-    const sums = this.metrics.map(([, type], index) => (type === 'counter' ? (known?.[index] ?? 0) : 0));
+    const sums = this.metrics.map(([, type], index) => (type !== 'gauge' ? (known?.[index] ?? 0) : 0));
     this.used.add(name);
     this.series.delete(name);
     this.series.set(name, sums);
@@ -107,13 +109,17 @@ export class LabelledMetrics<T> {
     for (let first = 0; first < metrics.length; ) {
       const [name, type, , help] = metrics[first]!;
       const samples: MetricSample[] = [];
-      let index = first;
-      for (; metrics[index]?.[0] === name; index++) {
-        const [, , more] = metrics[index]!;
-        for (const [own, sums] of labelled) samples.push([more === '' ? own : `${own},${more}`, sums[index]!]);
+      let end = first;
+      while (metrics[end]?.[0] === name) end++;
+      for (const [own, sums] of labelled) {
+        for (let index = first; index < end; index++) {
+          const [, , more, , , options] = metrics[index]!;
+          if (options?.isSparse && sums[index] === 0) continue;
+          samples.push([more === '' ? own : `${own},${more}`, sums[index]!, options?.suffix]);
+        }
       }
       text.add(`trunkline_${name}`, type, help, samples);
-      first = index;
+      first = end;
     }
   }
 }

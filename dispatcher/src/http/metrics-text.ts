@@ -1,6 +1,6 @@
-export type MetricType = 'gauge' | 'counter' | 'summary';
+export type MetricType = 'gauge' | 'counter' | 'summary' | 'histogram';
 /** One metric sample. `labels` is the text between the braces, or empty if the sample has no labels. */
-export type MetricSample = readonly [labels: string, value: number, suffix?: '_sum' | '_count'];
+export type MetricSample = readonly [labels: string, value: number, suffix?: '_sum' | '_count' | '_bucket' | undefined];
 
 /** Builds a document in the Prometheus text format. */
 export class MetricsText {

@@ -1,5 +1,6 @@
 import { readdir } from 'node:fs/promises';
 import type { AdminContext } from '../admin/context.js';
+import { rangeKey } from '../admin/history/history.js';
 import { services } from '../admin/views/services.js';
 import { sources } from '../admin/views/sessions.js';
 import type { Moment } from '../core/columns.js';
@@ -12,6 +13,8 @@ import { addConfiguration } from './configuration-metrics.js';
 import { type EventLoopDelay, quantiles } from './event-loop-delay.js';
 import { LabelledMetrics, labelsFor, MAX_LABELS, type Metric, metricsOf, OTHERS } from './labelled-metrics.js';
 import { label, type MetricSample, MetricsText, type MetricType } from './metrics-text.js';
+import { outcomeMetrics } from './outcome-metrics.js';
+import { addProblems } from './problem-metrics.js';
 import { QueueMetrics } from './queue-metrics.js';
 import { addReplication } from './replication-metrics.js';
 import { addStore } from './store-metrics.js';
@@ -23,6 +26,7 @@ const lostHelp =
 
 const serviceMetrics: readonly Metric<Service>[] = [
   ...metricsOf(services.columns),
+  ...outcomeMetrics,
   ...(['pending', 'live', 'stale'] as const).map(
     (status): Metric<Service> => [
       'streams',
@@ -70,7 +74,7 @@ export class Metrics {
   async render(): Promise<string> {
     const { dispatcher } = this;
     const text = new MetricsText();
-    await this.addServices(text);
+    const serviceLabels = await this.addServices(text);
     await this.queues.add(text, dispatcher);
     await addStore(text, dispatcher);
     await addSessions(text, dispatcher);
@@ -80,23 +84,28 @@ export class Metrics {
     await addCertificates(text, dispatcher.configuration);
     addMemory(text, dispatcher);
     addFailures(text, dispatcher);
+    await addProblems(text, dispatcher, serviceLabels);
     await addConfiguration(text, dispatcher);
     addProcess(text, dispatcher, this.delay, await openFiles());
     return text.toString();
   }
 
-  private async addServices(text: MetricsText): Promise<void> {
+  /** Returns the label of each service, by its code or range. */
+  private async addServices(text: MetricsText): Promise<Map<string, string>> {
+    const labels = new Map<string, string>();
     const { core, registry } = this.dispatcher;
     const all = [...registry.allServices()];
     const labelOf = labelsFor(all.slice(0, MAX_LABELS).map(({ definition }) => definition.name));
     this.services.begin();
     await core.background.each(all.entries(), ([index, service]) => {
-      const { name, from, to } = service.definition;
-      const own = index < MAX_LABELS ? labelOf(name, from === to ? `${from}` : `${from}-${to}`) : OTHERS;
+      const key = rangeKey(service.definition);
+      const own = index < MAX_LABELS ? labelOf(service.definition.name, key) : OTHERS;
+      labels.set(key, own);
       this.services.add(own, service, service, this.moment());
       return undefined;
     });
     this.services.write(text);
+    return labels;
   }
 
   /** Adds the figures that providers report about their built-in sources, summed by source name. */
@@ -282,7 +291,7 @@ function addProcess(
     'process_start_time_seconds',
     'gauge',
     'Start time of the process, as Unix time in seconds.',
-    Date.now() / 1000 - process.uptime(),
+    Math.round(performance.timeOrigin) / 1000,
   );
   if (files !== undefined)
     one('process_open_fds', 'gauge', 'Number of open file descriptors, including sockets.', files);

@@ -281,6 +281,11 @@ export class HttpServer {
 
   private readonly handlers: Readonly<Record<string, HttpHandler | undefined>> = Object.assign(Object.create(null), {
     '/': (request: IncomingMessage, response: ServerResponse) => this.root(request, response),
+    // Finding this out by connecting would count as a failed login.
+    '/console/login.json': (_: IncomingMessage, response: ServerResponse) => {
+      const needsToken = this.subject.authenticator.recall('') === undefined;
+      this.responder.send(response, 200, 'application/json', JSON.stringify({ needsToken }));
+    },
     // The liveness check always returns 200, because being able to respond shows that the event loop is running.
     '/healthz': (_: IncomingMessage, response: ServerResponse) => this.state(response, 200, 'ok'),
     '/readyz': (_: IncomingMessage, response: ServerResponse, { searchParams }: URL) => {

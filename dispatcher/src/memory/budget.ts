@@ -167,6 +167,25 @@ export class MemoryBudget implements Flushable {
     this.schedule();
   }
 
+  /**
+   * Estimates what a lower limit would do to the streams at their present size.
+   * @returns The bytes that rings and ended streams would give up, and whether new streams would be refused.
+   */
+  forecast(limit = this.probe?.defaultLimit ?? Number.POSITIVE_INFINITY): {
+    shortened: number;
+    ended: number;
+    refuses: boolean;
+  } {
+    const { retained, sources, streamLoad, streamBytes } = this;
+    const excess = Math.min(streamLoad - limit * REFUSE_STREAMS_AT, streamBytes - limit * FAIR_SHARE);
+    if (limit >= this.limit || excess <= 0) return { shortened: 0, ended: 0, refuses: false };
+    const shortened = Math.min(excess, retained.rings.oldBytes);
+    const kept = retained.bytes - shortened;
+    const isExceeded = streamLoad - shortened > limit && streamBytes - shortened > limit * STREAMS_SHARE;
+    const ended = isExceeded ? ((excess - shortened) * kept) / (kept + sources.bytes) : 0;
+    return { shortened, ended, refuses: excess > shortened };
+  }
+
   /** Returns a fraction of the limit in bytes, for bounds that reject messages and so must fit ordinary ones. */
   share(fraction: number): number {
     return Math.floor(Math.max(this.limit, MIN_LIMIT) * fraction);

@@ -109,6 +109,9 @@ export class DirectReads {
     const { counters } = this.core;
     counters.requests++;
     counters.accepted++;
+    const now = this.core.roughNow();
+    totals.outcomes.responded(now, 0);
+    totals.outcomes.answer(now);
     totals.shared++;
     totals.delivered++;
     totals.deliveredBytes += message.length;

@@ -1,4 +1,5 @@
 import { OFFSET, payload, readU32, readU53, type Session, sameBytes, TrunklineError } from '@trunkline/proto';
+import { NODE } from '../access/access.js';
 import type { Core } from '../core/core.js';
 import type { FormerPeers } from '../peers/former-peers.js';
 import type { Peer } from '../peers/peer.js';
@@ -8,6 +9,7 @@ import { groupOf, type Lane, type LaneOptions } from '../streams/delivery/lane.j
 import { StreamMember } from '../streams/delivery/member.js';
 import { noteMirror } from '../streams/delivery/new-keys.js';
 import { checkMemoryFor } from '../streams/memory-shortage.js';
+import { firstStage, requestTimedOut } from '../streams/outcomes/request-progress.js';
 import type { Registry } from '../streams/registry.js';
 import type { Service } from '../streams/services.js';
 import type { Stream } from '../streams/stream.js';
@@ -56,6 +58,7 @@ export class Subscriptions {
       const { message, retryable, position } = error;
       const service = this.registry.service(code);
       if (service !== undefined) service.totals.refused++;
+      if (peer.principal !== NODE) service?.totals.outcomes.fail(this.core.roughNow(), error.code);
       peer.refuse(code, fields.request, { code: error.code, message, retryable, position });
     }
   }
@@ -69,7 +72,10 @@ export class Subscriptions {
 
   /** Handles DETACH, with which a client reports that a call has outlasted a caller. */
   detach(peer: Peer, batch: Uint8Array, at: number): void {
-    callOutlasted(peer, readU32(batch, at + OFFSET.line));
+    const request = readU32(batch, at + OFFSET.line);
+    const member = peer.requests.get(request);
+    if (member instanceof StreamMember) member.advance(request, requestTimedOut);
+    callOutlasted(peer, request);
   }
 
   /** Handles SYNC from a client that has added callers to a request. */
@@ -141,6 +147,8 @@ export class Subscriptions {
       stream.linger?.setIdle(member, false);
     }
     peer.addRequest(request, member);
+    // Only the client's node counts a request.
+    if (peer.principal !== NODE) member.track(request, firstStage(peer, fields));
     noteCall(peer, fields);
     noteMirror(member, fields);
     if (stream.members === 1 && !stream.served) stream.assign();

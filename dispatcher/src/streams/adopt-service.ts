@@ -41,6 +41,7 @@ export function adoptService(
   }
   adoptCache(stream);
   adoptRetention(stream);
+  stream.history?.chargeTo(service.totals);
   const changed = rehandled.has(service) || rehandled.has(previous) || previous.sendHandler !== service.sendHandler;
   if (service.sendHandler.joins) stream.failover?.close();
   else if (changed) keepOneUpstream(stream);

@@ -58,6 +58,7 @@ export function dropPushedValue(stream: Stream): void {
   if (!service.definition.push || history?.keep.mode !== 'last' || !history.hasValues) return;
   history.report(core.memory.retained, 0);
   stream.history = createHistory(history.keep, history.maxBytes, stream.sequence);
+  stream.history!.chargeTo(service.totals);
 }
 
 /** The pushed streams of all services that have no subscribers, least recently used first. */

@@ -27,6 +27,16 @@ const OUTCOMES = {
     (count) =>
       `the source is removed, so ${counted(count, 'stream is', 'streams are')} stale until another provider offers the code`,
   ],
+  unpushed: [
+    'warning',
+    (count) =>
+      `"push" is removed, so ${counted(count, 'stream is', 'streams are')} stale until a provider serves the code`,
+  ],
+  trimmed: [
+    'uncached',
+    (count) =>
+      `${counted(count, 'stream drops', 'streams drop')} retained responses because of "keep" or "limits.maxKept"`,
+  ],
   rejected: [
     'warning',
     (count) =>
@@ -111,6 +121,7 @@ export function streamEffects(
     const isRetained = definition.keep.mode !== 'none' && stream.history?.hasValues;
     if (isRetained && definition.name !== before.name)
       add(before, replaced.includes(definition) ? 'replaced' : 'renamed');
+    if (stream.history?.exceeds(definition.keep, definition.limits.maxKept)) add(before, 'trimmed');
     add(before, 'modes', countOutdatedModes(stream, definition));
     if (stream.isTable && definition.keep.mode !== 'lastPerKey' && stream.isAskedForRemovals) add(before, 'tables');
   }
@@ -161,7 +172,12 @@ function outcomeOf(
   const { code, service, upstreams } = stream;
   const fate = fateOf(stream, service.definition, next);
   if (fate === 'missesPosts') return 'pushed';
-  if (fate.outdated.length > 0 || (stream.isPushed && !next.push)) return 'moved';
+  if (stream.isPushed && !next.push) {
+    const hasProvider =
+      next.providers !== 'dynamic' || sources.reserved.has(code) || service.candidates(code).length > 0;
+    return hasProvider ? 'moved' : 'unpushed';
+  }
+  if (fate.outdated.length > 0) return 'moved';
   if (upstreams.length === 0) return undefined;
   const hasPlainProvider = upstreams.some(
     ({ provider }) => !provider.runsSources && !service.placement?.isRemote(provider),

@@ -1,4 +1,5 @@
 import type { UpstreamCounts } from '../providers/upstream.js';
+import { Outcomes } from './outcomes/outcomes.js';
 import type { StreamStatus } from './status/stream-status.js';
 import type { Stream } from './stream.js';
 
@@ -15,6 +16,11 @@ export class ServiceTotals {
   shared = 0;
   opened = 0;
   refused = 0;
+  readonly outcomes = new Outcomes();
+  /** Memory that the streams' retained responses take, in bytes. */
+  retainedBytes = 0;
+  /** When a provider last completed a stream. Unlike `outcomes`, it covers the clients of other nodes. */
+  completedAt = Number.NEGATIVE_INFINITY;
   received = 0;
   receivedBytes = 0;
   /** Responses sent to subscribers, counted once per subscriber. Includes responses later dropped from an outbox. */

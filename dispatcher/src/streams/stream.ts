@@ -11,6 +11,7 @@ import { TableBatch } from './delivery/new-keys.js';
 import { sendSnapshot, startsLoading } from './delivery/snapshot.js';
 import { SpecialLanes } from './delivery/special-lanes.js';
 import { holdTime, Linger, lingerTime } from './linger.js';
+import { requestAccepted } from './outcomes/request-progress.js';
 import type { StreamClusterState } from './placement.js';
 import { beginPush } from './pushed.js';
 import { Completeness } from './retained/completeness.js';
@@ -97,6 +98,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.serial = core.nextStreamSerial();
     this.since = core.roughNow();
     this.history = createHistory(definition.keep, definition.limits.maxKept, 0);
+    this.history?.chargeTo(service.totals);
     if (this.history !== undefined) this.ensureCompleteness();
     if (service.answers !== undefined) this.beginAnswer();
   }
@@ -370,6 +372,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
   answer(member: StreamMember, request: number, start: payload.Start, isDuplicate = false): void {
     this.core.counters.accepted++;
     this.statusAt = -1;
+    member.advance(request, requestAccepted);
     sendSnapshot(member, request, start, isDuplicate);
     this.extras?.cluster?.accepted(member, start);
     const { completeness } = this;

@@ -3,12 +3,14 @@ import type { QueueLimit } from '../amqp/broker.js';
 import type { AdminContext } from '../context.js';
 import { BacklogWatch } from './backlog-watch.js';
 
-// The problem list and the metrics both report from `checkQueues`. The shipped alerts repeat the first two thresholds.
+// The problem list and the metrics both report from `checkQueues`. The shipped alerts repeat the first three thresholds.
 
 /** The fraction of a size limit from which a queue is nearly full. */
 export const NEARLY_FULL = 0.8;
 /** Time beyond the queue's `ackTimeout` after which a group that makes no progress is stuck, in ms. */
 export const STUCK_AFTER = 300_000;
+/** Time for which a due message may wait for a consumer before its queue is behind, in ms. */
+export const BEHIND_AFTER = 600_000;
 /** Time for which a backlog may grow without a consumer, as during a deployment, in ms. */
 const UNATTENDED_AFTER = 60_000;
 /** Maximum number of unread messages that one check examines for delays. */

@@ -1,8 +1,10 @@
 import { Timer } from '@trunkline/proto';
 import type { Queue, QueueEntry } from '../../queues/index.js';
+import { errorPercentOf, latencyOf } from '../../streams/outcomes/last-minute.js';
 import type { Service } from '../../streams/services.js';
 import type { AdminContext } from '../context.js';
 import { watchQueues } from '../health/queue-health.js';
+import { backlogOf } from '../words.js';
 import { Busiest } from './busiest.js';
 import { type Metric, queueMetrics, type Sample, serviceMetrics, totalMetrics } from './metrics.js';
 import { FINE_STEP, Series } from './series.js';
@@ -17,7 +19,7 @@ export interface ProcessProbe {
   close(): void;
 }
 
-const serviceCounters: readonly Metric[] = ['messagesIn', 'messagesOut', 'lost'];
+const serviceCounters: readonly Metric[] = ['messagesIn', 'messagesOut', 'lost', 'answered', 'failed', 'unanswered'];
 const queueCounters = ['published', 'delivered', 'acknowledged', 'redelivered', 'deadLettered'] as const;
 
 /** One round of samples. */
@@ -111,8 +113,24 @@ export class History {
 
   private addService(service: Service, round: Round): void {
     const { totals, subscribers, definition } = service;
-    const counts = [totals.received, totals.delivered, totals.overflowed + totals.forgotten];
-    const sample: Sample = { subscribers, upstreams: totals.upstreamCount, stale: totals.streams.stale };
+    const { answered, failed, unanswered, lastMinute } = totals.outcomes;
+    const counts = [
+      totals.received,
+      totals.delivered,
+      totals.overflowed + totals.forgotten,
+      answered,
+      failed,
+      unanswered,
+    ];
+    const sample: Sample = {
+      subscribers,
+      upstreams: totals.upstreamCount,
+      stale: totals.streams.stale,
+      retainedBytes: totals.retainedBytes,
+    };
+    const recent = lastMinute.sum(this.sampledAt);
+    if (recent.requests > 0) sample.errorPercent = errorPercentOf(recent);
+    if (recent.responses > 0) sample.latencyMs = latencyOf(recent);
     const activity = this.addRates(totals, serviceCounters, counts, sample, round) + subscribers;
     this.changes.sampled(service, (sample.lost ?? 0) > 0);
     const key = rangeKey(definition);
@@ -125,7 +143,8 @@ export class History {
     let consumers = 0;
     if (queue.groups.size > 0 || queue.privateGroups.size > 0) {
       for (const group of queue.allGroups()) {
-        backlog = Math.max(backlog, group.waitingCount + group.prefetchedCount);
+        const { waitingCount: waiting, prefetchedCount: prefetched, states } = group;
+        backlog = Math.max(backlog, backlogOf({ waiting, prefetched, delayed: states.delayedCount }));
         consumers += group.consumerCount;
       }
     }
@@ -160,7 +179,9 @@ export class History {
       sum += sample[name];
     });
     if (sum > 0) this.previous.set(owner, counts);
-    for (const name in sample) round.total[name as Metric] += sample[name as Metric]!;
+    const { total } = round;
+    for (const name of Object.keys(sample) as Metric[])
+      total[name] = totalMetrics[name] === 'peak' ? Math.max(total[name], sample[name]!) : total[name] + sample[name]!;
     return sum;
   }
 

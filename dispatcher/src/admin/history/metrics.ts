@@ -12,6 +12,13 @@ export const serviceMetrics = {
   subscribers: 'level',
   upstreams: 'level',
   stale: 'level',
+  answered: 'rate',
+  failed: 'rate',
+  unanswered: 'rate',
+  /** This and the next cover the minute before the sample, and have no value without requests. */
+  errorPercent: 'peak',
+  latencyMs: 'peak',
+  retainedBytes: 'level',
 } as const satisfies Metrics;
 
 export const queueMetrics = {

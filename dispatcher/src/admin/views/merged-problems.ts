@@ -1,6 +1,7 @@
 import { listText } from '../words.js';
 import { addFailures, failureProblem, type RecentFailures } from './failure-problems.js';
 import { absentText, type Findings, ProblemList, type Trouble, type TroubleKind } from './problems.js';
+import { addFindings, keyOfFinding, type ServiceFinding, serviceProblem } from './service-problems.js';
 import {
   type AffectedStreams,
   addStreams,
@@ -37,22 +38,22 @@ class Causes<T> {
 }
 
 /** Lists the findings of all nodes, with one problem for each cause, however many nodes it affects. */
-export function mergeProblems(found: readonly NodeFindings[]): ProblemList {
-  const list = new ProblemList();
+export function mergeProblems(found: readonly NodeFindings[], list = new ProblemList()): ProblemList {
+  addServices(found, list);
   const streams = mergeStreams(found);
   for (const { value, nodes } of streams) list.add(atNodes(streamProblem(value), nodes));
   const affected = streams.map(({ value }) => value);
   const named = new Set(affected.flatMap((each) => (kindOf(each) === 'stale' ? absentText(each.provider) : [])));
   const shared = new Causes<Trouble>();
   const failures = new Causes<RecentFailures | undefined>();
-  for (const { node, problems, omitted, failures: recent } of found) {
+  for (const { node, problems, omitted, failures: recent, services = [] } of found) {
     list.total += omitted;
     for (const problem of problems) {
       if (!sharedKinds.has(problem.kind)) list.add(atNodes(problem, new Set([node])));
       else if (!named.has(problem.text)) shared.at(problem.text, node, problem);
     }
     for (const each of recent) {
-      if (isExplained(each, affected)) continue;
+      if (isExplained(each, affected) || areThrown(each, services)) continue;
       const merged = failures.at(each.name, node, undefined);
       merged.value = merged.value === undefined ? each : addFailures(merged.value, each);
     }
@@ -60,6 +61,26 @@ export function mergeProblems(found: readonly NodeFindings[]): ProblemList {
   for (const { value, nodes } of shared.byKey.values()) list.add(atNodes(value, nodes));
   for (const { value, nodes } of failures.byKey.values()) list.add(atNodes(failureProblem(value!), nodes));
   return list;
+}
+
+function addServices(found: readonly NodeFindings[], list: ProblemList): void {
+  const causes = new Causes<ServiceFinding | undefined>();
+  for (const { node, services = [] } of found) {
+    for (const finding of services) {
+      const merged = causes.at(keyOfFinding(finding), node, undefined);
+      merged.value = addFindings(merged.value, finding);
+    }
+  }
+  for (const { value, nodes } of causes.byKey.values()) {
+    const problem = serviceProblem(value!);
+    if (problem !== undefined) list.add(atNodes(problem, nodes));
+  }
+}
+
+/** Whether the problems of failing services report these failures. */
+function areThrown({ detail, hasOthers, targets }: RecentFailures, services: readonly ServiceFinding[]): boolean {
+  if (detail !== 'HANDLER_FAILED' || hasOthers) return false;
+  return targets.every(([code]) => services.some(({ from, to, thrown }) => thrown > 0 && code >= from && code <= to));
 }
 
 /** Whether the problem of some streams reports the cause of these failures. */

@@ -9,6 +9,7 @@ import { addConfigurationProblems } from './configuration-problems.js';
 import { type RecentFailures, recentFailures } from './failure-problems.js';
 import { memoryProblem } from './memory-problem.js';
 import { addQueueProblems } from './queue-problems.js';
+import { findServiceProblems, type ServiceFinding } from './service-problems.js';
 import { findStreamProblems, type StreamFindings } from './stream-problems.js';
 
 /** Maximum number of problems in an overview. The most severe problems are listed. */
@@ -17,7 +18,7 @@ export const MAX_PROBLEMS = 100;
 const LOSS_SHOWN = 60_000;
 
 /** Problem kinds, in the order in which problems of the same severity are listed. */
-const kinds = [
+export const kinds = [
   'store',
   'damaged',
   'memory',
@@ -27,7 +28,9 @@ const kinds = [
   'orphaned',
   'stale',
   'unserved',
+  'calls',
   'unanswered',
+  'incomplete',
   'away',
   'behind',
   'failure',
@@ -36,6 +39,7 @@ const kinds = [
   'failing',
   'unread',
   'dead',
+  'backlog',
 ] as const;
 export type TroubleKind = (typeof kinds)[number];
 
@@ -48,7 +52,10 @@ const usualSeverities: Partial<Record<TroubleKind, Severity>> = {
   audit: 'critical',
   stale: 'critical',
   unread: 'info',
+  backlog: 'info',
 };
+
+export const usualSeverity = (kind: TroubleKind): Severity => usualSeverities[kind] ?? 'warning';
 
 /**
  * A problem listed in the overview, with its impact and a suggested remedy.
@@ -74,6 +81,8 @@ export interface Trouble {
   readonly where?: string;
   /** Affected service code. This field and the following ones tell the console which object to link to or act on. */
   readonly code?: number;
+  /** If the problem concerns a whole service, the end of its range, which begins at `code`. */
+  readonly lastCode?: number;
   readonly line?: number;
   readonly session?: number;
   readonly group?: string;
@@ -86,9 +95,12 @@ export class ProblemList {
   total = 0;
   private readonly kept: Trouble[] = [];
 
+  /** @param onOmitted Receives the problems for which the list has no room. */
+  constructor(private readonly onOmitted?: (problem: Trouble) => void) {}
+
   add(problem: Trouble): void {
     this.total++;
-    this.kept.push({ ...problem, severity: problem.severity ?? usualSeverities[problem.kind] ?? 'warning' });
+    this.kept.push({ ...problem, severity: problem.severity ?? usualSeverity(problem.kind) });
     if (this.kept.length >= 2 * MAX_PROBLEMS) this.cut();
   }
 
@@ -101,7 +113,7 @@ export class ProblemList {
         b.messages - a.messages ||
         a.since - b.since,
     );
-    this.kept.splice(MAX_PROBLEMS);
+    for (const problem of this.kept.splice(MAX_PROBLEMS)) this.onOmitted?.(problem);
   }
 
   get items(): readonly Trouble[] {
@@ -116,6 +128,8 @@ export interface Findings extends Pick<StreamFindings, 'streams' | 'lostProvider
   /** Number of further problems, which are less severe. */
   readonly omitted: number;
   readonly failures: readonly RecentFailures[];
+  /** Nodes before version 1.3 omit it. */
+  readonly services?: readonly ServiceFinding[];
 }
 
 /** The result of scanning a dispatcher for problems. */
@@ -130,8 +144,11 @@ export interface Scan {
 }
 
 /** Scans the dispatcher for problems, in time slices so that message delivery continues. */
-export async function findProblems(dispatcher: AdminContext, at: Moment): Promise<Scan> {
-  const problemList = new ProblemList();
+export async function findProblems(
+  dispatcher: AdminContext,
+  at: Moment,
+  problemList = new ProblemList(),
+): Promise<Scan> {
   const { core, queues, cluster } = dispatcher;
   const explained = new Set<FailureName>();
   const store = await queues.committer.health.status();
@@ -141,7 +158,7 @@ export async function findProblems(dispatcher: AdminContext, at: Moment): Promis
   }
   if (queues.damages.length > 0) problemList.add(damageProblem(queues.damages));
   if (core.memory.alarm || core.memory.underPressure || core.memory.refusesStreams)
-    problemList.add(memoryProblem(core.memory, at));
+    problemList.add(memoryProblem(dispatcher, at));
   if (core.memory.retained.isExhausted) explained.add('evicted_keys');
   const auditError = core.audit.fileError();
   if (auditError !== undefined) {
@@ -152,6 +169,7 @@ export async function findProblems(dispatcher: AdminContext, at: Moment): Promis
   if (state === 'alone' || state === 'joining') explained.add('cluster');
   if (replica?.error) explained.add('replication');
   const { stale, unserved, ...ofStreams } = await findStreamProblems(dispatcher, at);
+  const services = await findServiceProblems(dispatcher, at);
   addAbsent(dispatcher, problemList);
   addUnattended(dispatcher, problemList, at);
   const behind = await addSessions(dispatcher, problemList, at);
@@ -159,7 +177,12 @@ export async function findProblems(dispatcher: AdminContext, at: Moment): Promis
   await addQueueProblems(dispatcher, problemList, at, MAX_PROBLEMS);
   const failures = recentFailures(dispatcher, at, explained);
   const { items: problems, total } = problemList;
-  return { findings: { problems, omitted: total - problems.length, ...ofStreams, failures }, stale, unserved, behind };
+  return {
+    findings: { problems, omitted: total - problems.length, ...ofStreams, failures, services },
+    stale,
+    unserved,
+    behind,
+  };
 }
 
 function auditProblem(error: string): Trouble {

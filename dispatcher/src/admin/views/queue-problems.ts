@@ -2,12 +2,22 @@ import type { Moment } from '../../core/columns.js';
 import type { Group, QueueEntry } from '../../queues/index.js';
 import type { AdminContext } from '../context.js';
 import { deadLetterQueues, waitingDeadLetters } from '../dead-letter-queues.js';
-import { type Backlog, checkQueues, NEARLY_FULL, type QueueHealth, STUCK_AFTER } from '../health/queue-health.js';
-import { bytesText, counted, exactText, shortName, virtualHostText } from '../words.js';
+import {
+  type Backlog,
+  BEHIND_AFTER,
+  checkQueues,
+  NEARLY_FULL,
+  type QueueHealth,
+  STUCK_AFTER,
+} from '../health/queue-health.js';
+import { bytesText, counted, durationText, exactText, shortName, virtualHostText } from '../words.js';
 import type { ProblemList, Trouble } from './problems.js';
 
 const HELD_ON_PURPOSE =
   ' No action is needed if an AMQP worker holds the message on purpose, as Celery does for countdown and eta.';
+
+/** Maximum number of backlogs whose age one scan reads from the store. */
+const MAX_AGES = 1000;
 
 type GroupProblem = Pick<Trouble, 'kind' | 'text' | 'messages' | 'advice' | 'command' | 'severity'>;
 
@@ -23,6 +33,7 @@ export async function addQueueProblems(
 ): Promise<void> {
   const { core, queues } = dispatcher;
   const deadLetters = deadLetterQueues(dispatcher);
+  const moving: (readonly [QueueEntry, Backlog])[] = [];
   const reported = new Set<Group | undefined>();
   await core.background.each((await checkQueues(dispatcher, deadLetters)).entries(), ([entry, health]) => {
     const { code } = entry.declaration;
@@ -31,7 +42,10 @@ export async function addQueueProblems(
     if (health.fill >= NEARLY_FULL) add({ ...fullProblem(entry, health), since: 0 });
     for (const backlog of health.backlogs) {
       const problem = backlogProblem(backlog, code);
-      if (problem === undefined) continue;
+      if (problem === undefined) {
+        moving.push([entry, backlog]);
+        continue;
+      }
       const { group, unattendedMs, standstillMs } = backlog;
       add({
         ...problem,
@@ -42,6 +56,10 @@ export async function addQueueProblems(
     }
     return undefined;
   });
+  for (const [entry, backlog] of moving.slice(0, MAX_AGES)) {
+    const age = await backlog.dueAge();
+    if (age >= BEHIND_AFTER) problemList.add(behindProblem(entry, backlog, age));
+  }
   const failing: QueueEntry[] = [];
   const others: QueueEntry[] = [];
   await core.background.each(queues.all(), (entry) => {
@@ -106,6 +124,21 @@ function fullProblem({ queue }: QueueEntry, { limit, fill }: QueueHealth): Group
     messages: unit === 'bytes' ? queue.depth : used,
     advice: `At its limit, the queue ${effect}. ${remedy}, or raise ${option}.`,
     command: 'trunkline queues',
+  };
+}
+
+function behindProblem({ declaration }: QueueEntry, { group, messages }: Backlog, age: number): Trouble {
+  const who = group === undefined ? 'the queue' : groupText(group.name);
+  return {
+    kind: 'backlog',
+    text: `${queueTitle(declaration)}: ${who} is behind, a message has been due for ${durationText(age)}`,
+    since: 0,
+    subscribers: 0,
+    messages,
+    advice: 'Add consumers or raise their concurrency, unless the queue is meant to be processed in batches.',
+    command: 'trunkline queues',
+    code: declaration.code,
+    ...(group && { group: group.name }),
   };
 }
 

@@ -6,6 +6,7 @@ import type { List } from '../query/list.js';
 /** A queue, plus the values of its row that must be loaded from the store. */
 interface LoadedQueue {
   readonly entry: QueueEntry;
+  readonly memory: { readonly maxMessage: number };
   /** Time the oldest message was stored, on the queue's clock. */
   oldest: number | undefined;
 }
@@ -49,15 +50,20 @@ export const queues = {
       [...entry.queue.groups.values()].map(groupView),
     ),
     privateConsumers: integer('Number of consumers without a group.', ({ entry }) => entry.queue.privateGroups.size),
+    maxMessageBytes: integer(
+      'The option "maxMessage", or the smaller size that memory.limit allows.',
+      ({ entry, memory }) => Math.min(entry.declaration.options.maxMessage, memory.maxMessage),
+    ),
     options,
   },
   *all(dispatcher) {
-    for (const entry of dispatcher.queues.allStored()) yield { entry, oldest: undefined };
+    for (const entry of dispatcher.queues.allStored())
+      yield { entry, memory: dispatcher.core.memory, oldest: undefined };
   },
   key: ({ entry }) => entry.declaration.code,
   find(dispatcher, key) {
     const entry = dispatcher.queues.stored(key as number);
-    return entry && { entry, oldest: undefined };
+    return entry && { entry, memory: dispatcher.core.memory, oldest: undefined };
   },
   slow: ['oldestAgeMs'],
   async read(row) {

@@ -1,5 +1,6 @@
 import { type ColumnMetric, type Columns, counter, integer, type ListColumn, text } from '../../core/columns.js';
 import type { QueueEntry } from '../../queues/index.js';
+import { errorPercentOf, latencyOf, type RequestCounts } from '../../streams/outcomes/last-minute.js';
 import { ServiceTotals } from '../../streams/service-totals.js';
 import { Service } from '../../streams/services.js';
 import type { List } from '../query/list.js';
@@ -21,6 +22,10 @@ function duration(description: string, name: 'resendAfter' | 'probeAfter' | 'lin
     return ms === 0 ? 'off' : `${ms}ms`;
   });
 }
+
+/** Defines a column for the requests of the last minute. */
+const recent = (description: string, value: (counts: RequestCounts) => number) =>
+  integer<Entry>(description, (entry, { now }) => value(totalsOf(entry).outcomes.lastMinute.sum(now)));
 
 const requests = (result: string): ColumnMetric => ({
   counter: 'requests_total',
@@ -89,6 +94,29 @@ export const services = {
       requests('opened'),
     ),
     requestsRefused: counter('Requests that were rejected.', (entry) => totalsOf(entry).refused, requests('refused')),
+    requestsAnswered: counter('Requests that were answered.', (entry) => totalsOf(entry).outcomes.answered),
+    requestsFailed: counter(
+      'Requests that the dispatcher or the provider ended with an error.',
+      (entry) => totalsOf(entry).outcomes.failed,
+    ),
+    requestsUnanswered: counter(
+      'Requests whose caller gave up waiting.',
+      (entry) => totalsOf(entry).outcomes.unanswered,
+    ),
+    lastError: text(
+      'Error code of the last failed request, at one of the nodes.',
+      (entry) => totalsOf(entry).outcomes.lastError,
+    ),
+    recentRequests: recent('Answered, failed and unanswered requests of the last minute.', (counts) => counts.requests),
+    recentErrors: recent('Failed and unanswered requests of the last minute.', (counts) => counts.errors),
+    errorPercent: recent('"recentErrors" as a percentage of "recentRequests", rounded up.', errorPercentOf),
+    recentResponses: recent('Requests that got their first response in the last minute.', (counts) => counts.responses),
+    latencyMs: recent('Mean time to the first response in the last minute, in milliseconds.', latencyOf),
+    retainedBytes: integer(
+      'Memory that the retained responses of the service take, in bytes.',
+      (entry) => totalsOf(entry).retainedBytes,
+      { gauge: 'retained_bytes' },
+    ),
     messagesIn: counter(
       'Responses received from providers, or messages published to the queue.',
       (entry) => (isQueue(entry) ? entry.queue.counters.published : entry.totals.received),
@@ -144,15 +172,22 @@ export function summedServices(rows: readonly string[]): List<SummedRow> {
   const own: Columns<Entry> = services.columns;
   const names = Object.keys(own);
   const added = names.filter((name) => own[name]!.type === 'integer' && !['code', 'from', 'to'].includes(name));
+  const blank = Object.fromEntries(names.map((name) => [name, own[name]!.type === 'integer' ? 0 : '']));
   const sums = new Map<string, SummedRow>();
   for (const item of rows) {
-    // An older node reports neither its cache nor `code`.
-    const row: SummedRow = { cache: '', cachedAnswers: 0, ...JSON.parse(item) };
+    // An older node lacks the newer fields.
+    const row: SummedRow = { ...blank, ...JSON.parse(item) };
     row.code = row.from!;
     row.streams = Number(row.streams) - Number(row.fromNodes);
+    row.waitedMs = Number(row.latencyMs) * Number(row.recentResponses);
     const sum = sums.get(`${row.from} ${row.to}`);
     if (sum === undefined) sums.set(`${row.from} ${row.to}`, row);
-    else for (const name of added) sum[name] = Number(sum[name]) + Number(row[name]);
+    else {
+      for (const name of [...added, 'waitedMs']) sum[name] = Number(sum[name]) + Number(row[name]);
+      sum.errorPercent = errorPercentOf({ errors: Number(sum.recentErrors), requests: Number(sum.recentRequests) });
+      sum.latencyMs = latencyOf({ waitedMs: Number(sum.waitedMs), responses: Number(sum.recentResponses) });
+      sum.lastError ||= row.lastError!;
+    }
   }
   const columns = names.map((name) => [name, { ...own[name]!, value: (row: SummedRow) => row[name] }] as const);
   return {

@@ -1,4 +1,6 @@
 import { dateOf, type Moment, paramsText } from '../../core/columns.js';
+import { hasOnlyCalls } from '../../streams/answers/calls.js';
+import { UNANSWERED_AFTER } from '../../streams/outcomes/request-progress.js';
 import type { Service } from '../../streams/services.js';
 import { SLOW_LINK } from '../../streams/status/source-health.js';
 import type { Stream } from '../../streams/stream.js';
@@ -6,8 +8,8 @@ import type { AdminContext } from '../context.js';
 import { counted, listText, shortName } from '../words.js';
 import type { Trouble } from './problems.js';
 
-/** Time without a first response after which a request is reported as unanswered, in milliseconds. */
-const UNANSWERED_AFTER = 5000;
+/** Time after a completed call for which its service counts as answering, in milliseconds. */
+const ANSWERING_FOR = 300_000;
 /** Maximum number of services in the filter that selects the affected streams. With more, it selects all services. */
 const MAX_SELECTED = 20;
 
@@ -15,7 +17,7 @@ const MAX_SELECTED = 20;
 const kinds = ['stale', 'unanswered', 'unserved'] as const;
 type StreamProblemKind = (typeof kinds)[number];
 
-interface CodeRange {
+export interface CodeRange {
   readonly name: string;
   readonly from: number;
   readonly to: number;
@@ -37,6 +39,8 @@ export interface AffectedStreams {
   readonly isRelayed: boolean;
   subscribers: number;
   readonly counts: Record<StreamProblemKind, number>;
+  /** Number of unanswered streams that are calls of a service that answers others. Older nodes omit it. */
+  slowCalls?: number;
   /** Only streams of one provider can belong to several services. */
   readonly services: CodeRange[];
   /** Of each kind, the stream that has had the problem longest. */
@@ -66,6 +70,7 @@ export function noStreams(provider: string, isRelayed: boolean): AffectedStreams
 /** Adds the streams of `more` to `sum`. */
 export function addStreams(sum: AffectedStreams, more: AffectedStreams): void {
   sum.subscribers += more.subscribers;
+  sum.slowCalls = (sum.slowCalls ?? 0) + (more.slowCalls ?? 0);
   const known = new Set(sum.services.map(({ from }) => from));
   for (const range of more.services) if (!known.has(range.from)) sum.services.push(range);
   for (const kind of kinds) {
@@ -113,8 +118,15 @@ function describe(
     return { text: `${what}: no provider`, advice };
   }
   if (kind === 'unanswered') {
-    const advice = 'The dispatcher keeps retrying the request. Check whether the provider is overloaded.';
-    return { text: `${what}: no response${provider === '' ? '' : ` from ${provider}`}`, advice };
+    const advice =
+      'The dispatcher keeps retrying the request. Check whether the provider is overloaded, and set "deadline" if its handler can hang.';
+    // Long calls may be normal. If their callers give up, the service is listed as failing.
+    const isSlow = affected.slowCalls === affected.counts.unanswered + affected.counts.unserved;
+    return {
+      text: `${what}: no response${provider === '' ? '' : ` from ${provider}`}`,
+      advice,
+      ...(isSlow && { severity: 'info' }),
+    };
   }
   const text = `${what} ${affected.counts.stale === 1 ? 'is' : 'are'} stale, ${first.reason}`;
   if (first.isSourceStale) return { text, advice: sourceAdvice(first), severity: 'warning' };
@@ -141,6 +153,11 @@ function selectionOf(ranges: readonly CodeRange[]): string {
   return `${codes.length === 1 ? codes[0] : `(${codes.join(' || ')})`} && ${notLive}`;
 }
 
+function isSlowCall(stream: Stream): boolean {
+  const { core, totals } = stream.service;
+  return core.roughNow() - totals.completedAt < ANSWERING_FOR && hasOnlyCalls(stream);
+}
+
 /** Collects the streams of one cause on this node. */
 class StreamGroup {
   private readonly affected: AffectedStreams;
@@ -153,6 +170,7 @@ class StreamGroup {
 
   add(kind: StreamProblemKind, stream: Stream): void {
     this.affected.counts[kind]++;
+    if (kind === 'unanswered' && isSlowCall(stream)) this.affected.slowCalls = (this.affected.slowCalls ?? 0) + 1;
     this.affected.subscribers += stream.subscribers;
     this.services.add(stream.service);
     if (stream.since < (this.first.get(kind)?.since ?? Infinity)) this.first.set(kind, stream);

@@ -76,6 +76,6 @@ export function resolveTarget(
   const isAmbiguous = namesOf(configuration)[verb].get(target) === AMBIGUOUS;
   const problem = isAmbiguous
     ? `the name ${shown} belongs to several codes: use a code`
-    : `no ${kind} is named ${shown}`;
+    : `no ${kind} is named ${shown}${verb === 'publish' ? ' in the configuration: for a queue that was declared at run time, use its code' : ''}`;
   throw new TrunklineError('UNKNOWN_SERVICE', problem);
 }

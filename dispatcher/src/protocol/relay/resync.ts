@@ -128,6 +128,7 @@ export class Resync {
       fresh.inherit(history, stream.sequence);
       history.report(stream.core.memory.retained, 0);
       stream.history = fresh;
+      fresh.chargeTo(stream.service.totals);
       reportUnknownGap(stream);
     }
     if (isComplete) stream.history!.markComplete(sequence);

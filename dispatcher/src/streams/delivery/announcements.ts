@@ -101,6 +101,7 @@ function endMessage(
 }
 
 function remove(member: StreamMember, ending: Ending, message: Uint8Array, isImmediate = false): void {
+  member.countEnd(ending);
   member.peer.refusePending(member, ending);
   if (member.answered && isImmediate) member.sendEndNow(message, ending);
   else if (member.answered) member.sendEnd(message, isSuccess(ending));

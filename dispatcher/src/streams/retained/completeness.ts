@@ -44,8 +44,12 @@ export class Completeness implements InferenceEvents {
   private refetches = 0;
   private refetchedAt = 0;
   private couldRefill = false;
+  /** Time of the last change of `phase`. */
+  since: number;
 
-  constructor(private readonly stream: Stream) {}
+  constructor(private readonly stream: Stream) {
+    this.since = stream.core.roughNow();
+  }
 
   get isLoading(): boolean {
     return this.phase === LoadPhase.LOADING;
@@ -254,6 +258,7 @@ export class Completeness implements InferenceEvents {
       return;
     }
     this.phase = phase;
+    this.since = stream.core.roughNow();
     this.obstacle = this.findObstacle();
     if (!isLoading) {
       this.wasComplete = true;

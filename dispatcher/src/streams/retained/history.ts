@@ -27,6 +27,7 @@ export abstract class History implements ResponseSource {
   protected size = 0;
   protected bytes = 0;
   private reported = 0;
+  private totals: { retainedBytes: number } | undefined = undefined;
   protected readers: HistoryReaders | undefined = undefined;
   /** Sequence number after which the provider began to send its state again, in a new run or after a loss. */
   restartedAt = 0;
@@ -92,7 +93,15 @@ export abstract class History implements ResponseSource {
   /** Reports the size of the retained responses to the memory budget. Pass 0 when they are discarded. */
   report(account: RetainedAccount, bytes: number): void {
     account.add(bytes - this.reported);
+    if (this.totals !== undefined) this.totals.retainedBytes += bytes - this.reported;
     this.reported = bytes;
+  }
+
+  /** Counts the retained responses in the totals of a service, and no longer in those of the previous one. */
+  chargeTo(totals: { retainedBytes: number }): void {
+    if (this.totals !== undefined) this.totals.retainedBytes -= this.reported;
+    totals.retainedBytes += this.reported;
+    this.totals = totals;
   }
 
   /** Whether snapshots for new subscribers include tombstones (responses that delete a key). */
@@ -121,6 +130,13 @@ export abstract class History implements ResponseSource {
   /** Whether any value is retained. */
   get hasValues(): boolean {
     return this.size > 0;
+  }
+
+  /** Whether the retained responses are more than other options would hold. */
+  exceeds(keep: Keep, maxBytes: number): boolean {
+    if (keep.mode === 'none') return this.size > 0;
+    if (keep.mode === 'last') return this.size > 1;
+    return this.size > (keep.mode === 'ring' ? keep.size : keep.max) || this.bytes > maxBytes;
   }
 
   /** Whether the keys take at most half of what the limits allow. */

@@ -98,6 +98,7 @@ function end(upstream: Upstream, ending: Ending, isFinal: boolean, wantsRetry: b
   if (isFinal || (!stream.served && !retries)) {
     // A table that has subscribed since the gap must not complete without the lost responses.
     if (stream.completeness?.hasLoss && stream.isTable && stream.isAskedForRemovals) reportUnknownGap(stream);
+    if (isSuccess(ending)) service.totals.completedAt = stream.core.roughNow();
     service.answers?.complete(stream, ending);
     stream.parallel?.complete(stream, ending);
     stream.end(ending);

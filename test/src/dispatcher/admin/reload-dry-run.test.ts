@@ -53,3 +53,19 @@ test('the configuration view includes defaults and redacts secrets', async (t) =
   assert.ok(me.session > 0);
   assert.deepEqual(me.rights, ['view', 'kick', 'reload', 'queues', 'audit', 'metrics', 'backup']);
 });
+
+test('a dry run reports a stream that loses its posts and the older responses of its ring', async (t) => {
+  const http = '127.0.0.1:0';
+  const local = await InProcessDaemon.start(t, [{ code: 1, push: true, keep: { ring: 5 } }], { http });
+  await using client = await connect(local.address, quiet);
+  await client.subscribe(1).accepted();
+  const post = {
+    method: 'POST',
+    headers: { 'content-type': 'application/x-ndjson' },
+    body: '{"body":1}\n{"body":2}\n',
+  };
+  assert.ok((await fetch(`${local.dispatcher.httpAddress}/services/1/publish`, post)).ok);
+  local.write({ listen: ['tcp://127.0.0.1:0'], http, services: [{ code: 1, keep: 'last' }] });
+  const plan = (await client.request(0, { params: { do: 'reload', dryRun: true } })).text();
+  assert.match(plan, /"moved":0.*1 stream is stale until a provider.*1 stream drops retained responses/);
+});

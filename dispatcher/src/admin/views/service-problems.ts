@@ -1,0 +1,121 @@
+import { dateOf, type Moment, paramsText } from '../../core/columns.js';
+import type { Faults } from '../../streams/outcomes/outcomes.js';
+import type { Service } from '../../streams/services.js';
+import type { Stream } from '../../streams/stream.js';
+import type { AdminContext } from '../context.js';
+import { counted, exactText, shortName } from '../words.js';
+import type { Trouble } from './problems.js';
+import type { CodeRange } from './stream-problems.js';
+
+/** Time after which a live table that is still loading is listed, unless its `loadWait` is longer, in ms. */
+const LOADING_AFTER = 60_000;
+
+type TableCondition = 'loading' | 'partial';
+
+/** A lasting condition of a service at one node. Nodes exchange this as JSON, with `since` as Unix time in ms or 0. */
+export interface ServiceFinding extends CodeRange, Faults {
+  readonly condition: 'failing' | TableCondition;
+  /** Number of affected tables that the node owns, and the params of one of them. */
+  tables: number;
+  params: string;
+  subscribers: number;
+}
+
+const summed = ['requests', 'thrown', 'overdue', 'tables', 'subscribers'] as const;
+
+export const keyOfFinding = ({ condition, from, to }: ServiceFinding): string => `${condition} ${from} ${to}`;
+
+function findingOf(
+  { definition: { name, from, to } }: Service,
+  condition: ServiceFinding['condition'],
+): ServiceFinding {
+  const counts = { requests: 0, thrown: 0, overdue: 0, tables: 0, subscribers: 0 };
+  return { condition, name: shortName(name), from, to, since: 0, params: '', ...counts };
+}
+
+export function addFindings(before: ServiceFinding | undefined, more: ServiceFinding): ServiceFinding {
+  if (before === undefined) return more;
+  const sum = { ...before, since: Math.min(before.since, more.since), params: before.params || more.params };
+  for (const name of summed) sum[name] += more[name];
+  return sum;
+}
+
+/** Finds the services whose requests keep failing, and those with incomplete tables. */
+export async function findServiceProblems({ core, registry }: AdminContext, at: Moment): Promise<ServiceFinding[]> {
+  const found = new Map<string, ServiceFinding>();
+  const add = (more: ServiceFinding) => found.set(keyOfFinding(more), addFindings(found.get(keyOfFinding(more)), more));
+  let hasTables = false;
+  await core.background.each(registry.allServices(), (service) => {
+    const { definition, totals, streams } = service;
+    hasTables ||= streams > 0 && definition.keep.mode === 'lastPerKey';
+    // A pushed service has no provider that could fail.
+    const faults = definition.push ? undefined : totals.outcomes.failing(at.now);
+    if (faults !== undefined) add({ ...findingOf(service, 'failing'), ...faults, since: dateOf(faults.since, at) });
+    return undefined;
+  });
+  const visit = (stream: Stream) => {
+    const condition = conditionOf(stream, at.now);
+    if (condition === undefined) return undefined;
+    add({
+      ...findingOf(stream.service, condition),
+      ...(!stream.isNumberedElsewhere && { tables: 1, params: shortName(paramsText(stream.params)) }),
+      ...(condition === 'loading' && { since: dateOf(stream.completeness!.since, at) }),
+      subscribers: stream.subscribers,
+    });
+    return undefined;
+  };
+  if (hasTables) await core.background.each(registry.allStreams(), visit);
+  return [...found.values()];
+}
+
+/** A table that is not live has a problem of its own. */
+function conditionOf(stream: Stream, now: number): TableCondition | undefined {
+  if (!stream.isTable || stream.status !== 'live') return undefined;
+  const { isLoading, since } = stream.completeness!;
+  if (isLoading && now - since >= Math.max(LOADING_AFTER, stream.service.definition.loadWait ?? 0)) return 'loading';
+  return stream.history!.isIncomplete ? 'partial' : undefined;
+}
+
+/** Returns undefined for copies of tables that their owner does not report. */
+export function serviceProblem(finding: ServiceFinding): Trouble | undefined {
+  const { condition, name, from, to, since, subscribers, tables, params } = finding;
+  const title = `${name} (${from === to ? from : `${from}-${to}`})`;
+  const common = { since, subscribers, messages: 0, code: from, lastCode: to };
+  if (condition === 'failing') return { ...common, ...failingProblem(title, finding) };
+  if (tables === 0) return undefined;
+  const subject = tables === 1 ? `the table ${title} ${params}`.trimEnd() : `${counted(tables, 'table')} of ${title}`;
+  const [state, advice] = tableWords[condition];
+  const where = from === to ? `code == ${from}` : `code >= ${from} && code <= ${to}`;
+  const text = `${subject} ${tables === 1 ? 'is' : 'are'} ${state}`;
+  return { ...common, kind: 'incomplete', text, advice, where, command: `trunkline streams --where '${where}'` };
+}
+
+const tableWords: Record<TableCondition, readonly [state: string, advice: string]> = {
+  loading: [
+    'still loading',
+    'Check the provider\'s log, and that its handler calls replace() or loaded() on every path. Set "deadline" to retry a load that hangs.',
+  ],
+  partial: [
+    'incomplete, so new subscribers lack rows',
+    'Raise the number of keys in "keep", or "limits.maxKept", and reload the configuration. If they suffice, check memory.limit and "keep" at an upstream dispatcher.',
+  ],
+};
+
+function failingProblem(
+  title: string,
+  { requests, thrown, overdue }: Faults,
+): Pick<Trouble, 'kind' | 'text' | 'advice' | 'command'> {
+  const faults = [
+    thrown > 0 && `${exactText(thrown)} ended in HANDLER_FAILED`,
+    overdue > 0 && `${exactText(overdue)} got no answer in time`,
+  ];
+  return {
+    kind: 'calls',
+    text: `${title} is failing: of ${counted(requests, 'recent request')}, ${faults.filter(Boolean).join(' and ')}`,
+    advice:
+      thrown >= overdue
+        ? "The handler throws. Read the error in the provider's log, because clients do not receive it."
+        : 'Check that the provider is running, and look in its log for what the handler waits for. Set "deadline" to cancel calls that hang.',
+    command: 'trunkline services --sort -errorPercent',
+  };
+}

@@ -1,0 +1,89 @@
+// Follows a client's request to its one outcome. Each function handles an event of the request.
+import { payload } from '@trunkline/proto';
+import type { Peer } from '../../peers/peer.js';
+import { type Ending, isSuccess } from '../../providers/upstream.js';
+import type { Stream } from '../stream.js';
+
+/** A caller that leaves sooner than this, in ms, and reports no timeout, has merely lost interest. */
+export const MIN_WAIT = 1000;
+/** Time after which a request that no provider has accepted is unanswered, in ms. */
+export const UNANSWERED_AFTER = 5000;
+
+/**
+ * - `subscribing`: a subscription awaits its acceptance. That ends its wait, because a stream may be quiet.
+ * - `subscribed`: it has been accepted, and can still fail before its first response.
+ * - `calling`: a call awaits its first response.
+ * - `reading`: the same for a read of a value, which a quiet stream may lack. A relay's call may be such a read.
+ * - `receiving`: a call or read has had a response, and can still fail or time out.
+ * - `counted`: the outcome has been recorded, or another node records it.
+ */
+export type RequestStage = 'subscribing' | 'subscribed' | 'calling' | 'reading' | 'receiving' | 'counted';
+
+export interface RequestProgress {
+  stage: RequestStage;
+  askedAt: number;
+}
+
+export type RequestEvent = (request: RequestProgress, stream: Stream) => void;
+
+export function firstStage(peer: Peer, { call, start }: payload.Request): RequestStage {
+  if (call !== true) return 'subscribing';
+  return start.from === payload.StartFrom.LIVE && !peer.isDownstream ? 'calling' : 'reading';
+}
+
+function endWait(request: RequestProgress, { core, service }: Stream, next: RequestStage): void {
+  const now = core.roughNow();
+  service.totals.outcomes.responded(now, now - request.askedAt);
+  request.stage = next;
+}
+
+function answer(request: RequestProgress, { core, service }: Stream): void {
+  service.totals.outcomes.answer(core.roughNow());
+  request.stage = 'counted';
+}
+
+export function requestAccepted(request: RequestProgress, stream: Stream): void {
+  if (request.stage === 'subscribing') endWait(request, stream, 'subscribed');
+}
+
+export function requestResponded(request: RequestProgress, stream: Stream): void {
+  const { stage } = request;
+  if (stage === 'subscribed') answer(request, stream);
+  else if (stage === 'calling' || stage === 'reading') endWait(request, stream, 'receiving');
+}
+
+export function requestEnded(request: RequestProgress, stream: Stream, ending: Ending): void {
+  if (request.stage === 'counted') return;
+  if (isSuccess(ending)) {
+    if (request.stage !== 'receiving' && request.stage !== 'subscribed') endWait(request, stream, 'receiving');
+    answer(request, stream);
+    return;
+  }
+  stream.service.totals.outcomes.fail(stream.core.roughNow(), ending.code);
+  request.stage = 'counted';
+}
+
+export function requestTimedOut(request: RequestProgress, { core, service }: Stream): void {
+  if (request.stage === 'counted') return;
+  service.totals.outcomes.leaveUnanswered(core.roughNow());
+  request.stage = 'counted';
+}
+
+/** A missing provider does not count, because an edge routinely asks central dispatchers that have none. */
+const awaitsProvider = ({ status, served, missing }: Stream): boolean =>
+  status === 'pending' && served && missing !== 'NOT_PROVIDED';
+
+export function requestLeft(request: RequestProgress, stream: Stream): void {
+  const { stage, askedAt } = request;
+  if (stage === 'counted') return;
+  const waited = stream.core.roughNow() - askedAt;
+  const isOverdue = stage === 'calling' ? waited >= MIN_WAIT : waited >= UNANSWERED_AFTER && awaitsProvider(stream);
+  // A complete table answers a read also by having no such row.
+  const lacksRow = stage === 'reading' && stream.isTable && stream.completeness?.isLoading === false;
+  if (stage === 'subscribed' || stage === 'receiving' || lacksRow) answer(request, stream);
+  else if (isOverdue) requestTimedOut(request, stream);
+  else {
+    stream.service.totals.outcomes.cancel();
+    request.stage = 'counted';
+  }
+}

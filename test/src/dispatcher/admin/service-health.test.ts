@@ -1,0 +1,214 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Overview } from '@trunkline/dispatcher';
+import { LoadPhase, TrunklineError } from '@trunkline/proto';
+import type { Handler } from '@trunkline/publisher/core';
+import { summedServices } from '../../../../dispatcher/dist/admin/views/services.js';
+import { memoryEffects } from '../../../../dispatcher/dist/streams/memory-shortage.js';
+import { configure, noHandlers } from '../../support/memory-dispatcher.js';
+import { QUEUE, settled, startQueueSystem } from '../../support/memory-queue-system.js';
+import { MemorySystem } from '../../support/memory-system.js';
+import { CODE, standalone, type Topology, topologies } from '../../support/topologies.js';
+import { type Answer, ask } from './operator.js';
+
+const hang = () => new Promise<never>(() => {});
+const crash = () => Promise.reject(new TrunklineError('HANDLER_FAILED'));
+const refuse = () => Promise.reject(new TrunklineError('REFUSED', 'no such order'));
+const answer = async () => 'ok';
+
+/** Starts a provider whose handler can be replaced, and a client that calls it and reads the admin views. */
+async function operate(topology: Topology, first: Handler = answer) {
+  let handler = first;
+  let order = 0;
+  const requests = await topology.provide((request) => handler(request));
+  const client = topology.client();
+  await topology.advance(1000);
+  const view = async <T>(show: string) => {
+    const shown = client.request(0, { params: { show } });
+    await topology.advance(500);
+    return (await shown).json() as T;
+  };
+  const row = async () => (await view<Answer>('services')).items.find(({ code }) => code === CODE)!;
+  return {
+    client,
+    requests,
+    row,
+    advance: topology.advance,
+    async call(next: Handler, count = 1, apartMs = 2500, timeoutMs = 2000) {
+      handler = next;
+      for (let index = 0; index < count; index++) {
+        client.request(CODE, { params: { order: order++ }, timeoutMs }).catch(() => {});
+        await topology.advance(apartMs);
+      }
+    },
+    outcomes: () => row().then((it) => [it.requestsAnswered, it.requestsFailed, it.requestsUnanswered]),
+    async problems() {
+      const { items } = await view<Overview>('overview');
+      const lasting = items.filter(({ kind }) => kind !== 'failure');
+      return lasting.map(({ severity, text, advice }) => `${severity}: ${text}. ${advice}`).join('\n');
+    },
+  };
+}
+
+for (const [where, start] of topologies) {
+  test(`each call has one outcome, also after a first response, ${where}`, async () => {
+    const { call, outcomes, row } = await operate(await start({}));
+    const afterProgress =
+      (end: Handler): Handler =>
+      (request) =>
+        request.respond('working') && end(request);
+    for (const handler of [answer, crash, hang]) {
+      await call(handler);
+      await call(afterProgress(handler));
+    }
+    await call(refuse, 2);
+    assert.deepEqual(await outcomes(), [2, 4, 2]);
+    const { errorPercent, recentResponses, lastError } = await row();
+    assert.deepEqual([errorPercent, recentResponses, lastError], [75, 4, 'REFUSED']);
+  });
+
+  test(`a hung or throwing service is listed until it recovers, ${where}`, async () => {
+    const { call, problems } = await operate(await start({}));
+    await call(hang, 7);
+    assert.equal(await problems(), '');
+    await call(hang, 3);
+    assert.match(await problems(), /^warning: .*of 10 recent requests, 10 got no answer in time.*"deadline".*$/);
+    await call(crash, 12);
+    assert.match(await problems(), /^warning: .*12 ended in HANDLER_FAILED.*provider's log.*$/);
+    await call(answer, 6, 10_000);
+    assert.equal(await problems(), '');
+  });
+}
+
+test('refusals, rare faults, quiet streams and early aborts are no problem', async () => {
+  const { call, problems, client, advance, outcomes } = await operate(await standalone({}));
+  await call(refuse, 12);
+  assert.equal(await problems(), '');
+  for (let round = 0; round < 6; round++) {
+    await call(answer, 10, 500);
+    await call(crash, 1, 500);
+  }
+  await call(() => () => {}, 0);
+  const quiet = client.subscribe(CODE, {}, () => {});
+  const abort = new AbortController();
+  client.request(CODE, { signal: abort.signal }).catch(() => {});
+  await advance(200);
+  abort.abort();
+  await advance(6000);
+  void quiet.unsubscribe();
+  assert.equal(await problems(), '');
+  assert.deepEqual(await outcomes(), [61, 18, 0]);
+});
+
+test('a rarely called service that misses its deadline is listed until it answers or is no longer called', async () => {
+  const { call, problems, advance } = await operate(await standalone({ deadline: '1s' }));
+  for (const end of [() => call(answer), () => advance(300_000)]) {
+    await call(hang, 5, 90_000);
+    assert.match(await problems(), /5 got no answer in time/);
+    await end();
+    assert.equal(await problems(), '');
+  }
+});
+
+test('long calls show as latency, and are only information once one has completed', async () => {
+  const { call, problems, requests, row } = await operate(await standalone({}));
+  await call(hang, 1, 7500, 30_000);
+  assert.match(await problems(), /^warning: .*no response/);
+  requests[0]!.respond('done', { final: true });
+  await call(hang, 1, 7500, 30_000);
+  assert.match(await problems(), /^info: .*no response/);
+  assert.equal(Math.round(Number((await row()).latencyMs) / 100), 80);
+});
+
+test('a table is listed while it does not finish loading', async () => {
+  const system = await MemorySystem.start([{ code: CODE, name: 'stock', keep: 'lastPerKey', probeAfter: '1h' }]);
+  const provider = await system.server.provider(CODE);
+  system.client().table(CODE);
+  await system.advance(100);
+  const [request] = provider.take('REQUEST');
+  provider.answer(request!);
+  await system.settle();
+  const [stream] = system.server.dispatcher.registry.allStreams();
+  const after = async (phase: number, ms: number) => {
+    stream!.completeness!.report(stream!.upstreams[0]!, phase);
+    await system.advance(ms);
+    return (await ask<Overview>(system.server, { show: 'overview' })).items.map(({ text }) => text);
+  };
+  assert.deepEqual(await after(LoadPhase.DECLARED, 50_000), []);
+  assert.deepEqual(await after(LoadPhase.LOADING, 11_000), ['the table stock (7) is still loading']);
+  assert.deepEqual(await after(LoadPhase.COMPLETE, 1000), []);
+});
+
+test('an oversized table is listed until it fits, and its memory follows it to another entry', async () => {
+  const system = await MemorySystem.start([{ code: CODE, name: 'stock', keep: { lastPerKey: 2 } }]);
+  const { server } = system;
+  system.provider().provide(CODE, (request) => {
+    for (const key of 'abc') request.respond(key, { key });
+    request.loaded();
+  });
+  const client = system.client();
+  client.table(CODE);
+  const problems = async () => {
+    await system.advance(120_000);
+    const { items } = await ask(server, { show: 'services' });
+    assert.equal(items[0]!.retainedBytes, server.dispatcher.core.memory.retained.bytes);
+    return (await ask<Overview>(server, { show: 'overview' })).items.map(({ text }) => text);
+  };
+  assert.deepEqual(await problems(), ['the table stock (7) is incomplete, so new subscribers lack rows']);
+  server.dispatcher.reload(configure([{ code: '1-9', name: 'stock', keep: 'lastPerKey' }]), noHandlers);
+  assert.deepEqual(await problems(), []);
+  void client.close();
+  assert.deepEqual(await problems(), []);
+});
+
+test('a queue that moves but is behind is listed as information', async () => {
+  const system = await startQueueSystem({ name: 'jobs' });
+  system.client().consume(QUEUE, { group: 'slow' }, () => system.sleep(20_000));
+  const jobs = Array.from({ length: 40 }, () => ({ body: 'job' }));
+  await settled(system, system.provider().publishMany(QUEUE, jobs));
+  await system.advance(610_000);
+  const { state, items } = await settled(system, ask<Overview>(system.server, { show: 'overview' }));
+  assert.deepEqual(
+    [state, items[0]?.text],
+    ['info', 'jobs (4001): group slow is behind, a message has been due for 10 min'],
+  );
+});
+
+test("a cluster weights each node's error rate and latency, and tolerates a node that reports none", () => {
+  const rows = [
+    {},
+    { recentRequests: 10, recentErrors: 9, errorPercent: 90, recentResponses: 1, latencyMs: 1000 },
+    { recentRequests: 90, recentErrors: 0, errorPercent: 0, recentResponses: 9, latencyMs: 100 },
+  ];
+  const [sum] = summedServices(rows.map((row) => JSON.stringify({ from: 1, to: 1, ...row }))).all(
+    undefined as never,
+    {},
+  );
+  assert.deepEqual([sum!.errorPercent, sum!.latencyMs, sum!.retainedBytes], [9, 190, 0]);
+});
+
+test('the plan of a lower memory limit and the memory problem name the largest service', async () => {
+  const services = [
+    { code: 1, name: 'documents', keep: 'last' },
+    { code: 2, name: 'prices', keep: 'last' },
+  ];
+  const system = await MemorySystem.start(services);
+  const { dispatcher } = system.server;
+  system
+    .provider()
+    .provide({ from: 1, to: 2 }, (request) => void request.respond('x'.repeat(request.code === 1 ? 10_000 : 1)));
+  const client = system.client();
+  for (let id = 0; id < 20; id++) client.subscribe(1 + (id % 2), { params: { id } }, () => {});
+  await system.advance(1000);
+  const plan = (limit: number) =>
+    memoryEffects(dispatcher.core, dispatcher.registry, limit)
+      .map(({ text }) => text)
+      .join();
+  assert.equal(plan(200_000), '');
+  assert.match(plan(110_000), /: new streams with "keep" may be refused$/);
+  assert.match(plan(66_000), /about 5 streams of documents will end/);
+  dispatcher.core.memory.setLimit(110_000);
+  await system.advance(1000);
+  const { items } = await ask<Overview>(system.server, { show: 'overview' });
+  assert.match(items[0]!.text, /led by documents \(10\d KiB\) and prices/);
+});
