@@ -1,5 +1,6 @@
 /* The table columns of the list commands and of `top`. Each command selects its columns by name. */
 import {
+  backlogOf,
   bytesText,
   compactText,
   durationText,
@@ -71,9 +72,10 @@ const usage =
     return `${text(Number(row[field]))}${max > 0 && max < Number.MAX_SAFE_INTEGER ? ` of ${text(max)}` : ''}`;
   };
 
-const shortGroupText = ({ name, waiting, delayed = 0, prefetched = 0, members }: GroupRow): string => {
+const shortGroupText = (group: GroupRow): string => {
+  const { name, delayed = 0, members } = group;
   const notes = `${delayed > 0 ? `, ${compactText(delayed)} delayed` : ''}${members.length === 0 ? ', no consumers' : ''}`;
-  return `${name}(${compactText(waiting - delayed + prefetched)}${notes})`;
+  return `${name}(${compactText(backlogOf(group))}${notes})`;
 };
 
 /**
@@ -108,6 +110,13 @@ const definitions: Readonly<Record<string, Partial<Column>>> = {
   waiting: count(7),
   messages: count(8),
   withoutProvider: { title: 'streams without provider' },
+  recentRequests: { title: 'requests/min' },
+  errorPercent: { title: 'errors', value: (row) => (row.recentRequests ? `${row.errorPercent}%` : '-') },
+  latencyMs: { title: 'latency', value: (row) => (row.recentResponses ? `${row.latencyMs} ms` : '-') },
+  retainedBytes: {
+    title: 'retained',
+    value: (row) => (row.retainedBytes ? bytesText(Number(row.retainedBytes)) : '-'),
+  },
 
   messagesIn: { ...counter, title: 'in' },
   messagesOut: { ...counter, title: 'out' },
@@ -116,7 +125,7 @@ const definitions: Readonly<Record<string, Partial<Column>>> = {
   bytes: size('bytes'),
   bytesIn: { title: 'bytes in' },
   bytesOut: { title: 'bytes out' },
-  outboxBytes: { ...size('outboxBytes'), title: 'outbox', shortTitle: 'backlog' },
+  outboxBytes: { ...size('outboxBytes'), title: 'outbox' },
 
   slow: { value: ({ slow }) => requestsText(slow) },
   hanging: { value: ({ hanging, hangingRequests }) => `${hanging ?? 0} ${requestsText(hangingRequests)}`.trimEnd() },

@@ -1,18 +1,19 @@
-import { idleConsumerLines } from '@trunkline/dispatcher/words';
+import { backlogOf, idleConsumerLines } from '@trunkline/dispatcher/words';
 import type { GroupRow, ViewRow } from './columns.js';
 import { table } from './table.js';
 
 /** Formats the consumer groups of the `queues` view, with one row per group. */
 export function groupTable(queues: readonly ViewRow[]): string[] {
   const rows = queues.flatMap(({ name: queue, groups }) =>
-    (groups as GroupRow[]).map(({ name, members, waiting, delayed = 0, outstanding, position, paused }) => {
+    (groups as GroupRow[]).map((group) => {
+      const { name, members, delayed = 0, outstanding, position, paused } = group;
       const state = paused === true ? 'paused' : members.length === 0 ? 'no consumers' : 'active';
       const note = delayed > 0 ? `, ${delayed} delayed` : '';
       return [
         queue,
         name,
         members.length,
-        waiting - delayed,
+        backlogOf(group),
         outstanding,
         position,
         [state + note, ...idleConsumerLines(members)].join('; '),
@@ -20,5 +21,5 @@ export function groupTable(queues: readonly ViewRow[]): string[] {
     }),
   );
   if (rows.length === 0) return [];
-  return ['', ...table(['queue', 'group', 'consumers', 'waiting', 'in flight', 'position', 'state'], rows)];
+  return ['', ...table(['queue', 'group', 'consumers', 'backlog', 'unacknowledged', 'position', 'state'], rows)];
 }

@@ -1,4 +1,3 @@
-import { printable, printableJson } from '@trunkline/proto';
 import type { Input, Options } from './command.js';
 import { Exit, Failure } from './exit.js';
 import { messageJson, messageLine, type PrintedMessage, readableBody, toJson } from './json.js';
@@ -43,17 +42,14 @@ export class MessageOutput {
 
   /** @param text Human-readable form of the event, used without `--json`. */
   event(fields: object, text: string): void {
-    if (this.json) stdout.line(toJson(fields));
+    if (this.json) stdout.json(toJson(fields));
     else if (this.messagesOnly) note(`-- ${text}`);
-    else stdout.line(`-- ${printable(text)}`);
+    else stdout.line(`-- ${text}`);
   }
 }
 
 const writeLine = (message: PrintedMessage) => stdout.line(messageLine(message));
-const writeJson = (message: PrintedMessage) => stdout.line(messageJson(message));
-
-/** Writes a message as JSON with its control characters escaped, so that it is safe to show on a terminal. */
-const writeHarmlessJson = (message: PrintedMessage) => stdout.line(printableJson(messageJson(message)));
+const writeJson = (message: PrintedMessage) => stdout.json(messageJson(message));
 
 function writeBody({ body }: PrintedMessage): void {
   stdout.write(body);
@@ -61,8 +57,8 @@ function writeBody({ body }: PrintedMessage): void {
 }
 
 function writerOf(format: string, terminal: boolean): (message: PrintedMessage) => void {
-  if (format === 'json') return terminal ? writeHarmlessJson : writeJson;
-  if (format === 'body') return terminal ? (message) => stdout.line(printable(readableBody(message))) : writeBody;
+  if (format === 'json') return writeJson;
+  if (format === 'body') return terminal ? (message) => stdout.line(readableBody(message)) : writeBody;
   const pieces = parseFormat(format, terminal);
   if (!pieces.some((piece) => typeof piece === 'function')) {
     const example = "a template with placeholders such as '%k %s\\n'";

@@ -1,5 +1,6 @@
 import { write } from 'node:fs';
-import { printableLines, printableMessage } from '@trunkline/proto';
+import { isatty } from 'node:tty';
+import { printable, printableJson, printableLines, printableMessage } from '@trunkline/proto';
 import { ByteBuffer } from './byte-buffer.js';
 
 /** Number of buffered bytes above which writers should pause. */
@@ -20,6 +21,7 @@ export class Output {
   /** Data waiting to be written. This buffer is filled while the spare buffer is being written. */
   private waiting = new ByteBuffer();
   private spare = new ByteBuffer();
+  private isTerminal: boolean | undefined;
   private writing = false;
   private waiters: (() => void)[] = [];
   /** Promises for the completion of the write in progress and of the next write. */
@@ -65,8 +67,20 @@ export class Output {
     return this.current.promise;
   }
 
+  /** Writes one line of text. Control characters are escaped, because the text may come from other processes. */
   line(text: string): void {
-    this.write(`${text}\n`);
+    this.write(`${printable(text)}\n`);
+  }
+
+  /** Like `line`, but keeps the line breaks. */
+  lines(text: string): void {
+    this.write(`${printableLines(text)}\n`);
+  }
+
+  /** Writes JSON and a line break. For a terminal, control characters are escaped without changing the values. */
+  json(text: string): void {
+    this.isTerminal ??= isatty(this.fd);
+    this.write(`${this.isTerminal ? printableJson(text) : text}\n`);
   }
 
   /** Buffers a copy of `part` for writing. */

@@ -28,7 +28,7 @@ async function dispatch(args: readonly string[]): Promise<number> {
   const asksForHelp = helpWords.includes(name);
   const wanted = asksForHelp ? rest.find((word) => !helpWords.includes(word)) : name;
   if (wanted === undefined) {
-    stdout.line(overview(groups));
+    stdout.lines(overview(groups));
     return Exit.OK;
   }
   const entries = groups.flatMap((group) => group.entries);
@@ -45,7 +45,7 @@ async function dispatch(args: readonly string[]): Promise<number> {
     const { codes } = groups.find((group) => group.entries.includes(entry))!;
     return entry.command.run(await withNameResolved(entry.command, codes, input));
   }
-  stdout.line(helpOf(entry));
+  stdout.lines(helpOf(entry));
   return Exit.OK;
 }
 

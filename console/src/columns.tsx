@@ -1,4 +1,11 @@
-import { bytesText, compactText, durationText, sharingText, virtualHostText } from '@trunkline/dispatcher/words';
+import {
+  backlogOf,
+  bytesText,
+  compactText,
+  durationText,
+  sharingText,
+  virtualHostText,
+} from '@trunkline/dispatcher/words';
 import { Age } from './age.js';
 import { moment, units } from './format.js';
 import type { GridColumn, Row } from './grid.js';
@@ -169,7 +176,7 @@ export const sessionColumns: readonly GridColumn<SessionRow>[] = [
   count('subscriptions', 'requests', { width: '9rem', from: 640 }),
   count('in/s', 'messagesIn', { from: 800 }),
   count('out/s', 'messagesOut', { from: 500 }),
-  bad('backlog', 'outboxBytes', {
+  bad('outbox', 'outboxBytes', {
     width: '7.25rem',
     hint: 'bytes waiting to be sent to the session',
     value: ({ outboxBytes }) =>
@@ -266,7 +273,7 @@ const GroupSummary = ({ group }: { readonly group: GroupRow }) => {
   const { name, waiting, outstanding, prefetched = 0, online, paused } = group;
   return (
     <span class="group">
-      {name} {compactText(waiting + prefetched)}
+      {name} {compactText(backlogOf(group))}
       {outstanding > prefetched && ` + ${compactText(outstanding - prefetched)} in flight`}
       {paused ? <b class="info"> paused</b> : !online && waiting > 0 && <b class="info"> no consumers</b>}
     </span>
@@ -464,6 +471,16 @@ export const subscriptionColumns: readonly GridColumn<SubscriberRow>[] = [
 export const Delivered = ({ row }: { readonly row: ServiceRow }) =>
   row.kind === 'queue' ? <span class="quiet">–</span> : <Count count={row.messagesOut} />;
 
+export const ErrorRate = ({ row: { recentRequests, errorPercent } }: { readonly row: ServiceRow }) =>
+  errorPercent > 0 ? (
+    <b class="warning">{units.percent(errorPercent)}</b>
+  ) : (
+    <span class="quiet">{recentRequests > 0 ? units.percent(0) : '–'}</span>
+  );
+
+export const Latency = ({ row }: { readonly row: ServiceRow }) =>
+  row.recentResponses > 0 ? <span>{units.ms(row.latencyMs)}</span> : <span class="quiet">–</span>;
+
 export const serviceColumns: readonly GridColumn<ServiceRow>[] = [
   text('code', 'from', {
     width: '8rem',
@@ -475,17 +492,33 @@ export const serviceColumns: readonly GridColumn<ServiceRow>[] = [
     member: 'name',
     value: (row) => <a href={serviceAddress(row)}>{row.name}</a>,
   },
-  count('subscribers', 'subscribers', { width: '8rem', from: 420 }),
-  count('upstream', 'upstreams', { width: '6.5rem', from: 640, hint: 'upstream subscriptions to providers' }),
+  count('subscribers', 'subscribers', { width: '8rem', from: 760 }),
+  count('upstream', 'upstreams', { width: '6.5rem', from: 1200, hint: 'upstream subscriptions to providers' }),
   {
     title: 'sharing',
     width: '6.5rem',
     numeric: true,
+    from: 860,
     hint: 'subscribers per upstream subscription',
     value: sharingText,
   },
-  count('in/s', 'messagesIn', { from: 640 }),
-  count('out/s', 'messagesOut', { from: 500, value: (row) => <Delivered row={row} /> }),
-  bad('stale', 'stale', { width: '5.25rem' }),
-  bad('lost/s', 'lost', { from: 560 }),
+  count('in/s', 'messagesIn', { from: 1100 }),
+  count('out/s', 'messagesOut', { from: 640, value: (row) => <Delivered row={row} /> }),
+  count('errors', 'errorPercent', {
+    hint: 'failed and unanswered requests in the last minute',
+    value: (row) => <ErrorRate row={row} />,
+  }),
+  count('latency', 'latencyMs', {
+    width: '6.25rem',
+    hint: 'mean time to the first response in the last minute',
+    value: (row) => <Latency row={row} />,
+  }),
+  count('retained', 'retainedBytes', {
+    width: '6.75rem',
+    from: 1020,
+    hint: 'memory of the retained responses',
+    value: ({ retainedBytes }) => (retainedBytes === 0 ? <Count count={0} /> : bytesText(retainedBytes)),
+  }),
+  bad('stale', 'stale', { width: '5.25rem', from: 540 }),
+  bad('lost/s', 'lost', { from: 940 }),
 ];

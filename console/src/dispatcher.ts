@@ -40,11 +40,25 @@ function takeToken(): void {
   history.replaceState(undefined, '', location.pathname);
 }
 
+/** Without an answer, as from an older node, the attempt to connect decides. */
+async function needsToken(): Promise<boolean> {
+  try {
+    const response = await fetch(new URL('console/login.json', root), { cache: 'no-store' });
+    return ((await response.json()) as { needsToken?: boolean }).needsToken === true;
+  } catch {
+    return false;
+  }
+}
+
 export async function logIn(token?: string): Promise<void> {
   takeToken();
   if (token !== undefined) sessionStorage.setItem(TOKEN, token);
   setLink({ kind: 'connecting', reason: '' });
   const shown = sessionStorage.getItem(TOKEN) ?? '';
+  if (shown === '' && (await needsToken())) {
+    setLink({ kind: 'login', reason: '' });
+    return;
+  }
   try {
     client = await connect(`${root.href.replace(/^http/, 'ws')}trunkline`, {
       name: 'console',

@@ -3,6 +3,7 @@ import { useEffect } from 'preact/hooks';
 import { ActionDialog } from './action.js';
 import { logIn, useLink } from './dispatcher.js';
 import { Header, Logo } from './header.js';
+import { escapeBidiControls } from './plain-text.js';
 import { onResize } from './resize.js';
 import { addressOf, type Route, useRoute } from './route.js';
 import { type Me, useMe } from './view.js';
@@ -139,4 +140,5 @@ const place = document.getElementById('page')!;
 place.replaceChildren();
 // Log in first, which takes a token out of the URL before the page is chosen.
 void logIn();
+escapeBidiControls();
 render(<App />, place);

@@ -171,7 +171,7 @@ export function list(
     run: (input) =>
       withClient(input, name, (client) =>
         show(client, input, { show: name }, ({ items }) => {
-          if (input.flag('json')) stdout.line(`[${items.map(toJson).join(',\n')}]`);
+          if (input.flag('json')) stdout.json(`[${items.map(toJson).join(',\n')}]`);
           else if (none !== undefined && items.length === 0 && !input.flag('where') && !input.flag('find'))
             stdout.line(none);
           else printTable(input, columns, items);
@@ -182,7 +182,7 @@ export function list(
   };
 }
 
-export const services = list('services', 'list services and queues with their subscriber counts', [
+export const services = list('services', 'list services and queues with their subscribers, errors and latency', [
   'codes',
   'name',
   'streams',
@@ -190,6 +190,10 @@ export const services = list('services', 'list services and queues with their su
   'lost',
   'withoutProvider',
   'kind',
+  'recentRequests',
+  'errorPercent',
+  'latencyMs',
+  'retainedBytes',
 ]);
 
 export const streams = list('streams', 'list streams (one per distinct code and params)', [
@@ -281,7 +285,7 @@ export const stream: Command = {
       const params = input.params();
       const question = { show: 'stream', code: input.code(), ...(params !== undefined && { params }) };
       return show(client, input, question, (answer) => {
-        if (input.flag('json')) stdout.line(toJson(answer));
+        if (input.flag('json')) stdout.json(toJson(answer));
         else printTable(input, ['session', 'name', ...subscriptionColumns], answer.items);
       });
     }),
@@ -298,7 +302,7 @@ export const session: Command = {
     withClient(input, 'session', (client) => {
       const id = integerOf('the session ID', input.operands[0]!, 1, Number.MAX_SAFE_INTEGER);
       return show(client, input, { show: 'session', id }, (answer) => {
-        if (input.flag('json')) stdout.line(toJson(answer));
+        if (input.flag('json')) stdout.json(toJson(answer));
         else printTable(input, ['code', 'params', 'status', ...subscriptionColumns], answer.items);
       });
     }),
@@ -313,7 +317,7 @@ export const status: Command = {
   run: (input) =>
     withClient(input, 'status', async (client) => {
       const shown = await adminRequest(client, input, { show: 'status' });
-      if (input.flag('json')) stdout.line(toJson(shown));
+      if (input.flag('json')) stdout.json(toJson(shown));
       else for (const line of (input.flag('all') ? statusFields : statusSummary)(shown)) stdout.line(line);
       return Exit.OK;
     }),
@@ -336,7 +340,7 @@ Exit codes: 1 session not found or a cluster node did not confirm, 4 timeout.`,
       if (input.flag('user')) {
         const result = await adminRequest(client, input, { do: 'kickUser', user: input.operands[0] });
         const { kicked, missing = [] } = result as { kicked: number; missing?: string[] };
-        if (input.flag('json')) stdout.line(toJson(result));
+        if (input.flag('json')) stdout.json(toJson(result));
         else if (kicked > 0) stdout.line(`closed ${counted(kicked, 'session')}`);
         else
           throw new Failure(Exit.FAILED, 'found no session of this user; a JWT is named by "sub" or "access.jwt.user"');
@@ -344,7 +348,7 @@ Exit codes: 1 session not found or a cluster node did not confirm, 4 timeout.`,
       }
       const session = integerOf('the session ID', input.operands[0]!, 1, Number.MAX_SAFE_INTEGER);
       const { kicked } = await adminRequest(client, input, { do: 'kick', session });
-      if (input.flag('json')) stdout.line(JSON.stringify({ kicked }));
+      if (input.flag('json')) stdout.json(JSON.stringify({ kicked }));
       else if (kicked !== true) throw new Failure(Exit.FAILED, `session ${session} does not exist`);
       return kicked === true ? Exit.OK : Exit.FAILED;
     }),
@@ -377,7 +381,8 @@ export const invalidate: Command = {
           : runners > 0
             ? ', and notified the source'
             : ', but reached no runner of the source';
-      stdout.line(input.flag('json') ? toJson(result) : `removed ${counted(invalidated, 'cached answer')}${source}`);
+      if (input.flag('json')) stdout.json(toJson(result));
+      else stdout.line(`removed ${counted(invalidated, 'cached answer')}${source}`);
       return missing.length === 0 && runners !== 0 ? Exit.OK : Exit.FAILED;
     }),
 };
@@ -409,7 +414,8 @@ Exit codes: 3 request rejected, 4 timeout.`,
         seconds > 0
           ? `lifted a pause of ${seconds} s`
           : 'the source was not paused; any wait for a login or a refresh token is over';
-      stdout.line(input.flag('json') ? toJson(result) : `${resetBudget ? 'reset the budget; ' : ''}${text}`);
+      if (input.flag('json')) stdout.json(toJson(result));
+      else stdout.line(`${resetBudget ? 'reset the budget; ' : ''}${text}`);
       return Exit.OK;
     }),
 };

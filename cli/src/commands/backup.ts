@@ -209,7 +209,7 @@ function report(snapshot: Snapshot, file: string, input: Input): void {
   const store = node === undefined ? 'the store' : `the store of node ${node}`;
   const summary = printable(`backed up ${store} as of ${new Date(date).toISOString()} (${bytesText(bytes)})`);
   if (file === '-') printError(summary);
-  else if (input.flag('json')) stdout.line(toJson({ file, bytes, date, version, node, damages, behind, otherHomes }));
+  else if (input.flag('json')) stdout.json(toJson({ file, bytes, date, version, node, damages, behind, otherHomes }));
   else stdout.line(`${summary} to ${printable(file)}`);
   if (behind !== undefined) printError(`the copy may be behind and lack the latest confirmed messages: ${behind}`);
   if (memoryQueues > 0) printError(`the messages of in-memory queues are not in the backup (queues: ${memoryQueues})`);

@@ -47,7 +47,7 @@ function declaration(
           do: deletes ? does.delete : does.declare,
           ...params(input),
         });
-        if (input.flag('json')) stdout.line(toJson(answer));
+        if (input.flag('json')) stdout.json(toJson(answer));
         else if (!deletes || answer.deleted === true) stdout.line(deletes ? 'deleted' : 'declared');
         if (!deletes || answer.deleted === true) return Exit.OK;
         if (input.flag('json')) return Exit.FAILED;
@@ -149,7 +149,7 @@ Exit codes: 1 a virtual host, exchange, queue or binding was left out, 3 request
       : withClient(input, 'definitions', async (client) => {
           const [file] = input.operands;
           if (file === undefined) {
-            stdout.line(toJson(await adminRequest(client, input, { show: 'definitions' })));
+            stdout.json(toJson(await adminRequest(client, input, { show: 'definitions' })));
             return Exit.OK;
           }
           const given = parse(await textOf(file), file);
@@ -169,7 +169,7 @@ async function printAccess({ operands: [file] }: Input): Promise<number> {
   const { access, notes } = await accessFromDefinitions(given);
   if (notes.length > 0) note(notes.join('\n'));
   if (Object.keys(access.roles).length === 0) throw new Failure(Exit.FAILED, `${file} contains no users`);
-  stdout.line(JSON.stringify({ access }, undefined, 2));
+  stdout.json(JSON.stringify({ access }, undefined, 2));
   return Exit.OK;
 }
 
@@ -186,7 +186,8 @@ async function textOf(file: string): Promise<string> {
 function report(answer: BrokerAnswer, json: boolean): number {
   const { taken, left, incomplete } = answer as { taken: Record<string, number>; left: string[]; incomplete?: true };
   const counts = Object.entries(taken).map(([kind, count]) => `${count} ${kind}`);
-  stdout.line(json ? toJson(answer) : `imported: ${counts.join(', ')}`);
+  if (json) stdout.json(toJson(answer));
+  else stdout.line(`imported: ${counts.join(', ')}`);
   if (left.length > 0 && !json) note(`not imported:\n  ${left.join('\n  ')}`);
   return incomplete ? Exit.FAILED : Exit.OK;
 }

@@ -22,8 +22,8 @@ Settings that are valid but probably unintended produce a warning, which does no
     const files = input.operands.length > 0 ? input.operands : [defaultFile('check requires FILE')];
     const { checkFiles, formatChecks } = await import('@trunkline/dispatcher/config');
     const checked = await checkFiles(files, input.flag('without-secrets'));
-    if (input.flag('json')) stdout.line(JSON.stringify(checked));
-    else for (const line of formatChecks(checked)) stdout.line(line);
+    if (input.flag('json')) stdout.json(JSON.stringify(checked));
+    else for (const line of formatChecks(checked)) stdout.lines(line);
     if (checked.some(({ problems }) => problems.length > 0)) return Exit.USAGE;
     if (!input.flag('json')) for (const file of files) stdout.line(`${file} is valid`);
     return Exit.OK;

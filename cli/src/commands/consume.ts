@@ -189,7 +189,7 @@ class Reader {
   }
 
   private event(fields: object, text: string): void {
-    if (this.watch.output.json) stdout.line(toJson(fields));
+    if (this.watch.output.json) stdout.json(toJson(fields));
     else printError(text);
   }
 

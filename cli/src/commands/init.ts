@@ -49,7 +49,7 @@ and prints how to run them. Existing files are not overwritten.`,
       '',
       'The console is then at http://127.0.0.1:7480',
     ];
-    stdout.line(lines.join('\n'));
+    stdout.lines(lines.join('\n'));
     return Exit.OK;
   },
 };

@@ -20,7 +20,7 @@ scrypt hash. See docs/authentication.md for roles.`,
     const text = process.stdin.isTTY ? await prompt() : await piped();
     if (text === '') throw new Failure(Exit.USAGE, 'the password is empty');
     const { hashPassword } = await import('@trunkline/dispatcher');
-    stdout.line(JSON.stringify({ name: input.text('name') ?? role, passwordHash: await hashPassword(text), role }));
+    stdout.json(JSON.stringify({ name: input.text('name') ?? role, passwordHash: await hashPassword(text), role }));
     return Exit.OK;
   },
 };

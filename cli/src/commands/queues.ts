@@ -49,7 +49,9 @@ export const peek: Command = {
         ...(limit && { limit }),
       };
       const { items } = (await adminRequest(client, input, params)) as unknown as { items: Peeked[] };
-      for (const item of items) stdout.line(input.flag('json') ? peekedJson(item) : peeked(item));
+      for (const item of items)
+        if (input.flag('json')) stdout.json(peekedJson(item));
+        else stdout.line(peeked(item));
       return Exit.OK;
     }),
 };
@@ -104,12 +106,12 @@ function action(
         const answer = await withElapsed(command.name, adminRequest(client, input, fields));
         const text = result(answer, input);
         const json = input.flag('json');
-        if (json) stdout.line(toJson(answer));
+        if (json) stdout.json(toJson(answer));
         if (text instanceof Failure) {
           if (json) return text.exit;
           throw text;
         }
-        if (!json) stdout.line(text);
+        if (!json) stdout.lines(text);
         return Exit.OK;
       }),
   };

@@ -55,8 +55,8 @@ Exit codes: 1 some messages cannot be moved, or a restart has interrupted --limi
         const result = await redriveInSteps(request, input.code(), { ...definedOnly(selection), dryRun, onProgress });
         progress.stop();
         const isSelective = (selection.filter ?? selection.group) !== undefined;
-        for (const line of input.flag('json') ? [toJson(result)] : lines(result, dryRun, isSelective))
-          stdout.line(line);
+        if (input.flag('json')) stdout.json(toJson(result));
+        else for (const line of lines(result, dryRun, isSelective)) stdout.line(line);
         for (const warning of result.warnings ?? []) printError(printable(`warning: ${warning}`));
         const isCutShort = result.uncertain === true && selection.limit !== undefined;
         return result.skipped === 0 && !isCutShort ? Exit.OK : Exit.FAILED;

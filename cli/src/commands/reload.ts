@@ -1,4 +1,3 @@
-import { printable } from '@trunkline/proto';
 import type { ViewRow } from '../columns.js';
 import type { Command } from '../command.js';
 import { effectLines } from '../effects.js';
@@ -35,7 +34,7 @@ export const reload: Command = {
       };
       const report = await adminRequest(client, input, { do: 'reload', ...terms }, all ? CLUSTER_TIMEOUT : undefined);
       const results = (report.nodes ?? [report]) as Result[];
-      if (input.flag('json')) stdout.line(toJson(report));
+      if (input.flag('json')) stdout.json(toJson(report));
       else
         for (const line of [...results.flatMap((each) => linesOf(each, isDryRun)), ...differences(report)])
           stdout.line(line);
@@ -48,7 +47,7 @@ export const reload: Command = {
       const failed = results.filter(({ error }) => error !== undefined);
       if (failed.length === 0) return Exit.OK;
       const exit = failed.every(({ error }) => error!.code === 'TIMEOUT') ? Exit.TIMEOUT : Exit.REFUSED;
-      const names = printable(failed.map(({ node }) => node).join(', '));
+      const names = failed.map(({ node }) => node).join(', ');
       throw new Failure(
         exit,
         `the ${isDryRun ? 'dry run' : 'reload'} failed at ${failed.length} of ${results.length} nodes: ${names}`,
@@ -62,16 +61,14 @@ type Result = ViewRow & { node?: string; error?: { code: string; message: string
 function linesOf(result: Result, isDryRun: boolean): string[] {
   const { node, error } = result;
   const lines = error
-    ? `${error.code}: ${error.message}`.split('\n').map((line) => printable(line))
+    ? `${error.code}: ${error.message}`.split('\n')
     : [...changes(result, isDryRun), ...effectLines(result)];
-  return node ? [`node ${printable(node)}:`, ...lines.map((line) => `  ${line}`)] : lines;
+  return node ? [`node ${node}:`, ...lines.map((line) => `  ${line}`)] : lines;
 }
 
 function differences({ differing = [] }: ViewRow): string[] {
   const advice = 'make the files of all nodes agree, and run "trunkline reload --all"';
-  return (differing as string[]).map(
-    (node) => `warning: node ${printable(node)} has a different configuration; ${advice}`,
-  );
+  return (differing as string[]).map((node) => `warning: node ${node} has a different configuration; ${advice}`);
 }
 
 function entryChanges({ added = [], removed = [], changed = [] }: ViewRow, prefix = ''): Record<string, unknown> {
@@ -92,6 +89,6 @@ function changes(report: ViewRow, isDryRun: boolean): string[] {
   };
   return Object.entries(parts).flatMap(([title, names]) => {
     const list = (names as string[]).join(', ');
-    return list === '' ? [] : [`${title}: ${printable(list)}`];
+    return list === '' ? [] : [`${title}: ${list}`];
   });
 }

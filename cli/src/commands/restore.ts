@@ -45,7 +45,7 @@ Exit codes: 1 invalid backup, or DIRECTORY already contains a store, 2 invalid c
     const result = await interruptible((signal) =>
       directory === undefined ? unpack(input, tmpdir(), signal) : restoreInto(directory, input, signal),
     );
-    if (input.flag('json')) stdout.line(toJson({ ...result, directory }));
+    if (input.flag('json')) stdout.json(toJson({ ...result, directory }));
     else for (const line of summary(result, directory)) stdout.line(printable(line));
     return Exit.OK;
   },

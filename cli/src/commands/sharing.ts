@@ -34,7 +34,7 @@ Exit codes: 3 request rejected, 4 timeout.`,
     withClient(input, 'sharing', async (client) => {
       const code = input.code();
       const view = (await adminRequest(client, input, { show: 'sharing', code })) as unknown as SharingView;
-      if (input.flag('json')) stdout.line(toJson(view));
+      if (input.flag('json')) stdout.json(toJson(view));
       else for (const line of linesOf(code, view)) stdout.line(line);
       return Exit.OK;
     }),

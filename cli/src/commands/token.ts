@@ -18,7 +18,7 @@ See docs/authentication.md for roles.`,
     const made = randomBytes(TOKEN_BYTES).toString('base64url');
     const sha256 = createHash('sha256').update(made).digest('hex');
     stdout.line(`token ${made}`);
-    stdout.line(JSON.stringify({ name: input.text('name') ?? role, sha256, role }));
+    stdout.json(JSON.stringify({ name: input.text('name') ?? role, sha256, role }));
     return Exit.OK;
   },
 };

@@ -57,7 +57,7 @@ function printOnce(input: Input, table: TopTable): Promise<number> {
     const { items, total } = await adminRequest(client, input, { show: table.view, sort, find, limit });
     const rows = items as readonly ViewRow[];
     if (input.flag('json')) {
-      stdout.line(toJson({ overview, [table.view]: rows, total }));
+      stdout.json(toJson({ overview, [table.view]: rows, total }));
       return Exit.OK;
     }
     stdout.line(overview.sentence);

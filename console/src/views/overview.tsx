@@ -1,7 +1,7 @@
 import type { Overview } from '@trunkline/dispatcher';
 import { bytesText, compactText, counted, sharingNote, sharingText } from '@trunkline/dispatcher/words';
 import { type ChartDefinition, Charts, Sparkline } from '../chart.js';
-import { Bad, codesOf, Delivered, serviceAddress, serviceKey } from '../columns.js';
+import { Bad, codesOf, Delivered, ErrorRate, Latency, serviceAddress, serviceKey } from '../columns.js';
 import { moment, type Unit, units } from '../format.js';
 import type { GridAnswer } from '../grid.js';
 import { latest, type Recording, rangeOf, useEvents, useRecording } from '../history.js';
@@ -44,7 +44,7 @@ const charts: readonly ChartDefinition[] = [
       ['acknowledged', 'acknowledged', 'first'],
     ],
   },
-  { title: 'Queue backlog', unit: 'count', lines: [['backlog', 'waiting', 'third']] },
+  { title: 'Queue backlog', unit: 'count', lines: [['backlog', 'not started', 'third']] },
   { title: 'CPU', unit: 'percent', lines: [['cpu', 'of one core', 'first']] },
   { title: 'Memory', unit: 'bytes', lines: [['memoryBytes', 'used', 'first']] },
 ];
@@ -113,7 +113,7 @@ function Figures({ overview, inCluster }: { readonly overview: Overview; readonl
 }
 
 function BusiestServices() {
-  const where = 'subscribers > 0 || streams > 0 || messagesIn > 0';
+  const where = 'subscribers > 0 || streams > 0 || messagesIn > 0 || recentRequests > 0';
   const query = { show: 'services', sort: '-messagesOut', where, rates: true, limit: SERVICES_SHOWN };
   const { answer } = useView<GridAnswer<ServiceRow>>(query, '2s');
   const of = answer?.items.map(serviceKey).sort().join() ?? '';
@@ -145,11 +145,14 @@ function BusiestServices() {
                 <th scope="col" class="number wide-only">
                   sharing
                 </th>
-                <th scope="col" class="number wide-only">
-                  in/s
-                </th>
                 <th scope="col" class="number">
                   out/s
+                </th>
+                <th scope="col" class="number wide-only">
+                  errors
+                </th>
+                <th scope="col" class="number wide-only">
+                  latency
                 </th>
                 <th scope="col" class="number">
                   stale
@@ -172,7 +175,7 @@ function BusiestServices() {
 }
 
 function Service({ row, trend }: { readonly row: ServiceRow; readonly trend: Recording['metrics'] | undefined }) {
-  const { name, subscribers, messagesIn, stale, lost, kind } = row;
+  const { name, subscribers, stale, lost, kind } = row;
   return (
     <tr>
       <td>
@@ -186,9 +189,14 @@ function Service({ row, trend }: { readonly row: ServiceRow; readonly trend: Rec
       </td>
       <td class="number wide-only">{compactText(subscribers)}</td>
       <td class="number wide-only">{sharingText(row)}</td>
-      <td class="number wide-only">{compactText(messagesIn)}</td>
       <td class="number">
         <Delivered row={row} />
+      </td>
+      <td class="number wide-only">
+        <ErrorRate row={row} />
+      </td>
+      <td class="number wide-only">
+        <Latency row={row} />
       </td>
       <td class="number">
         <Bad count={stale} />

@@ -21,7 +21,7 @@ export function Problems({ overview, me }: { readonly overview: Overview; readon
         <ul class="problems card">
           {items.map((problem) => (
             <li
-              key={`${problem.node} ${problem.kind} ${problem.cause} ${problem.code} ${problem.session} ${problem.group} ${problem.cause ?? problem.code ?? problem.session ?? problem.where ?? problem.text}`}
+              key={`${problem.node} ${problem.kind} ${problem.kind === 'incomplete' ? problem.advice : problem.cause} ${problem.code} ${problem.session} ${problem.group} ${problem.cause ?? problem.code ?? problem.session ?? problem.where ?? problem.text}`}
             >
               <Badge tone={problem.severity!}>
                 <Icon tone={problem.severity!} /> {problem.severity}
@@ -57,14 +57,13 @@ function ProblemText({ problem: trouble, date }: { readonly problem: Trouble; re
 const lists: Partial<Record<Trouble['kind'], string>> = {
   store: 'queues',
   damaged: 'queues',
-  memory: 'queues',
   audit: 'configuration',
   away: 'providers',
   node: 'nodes',
   configuration: 'configuration',
 };
 
-const queueKinds: readonly Trouble['kind'][] = ['full', 'stuck', 'failing', 'unread', 'dead', 'orphaned'];
+const queueKinds: readonly Trouble['kind'][] = ['full', 'stuck', 'failing', 'unread', 'dead', 'orphaned', 'backlog'];
 
 /** The causes of failures whose code is always that of an existing queue. */
 const queueCauses: readonly Trouble['cause'][] = ['queue_full', 'queue_overflow', 'queue_expired', 'queue_discarded'];
@@ -84,6 +83,15 @@ function ProblemActions({ problem: trouble, me }: { readonly problem: Trouble; r
       </div>
     );
   }
+  if (kind === 'calls') {
+    return (
+      <div class="buttons">
+        <a class="button" href={addressOf('service', { from: code, to: trouble.lastCode })}>
+          Details
+        </a>
+      </div>
+    );
+  }
   if (queueKinds.includes(kind) || (code !== undefined && queueCauses.includes(trouble.cause))) {
     return (
       <div class="buttons">
@@ -93,9 +101,10 @@ function ProblemActions({ problem: trouble, me }: { readonly problem: Trouble; r
       </div>
     );
   }
-  // The command of a failure names the list with its details, which is also a page.
-  const list = kind === 'failure' ? failurePages.find((page) => trouble.command.split(' ')[1] === page) : lists[kind];
-  if (kind === 'failure' && (list === undefined || (list === 'audit' && !me.rights.includes('audit')))) return null;
+  // The command of a failure or a memory shortage names the list with its details, which is also a page.
+  const isNamed = kind === 'failure' || kind === 'memory';
+  const list = isNamed ? failurePages.find((page) => trouble.command.split(' ')[1] === page) : lists[kind];
+  if (isNamed && (list === undefined || (list === 'audit' && !me.rights.includes('audit')))) return null;
   const streams =
     trouble.line === undefined
       ? addressOf('streams', { find: trouble.where })

@@ -1,4 +1,4 @@
-import { counted, exactText, idleConsumerLines } from '@trunkline/dispatcher/words';
+import { backlogOf, counted, exactText, idleConsumerLines } from '@trunkline/dispatcher/words';
 import { Action } from '../action.js';
 import { Bad, Count } from '../columns.js';
 import { act } from '../dispatcher.js';
@@ -38,11 +38,15 @@ export function Groups({
                 <th scope="col" class="number">
                   consumers
                 </th>
-                <th scope="col" class="number" title="includes prefetched messages">
+                <th
+                  scope="col"
+                  class="number"
+                  title="due messages that no consumer has started, including prefetched ones"
+                >
                   backlog
                 </th>
-                <th scope="col" class="number">
-                  in flight
+                <th scope="col" class="number" title="in flight or prefetched">
+                  unacknowledged
                 </th>
                 <th scope="col" class="number" title="messages that wait for a retry or for their delay">
                   delayed
@@ -73,9 +77,9 @@ export function Groups({
                     {group.members.length}
                   </td>
                   <td class="number" data-title="backlog">
-                    {exactText(group.waiting + (group.prefetched ?? 0))}
+                    {exactText(backlogOf(group))}
                   </td>
-                  <td class="number" data-title="in flight">
+                  <td class="number" data-title="unacknowledged">
                     {exactText(group.outstanding)}
                   </td>
                   <td class="number" data-title="delayed">
@@ -137,8 +141,8 @@ function GroupActions({ code, group }: { readonly code: number; readonly group: 
         name="Redeliver"
         question={
           <p>
-            Redeliver the messages that {name} has in flight ({exactText(outstanding)}) or has delayed? Messages that
-            are being processed may be processed twice.
+            Redeliver the messages that {name} has not acknowledged ({exactText(outstanding)}) or has delayed? Messages
+            that are being processed may be processed twice.
           </p>
         }
         run={async () => {
@@ -151,7 +155,7 @@ function GroupActions({ code, group }: { readonly code: number; readonly group: 
           name="Delete group"
           question={
             <p>
-              Delete the group {name} and its position? Its backlog of {counted(waiting, 'message')} will no longer be
+              Delete the group {name} and its position? Its {counted(waiting, 'unprocessed message')} will no longer be
               retained for the group.
             </p>
           }

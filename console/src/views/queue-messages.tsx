@@ -156,7 +156,7 @@ function QueueMessage({ code, item, mayRedrive, onChange }: MessageProps) {
           run={remove}
         />
       </div>
-      {reason !== undefined && <div class="reason">{reason.replace(/\p{Bidi_Control}/gu, escaped)}</div>}
+      {reason !== undefined && <div class="reason">{reason}</div>}
       <div class="body">
         {body !== undefined ? <Json value={body} /> : <code>{bodyText(item)}</code>}
         {Object.keys(attrs).length > 0 && <Json name="attributes" value={attrs} />}
@@ -169,6 +169,3 @@ function bodyText({ text, hex, size, unreadable }: Peeked): string {
   const body = unreadable ?? text ?? (hex === undefined ? '' : hex.replace(/../g, '$& ').trimEnd());
   return size === undefined ? body : `${body} … (${bytesText(size)})`;
 }
-
-/** Shows a control character that would otherwise reverse the text after it. */
-const escaped = (char: string) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;

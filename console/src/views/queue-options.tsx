@@ -30,7 +30,10 @@ export function QueueOptions({ queue }: { readonly queue: QueueRow }) {
     maxMessages: limit(options.maxMessages, queue.messages, exactText),
     maxBytes: limit(options.maxBytes, queue.bytes, bytesText),
     full: options.full === 'refuse' ? 'refuse new messages' : 'drop the oldest messages',
-    maxMessage: bytesText(options.maxMessage),
+    maxMessage:
+      queue.maxMessageBytes < options.maxMessage
+        ? `${bytesText(queue.maxMessageBytes)}, set by memory.limit`
+        : bytesText(options.maxMessage),
     maxAge: duration(options.maxAge),
     messageTtl: duration(options.messageTtl ?? 0),
     retain: duration(options.retain),

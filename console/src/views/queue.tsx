@@ -22,7 +22,7 @@ const charts: readonly ChartDefinition[] = [
       ['acknowledged', 'acknowledged', 'first'],
     ],
   },
-  { title: 'Backlog', unit: 'count', lines: [['backlog', 'waiting', 'third']] },
+  { title: 'Backlog', unit: 'count', lines: [['backlog', 'not started', 'third']] },
   { title: 'Oldest message', unit: 'ms', lines: [['oldestAgeMs', 'age', 'third']] },
   {
     title: 'Retries',
@@ -96,7 +96,11 @@ function Figures({ queue }: { readonly queue: QueueRow }) {
         value={compactText(sum(({ members }) => members.length) + privateConsumers)}
         note={`in ${counted(groups.length, 'group')}`}
       />
-      <Tile label="In flight" value={compactText(sum(({ outstanding }) => outstanding))} note="not yet acknowledged" />
+      <Tile
+        label="Unacknowledged"
+        value={compactText(sum(({ outstanding }) => outstanding))}
+        note="in flight or prefetched"
+      />
       <Tile
         label="Failing"
         value={compactText(failing)}

@@ -1,9 +1,10 @@
 import { callsSaved, compactText, counted, exactText, sharingNote, sharingText } from '@trunkline/dispatcher/words';
 import { useState } from 'preact/hooks';
 import { Action } from '../action.js';
-import { Charts } from '../chart.js';
+import { type ChartDefinition, Charts } from '../chart.js';
 import { codesOf, serviceKey } from '../columns.js';
 import { act } from '../dispatcher.js';
+import { units } from '../format.js';
 import type { GridAnswer } from '../grid.js';
 import { rangeOf, useRecording, useServiceEvents } from '../history.js';
 import { addressOf, type Route } from '../route.js';
@@ -12,7 +13,22 @@ import { Tile } from '../status.js';
 import { type Me, useView } from '../view.js';
 import { responsesChart, subscriptionsChart } from './overview.js';
 
-const charts = [responsesChart, subscriptionsChart];
+const charts: readonly ChartDefinition[] = [
+  {
+    title: 'Requests',
+    unit: 'rate',
+    lines: [
+      ['answered', 'answered', 'first'],
+      ['failed', 'failed', 'critical'],
+      ['unanswered', 'unanswered', 'third'],
+    ],
+  },
+  { title: 'Error rate', unit: 'percent', lines: [['errorPercent', 'over a minute', 'critical']] },
+  { title: 'Time to first response', unit: 'ms', lines: [['latencyMs', 'mean over a minute', 'first']] },
+  responsesChart,
+  subscriptionsChart,
+  { title: 'Retained memory', unit: 'bytes', lines: [['retainedBytes', 'retained', 'first']] },
+];
 
 /** The page of one service: its traffic, and how well its subscribers share upstream subscriptions. */
 export function ServicePage({ route, me }: { readonly route: Route; readonly me: Me }) {
@@ -47,6 +63,7 @@ export function ServicePage({ route, me }: { readonly route: Route; readonly me:
           {hasCache && me.rights.includes('reload') && <Invalidate key={from} from={from} to={to} />}
         </div>
         <dl class="tiles">
+          <RequestTiles row={row} />
           <Tile label="Subscribers" value={compactText(subscribers)} note={`on ${counted(streams, 'stream')}`} />
           <Tile label="Sharing" value={sharingText(row)} note={sharingNote(row)} />
           <Tile
@@ -63,9 +80,34 @@ export function ServicePage({ route, me }: { readonly route: Route; readonly me:
             tone={lost > 0 ? 'critical' : undefined}
           />
         </dl>
+        {row.lastError !== '' && (
+          <p class="quiet">
+            {counted(row.requestsFailed, 'request has', 'requests have')} failed since startup, most recently with{' '}
+            <code>{row.lastError}</code>.
+          </p>
+        )}
       </section>
       <Charts route={route} definitions={charts} recording={recording} events={events} />
       <Sharing from={from} to={to} />
+    </>
+  );
+}
+
+function RequestTiles({ row }: { readonly row: ServiceRow }) {
+  const { recentRequests, recentResponses, errorPercent, latencyMs } = row;
+  return (
+    <>
+      <Tile
+        label="Errors"
+        value={recentRequests > 0 ? units.percent(errorPercent) : undefined}
+        note={`of ${compactText(recentRequests)} in the last minute`}
+        tone={errorPercent > 0 ? 'warning' : undefined}
+      />
+      <Tile
+        label="Latency"
+        value={recentResponses > 0 ? units.ms(latencyMs) : undefined}
+        note="to the first response"
+      />
     </>
   );
 }

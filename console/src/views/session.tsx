@@ -7,7 +7,7 @@ import type { SessionRow } from '../rows.js';
 import { type Me, useView } from '../view.js';
 import { Kick } from './problems.js';
 
-/** The page of one session, with its subscriptions, backlog and lost messages. */
+/** The page of one session, with its subscriptions, outbox and lost messages. */
 export function SessionPage({ route, me }: { readonly route: Route; readonly me: Me }) {
   const id = Number(route.query.get('id'));
   const named = route.query.get('node') ?? undefined;
@@ -42,7 +42,7 @@ export function SessionPage({ route, me }: { readonly route: Route; readonly me:
       <p>
         {who !== '' && `${who}. `}Connected from {link} since {moment(since)}. Received {compactText(messagesOut)}{' '}
         messages, {bytesText(bytesOut)}.{' '}
-        {outboxBytes > 0 && <b class="alarm">{bytesText(outboxBytes)} in the backlog. </b>}
+        {outboxBytes > 0 && <b class="alarm">{bytesText(outboxBytes)} in the outbox. </b>}
         {lost > 0 && <b class="alarm">{exactText(lost)} responses were lost. </b>}
         {isMe && 'This is the session of this console page.'}
       </p>

@@ -166,6 +166,7 @@ test(
     const page = await ConsolePage.open(browser, origin);
     await page.shows(/Token/);
     await page.checkAccess('login');
+    assert.equal(local.dispatcher.core.audit.results.get('UNAUTHENTICATED'), undefined, 'opening is no failed login');
     await page.type('input[name=token]', 'wrong');
     await page.press('Log in');
     await page.shows(/invalid or has expired/);

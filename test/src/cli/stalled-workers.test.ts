@@ -10,5 +10,6 @@ test('queues says why a consumer is idle, and top counts prefetched jobs as back
   await Promise.all([queues.exited, top.exited]);
   assert.match(queues.out, /hung .* 1 idle consumer: still running a job that timed out/);
   assert.doesNotMatch(queues.out, /slow .* idle/);
+  assert.match(queues.out, /backlog +unacknowledged.* slow +1 +6 +7 /s);
   assert.match(top.out, /slow\(6\)/);
 });
