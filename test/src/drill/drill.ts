@@ -6,7 +6,8 @@ import { allowanceFor } from './allowances.js';
 import { AREAS, type Area } from './app/settings.js';
 import { watchCosts } from './costs.js';
 import { eventsOf, type Stage, UPGRADE } from './events.js';
-import { CALM_MS, lost, oversubscribed, review, unserved, type Violation } from './promises.js';
+import { watchProblems } from './problem-lists.js';
+import { CALM_MS, lingering, lost, oversubscribed, review, unserved, type Violation } from './promises.js';
 import type { System } from './system.js';
 
 /** `session.patience` and the longest backoff. */
@@ -69,7 +70,7 @@ export class Drill implements Stage {
     // Visitors arrive in the first half, and must have been served by the end of the second.
     await sleep(2 * CALM_MS);
     await this.system.healthy();
-    await this.recover(() => [...unserved(ledger), ...oversubscribed(ledger)]);
+    await this.recover(() => [...unserved(ledger), ...oversubscribed(ledger), ...lingering(ledger)]);
   }
 
   /** Runs the events whose names match, in the order of the seed, and returns all violations. */
@@ -83,6 +84,7 @@ export class Drill implements Stage {
     if (events.length === 0) throw new Error(`no event of the deployment ${this.name} matches ${selection}`);
     const release = events[0]!.name === UPGRADE ? (await buildRelease(LAST_RELEASE, ['cli'])).root : undefined;
     using _costs = watchCosts(system);
+    using _problems = watchProblems(system);
     this.begin('start', false);
     for (const tier of system.tiers) await Promise.all(tier.map((machine) => system.start(machine, release)));
     await this.settle();

@@ -3,6 +3,7 @@ import { until } from '../support/wait.js';
 import { type Area, DELAY_MS, PORTS } from './app/settings.js';
 import { NATS_SERVERS, PROVIDERS, SPARE_NODE, type Target, WORKERS } from './deployments.js';
 import type { System } from './system.js';
+import { TOGGLE_HANDLER } from './workloads/calls.js';
 import { STANDBY, TOGGLE_DATABASE } from './workloads/standby.js';
 
 export interface DrillEvent {
@@ -138,6 +139,13 @@ async function loseDatabases({ system, hold }: Stage): Promise<void> {
   system.signal(standby, TOGGLE_DATABASE);
 }
 
+/** Makes the calls fail at both providers, for longer than the problem list needs. */
+async function breakHandlers(system: System): Promise<void> {
+  for (const provider of PROVIDERS) system.signal(provider, TOGGLE_HANDLER);
+  await sleep(2 * SILENCE_MS);
+  for (const provider of PROVIDERS) system.signal(provider, TOGGLE_HANDLER);
+}
+
 async function scale({ system, hold }: Stage): Promise<void> {
   await system.start(SPARE_NODE);
   await hold(SILENCE_MS, []);
@@ -159,5 +167,6 @@ export function eventsOf(stage: Stage): DrillEvent[] {
       ? [{ name: 'rolling restart', isGraceful: true, run: () => roll(system, dispatchers) }]
       : []),
     ...(home ? [{ name: 'add and remove a node', isGraceful: true, run: () => scale(stage) }] : []),
+    { name: 'broken handler', isGraceful: false, run: () => breakHandlers(system) },
   ];
 }

@@ -21,6 +21,13 @@ export interface Budget {
   readonly periodMs: number;
 }
 
+/** A warning or critical row of a problem list, with the areas of the services that it names. */
+export interface Problem {
+  readonly kind: string;
+  readonly text: string;
+  readonly areas: readonly string[];
+}
+
 /** Something that a process has seen. `id` names the reader, operation, message, subscription or account. */
 export type Fact = { readonly workload: string; readonly id: string } & (
   | ({ readonly type: 'opened' } & ReaderRules)
@@ -28,12 +35,18 @@ export type Fact = { readonly workload: string; readonly id: string } & (
   | ({ readonly type: 'received' } & Stamp)
   | { readonly type: 'gap' | 'closed' | 'began' | 'processed' | 'unsubscribed' | 'started' | 'exited' | 'filled' }
   | { readonly type: 'posted'; readonly n: number }
-  | { readonly type: 'ended'; readonly error?: string }
+  | { readonly type: 'ended'; readonly error?: string; readonly code?: unknown }
   | { readonly type: 'sampled'; readonly time: number; readonly freshMs: number }
   | { readonly type: 'confirmed'; readonly dueMs: number }
   | { readonly type: 'subscribed'; readonly request: string }
   | ({ readonly type: 'spent'; readonly amount: number } & Budget)
   | { readonly type: 'paused'; readonly ms: number }
+  | {
+      readonly type: 'listed';
+      readonly askedAt: number;
+      readonly hasClients: boolean;
+      readonly problems: readonly Problem[];
+    }
   | { readonly type: 'event'; readonly isGraceful: boolean }
 );
 

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { ALLOWANCES } from './allowances.js';
 import { type Entry, Ledger } from './ledger.js';
-import { oversubscribed, review, unserved, type Violation } from './promises.js';
+import { lingering, oversubscribed, review, unserved, type Violation } from './promises.js';
 
 type Step = readonly [second: number, type: Entry['type'], fields?: object];
 
@@ -75,4 +75,45 @@ test('every allowance quotes the manual', () => {
     const text = readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8').replaceAll(/\s+/g, ' ');
     assert.ok(text.includes(sentence), `${page} does not say: ${sentence}`);
   }
+});
+
+/** Returns the lists of a dispatcher, which have one problem. */
+const lists = (seconds: number[], kind: string, area = 'w'): Step[] =>
+  seconds.map((second) => [
+    second,
+    'listed',
+    { id: 'node', askedAt: second * 1000, hasClients: true, problems: [{ kind, text: '', areas: [area] }] },
+  ]);
+
+test('a running dispatcher must list a stale reader for as long as it is stale and connected', () => {
+  const stale: Step[] = [
+    [0, 'opened'],
+    [1, 'status', { state: 'stale' }],
+  ];
+  const cutOff: Step[] = [
+    [0, 'opened', { id: 'y' }],
+    [1, 'status', { id: 'y', state: 'disconnected' }],
+  ];
+  assert.equal(kinds(review, ...stale), '');
+  assert.equal(kinds(review, ...stale, ...lists([6, 9], 'stale')), '');
+  assert.equal(kinds(review, ...stale, ...lists([6, 9], 'stale', 'other')), 'unlisted');
+  assert.equal(kinds(review, ...stale, ...lists([6, 9], 'stale'), ...lists([12, 15], 'failure')), 'unlisted');
+  assert.equal(kinds(review, ...stale, ...cutOff, ...lists([6, 9], 'failure')), '');
+  assert.equal(kinds(review, ...stale, [8, 'status', { state: 'live' }], ...lists([6, 9], 'failure')), '');
+});
+
+test('calls that keep failing must be listed after the documented time', () => {
+  const failing = (to: number): Step[] => [
+    [0, 'event', { id: 'fault' }],
+    ...[1, to].map((second): Step => [second, 'ended', { error: 'thrown', code: 'HANDLER_FAILED' }]),
+  ];
+  assert.equal(kinds(review, ...failing(40), ...lists([30, 33], 'failure')), 'unlisted');
+  assert.equal(kinds(review, ...failing(40), ...lists([30, 33], 'calls')), '');
+  assert.equal(kinds(review, ...failing(25), ...lists([20, 23], 'failure')), '');
+});
+
+test('after a recovery, the list must be current and have no outage', () => {
+  assert.equal(kinds(lingering, ...lists([19], 'stale')), 'lingering');
+  assert.equal(kinds(lingering, ...lists([16], 'stale'), ...lists([19], 'failure')), '');
+  assert.equal(kinds(lingering, ...lists([5], 'failure')), 'lingering');
 });

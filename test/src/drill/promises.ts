@@ -1,5 +1,5 @@
-// The five promises, as functions of the ledger.
-import { append, type Entry, type EntryOf, type Ledger } from './ledger.js';
+// The six promises, as functions of the ledger.
+import { append, type Entry, type EntryOf, type Ledger, type Problem } from './ledger.js';
 
 /** The ways to break each promise. */
 export const PROMISES = {
@@ -11,6 +11,8 @@ export const PROMISES = {
   repeated: '5. Costs are bounded',
   oversubscribed: '5. Costs are bounded',
   overspent: '5. Costs are bounded',
+  unlisted: '6. The problem list is true',
+  lingering: '6. The problem list is true',
 } as const;
 
 export interface Violation {
@@ -26,6 +28,12 @@ export interface Violation {
 const SLACK_MS = 4000;
 /** Every workload makes progress within this time while the system is calm. */
 export const CALM_MS = 5000;
+
+export const LIST_EVERY_MS = 3000;
+/** A stale stream is listed at once (console.md), but a node may wait 3 seconds for the others. */
+const STALE_LISTED_MS = 3000;
+/** Failing calls need 6 seconds to make up 10% of a minute, and are listed 20 seconds later (monitoring.md). */
+const FAILING_LISTED_MS = 26_000;
 
 export const seconds = (ms: number): string => (ms / 1000).toFixed(1);
 
@@ -122,6 +130,86 @@ function overspent(ledger: Ledger): Violation[] {
   });
 }
 
+/** A time in which the subject of an entry was in one state. */
+interface Period {
+  readonly entry: Entry;
+  readonly to: number;
+}
+
+/** Returns the periods from an entry that passes a test to the next that does not, or else to `end`. */
+function* periods(entries: readonly Entry[], end: number, test: (entry: Entry) => boolean): Iterable<Period> {
+  let first: Entry | undefined;
+  for (const entry of entries) {
+    if (first !== undefined && !test(entry)) yield { entry: first, to: entry.at };
+    first = test(entry) ? (first ?? entry) : undefined;
+  }
+  if (first !== undefined) yield { entry: first, to: end };
+}
+
+function readersIn(ledger: Ledger, state: string): Period[] {
+  return ledger.all('opened').flatMap((reader) => {
+    const changes = ledger.history(reader).filter(({ type }) => type === 'status' || type === 'closed');
+    const end = ledger.all('exited').find(({ process }) => process === reader.process)?.at ?? ledger.now;
+    return [...periods(changes, end, (entry) => entry.type === 'status' && entry.state === state)];
+  });
+}
+
+function failingCalls(ledger: Ledger): Period[] {
+  const byWorkload = new Map<string, Entry[]>();
+  for (const entry of ledger.all('ended')) append(byWorkload, entry.workload, entry);
+  const hasThrown = (entry: Entry) => entry.type === 'ended' && entry.code === 'HANDLER_FAILED';
+  return [...byWorkload.values()].flatMap((ends) => [...periods(ends, ends.at(-1)!.at, hasThrown)]);
+}
+
+/** Returns the stale readers and failing calls that no running dispatcher listed, at any time while they lasted. */
+function* unlisted(ledger: Ledger): Iterable<Violation> {
+  const lists = ledger.all('listed').filter(({ hasClients }) => hasClients);
+  // A table is also stale while its client has no connection, which no dispatcher can know.
+  const disconnections = readersIn(ledger, 'disconnected');
+  const step = 2 * LIST_EVERY_MS;
+  const outages = [
+    ['stale', readersIn(ledger, 'stale'), STALE_LISTED_MS, ['stale', 'unserved', 'unanswered']],
+    ['failing', failingCalls(ledger), FAILING_LISTED_MS, ['calls']],
+  ] as const;
+  for (const [state, found, withinMs, kinds] of outages) {
+    for (const { entry, to } of found) {
+      const explains = ({ kind, areas }: Problem) =>
+        kind === 'node' ||
+        (kinds.some((each) => each === kind) && areas.some((area) => entry.workload.startsWith(area)));
+      for (let from = entry.at + withinMs; ledger.elapsed(from + step, to) >= SLACK_MS; from += step) {
+        if (disconnections.some((each) => each.entry.at <= to && each.to >= entry.at)) break;
+        const seen = lists.filter(({ askedAt, at }) => askedAt >= from && at <= from + step + SLACK_MS);
+        if (seen.length > 1 && !seen.some(({ problems }) => problems.some(explains)))
+          yield violation(
+            'unlisted',
+            entry,
+            `was ${state} for ${seconds(from + step - entry.at)} s, but not listed`,
+            from,
+          );
+      }
+    }
+  }
+}
+
+/**
+ * Whether a problem may outlast a recovery. Losses, failures and timeouts stay listed for minutes, the month leaves
+ * memory low, and some jobs fail on purpose.
+ */
+const mayRemain = ({ kind, text }: Problem): boolean =>
+  kind === 'calls'
+    ? !text.includes('HANDLER_FAILED')
+    : ['failure', 'behind', 'memory', 'failing', 'dead'].includes(kind);
+
+/** Returns the outages that the dispatchers list at present. There must be none once all workloads are served. */
+export function lingering(ledger: Ledger): Violation[] {
+  const newest = new Map(ledger.all('listed').map((list) => [list.id, list]));
+  return [...newest.values()].flatMap((list) => {
+    const report = (detail: string) => violation('lingering', list, detail, ledger.now);
+    if (ledger.elapsed(list.askedAt) > LIST_EVERY_MS + SLACK_MS) return report('shows no problem list');
+    return list.problems.filter((problem) => !mayRemain(problem)).map(({ text }) => report(`still lists "${text}"`));
+  });
+}
+
 /** Returns the violations that the whole run shows. A graceful event must not fail an operation or repeat a job. */
 export function review(ledger: Ledger): Violation[] {
   return [
@@ -130,6 +218,7 @@ export function review(ledger: Ledger): Violation[] {
     ...outdatedSamples(ledger),
     ...[...failed(ledger), ...repeated(ledger)].filter(({ at }) => ledger.eventAt(at).isGraceful),
     ...overspent(ledger),
+    ...unlisted(ledger),
   ];
 }
 

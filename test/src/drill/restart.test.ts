@@ -5,7 +5,7 @@ import { runScript } from '../support/command.js';
 import { requires } from '../support/requirements.js';
 import { REQUIREMENTS } from './system.js';
 
-test('all workloads keep the five promises while a dispatcher restarts', requires(...REQUIREMENTS), async (t) => {
+test('all workloads keep the six promises while a dispatcher restarts', requires(...REQUIREMENTS), async (t) => {
   const options = ['--deployment', 'single', '--event', 'restart dispatcher'];
   const drill = runScript(t, [join(import.meta.dirname, 'main.js'), ...options]);
   assert.equal(await drill.exited, 0, drill.out + drill.err);

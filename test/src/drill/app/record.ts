@@ -24,7 +24,7 @@ export async function attempt(workload: string, id: string, operation: () => Pro
     record({ type: 'ended', workload, id });
     return true;
   } catch (error) {
-    record({ type: 'ended', workload, id, error: String(error) });
+    record({ type: 'ended', workload, id, error: String(error), code: (error as { code?: unknown }).code });
     return false;
   }
 }

@@ -9,6 +9,9 @@ import type { Stamp } from '../ledger.js';
 /** On a busy machine, a restart can outlast the default timeout of a call. */
 const timeoutMs = 60_000;
 
+/** Makes a provider's handler throw, or repairs it. */
+export const TOGGLE_HANDLER = 'SIGWINCH';
+
 /** Quick, slow and cached calls, and `GET …/value`. */
 export const calls: Workload = {
   area: 'streams',
@@ -19,7 +22,12 @@ export const calls: Workload = {
   ],
 
   provider(provider) {
+    let isBroken = false;
+    process.on(TOGGLE_HANDLER, () => {
+      isBroken = !isBroken;
+    });
     provider.provide(1003, ({ params }) => {
+      if (isBroken) throw new Error('the handler is broken');
       const { workload, id, ms } = params as { workload: string; id: string; ms: number };
       record({ type: 'processed', workload, id });
       return sleep(ms, { id });
