@@ -5,6 +5,7 @@ import { useView } from './view.js';
 
 export const ranges = ['10m', '1h', '6h', '24h'] as const;
 const MAX_EVENTS = 50;
+const RECENT_POINTS = 4;
 
 /** The recorded metrics of one object. `times` are Unix times in seconds. */
 export interface Recording {
@@ -39,9 +40,9 @@ export function useRecording(of: string, range: string): Recording | undefined {
 /** Each answer is converted once, because a chart redraws whenever it gets a new object. */
 const recordings = new WeakMap<HistoryAnswer, Recording>();
 
-/** Returns the most recent value of a metric. */
+/** Returns the most recent value of a metric. An older one does not count, as the latency of a service that now hangs. */
 export function latest(recording: Recording | undefined, metric: Metric): number | undefined {
-  return recording?.metrics[metric]?.findLast((value) => value !== null) ?? undefined;
+  return recording?.metrics[metric]?.slice(-RECENT_POINTS).findLast((value) => value !== null) ?? undefined;
 }
 
 /** Returns the newest events of the whole dispatcher, and those that affected the service with this key. */

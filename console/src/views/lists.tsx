@@ -93,7 +93,7 @@ export const ServicesPage = ({ route }: { readonly route: Route }) => (
     columns={serviceColumns}
     rowKey={({ from, to }) => `${from}-${to}`}
     sort="-messagesOut"
-    filters={[['in use', 'subscribers > 0']]}
+    filters={[['in use', 'subscribers > 0 || recentRequests > 0']]}
     empty={<p>No services are configured.</p>}
   />
 );
