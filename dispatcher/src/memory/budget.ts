@@ -176,9 +176,12 @@ export class MemoryBudget implements Flushable {
     ended: number;
     refuses: boolean;
   } {
+    const isAtRisk = limit < this.limit && this.streamBytes > limit * FAIR_SHARE;
+    // Far below its limit, the process has never measured its overhead.
+    if (isAtRisk && this.probe !== undefined) this.meter.collect(this.probe);
     const { retained, sources, streamLoad, streamBytes } = this;
     const excess = Math.min(streamLoad - limit * REFUSE_STREAMS_AT, streamBytes - limit * FAIR_SHARE);
-    if (limit >= this.limit || excess <= 0) return { shortened: 0, ended: 0, refuses: false };
+    if (!isAtRisk || excess <= 0) return { shortened: 0, ended: 0, refuses: false };
     const shortened = Math.min(excess, retained.rings.oldBytes);
     const kept = retained.bytes - shortened;
     const isExceeded = streamLoad - shortened > limit && streamBytes - shortened > limit * STREAMS_SHARE;

@@ -79,3 +79,11 @@ test('the due times of delayed messages neither refuse nor end streams', async (
   await system.advance(2000);
   assert.deepEqual([memory.refusesStreams, releases], [true, []]);
 });
+
+test('the forecast for a lower limit includes the memory of the process itself', () => {
+  const { budget, add } = start();
+  budget.setLimit(1024 * MIB);
+  add('retained', 160);
+  assert.deepEqual(budget.forecast(512 * MIB), { shortened: 0, ended: 0, refuses: false });
+  assert.equal(Math.round(budget.forecast(256 * MIB).ended / MIB), 48);
+});
