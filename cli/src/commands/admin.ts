@@ -189,11 +189,11 @@ export const services = list('services', 'list services and queues with their su
   'subscribers',
   'lost',
   'withoutProvider',
-  'kind',
   'recentRequests',
   'errorPercent',
   'latencyMs',
   'retainedBytes',
+  'kind',
 ]);
 
 export const streams = list('streams', 'list streams (one per distinct code and params)', [
