@@ -13,7 +13,7 @@ test("top escapes the control characters of a provider's text, and its JSON keep
   provider.provide(1, (request) => void request.stale(reason));
   await client.subscribe(1).accepted();
   const top = async (option: string) => {
-    const command = trunklineInProcess(t, ['top', option, '--dispatcher', address]);
+    const command = trunklineInProcess(t, ['top', option, '--timeout', '60s', '--dispatcher', address]);
     assert.equal(await command.exited, 0, command.err);
     return command.out;
   };
