@@ -35,6 +35,7 @@ function nginxArguments(folder: string, port: number, upstreams: readonly string
     '/etc/trunkline/tls/fullchain.pem': CERTIFICATE,
     '/etc/trunkline/tls/privkey.pem': KEY,
   });
+  assert.doesNotMatch(site, /^\s*listen (?!127\.0\.0\.1:)/m, 'nginx would listen beyond the loopback interface');
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
   const main = `daemon off; pid nginx.pid; error_log stderr; events {} http { access_log off; ${temporary.join(' ')}\n${site}}`;
   writeFileSync(join(folder, 'nginx.conf'), main);
@@ -55,6 +56,7 @@ export function haproxyArguments(folder: string, port: number, upstreams: readon
     // Only root can change its user.
     ...(process.getuid?.() === 0 ? {} : { 'user haproxy': '', 'group haproxy': '' }),
   });
+  assert.doesNotMatch(text, /^\s*bind (?!127\.0\.0\.1:)/m, 'HAProxy would listen beyond the loopback interface');
   writeFileSync(join(folder, 'haproxy.cfg'), text);
   // Limit the connections, because HAProxy allocates memory for as many as the open file limit allows.
   return ['-db', '-n', '200', '-f', join(folder, 'haproxy.cfg')];
