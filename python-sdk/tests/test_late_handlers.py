@@ -112,7 +112,7 @@ async def test_a_table_is_live_once_the_handler_that_has_waited_sends_its_rows(a
     async with trunkline.connect(address, cleanup_timeout=None) as client:
         client.provide_table(KEYED + n)(handler)
         async with client.table(KEYED + n) as first:
-            assert "loaded()" in first.reason
+            assert first.reason == "waiting for the provider to send the current state"
             await until(lambda: first.status == "live")
         await until(lambda: not client._router.provider._upstreams)
         async with client.table(KEYED + n) as second:
