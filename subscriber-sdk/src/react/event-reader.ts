@@ -46,6 +46,7 @@ export class EventReader {
       let state = this.idle();
       const show = (change: Partial<HookState>) => {
         state = { ...state, ...change, gaps: this.gaps };
+        if (change.status === 'live') source.login.expectNamedUser();
         if (!signal.aborted) publish(state);
       };
       // A call of the handler may still be running for the previous subscription.

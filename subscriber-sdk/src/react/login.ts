@@ -1,5 +1,6 @@
 import { TrunklineError } from '@trunkline/proto';
 import { messageOf } from '@trunkline/proto/internal/thrown';
+import { isUnnamedJwt, rankOf, userOf } from './token-user.js';
 
 export type TokenFunction = () => string | Promise<string>;
 
@@ -7,11 +8,15 @@ export type TokenFunction = () => string | Promise<string>;
 interface LoginOwner {
   /** Calls the token function of the latest committed render. */
   readonly token: TokenFunction;
+  /** The token with which the login began, unless it has a token function. */
+  readonly firstToken: string;
+  readonly userClaim: string | undefined;
   /** Starts another login. */
   replace(): void;
   /** Replaces the connection within this login. */
   reconnect(): void;
   report(error: TrunklineError): void;
+  warnOnce(text: string): void;
 }
 
 /** Backoff between the checks of an asynchronous token function while renders keep coming, in milliseconds. */
@@ -19,28 +24,8 @@ const FIRST_PAUSE = 250;
 const LONGEST_PAUSE = 30_000;
 /** A synchronous token function causes the renders itself if it is called this often without a pause of so many ms. */
 const LOOP = { calls: 40, pause: 100 };
-/** The claims that differ between two tokens with otherwise equal contents. */
-const PER_TOKEN_CLAIMS = /"(?:exp|iat|nbf|jti)"\s*:\s*(?:"[^"]*"|[\d.]+)/g;
-
-const JWT = /^[\w-]+\.([\w-]+)\.[\w-]+$/;
-
-/** Ranks how much a text looks like a token: a JWT, then a single word, then prose or markup. */
-const rankOf = (token: string) => (JWT.test(token) ? 2 : /[\s<{]/.test(token) ? 0 : 1);
-
-/**
- * Returns a text that is equal for the tokens of one user. It does not verify the token, which the dispatcher does.
- * Any token other than a JWT is a user of its own.
- */
-export function userOf(token: string): string {
-  try {
-    const [, payload = ''] = JWT.exec(token) ?? [];
-    const claims = atob(payload.replaceAll('-', '+').replaceAll('_', '/'));
-    const { iss, sub } = JSON.parse(claims) as { iss?: unknown; sub?: unknown };
-    return typeof sub === 'string' && sub !== '' ? JSON.stringify([iss, sub]) : claims.replaceAll(PER_TOKEN_CLAIMS, '');
-  } catch {
-    return token;
-  }
-}
+const UNNAMED =
+  'the token names no user, so useEvents can repeat or miss events after a refresh: set userClaim on TrunklineProvider to the claim with the user ID';
 
 /**
  * One user's time at one dispatcher, which can outlast several tokens and connections. Hooks keep data only within a
@@ -144,7 +129,7 @@ export class Login {
   connected(): void {
     this.hasConnected = true;
     this.rejection = 'none';
-    if (this.userToken !== undefined && userOf(this.usedToken) !== userOf(this.userToken)) this.end();
+    if (this.userToken !== undefined && !this.isOwnToken(this.usedToken)) this.end();
     else if (this.isCheckDue && this.pause === undefined) this.check(FIRST_PAUSE);
   }
 
@@ -225,8 +210,19 @@ export class Login {
     }, pauseMs);
   }
 
+  /** Warns if any changed claim, such as a random CSRF value, would count as another user. */
+  expectNamedUser(): void {
+    const { firstToken, userClaim } = this.owner;
+    if (isUnnamedJwt(this.userToken ?? firstToken, userClaim)) this.owner.warnOnce(UNNAMED);
+  }
+
+  private isOwnToken(token: string): boolean {
+    const { userClaim } = this.owner;
+    return userOf(token, userClaim) === userOf(this.userToken ?? '', userClaim);
+  }
+
   private isOtherUser(token: unknown): boolean {
-    return typeof token !== 'string' || (!this.isDoubtful(token) && userOf(token) !== userOf(this.userToken ?? ''));
+    return typeof token !== 'string' || (!this.isDoubtful(token) && !this.isOwnToken(token));
   }
 
   /** Whether a result may be the error page of a token endpoint. It names a user only once the dispatcher accepts it. */

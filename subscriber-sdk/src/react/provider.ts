@@ -14,7 +14,8 @@ import {
 } from 'react';
 import { Client } from '../client.js';
 import { ClientSource } from './client-source.js';
-import { Login, userOf } from './login.js';
+import { Login } from './login.js';
+import { userOf } from './token-user.js';
 
 type Optional<Options> = { readonly [Name in keyof Options]?: Options[Name] | undefined };
 
@@ -32,6 +33,8 @@ export interface TrunklineProviderProps extends Optional<Omit<ConnectOptions, 's
    * fails. Default: the error is logged.
    */
   readonly onError?: ((error: TrunklineError) => void) | undefined;
+  /** The claim that identifies a JWT's user, as in `access.jwt.user`. It may be an integer. Default: a string `sub`. */
+  readonly userClaim?: string | undefined;
   /** The components that can use the hooks. */
   readonly children?: ReactNode;
 }
@@ -83,14 +86,16 @@ export function useProvider(props: TrunklineProviderProps, open: Open, defaultLo
 }
 
 function useLogin(
-  { address, client, token }: TrunklineProviderProps,
+  { address, client, token, userClaim }: TrunklineProviderProps,
   latest: Latest,
   reconnect: () => void,
   defaultLog: Log,
 ): Login {
   const hasHadUser = useRef(false);
+  const hasWarned = useRef(false);
   const [count, replace] = useCounter();
-  const identity = JSON.stringify([address, typeof token === 'string' ? userOf(token) : typeof token === 'function']);
+  const user = typeof token === 'string' ? userOf(token, userClaim) : typeof token === 'function';
+  const identity = JSON.stringify([address, userClaim, user]);
   const login = useMemo(() => {
     const newestToken = () => {
       const { token: newest } = latest.current;
@@ -101,7 +106,13 @@ function useLogin(
       if (onError !== undefined) onError(error);
       else log.error({ code: error.code, error: error.message }, 'cannot get a token');
     };
-    return new Login(hasHadUser.current, { token: newestToken, replace, reconnect, report });
+    const warnOnce = (text: string) => {
+      if (!hasWarned.current) (latest.current.log ?? defaultLog).warn({ claim: userClaim ?? 'sub' }, text);
+      hasWarned.current = true;
+    };
+    const firstToken = typeof token === 'string' ? token : '';
+    const owner = { token: newestToken, firstToken, userClaim, replace, reconnect, report, warnOnce };
+    return new Login(hasHadUser.current, owner);
   }, [identity, client, count]);
   useInsertionEffect(() => {
     if (token || client) hasHadUser.current = true;
@@ -114,7 +125,7 @@ function useLogin(
 }
 
 function clientOf(latest: Latest, login: Login, open: Open, defaultLog: Log): Client {
-  const { address = '/trunkline', client, children: _, onError, ...given } = latest.current;
+  const { address = '/trunkline', client, children: _, userClaim: _claim, onError, ...given } = latest.current;
   const { token, onWaiting, log = defaultLog } = given;
   try {
     if (client !== undefined) {

@@ -19,9 +19,10 @@ function Probe({ code = 1, label = '', then, ...options }) {
   const handle = (event) => (seen.push(label + event), then?.(event));
   globalThis.hook = useEvents(code, { room }, handle, { onGap: () => seen.push('gap'), ...options });
 }
+const log = { ...console, warn: (_, text) => warnings.push(text) };
 const root = createRoot(document.body.appendChild(document.createElement('main')));
-globalThis.show = ({ token = ada, mode, ...props } = {}) => flushSync(() => root.render(
-  <StrictMode><TrunklineProvider token={token}><Activity mode={mode}><Probe {...props} /></Activity></TrunklineProvider></StrictMode>,
+globalThis.show = ({ token = ada, mode, userClaim, ...props } = {}) => flushSync(() => root.render(
+  <StrictMode><TrunklineProvider token={token} userClaim={userClaim} log={log}><Activity mode={mode}><Probe {...props} /></Activity></TrunklineProvider></StrictMode>,
 ));
 globalThis.unmount = () => flushSync(() => root.render(null));`;
 
@@ -51,7 +52,7 @@ test('useEvents', requires('chromium'), async (t) => {
   const after = (script: string, status = 'live') => page.run(script).then(() => becomes('hook.status', status));
   const sessions = () =>
     [...site.local.dispatcher.peers.values()].filter(({ principal }) => principal.by === 'signature');
-  t.beforeEach(() => page.run(`unmount(); seen = []; room = ${++room}`));
+  t.beforeEach(() => page.run(`unmount(); seen = []; warnings = []; room = ${++room}`));
 
   await t.test('delivers each event once to the latest handler, across renders and a new token', async () => {
     await post([1, 2]);
@@ -98,6 +99,25 @@ test('useEvents', requires('chromium'), async (t) => {
     ['string', ''],
     ['function', '() => '],
   ]) {
+    await t.test(`with userClaim, a token ${kind} with a random claim keeps the position`, async () => {
+      const props = (id: number, csrf: string) =>
+        `{ userClaim: 'id', token: ${prefix}'${signWithSecret({ id, csrf })}' }`;
+      await post([1]);
+      await after(`show(${props(7, 'a')})`);
+      await sees('1');
+      await after(`show(${props(7, 'b')})`);
+      await post([2]);
+      await sees('1,2');
+      await after(`show(${props(8, 'c')})`);
+      await sees('1,2,1,2');
+      await becomes('/userClaim/.test(warnings)', false);
+    });
+
+    await t.test(`warns once of a token ${kind} that names no user`, async () => {
+      for (const name of ['ada', 'bob']) await after(`show({ token: ${prefix}${name} })`);
+      await becomes('warnings.filter((text) => /set userClaim/.test(text)).length', 1);
+    });
+
     await t.test(`carries neither events nor the position over to another user's token ${kind}`, async () => {
       await post([1], 'bob');
       await post([2, 3, 4], 'ada');
