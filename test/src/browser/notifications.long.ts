@@ -55,6 +55,10 @@ async function followRecipe(
   };
   const notify = (count: number) => site.notify(Array.from({ length: count }, nextEvent));
 
+  // A channel without any event must resume without a gap.
+  await tabs[10]!.reaches(`Object.keys(sessionStorage).length === 2`);
+  await tabs[10]!.reload();
+  await tabs[10]!.says('live');
   await site.runCommands();
   await check();
   await inAll((tab) => tab.reaches(`fetch('/login.php', { signal: AbortSignal.timeout(30000) }).then(({ ok }) => ok)`));

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Browser } from '../support/browser.js';
 import { requires } from '../support/requirements.js';
+import { signWithSecret } from '../support/shared-secret.js';
 import { blockOf, GAPS, openTab, PRINTED, PROGRAMS, startNode, startSite } from './notifications.js';
 
 test('the notification recipe', requires(...PROGRAMS, 'chromium'), async (t) => {
@@ -46,5 +47,19 @@ test('the notification recipe', requires(...PROGRAMS, 'chromium'), async (t) => 
     await other.says('live');
     await other.read(`document.querySelector('a').click()`);
     for (const each of [tab, other]) await each.shows('logged out');
+  });
+
+  await t.test('a disconnected user whose login has ended sees the login page', async () => {
+    const page = await openTab(browser, `${site.url}/login.php?user=eve`);
+    await page.says('live');
+    await page.read(`fetch('/login.php?user=').then(({ ok }) => ok)`);
+    const authorization = `Bearer ${signWithSecret({ sub: 'backend', role: 'backend' })}`;
+    const { status } = await fetch(`http://${node.address}/api/do`, {
+      method: 'POST',
+      headers: { authorization, 'content-type': 'application/json' },
+      body: JSON.stringify({ do: 'kickUser', user: 'eve' }),
+    });
+    assert.equal(status, 200);
+    await page.shows('logged out');
   });
 });

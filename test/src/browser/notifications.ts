@@ -1,4 +1,4 @@
-// Runs the files of docs/notifications.md with PHP and nginx. Only the ports and the tokens' lifetime differ.
+// Runs the files of docs/notifications.md with PHP and nginx. Only the ports, the tokens' lifetime and `kick` differ.
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
@@ -40,6 +40,7 @@ export interface AnyBrowser {
 export async function startNode(t: TestContext, more: object = {}, http: object = {}) {
   const address = `127.0.0.1:${await freePort()}`;
   const settings = JSON.parse(blockOf('json').replace(/\$\{JWT_SECRET\}/, SECRET));
+  settings.access.roles.backend.admin = ['kick'];
   return {
     address,
     daemon: await startDaemon(t, { ...settings, http: { ...settings.http, address, ...http }, ...more }),
