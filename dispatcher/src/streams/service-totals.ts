@@ -21,6 +21,8 @@ export class ServiceTotals {
   retainedBytes = 0;
   /** When a provider last completed a stream. Unlike `outcomes`, it covers the clients of other nodes. */
   completedAt = Number.NEGATIVE_INFINITY;
+  /** Time at which a caller last gave up, including those at other nodes. */
+  timedOutAt = Number.NEGATIVE_INFINITY;
   received = 0;
   receivedBytes = 0;
   /** Responses sent to subscribers, counted once per subscriber. Includes responses later dropped from an outbox. */

@@ -155,7 +155,8 @@ function selectionOf(ranges: readonly CodeRange[]): string {
 
 function isSlowCall(stream: Stream): boolean {
   const { core, totals } = stream.service;
-  return core.roughNow() - totals.completedAt < ANSWERING_FOR && hasOnlyCalls(stream);
+  const since = core.roughNow() - ANSWERING_FOR;
+  return totals.completedAt > since && totals.timedOutAt <= since && hasOnlyCalls(stream);
 }
 
 /** Collects the streams of one cause on this node. */

@@ -5,11 +5,13 @@ import { Type } from '@trunkline/proto';
 import type { Peer } from '../../peers/peer.js';
 import type { Upstream } from '../../providers/upstream.js';
 import { StreamMember } from '../delivery/member.js';
-import { MIN_WAIT } from '../outcomes/request-progress.js';
 import { refetch } from '../status/source-health.js';
 import type { Stream } from '../stream.js';
 import { hasOnlyCalls } from './calls.js';
 import { isRelayed } from './parallel-calls.js';
+
+/** A caller that leaves sooner than this, in ms, and reports no timeout, has merely lost interest. */
+const MIN_WAIT = 1000;
 
 /**
  * Users often give up on a slow call. While others wait for it, a departure counts only if it has run this long, in ms.

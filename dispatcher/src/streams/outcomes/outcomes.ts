@@ -22,6 +22,9 @@ export interface Faults extends Pick<RequestCounts, 'requests' | Fault> {
 const exceedsShare = ({ thrown, overdue, requests }: RequestCounts): boolean =>
   requests > 0 && (thrown + overdue) / requests >= FAILING_SHARE;
 
+const isLasting = (faults: Faults | undefined, lastAt: number): boolean =>
+  faults !== undefined && faults.thrown + faults.overdue >= MIN_FAULTS && lastAt - faults.since >= FAILING_AFTER;
+
 /** How the requests of one service have ended, and how long they waited. Every interface reports here. */
 export class Outcomes {
   answered = 0;
@@ -34,11 +37,12 @@ export class Outcomes {
   readonly latencies = LATENCY_BOUNDS.map(() => 0);
   waitedMs = 0;
   readonly lastMinute = new LastMinute();
-  /** The faults since the last answer. */
+  /** The faults and cancelled calls since the last answer. */
   private streak: Faults | undefined = undefined;
   /** Time of the fault since which the share has been exceeded. */
   private exceededSince = 0;
   private lastFaultAt = 0;
+  private streakGrewAt = 0;
 
   responded(now: number, waitedMs: number): void {
     let bucket = 0;
@@ -72,13 +76,27 @@ export class Outcomes {
     this.cancelled++;
   }
 
+  /** A caller may leave by choice, so its call is unanswered only if the service has stopped answering altogether. */
+  cancelCall(now: number): void {
+    if (isLasting(this.streakAt(now), this.streakGrewAt)) this.leaveUnanswered(now);
+    else {
+      this.cancel();
+      this.extendStreak(now, 'overdue');
+    }
+  }
+
+  private extendStreak(now: number, fault: Fault): void {
+    this.streak = this.streakAt(now) ?? { since: now, requests: 0, thrown: 0, overdue: 0 };
+    this.streak.requests++;
+    this.streak[fault]++;
+    this.streakGrewAt = now;
+  }
+
   private addError(now: number, fault: Fault | undefined): void {
     const counts = this.lastMinute.at(now);
     if (fault !== undefined) {
       if (!exceedsShare(this.lastMinute.sum(now))) this.exceededSince = now;
-      this.streak = this.streakAt(now) ?? { since: now, requests: 0, thrown: 0, overdue: 0 };
-      this.streak.requests++;
-      this.streak[fault]++;
+      this.extendStreak(now, fault);
       this.lastFaultAt = now;
       counts[fault]++;
     }
@@ -87,15 +105,14 @@ export class Outcomes {
   }
 
   private streakAt(now: number): Faults | undefined {
-    return now - this.lastFaultAt < STREAK_GAP ? this.streak : undefined;
+    return now - this.streakGrewAt < STREAK_GAP ? this.streak : undefined;
   }
 
   /** Returns the faults for which the service counts as failing, if it does. */
   failing(now: number): Readonly<Faults> | undefined {
     const counts = this.lastMinute.sum(now);
     const recent = exceedsShare(counts) ? { ...counts, since: this.exceededSince } : undefined;
-    return [recent, this.streakAt(now)].find(
-      (each) => each && each.thrown + each.overdue >= MIN_FAULTS && this.lastFaultAt - each.since >= FAILING_AFTER,
-    );
+    if (isLasting(recent, this.lastFaultAt)) return recent;
+    return isLasting(this.streakAt(now), this.streakGrewAt) ? this.streak : undefined;
   }
 }

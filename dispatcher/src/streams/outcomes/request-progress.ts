@@ -4,9 +4,7 @@ import type { Peer } from '../../peers/peer.js';
 import { type Ending, isSuccess } from '../../providers/upstream.js';
 import type { Stream } from '../stream.js';
 
-/** A caller that leaves sooner than this, in ms, and reports no timeout, has merely lost interest. */
-export const MIN_WAIT = 1000;
-/** Time after which a request that no provider has accepted is unanswered, in ms. */
+/** Time after which a request that still awaits its provider is unanswered, in ms. */
 export const UNANSWERED_AFTER = 5000;
 
 /**
@@ -64,6 +62,7 @@ export function requestEnded(request: RequestProgress, stream: Stream, ending: E
 }
 
 export function requestTimedOut(request: RequestProgress, { core, service }: Stream): void {
+  service.totals.timedOutAt = core.roughNow();
   if (request.stage === 'counted') return;
   service.totals.outcomes.leaveUnanswered(core.roughNow());
   request.stage = 'counted';
@@ -77,13 +76,15 @@ export function requestLeft(request: RequestProgress, stream: Stream): void {
   const { stage, askedAt } = request;
   if (stage === 'counted') return;
   const waited = stream.core.roughNow() - askedAt;
-  const isOverdue = stage === 'calling' ? waited >= MIN_WAIT : waited >= UNANSWERED_AFTER && awaitsProvider(stream);
+  const isOverdue = waited >= UNANSWERED_AFTER && (stage === 'calling' || awaitsProvider(stream));
   // A complete table answers a read also by having no such row.
   const lacksRow = stage === 'reading' && stream.isTable && stream.completeness?.isLoading === false;
   if (stage === 'subscribed' || stage === 'receiving' || lacksRow) answer(request, stream);
   else if (isOverdue) requestTimedOut(request, stream);
   else {
-    stream.service.totals.outcomes.cancel();
+    const { outcomes } = stream.service.totals;
+    if (stage === 'calling') outcomes.cancelCall(stream.core.roughNow());
+    else outcomes.cancel();
     request.stage = 'counted';
   }
 }

@@ -67,6 +67,14 @@ for (const [where, start] of topologies) {
     assert.deepEqual([errorPercent, recentResponses, lastError], [75, 4, 'REFUSED']);
   });
 
+  test(`a rare hang is a warning once a caller has timed out, ${where}`, async () => {
+    const { call, problems } = await operate(await start({}));
+    await call(hang);
+    await call(answer);
+    await call(hang, 1, 7500, 30_000);
+    assert.match(await problems(), /^warning: .*no response/);
+  });
+
   test(`a hung or throwing service is listed until it recovers, ${where}`, async () => {
     const { call, problems } = await operate(await start({}));
     await call(hang, 7);
@@ -98,6 +106,26 @@ test('refusals, rare faults, quiet streams and early aborts are no problem', asy
   void quiet.unsubscribe();
   assert.equal(await problems(), '');
   assert.deepEqual(await outcomes(), [61, 18, 0]);
+});
+
+test('aborted calls are errors only while a service answers nothing', async () => {
+  const { call, problems, client, advance, row } = await operate(await standalone({}));
+  let order = 0;
+  const abortAfter = async (ms: number) => {
+    const abort = new AbortController();
+    await call(hang, 0);
+    client.request(CODE, { params: order++, signal: abort.signal }).catch(() => {});
+    await advance(ms);
+    abort.abort();
+  };
+  for (let round = 0; round < 10; round++) {
+    await abortAfter(2000);
+    await call(answer, 1, 1000);
+  }
+  assert.deepEqual([await problems(), (await row()).errorPercent], ['', 0]);
+  for (let round = 0; round < 80; round++) await abortAfter(800);
+  assert.match(await problems(), /^warning: .*got no answer in time/);
+  assert.equal((await row()).errorPercent, 100);
 });
 
 test('a rarely called service that misses its deadline is listed until it answers or is no longer called', async () => {
