@@ -84,9 +84,10 @@ function areThrown({ detail, hasOthers, targets }: RecentFailures, services: rea
 }
 
 /** Whether the problem of some streams reports the cause of these failures. */
-function isExplained({ name }: RecentFailures, affected: readonly AffectedStreams[]): boolean {
-  if (name === 'source' || name === 'provider') return affected.some(isSourceOutage);
-  return name === 'timeout' && affected.length > 0;
+function isExplained({ name, targets }: RecentFailures, affected: readonly AffectedStreams[]): boolean {
+  if (name !== 'source' && name !== 'provider') return name === 'timeout' && affected.length > 0;
+  const down = affected.filter(isSourceOutage).flatMap(({ services }) => services);
+  return down.length > 0 && targets.every(([code]) => down.some(({ from, to }) => code >= from && code <= to));
 }
 
 function mergeStreams(found: readonly NodeFindings[]): Merged<AffectedStreams>[] {

@@ -148,6 +148,20 @@ test('long calls show as latency, and are only information once one has complete
   assert.equal(Math.round(Number((await row()).latencyMs) / 100), 80);
 });
 
+test("one service's outage does not hide the errors of another", async () => {
+  const system = await MemorySystem.start([{ code: 1 }, { code: 2, name: 'orders' }]);
+  system.provider().provide(1, (request) => void request.stale('feed down'));
+  system.provider().provide(2, refuse);
+  const client = system.client();
+  client.subscribe(1, {}, () => {});
+  for (let order = 0; order < 15; order++) {
+    client.request(2, { params: order }).catch(() => {});
+    await system.advance(1000);
+  }
+  const { items } = await ask<Overview>(system.server, { show: 'overview' });
+  for (const expected of [/feed down/, /orders/]) assert.match(JSON.stringify(items), expected);
+});
+
 test('a table is listed while it does not finish loading', async () => {
   const system = await MemorySystem.start([{ code: CODE, name: 'stock', keep: 'lastPerKey', probeAfter: '1h' }]);
   const provider = await system.server.provider(CODE);
