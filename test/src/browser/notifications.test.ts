@@ -49,10 +49,11 @@ test('the notification recipe', requires(...PROGRAMS, 'chromium'), async (t) => 
     for (const each of [tab, other]) await each.shows('logged out');
   });
 
-  await t.test('a disconnected user whose login has ended sees the login page', async () => {
+  await t.test('a kick removes the notifications without leaving the page', async () => {
     const page = await openTab(browser, `${site.url}/login.php?user=eve`);
     await page.says('live');
-    await page.read(`fetch('/login.php?user=').then(({ ok }) => ok)`);
+    await site.runCommands();
+    await page.shows(PRINTED[1]!);
     const authorization = `Bearer ${signWithSecret({ sub: 'backend', role: 'backend' })}`;
     const { status } = await fetch(`http://${node.address}/api/do`, {
       method: 'POST',
@@ -60,6 +61,7 @@ test('the notification recipe', requires(...PROGRAMS, 'chromium'), async (t) => 
       body: JSON.stringify({ do: 'kickUser', user: 'eve' }),
     });
     assert.equal(status, 200);
-    await page.shows('logged out');
+    await page.shows('You were disconnected');
+    assert.equal(await page.read(`document.querySelectorAll('li').length`), '0');
   });
 });
