@@ -1,4 +1,5 @@
 export { integer, shown, text } from './checks.js';
+export { claimAt } from './claim-at.js';
 export { closest } from './closest.js';
 export { Emitter, type EventMap, isThenable } from './emitter.js';
 export { type ErrorCode, errorCodes, hiddenResult, incompleteAnswer, knownCode, TrunklineError } from './errors.js';

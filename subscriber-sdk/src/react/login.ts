@@ -25,7 +25,7 @@ const LONGEST_PAUSE = 30_000;
 /** A synchronous token function causes the renders itself if it is called this often without a pause of so many ms. */
 const LOOP = { calls: 40, pause: 100 };
 const UNNAMED =
-  'the token names no user, so useEvents can repeat or miss events after a refresh: set userClaim on TrunklineProvider to the claim with the user ID';
+  'the token has no user ID in this claim, so useEvents repeats or misses events if a refresh changes a custom claim: set userClaim on TrunklineProvider to the claim that has it';
 
 /**
  * One user's time at one dispatcher, which can outlast several tokens and connections. Hooks keep data only within a

@@ -1,4 +1,5 @@
 // Reads the user from a token. Only the dispatcher verifies tokens.
+import { claimAt } from '@trunkline/proto';
 
 /** The claims that differ between two tokens with otherwise equal contents. */
 const PER_TOKEN_CLAIMS = /"(?:exp|iat|nbf|jti)"\s*:\s*(?:"[^"]*"|[\d.]+)/g;
@@ -16,9 +17,13 @@ function readJwt(token: string, userClaim: string | undefined): { user: string; 
     const [, payload = ''] = JWT.exec(token) ?? [];
     const text = atob(payload.replaceAll('-', '+').replaceAll('_', '/'));
     const claims: Record<string, unknown> = JSON.parse(userClaim === undefined ? text : quoteNumbers(text));
-    const name = claims[userClaim ?? 'sub'];
+    const name = claimAt(claims, userClaim ?? 'sub');
     const isNamed = typeof name === 'string' && name !== '';
-    return { user: isNamed ? JSON.stringify([claims.iss, name]) : text.replaceAll(PER_TOKEN_CLAIMS, ''), isNamed };
+    if (!isNamed && userClaim !== undefined) return readJwt(token, undefined);
+    return {
+      user: isNamed ? JSON.stringify([claims.iss, userClaim, name]) : text.replaceAll(PER_TOKEN_CLAIMS, ''),
+      isNamed,
+    };
   } catch {
     return undefined;
   }

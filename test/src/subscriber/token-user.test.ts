@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { userOf } from '../../../subscriber-sdk/dist/react/token-user.js';
 
-const user = (claims: string) => userOf(`e30.${Buffer.from(claims).toString('base64url')}.x`, 'id');
+const user = (claims: string, name = 'id') => userOf(`e30.${Buffer.from(claims).toString('base64url')}.x`, name);
 
 test('userClaim ignores every other claim except the issuer', () => {
   assert.equal(user('{"csrf":"a\\"1","id":7,"exp":1.5e9}'), user('{ "id": "7", "team": { "id": -8 } }'));
@@ -15,4 +15,16 @@ test('userClaim tells neighbouring 64-bit IDs apart', () => {
 
 test('tokens that lack the claim are not one user', () => {
   assert.notEqual(user('{"id":null,"sub":"a"}'), user('{"id":null,"sub":"b"}'));
+});
+
+test('userClaim is a path or a name with dots, as in the dispatcher', () => {
+  for (const claims of ['{"user":{"id":7},"csrf":"a"}', '{"user.id":7,"csrf":"a"}']) {
+    assert.equal(user(claims, 'user.id'), user(claims.replace('"a"', '"b"'), 'user.id'));
+    assert.notEqual(user(claims, 'user.id'), user(claims.replace('7', '8'), 'user.id'));
+  }
+});
+
+test('a token that lacks the claim falls back to sub, which is no value of that claim', () => {
+  assert.equal(user('{"sub":"7","csrf":"a"}'), user('{"sub":"7","csrf":"b"}'));
+  assert.notEqual(user('{"sub":"7"}'), user('{"id":7}'));
 });

@@ -1,4 +1,5 @@
 import type { KeyObject } from 'node:crypto';
+import { claimAt } from '@trunkline/proto';
 import {
   base64url,
   compactVerify,
@@ -171,15 +172,4 @@ function rolesOf(payload: JWTPayload, { role: path, defaultRole }: JwtDefinition
   const problem =
     value === undefined ? `has only the claims ${quoted(Object.keys(payload))}` : 'has no string or list there';
   throw new AuthenticationError(`"access.jwt.role" names the claim ${quoted(path)}, but the token ${problem}`);
-}
-
-/** Resolves a path such as `realm_access.roles`. Names can contain dots too, so the longest matching name is preferred. */
-function claimAt(value: unknown, path: string): unknown {
-  if (typeof value !== 'object' || value === null) return undefined;
-  const own = (name: string) => (Object.hasOwn(value, name) ? (value as JWTPayload)[name] : undefined);
-  let found = own(path);
-  for (let dot = path.lastIndexOf('.'); found === undefined && dot > 0; dot = path.lastIndexOf('.', dot - 1)) {
-    found = claimAt(own(path.slice(0, dot)), path.slice(dot + 1));
-  }
-  return found;
 }
