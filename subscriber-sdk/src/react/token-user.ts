@@ -19,9 +19,8 @@ function readJwt(token: string, userClaim: string | undefined): { user: string; 
     const claims: Record<string, unknown> = JSON.parse(userClaim === undefined ? text : quoteNumbers(text));
     const name = claimAt(claims, userClaim ?? 'sub');
     const isNamed = typeof name === 'string' && name !== '';
-    if (!isNamed && userClaim !== undefined) return readJwt(token, undefined);
     return {
-      user: isNamed ? JSON.stringify([claims.iss, userClaim, name]) : text.replaceAll(PER_TOKEN_CLAIMS, ''),
+      user: isNamed ? JSON.stringify([claims.iss, name]) : text.replaceAll(PER_TOKEN_CLAIMS, ''),
       isNamed,
     };
   } catch {

@@ -24,7 +24,6 @@ test('userClaim is a path or a name with dots, as in the dispatcher', () => {
   }
 });
 
-test('a token that lacks the claim falls back to sub, which is no value of that claim', () => {
-  assert.equal(user('{"sub":"7","csrf":"a"}'), user('{"sub":"7","csrf":"b"}'));
-  assert.notEqual(user('{"sub":"7"}'), user('{"id":7}'));
+test('a misspelt claim does not fall back to a sub that users share', () => {
+  assert.notEqual(user('{"sub":"auth","id":1}', 'Id'), user('{"sub":"auth","id":2}', 'Id'));
 });
