@@ -115,7 +115,7 @@ export function streamEffects(
       add(before, 'ended');
       continue;
     }
-    const outcome = outcomeOf(stream, definition, changes);
+    const outcome = outcomeOf(stream, definition, changes, registry.offers);
     add(before, outcome);
     if (outcome !== 'pushed' && outcome !== 'params' && rejectsParams(stream, definition)) add(before, 'rejected');
     const isRetained = definition.keep.mode !== 'none' && stream.history?.hasValues;
@@ -168,13 +168,13 @@ function outcomeOf(
   stream: Stream,
   next: ServiceDefinition,
   sources: ChangedSources & { readonly reserved: ReadonlySet<number> },
+  offers: Registry['offers'],
 ): Outcome | undefined {
   const { code, service, upstreams } = stream;
   const fate = fateOf(stream, service.definition, next);
   if (fate === 'missesPosts') return 'pushed';
   if (stream.isPushed && !next.push) {
-    const hasProvider =
-      next.providers !== 'dynamic' || sources.reserved.has(code) || service.candidates(code).length > 0;
+    const hasProvider = next.providers !== 'dynamic' || sources.reserved.has(code) || offers.of(code).length > 0;
     return hasProvider ? 'moved' : 'unpushed';
   }
   if (fate.outdated.length > 0) return 'moved';
