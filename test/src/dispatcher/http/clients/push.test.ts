@@ -278,6 +278,14 @@ test('a reload adds and removes push under a subscriber', async (t) => {
   );
 });
 
+test('a reload that removes push warns if no provider offers the code', async (t) => {
+  const { read, reload } = await start(t);
+  await read('ada');
+  const { moved, effects } = await reload({ push: false });
+  assert.equal(moved, 0);
+  assert.match(JSON.stringify(effects), /1 stream is stale until a provider serves the code/);
+});
+
 test('a reload ends the streams that posts can no longer reach', async (t) => {
   const { send, read, reload } = await start(t);
   const page = await read('42');
