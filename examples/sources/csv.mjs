@@ -1,15 +1,6 @@
 // Reads CSV with a header as a list of objects. Values stay strings.
 import { parse } from 'csv-parse/sync';
-
-function textOf(bytes, encoding) {
-  try {
-    const decoder = new TextDecoder(encoding, { fatal: true });
-    // Without `stream`, Node.js 20 decodes Windows-1252 as Latin-1.
-    return decoder.decode(bytes, { stream: true }) + decoder.decode();
-  } catch {
-    throw new Error(`the response is not ${encoding}; set "options.encoding", for example to "windows-1252"`);
-  }
-}
+import { textOf } from './text.mjs';
 
 function recordsOf(text, format) {
   try {
@@ -20,15 +11,11 @@ function recordsOf(text, format) {
   }
 }
 
-export default ({ options: { key, separator = ',', skip = '0', encoding: configured, singleHeader } }) => ({
+export default ({ options: { key, separator = ',', skip = '0', encoding, singleHeader } }) => ({
   decode(bytes, { contentType }) {
-    const marked = { fffe: 'utf-16le', feff: 'utf-16be', efbb: 'utf-8' }[Buffer.from(bytes).toString('hex', 0, 2)];
-    const encoding = marked ?? configured ?? /charset="?([\w-]+)/i.exec(contentType)?.[1] ?? 'utf-8';
+    const lines = textOf(bytes, contentType, encoding).split(/(?<=\n|\r(?!\n))/);
     // The lines above the header need not be valid CSV.
-    const text = textOf(bytes, encoding)
-      .split(/(?<=\n|\r(?!\n))/)
-      .slice(Number(skip))
-      .join('');
+    const text = lines.slice(Number(skip)).join('');
     const format = {
       delimiter: separator,
       record_delimiter: ['\r\n', '\n', '\r'],

@@ -1,5 +1,6 @@
 // Reads XML strictly. Values stay strings, attributes become "@name", and the prefixes of elements are dropped.
 import { parseXml } from '@rgrove/parse-xml';
+import { textOf } from './text.mjs';
 
 function documentOf(text) {
   try {
@@ -30,15 +31,7 @@ function convert(element, path, lists) {
 
 export default ({ options }) => ({
   decode(bytes, { contentType }) {
-    // A declaration that is readable as UTF-8 is not in UTF-16, whatever it says.
-    const declared = /^\s*<\?xml[^>]*encoding=["'](?!utf-16)([\w-]+)/i.exec(
-      new TextDecoder().decode(bytes.subarray(0, 200)),
-    );
-    const marked = { fffe: 'utf-16le', feff: 'utf-16be', efbb: 'utf-8' }[Buffer.from(bytes).toString('hex', 0, 2)];
-    const encoding = marked ?? /charset="?([\w-]+)/i.exec(contentType)?.[1] ?? declared?.[1] ?? 'utf-8';
-    const decoder = new TextDecoder(encoding, { fatal: true });
-    // Without `stream`, Node.js 20 decodes Windows-1252 as Latin-1.
-    const document = documentOf(decoder.decode(bytes, { stream: true }) + decoder.decode());
+    const document = documentOf(textOf(bytes, contentType, options.encoding));
     return convert(document, '', options.lists?.match(/\S+/g) ?? []);
   },
 });

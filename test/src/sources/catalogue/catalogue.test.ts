@@ -8,19 +8,15 @@ import { feeds } from './feeds.js';
 import { formats } from './formats.js';
 import { CATALOGUE, testEntries } from './vendor.js';
 
-test('every entry of the catalogue has a test and a row in the index, and a short module', () => {
+test('every entry of the catalogue has a test and a row in the index, and its module has under 40 lines', () => {
   const files = readdirSync(CATALOGUE);
   const entries = files.flatMap((file) => /^(.*)\.jsonc$/.exec(file)?.[1] ?? []).sort();
   // server-outages.long.ts runs the commands against real servers.
   assert.deepEqual([...Object.keys({ ...apis, ...feeds, ...formats }), 'mosquitto', 'psql', 'redis'].sort(), entries);
   const listed = rows(read('docs/source-catalogue.md'), /\.jsonc/).map(([cell]) => /([\w-]+)\.jsonc/.exec(cell!)![1]);
   assert.deepEqual(listed.sort(), entries);
-  // The modules for CSV and XML handle the encodings and dialects of any vendor.
   for (const name of entries.filter((entry) => files.includes(`${entry}.mjs`)))
-    assert.ok(
-      read(`examples/sources/${name}.mjs`).trimEnd().split('\n').length < (['csv', 'xml'].includes(name) ? 60 : 40),
-      name,
-    );
+    assert.ok(read(`examples/sources/${name}.mjs`).trimEnd().split('\n').length < 40, name);
 });
 
 test('the entries deliver the data of their vendors', { concurrency: true }, (t) =>
