@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../support/wait.js';
 import { type Area, DELAY_MS, PORTS } from './app/settings.js';
 import { NATS_SERVERS, PROVIDERS, SPARE_NODE, type Target, WORKERS } from './deployments.js';
+import { UNATTENDED_LISTED_MS } from './promises.js';
 import type { System } from './system.js';
 import { TOGGLE_HANDLER } from './workloads/calls.js';
 import { STANDBY, TOGGLE_DATABASE } from './workloads/standby.js';
@@ -146,6 +147,13 @@ async function breakHandlers(system: System): Promise<void> {
   for (const provider of PROVIDERS) system.signal(provider, TOGGLE_HANDLER);
 }
 
+/** Leaves the queues without consumers, for longer than the problem list and its check need. */
+async function stopWorkers({ system, hold }: Stage): Promise<void> {
+  await Promise.all(WORKERS.map((worker) => system.stop(worker)));
+  await hold(UNATTENDED_LISTED_MS + 15_000, ['queues']);
+  await Promise.all(WORKERS.map((worker) => system.start(worker)));
+}
+
 async function scale({ system, hold }: Stage): Promise<void> {
   await system.start(SPARE_NODE);
   await hold(SILENCE_MS, []);
@@ -154,7 +162,7 @@ async function scale({ system, hold }: Stage): Promise<void> {
 
 export function eventsOf(stage: Stage): DrillEvent[] {
   const { system } = stage;
-  const { targets, links, dispatchers, home } = system.deployment;
+  const { targets, links, dispatchers, home, areas } = system.deployment;
   return [
     { name: UPGRADE, isGraceful: true, run: () => upgrade(system) },
     ...Object.entries(targets).flatMap((target) => processEvents(stage, ...target)),
@@ -168,5 +176,6 @@ export function eventsOf(stage: Stage): DrillEvent[] {
       : []),
     ...(home ? [{ name: 'add and remove a node', isGraceful: true, run: () => scale(stage) }] : []),
     { name: 'broken handler', isGraceful: false, run: () => breakHandlers(system) },
+    ...(areas.includes('queues') ? [{ name: 'worker outage', isGraceful: false, run: () => stopWorkers(stage) }] : []),
   ];
 }

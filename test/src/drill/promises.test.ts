@@ -112,6 +112,22 @@ test('calls that keep failing must be listed after the documented time', () => {
   assert.equal(kinds(review, ...failing(25), ...lists([20, 23], 'failure')), '');
 });
 
+test('jobs that no worker takes must be listed after the documented time, and until one runs', () => {
+  const waiting = (to: number): Step[] => [confirmed, [to, 'processed']];
+  const unlisted = lists([72, 75], 'failure');
+  assert.equal(kinds(review, ...waiting(90), ...unlisted), 'unlisted');
+  assert.equal(kinds(review, ...waiting(90), ...lists([72, 75], 'unread', 'other')), 'unlisted');
+  assert.equal(kinds(review, ...waiting(90), ...lists([72, 75], 'unread'), ...lists([81, 84], 'dead')), 'unlisted');
+  for (const kind of ['unread', 'node']) assert.equal(kinds(review, ...waiting(90), ...lists([72, 75], kind)), '');
+  assert.equal(kinds(review, ...waiting(90), ...lists([65, 68], 'failure')), '');
+  assert.equal(kinds(review, ...waiting(76), ...unlisted), '');
+  // A run without a confirmation is a call, which says nothing about the workers.
+  const run: Step = [40, 'processed', { id: 'y' }];
+  assert.equal(kinds(review, ...waiting(90), run, ...unlisted), 'unlisted');
+  assert.equal(kinds(review, ...waiting(90), [39, 'confirmed', { id: 'y', dueMs: 0 }], run, ...unlisted), '');
+  assert.equal(kinds(lingering, ...lists([19], 'unread')), 'lingering');
+});
+
 test('after a recovery, the list must be current and have no outage', () => {
   assert.equal(kinds(lingering, ...lists([19], 'stale')), 'lingering');
   assert.equal(kinds(lingering, ...lists([16], 'stale'), ...lists([19], 'failure')), '');

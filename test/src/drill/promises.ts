@@ -34,6 +34,8 @@ export const LIST_EVERY_MS = 3000;
 const STALE_LISTED_MS = 3000;
 /** Failing calls need 6 seconds to make up 10% of a minute, and are listed 20 seconds later (monitoring.md). */
 const FAILING_LISTED_MS = 26_000;
+/** A backlog is listed after a minute without a consumer, whose absence two samples must show (monitoring.md). */
+export const UNATTENDED_LISTED_MS = 70_000;
 
 export const seconds = (ms: number): string => (ms / 1000).toFixed(1);
 
@@ -161,7 +163,14 @@ function failingCalls(ledger: Ledger): Period[] {
   return [...byWorkload.values()].flatMap((ends) => [...periods(ends, ends.at(-1)!.at, hasThrown)]);
 }
 
-/** Returns the stale readers and failing calls that no running dispatcher listed, at any time while they lasted. */
+/** Returns the periods in which jobs were confirmed and none ran. While any job runs, a consumer is connected. */
+function waitingJobs(ledger: Ledger): Period[] {
+  const runs = ledger.all('processed').filter((run) => ledger.last('confirmed', run) !== undefined);
+  const entries = [...ledger.all('confirmed'), ...runs].sort((a, b) => a.at - b.at);
+  return [...periods(entries, entries.at(-1)?.at ?? 0, ({ type }) => type === 'confirmed')];
+}
+
+/** Returns the stale readers, failing calls and waiting jobs that no running dispatcher listed, at any time. */
 function* unlisted(ledger: Ledger): Iterable<Violation> {
   const lists = ledger.all('listed').filter(({ hasClients }) => hasClients);
   // A table is also stale while its client has no connection, which no dispatcher can know.
@@ -170,6 +179,7 @@ function* unlisted(ledger: Ledger): Iterable<Violation> {
   const outages = [
     ['stale', readersIn(ledger, 'stale'), STALE_LISTED_MS, ['stale', 'unserved', 'unanswered']],
     ['failing', failingCalls(ledger), FAILING_LISTED_MS, ['calls']],
+    ['waiting', waitingJobs(ledger), UNATTENDED_LISTED_MS, ['unread']],
   ] as const;
   for (const [state, found, withinMs, kinds] of outages) {
     for (const { entry, to } of found) {
