@@ -6,16 +6,9 @@ import type { OutboxPort } from '../../peers/outbox/outbox-port.js';
 import type { Missed, Subscriber } from '../../peers/outbox/recipient.js';
 import type { Snapshot } from '../../peers/outbox/snapshot-source.js';
 import type { Peer, Refusal } from '../../peers/peer.js';
-import type { Ending } from '../../providers/upstream.js';
 import type { Overflow } from '../../table/service.js';
-import {
-  type RequestEvent,
-  type RequestProgress,
-  type RequestStage,
-  requestEnded,
-  requestLeft,
-  requestResponded,
-} from '../outcomes/request-progress.js';
+import { requestLeft } from '../outcomes/request-progress.js';
+import { TrackedRequests } from '../outcomes/tracked-requests.js';
 import { gapMessage, NOWHERE } from './announcements.js';
 import { DeliveryCounter } from './delivery-counter.js';
 import type { Lane } from './lane.js';
@@ -44,13 +37,11 @@ export function reviewGroups({ core, requests }: Peer): void {
 }
 
 /** A session's subscription to a stream. Identical requests from the same session share one subscription. */
-export class StreamMember implements LaneMember, Subscriber, RequestProgress {
+export class StreamMember extends TrackedRequests implements LaneMember, Subscriber {
   /** Index in the list of subscribers with the same delivery options, or -1 after unsubscribing. */
   index = -1;
   /** True once the client has cancelled the subscription. No further messages are sent. */
   left = false;
-  /** Whether a request has had no response yet. It is all that later responses have to check. */
-  private awaitsResponse = false;
   /**
    * Counts the responses delivered to a subscription that has a filter or a delivery policy (return handler). Such a
    * subscription can skip responses, so the count cannot be derived from sequence numbers.
@@ -61,14 +52,9 @@ export class StreamMember implements LaneMember, Subscriber, RequestProgress {
   /** The subscriber's newest entry in the send buffer, which links to its older entries. */
   newestEntry: OutboxEntry | undefined = undefined;
   /** ID of the first request, or 0. Stored inline because most subscriptions have only one request. */
-  private first: number;
+  protected first: number;
   /** Start position of the first request. Undefined once the request has been accepted. */
   private start: payload.Start | undefined = undefined;
-  /** The progress of the first request. */
-  stage: RequestStage = 'counted';
-  askedAt = 0;
-  /** The progress of the further requests that have no outcome yet, by ID. */
-  private uncounted: Map<number, RequestProgress> | undefined = undefined;
   /**
    * The IDs of further requests that share this subscription. Each ID maps to the request's start position until the
    * request is accepted.
@@ -82,6 +68,7 @@ export class StreamMember implements LaneMember, Subscriber, RequestProgress {
     request: number,
     start: payload.Start | undefined,
   ) {
+    super();
     this.first = request;
     this.start = start;
     const { filter } = lane.options;
@@ -98,40 +85,6 @@ export class StreamMember implements LaneMember, Subscriber, RequestProgress {
       this.others ??= new Map();
       this.others.set(request, start);
     }
-  }
-
-  /** Starts to follow a new request, so that its outcome is counted. */
-  track(request: number, stage: RequestStage): void {
-    const askedAt = this.peer.core.roughNow();
-    if (request === this.first) {
-      this.stage = stage;
-      this.askedAt = askedAt;
-    } else {
-      this.uncounted ??= new Map();
-      this.uncounted.set(request, { stage, askedAt });
-    }
-    this.awaitsResponse = true;
-  }
-
-  /** Passes an event to the progress of a request. */
-  advance(request: number, event: RequestEvent): void {
-    const progress = request === this.first ? this : this.uncounted?.get(request);
-    if (progress === undefined) return;
-    event(progress, this.lane.stream);
-    if (progress.stage === 'counted') this.uncounted?.delete(request);
-    else if (progress.stage === 'subscribed') this.awaitsResponse = true;
-  }
-
-  private advanceAll(event: RequestEvent): void {
-    event(this, this.lane.stream);
-    if (this.uncounted !== undefined) for (const request of this.uncounted.keys()) this.advance(request, event);
-  }
-
-  /** Counts the end of the subscription for the requests that have no outcome yet. */
-  countEnd(ending: Ending): void {
-    const { stream } = this.lane;
-    requestEnded(this, stream, ending);
-    if (this.uncounted !== undefined) for (const other of this.uncounted.values()) requestEnded(other, stream, ending);
   }
 
   /** Removes a request. Returns true if other requests still use this subscription. */
@@ -327,9 +280,7 @@ export class StreamMember implements LaneMember, Subscriber, RequestProgress {
     const { totals } = stream.service;
     totals.delivered += count;
     totals.deliveredBytes += bytes;
-    if (!this.awaitsResponse) return;
-    this.awaitsResponse = false;
-    this.advanceAll(requestResponded);
+    if (this.awaitsResponse) this.countResponse();
   }
 
   /** Sends a control message in order with the subscriber's responses. Control messages are never dropped. */
