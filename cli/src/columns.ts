@@ -188,12 +188,15 @@ export function columnsNamed(names: readonly string[]): Column[] {
   return names.map((name) => columnOf(name, definitions[name] ?? {}));
 }
 
-/**
- * Returns a column that shows a field's raw value under the field's name. The exception is the `since` field, which is
- * formatted as a time of day.
- */
+/** The fields whose raw value would be unreadable, or would make a hung service look fast. */
+const formattedFields: Record<string, Partial<Column>> = {
+  since: definitions.since!,
+  latencyMs: { value: (row) => (row.recentResponses ? row.latencyMs : '-') },
+};
+
+/** Returns a column that shows a field's raw value under the field's name, except for `formattedFields`. */
 export function fieldColumn(name: string): Column {
-  return columnOf(name, name === 'since' ? definitions.since! : {});
+  return columnOf(name, formattedFields[name] ?? {});
 }
 
 /**

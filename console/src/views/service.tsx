@@ -13,7 +13,7 @@ import { Tile } from '../status.js';
 import { type Me, useView } from '../view.js';
 import { responsesChart, subscriptionsChart } from './overview.js';
 
-const charts: readonly ChartDefinition[] = [
+const chartsOf = (scope: string): readonly ChartDefinition[] => [
   {
     title: 'Requests',
     unit: 'rate',
@@ -23,12 +23,15 @@ const charts: readonly ChartDefinition[] = [
       ['unanswered', 'unanswered', 'third'],
     ],
   },
-  { title: 'Error rate', unit: 'percent', lines: [['errorPercent', 'over a minute', 'critical']] },
-  { title: 'Time to first response', unit: 'ms', lines: [['latencyMs', 'mean over a minute', 'first']] },
+  { title: 'Error rate', unit: 'percent', lines: [['errorPercent', `over a minute${scope}`, 'critical']] },
+  { title: 'Time to first response', unit: 'ms', lines: [['latencyMs', `mean over a minute${scope}`, 'first']] },
   responsesChart,
   subscriptionsChart,
   { title: 'Retained memory', unit: 'bytes', lines: [['retainedBytes', 'retained', 'first']] },
 ];
+const charts = chartsOf('');
+/** Unlike the tiles, these charts do not average over the nodes. */
+const clusterCharts = chartsOf(', worst node');
 
 /** The page of one service: its traffic, and how well its subscribers share upstream subscriptions. */
 export function ServicePage({ route, me }: { readonly route: Route; readonly me: Me }) {
@@ -87,7 +90,12 @@ export function ServicePage({ route, me }: { readonly route: Route; readonly me:
           </p>
         )}
       </section>
-      <Charts route={route} definitions={charts} recording={recording} events={events} />
+      <Charts
+        route={route}
+        definitions={me.node === undefined ? charts : clusterCharts}
+        recording={recording}
+        events={events}
+      />
       <Sharing from={from} to={to} />
     </>
   );

@@ -1,4 +1,4 @@
-import type { Clock, Log } from '@trunkline/proto';
+import type { Clock, ErrorCode, Log } from '@trunkline/proto';
 import { type FailureCause, type FailureName, failureCauses } from './failure-causes.js';
 
 /** Time for which a failure stays in the problem list by default, in ms. */
@@ -21,6 +21,8 @@ export class FailureSeries {
   /** The failures of each affected service or queue in the latest series. */
   private readonly codes = new Map<number, { count: number; lastAt: number }>();
   private readonly listedFor: number;
+  /** The latest series without deliberate refusals, which must not prolong its warning. */
+  private readonly faults = { count: 0, lastAt: Number.NEGATIVE_INFINITY };
 
   constructor(
     readonly name: FailureName,
@@ -30,6 +32,13 @@ export class FailureSeries {
   }
 
   add(now: number, count: number, detail: string, code: number): void {
+    this.faults.count = this.recentFaults(now) + count;
+    this.faults.lastAt = now;
+    this.record(now, count, detail, code);
+  }
+
+  /** Counts failures without adding to `recentFaults`. */
+  record(now: number, count: number, detail: string, code: number): void {
     if (!this.isRecent(now)) {
       this.count = 0;
       this.since = now;
@@ -46,6 +55,10 @@ export class FailureSeries {
     ofCode.count += count;
     ofCode.lastAt = now;
     if (codes.set(code, ofCode).size > MAX_CODES) codes.delete(codes.keys().next().value!);
+  }
+
+  recentFaults(now: number): number {
+    return now - this.faults.lastAt < this.listedFor ? this.faults.count : 0;
   }
 
   isRecent(now: number): boolean {
@@ -71,6 +84,12 @@ export class Failures {
   /** @param code The affected service or queue, or 0. */
   note(name: FailureName, detail = '', code = 0, count = 1): void {
     if (count > 0) this.series.get(name)?.add(this.clock.now(), count, detail, code);
+  }
+
+  /** Notes the error that ended a request. `REFUSED` is a provider's decision, unless it is retryable like an outage. */
+  noteError(name: FailureName, error: { readonly code: ErrorCode; readonly retryable?: boolean }, code: number): void {
+    if (error.code !== 'REFUSED' || error.retryable) this.note(name, error.code, code);
+    else this.series.get(name)?.record(this.clock.now(), 1, error.code, code);
   }
 
   /** Follows a counter of a path that is too hot for `note`, or that cannot reach this object. */

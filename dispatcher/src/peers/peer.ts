@@ -460,7 +460,7 @@ export class Peer implements TimerOwner {
     // A node passes the refusal on to its client or retries, and the admin API answers an operator.
     if (!isNoted && code !== 0 && !UNNOTED.has(refusal.code) && this.principal !== NODE) {
       const cause = refusal.code === 'LIMIT_EXCEEDED' ? 'limit' : 'request';
-      this.core.failures.note(cause, refusal.code, code);
+      this.core.failures.noteError(cause, refusal, code);
     }
     const { position, ...rest } = refusal;
     this.session.send(

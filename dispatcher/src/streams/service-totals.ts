@@ -23,6 +23,8 @@ export class ServiceTotals {
   completedAt = Number.NEGATIVE_INFINITY;
   /** Time at which a caller last gave up, including those at other nodes. */
   timedOutAt = Number.NEGATIVE_INFINITY;
+  /** The label of the provider whose handler last threw, and when. Only the stream's owner knows it. */
+  lastThrown: { readonly provider: string; readonly at: number } | undefined = undefined;
   received = 0;
   receivedBytes = 0;
   /** Responses sent to subscribers, counted once per subscriber. Includes responses later dropped from an outbox. */
@@ -52,6 +54,12 @@ export class ServiceTotals {
    */
   private staleBefore = 0;
   private staleSince = 0;
+  private staleCopies: Set<Stream> | undefined = undefined;
+
+  /** Number of stale streams that are received from other cluster nodes, which count them too. */
+  get staleFromNodes(): number {
+    return this.staleCopies?.size ?? 0;
+  }
 
   /** Number of active upstream subscriptions at providers. */
   get upstreamCount(): number {
@@ -69,15 +77,27 @@ export class ServiceTotals {
   }
 
   /** Counts a stream in its current status. Call after the stream changes status or joins the service. */
-  enter({ status, since }: Stream): void {
+  enter(stream: Stream): void {
+    const { status, since } = stream;
     this.streams[status]++;
     if (status === 'stale') this.staleSince += since;
+    this.reviewOrigin(stream);
+  }
+
+  /** Call after the upstream subscriptions of a stream have changed. */
+  reviewOrigin(stream: Stream): void {
+    if (stream.status !== 'stale' || stream.isClosed) return;
+    this.staleCopies ??= new Set();
+    if (stream.isNumberedElsewhere) this.staleCopies.add(stream);
+    else this.staleCopies.delete(stream);
   }
 
   /** Removes a stream from the status counts. Call before the stream changes status or leaves the service. */
-  leave({ status, since }: Stream, now: number): void {
+  leave(stream: Stream, now: number): void {
+    const { status, since } = stream;
     this.streams[status]--;
     if (status !== 'stale') return;
+    this.staleCopies?.delete(stream);
     this.staleSince -= since;
     this.staleBefore += now - since;
   }

@@ -432,6 +432,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     while (last?.sibling !== undefined) last = last.sibling;
     if (last === undefined) this.upstream = upstream;
     else last.sibling = upstream;
+    this.service.totals.reviewOrigin(this);
   }
 
   /** The stream's upstream subscriptions, oldest first. */
@@ -464,6 +465,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
       if (each.sibling === upstream) each.sibling = upstream.sibling;
     }
     upstream.sibling = undefined;
+    this.service.totals.reviewOrigin(this);
     upstream.close(cancel);
     this.source?.report(upstream, undefined);
     this.completeness?.left(upstream);

@@ -125,7 +125,7 @@ export class History {
     const sample: Sample = {
       subscribers,
       upstreams: totals.upstreamCount,
-      stale: totals.streams.stale,
+      stale: totals.streams.stale - totals.staleFromNodes,
       retainedBytes: totals.retainedBytes,
     };
     const recent = lastMinute.sum(this.sampledAt);

@@ -14,6 +14,8 @@ export interface RecentFailures {
   readonly name: FailureName;
   readonly cause: FailureCause;
   readonly count: number;
+  /** The part of `count` that can make a routine cause a warning. Nodes before version 1.3 omit it. */
+  readonly faults?: number;
   /** The first and the latest failure, as Unix time in milliseconds. */
   readonly since: number;
   readonly lastAt: number;
@@ -46,15 +48,18 @@ export function recentFailures(
     const hasOthers = codes.reduce((sum, each) => sum + each.count, 0) < count;
     const lastTarget = targets.find(([code]) => code === series.lastCode)?.[1];
     const detail = series.detail.slice(0, MAX_DETAIL).toWellFormed();
-    return [{ name, cause, count, since: dateOf(series.since, at), lastAt, detail, targets, hasOthers, lastTarget }];
+    const [faults, since] = [series.recentFaults(at.now), dateOf(series.since, at)];
+    return [{ name, cause, count, faults, since, lastAt, detail, targets, hasOthers, lastTarget }];
   });
 }
+
+const faultsOf = ({ faults, count }: RecentFailures): number => faults ?? count;
 
 /** Combines the failures of one cause on two nodes. */
 export function addFailures(a: RecentFailures, b: RecentFailures): RecentFailures {
   const targets = [...new Map([...a.targets, ...b.targets])];
   const sums = { count: a.count + b.count, since: Math.min(a.since, b.since), hasOthers: a.hasOthers || b.hasOthers };
-  return { ...(b.lastAt > a.lastAt ? b : a), ...sums, targets };
+  return { ...(b.lastAt > a.lastAt ? b : a), ...sums, faults: faultsOf(a) + faultsOf(b), targets };
 }
 
 export function failureProblem(failures: RecentFailures): Trouble {
@@ -66,7 +71,7 @@ export function failureProblem(failures: RecentFailures): Trouble {
   return {
     kind: 'failure',
     cause: name,
-    severity: cause.isRoutine && count < ROUTINE_LIMIT ? 'info' : cause.severity,
+    severity: cause.isRoutine && faultsOf(failures) < ROUTINE_LIMIT ? 'info' : cause.severity,
     text: `${where}${counted(count, ...cause.what)}${why}`,
     since,
     subscribers: 0,

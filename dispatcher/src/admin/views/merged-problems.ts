@@ -83,9 +83,9 @@ function areThrown({ detail, hasOthers, targets }: RecentFailures, services: rea
   return targets.every(([code]) => services.some(({ from, to, thrown }) => thrown > 0 && code >= from && code <= to));
 }
 
-/** Whether the problem of some streams reports the cause of these failures. */
+/** Whether the problem of a source's stale streams reports the cause of these failures. */
 function isExplained({ name, targets }: RecentFailures, affected: readonly AffectedStreams[]): boolean {
-  if (name !== 'source' && name !== 'provider') return name === 'timeout' && affected.length > 0;
+  if (name !== 'source' && name !== 'provider') return false;
   const down = affected.filter(isSourceOutage).flatMap(({ services }) => services);
   return down.length > 0 && targets.every(([code]) => down.some(({ from, to }) => code >= from && code <= to));
 }

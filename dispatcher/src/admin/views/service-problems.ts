@@ -9,6 +9,8 @@ import type { CodeRange } from './stream-problems.js';
 
 /** Time after which a live table that is still loading is listed, unless its `loadWait` is longer, in ms. */
 const LOADING_AFTER = 60_000;
+/** Time for which a provider is named after its handler has thrown, in ms. */
+const NAMED_FOR = 60_000;
 
 type TableCondition = 'loading' | 'partial';
 
@@ -19,6 +21,10 @@ export interface ServiceFinding extends CodeRange, Faults {
   tables: number;
   params: string;
   subscribers: number;
+  /** Whether a built-in source serves the failing service. */
+  hasSource?: boolean | undefined;
+  /** A provider whose handler has thrown recently. */
+  thrownBy?: string | undefined;
 }
 
 const summed = ['requests', 'thrown', 'overdue', 'tables', 'subscribers'] as const;
@@ -37,11 +43,15 @@ export function addFindings(before: ServiceFinding | undefined, more: ServiceFin
   if (before === undefined) return more;
   const sum = { ...before, since: Math.min(before.since, more.since), params: before.params || more.params };
   for (const name of summed) sum[name] += more[name];
+  sum.thrownBy ??= more.thrownBy;
   return sum;
 }
 
 /** Finds the services whose requests keep failing, and those with incomplete tables. */
-export async function findServiceProblems({ core, registry }: AdminContext, at: Moment): Promise<ServiceFinding[]> {
+export async function findServiceProblems(
+  { core, registry, sourceRunners }: AdminContext,
+  at: Moment,
+): Promise<ServiceFinding[]> {
   const found = new Map<string, ServiceFinding>();
   const add = (more: ServiceFinding) => found.set(keyOfFinding(more), addFindings(found.get(keyOfFinding(more)), more));
   let hasTables = false;
@@ -50,7 +60,15 @@ export async function findServiceProblems({ core, registry }: AdminContext, at: 
     hasTables ||= streams > 0 && definition.keep.mode === 'lastPerKey';
     // A pushed service has no provider that could fail.
     const faults = definition.push ? undefined : totals.outcomes.failing(at.now);
-    if (faults !== undefined) add({ ...findingOf(service, 'failing'), ...faults, since: dateOf(faults.since, at) });
+    if (faults === undefined) return undefined;
+    const { lastThrown } = totals;
+    add({
+      ...findingOf(service, 'failing'),
+      ...faults,
+      since: dateOf(faults.since, at),
+      hasSource: sourceRunners?.hasSource(definition.from),
+      thrownBy: lastThrown && at.now - lastThrown.at < NAMED_FOR ? shortName(lastThrown.provider) : undefined,
+    });
     return undefined;
   });
   const visit = (stream: Stream) => {
@@ -101,10 +119,8 @@ const tableWords: Record<TableCondition, readonly [state: string, advice: string
   ],
 };
 
-function failingProblem(
-  title: string,
-  { requests, thrown, overdue }: Faults,
-): Pick<Trouble, 'kind' | 'text' | 'advice' | 'command'> {
+function failingProblem(title: string, finding: ServiceFinding): Pick<Trouble, 'kind' | 'text' | 'advice' | 'command'> {
+  const { requests, thrown, overdue } = finding;
   const faults = [
     thrown > 0 && `${exactText(thrown)} ended in HANDLER_FAILED`,
     overdue > 0 && `${exactText(overdue)} got no answer in time`,
@@ -112,10 +128,16 @@ function failingProblem(
   return {
     kind: 'calls',
     text: `${title} is failing: of ${counted(requests, 'recent request')}, ${faults.filter(Boolean).join(' and ')}`,
-    advice:
-      thrown >= overdue
-        ? "The handler throws. Read the error in the provider's log, because clients do not receive it."
-        : 'Check that the provider is running, and look in its log for what the handler waits for. Set "deadline" to cancel calls that hang.',
+    advice: failingAdvice(finding),
     command: 'trunkline services --sort -errorPercent',
   };
+}
+
+function failingAdvice({ from, thrown, overdue, hasSource, thrownBy }: ServiceFinding): string {
+  if (hasSource)
+    return `Check the source's last error and budget, and the system behind it. Test it with trunkline sources --try ${from}.`;
+  if (thrown < overdue)
+    return 'Check that the provider is running, and look in its log for what the handler waits for. Set "deadline" to cancel calls that hang.';
+  const where = thrownBy === undefined ? '' : `, recently at ${thrownBy}`;
+  return `The handler throws${where}. Read the error in the provider's log, because clients do not receive it.`;
 }

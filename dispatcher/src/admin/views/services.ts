@@ -111,7 +111,10 @@ export const services = {
     recentErrors: recent('Failed and unanswered requests of the last minute.', (counts) => counts.errors),
     errorPercent: recent('"recentErrors" as a percentage of "recentRequests", rounded up.', errorPercentOf),
     recentResponses: recent('Requests that got their first response in the last minute.', (counts) => counts.responses),
-    latencyMs: recent('Mean time to the first response in the last minute, in milliseconds.', latencyOf),
+    latencyMs: recent(
+      'Mean time to the first response in the last minute, in milliseconds. It is 0 if "recentResponses" is 0.',
+      latencyOf,
+    ),
     retainedBytes: integer(
       'Memory that the retained responses of the service take, in bytes.',
       (entry) => totalsOf(entry).retainedBytes,
@@ -151,6 +154,7 @@ export const services = {
   },
   inCluster: () => ({
     fromNodes: integer('Number of streams received from other nodes.', (entry) => totalsOf(entry).fromNodes),
+    staleFromNodes: integer('Number of those streams that are stale.', (entry) => totalsOf(entry).staleFromNodes),
   }),
   *all({ registry, queues }) {
     yield* registry.allServices();
@@ -179,6 +183,7 @@ export function summedServices(rows: readonly string[]): List<SummedRow> {
     const row: SummedRow = { ...blank, ...JSON.parse(item) };
     row.code = row.from!;
     row.streams = Number(row.streams) - Number(row.fromNodes);
+    row.stale = Number(row.stale) - Number(row.staleFromNodes ?? 0);
     row.waitedMs = Number(row.latencyMs) * Number(row.recentResponses);
     const sum = sums.get(`${row.from} ${row.to}`);
     if (sum === undefined) sums.set(`${row.from} ${row.to}`, row);

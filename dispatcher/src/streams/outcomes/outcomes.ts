@@ -37,7 +37,7 @@ export class Outcomes {
   readonly latencies = LATENCY_BOUNDS.map(() => 0);
   waitedMs = 0;
   readonly lastMinute = new LastMinute();
-  /** The faults and cancelled calls since the last answer. */
+  /** The faults and cancelled calls since the provider last answered or refused a request. */
   private streak: Faults | undefined = undefined;
   /** Time of the fault since which the share has been exceeded. */
   private exceededSince = 0;
@@ -64,6 +64,7 @@ export class Outcomes {
     this.failed++;
     this.failedByCode[code] = (this.failedByCode[code] ?? 0) + 1;
     this.lastError = code;
+    if (code === 'REFUSED') this.streak = undefined;
     this.addError(now, code === 'HANDLER_FAILED' ? 'thrown' : code === 'TIMEOUT' ? 'overdue' : undefined);
   }
 

@@ -86,6 +86,8 @@ export const upstreamEvents: UpstreamEvents = {
 function end(upstream: Upstream, ending: Ending, isFinal: boolean, wantsRetry: boolean): void {
   const stream = streamOf(upstream);
   const { service } = stream;
+  if (ending.code === 'HANDLER_FAILED' && upstream.provider.relay === undefined)
+    service.totals.lastThrown = { provider: upstream.provider.label, at: stream.core.roughNow() };
   stream.failover?.choose(upstream);
   if (!isFinal && isSuccess(ending)) stream.completeness?.ending(upstream, false);
   const hasMadeRoom = service.leftovers.makeRoomAtProvider(stream, upstream, ending);

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import type { Overview } from '@trunkline/dispatcher';
 import { LoadPhase, TrunklineError } from '@trunkline/proto';
 import type { Handler } from '@trunkline/publisher/core';
+import { fieldColumn } from '../../../../cli/dist/columns.js';
 import { summedServices } from '../../../../dispatcher/dist/admin/views/services.js';
 import { memoryEffects } from '../../../../dispatcher/dist/streams/memory-shortage.js';
 import { configure, noHandlers } from '../../support/memory-dispatcher.js';
@@ -33,6 +34,7 @@ async function operate(topology: Topology, first: Handler = answer) {
     client,
     requests,
     row,
+    view,
     advance: topology.advance,
     async call(next: Handler, count = 1, apartMs = 2500, timeoutMs = 2000) {
       handler = next;
@@ -65,6 +67,35 @@ for (const [where, start] of topologies) {
     assert.deepEqual(await outcomes(), [2, 4, 2]);
     const { errorPercent, recentResponses, lastError } = await row();
     assert.deepEqual([errorPercent, recentResponses, lastError], [75, 4, 'REFUSED']);
+  });
+
+  test(`deliberate refusals neither cause nor prolong a warning, ${where}`, async () => {
+    const { call, view } = await operate(await start({}));
+    const stateAfter = async (handler: Handler, apartMs: number) => {
+      await call(handler, 12, apartMs);
+      return (await view<Overview>('overview')).state;
+    };
+    assert.equal(await stateAfter(refuse, 100), 'info');
+    assert.equal(await stateAfter((request) => request.respond('working') && refuse(), 100), 'info');
+    assert.equal(await stateAfter(crash, 2000), 'warning');
+    assert.equal(await stateAfter(refuse, 5100), 'info');
+    assert.equal(await stateAfter((request) => void request.refuse('REFUSED', 'database down', true), 100), 'warning');
+  });
+
+  test(`the overview and the service both count a stale stream once, ${where}`, async () => {
+    const { client, requests, advance, view, row } = await operate(await start({}), (request) => void request.live());
+    const counts = async () => {
+      await advance(500);
+      return [(await view<Overview>('overview')).stale, (await row()).stale];
+    };
+    const subscription = client.subscribe(CODE, {}, () => {});
+    assert.deepEqual(await counts(), [0, 0]);
+    for (const end of [() => requests[0]!.live(), () => void subscription.unsubscribe()]) {
+      requests[0]!.stale('feed down');
+      assert.deepEqual(await counts(), [1, 1]);
+      end();
+      assert.deepEqual(await counts(), [0, 0]);
+    }
   });
 
   test(`a rare hang is a warning once a caller has timed out, ${where}`, async () => {
@@ -158,8 +189,27 @@ test("one service's outage does not hide the errors of another", async () => {
     client.request(2, { params: order }).catch(() => {});
     await system.advance(1000);
   }
+  system.server.dispatcher.core.failures.note('timeout');
   const { items } = await ask<Overview>(system.server, { show: 'overview' });
-  for (const expected of [/feed down/, /orders/]) assert.match(JSON.stringify(items), expected);
+  for (const expected of [/feed down/, /orders/, /HTTP call timed out/]) assert.match(JSON.stringify(items), expected);
+});
+
+test('the advice names the one of several providers that throws', async () => {
+  const topology = await standalone({ sendHandler: 'roundRobin' });
+  await topology.provide(answer);
+  const { call, problems, view } = await operate(topology);
+  await call(crash, 14);
+  const [, broken] = (await view<Answer>('providers')).items;
+  assert.equal(/recently at (.*)\. Read/.exec(await problems())?.[1], broken!.name);
+});
+
+test('the advice for a failing source is to test it, and a service without responses shows no latency', async () => {
+  const sources = { api: { http: 'http://127.0.0.1:1', budget: '10/1s' } };
+  const topology = await standalone({ source: { name: 'api', path: '/', once: true } }, { sources });
+  const { call, problems, row } = await operate(topology);
+  await call(hang, 10);
+  assert.match(await problems(), /got no answer in time\. Check the source's .* --try 7/);
+  assert.equal(fieldColumn('latencyMs').value(await row()), '-');
 });
 
 test('a table is listed while it does not finish loading', async () => {
