@@ -264,7 +264,8 @@ async function takeForDocuments(page) {
   for (const [name, height] of Object.entries({ overview: 860, queue: 980, stream: 480 })) {
     await page.size(1400, height);
     await page.go(views[name]);
-    await pause(2500);
+    // A busy machine needs several seconds to load a page and draw its charts.
+    await pause(10_000);
     writeFileSync(join(images, `${name}.png`), await page.picture());
   }
 }
