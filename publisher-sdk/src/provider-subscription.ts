@@ -159,10 +159,6 @@ export class ProviderSubscription implements Subscription {
     return !this.has(Fact.DETACHED) && (this.has(Fact.CLEANING) || !this.has(Fact.ANSWERED));
   }
 
-  get isCleaning(): boolean {
-    return this.has(Fact.CLEANING);
-  }
-
   // ---- Lifecycle ----
 
   private move(next: State): void {
