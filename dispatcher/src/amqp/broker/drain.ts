@@ -1,11 +1,11 @@
-// Draining connections get no messages that can wait for their return. A queue that ends with them keeps delivering,
-// and two phases let the drain end although its publishers continue:
+// Draining connections get no messages that can wait for their return. A queue that ends with them delivers once it has
+// accepted a message during the drain, and two phases let the drain end although its publishers continue:
 //
 // - `jobs`: other work is still running, and such a queue works as usual.
 // - `backlog`: it delivers only what it already holds. Publishes that reach no surviving queue are no longer confirmed,
 //   so their senders repeat them after the reconnect.
 import { Timer } from '@trunkline/proto';
-import { AMQP_GROUP, type Member, type Queues } from '../../queues/index.js';
+import { AMQP_GROUP, type Member, type Queue, type Queues } from '../../queues/index.js';
 import type { AmqpQueue } from './queues/amqp-queue.js';
 
 /** Interval for checking whether the jobs have finished, in ms. */
@@ -20,6 +20,8 @@ export class AmqpDrain {
   private phase: 'jobs' | 'backlog' = 'jobs';
   /** The consumers that were busy when the drain began, each with the highest sequence number that it held. */
   private readonly jobs = new Map<Member, number>();
+  /** The last sequence number of each queue when the drain began, until the drain promises a delivery from it. */
+  private readonly initialEnds = new WeakMap<Queue, number>();
   /** Number of messages that each queue still delivers in the phase `backlog`. */
   private readonly backlogs = new Map<AmqpQueue, number>();
   private readonly timer = new Timer({ onTimer: () => this.windDown() });
@@ -31,8 +33,10 @@ export class AmqpDrain {
     timeout = Number.POSITIVE_INFINITY,
   ) {
     this.confirmsUntil = engine.clock.now() + timeout * (1 - LAST_PART);
-    if (scope === 'node') return;
-    for (const { queue } of engine.all()) for (const { members } of queue.allGroups()) this.awaitJobs(members);
+    for (const { queue } of engine.all()) {
+      this.initialEnds.set(queue, queue.last);
+      if (scope === 'broker') for (const { members } of queue.allGroups()) this.awaitJobs(members);
+    }
   }
 
   awaitJobs(members: readonly Member[]): void {
@@ -74,10 +78,15 @@ export class AmqpDrain {
 
   /** Returns how many messages a consumer may receive from a queue. One without acknowledgements delays no stop. */
   allowance(queue: AmqpQueue, noAck: boolean): number {
-    if (!this.ends(queue)) return 0;
+    if (!this.ends(queue) || (!noAck && this.hasOnlyOldMessages(queue))) return 0;
     if (noAck || this.phase === 'jobs') return Number.POSITIVE_INFINITY;
     if (!this.backlogs.has(queue)) this.measureBacklog(queue, 0);
     return this.backlogs.get(queue)!;
+  }
+
+  /** The timeout could interrupt a new job, so none starts merely to empty a queue. */
+  private hasOnlyOldMessages({ levels, messageCount }: AmqpQueue): boolean {
+    return messageCount > 0 && levels.every(({ queue }) => queue.last === this.initialEnds.get(queue));
   }
 
   private measureBacklog(queue: AmqpQueue, arriving: number): void {
@@ -95,7 +104,10 @@ export class AmqpDrain {
    */
   admit(queues: readonly AmqpQueue[], count: number, held: () => readonly AmqpQueue[]): boolean {
     const ending = queues.filter((queue) => this.ends(queue));
-    return this.promiseDelivery(ending, count, held) || ending.length < queues.length;
+    if (!this.promiseDelivery(ending, count, held)) return ending.length < queues.length;
+    // The new messages wait for the old ones of higher priorities, which nothing else would wake.
+    for (const { levels } of ending) for (const level of levels) if (this.initialEnds.delete(level.queue)) level.wake();
+    return true;
   }
 
   /** Returns whether queues that end with the drain can still deliver new messages, and if so, lets them. */

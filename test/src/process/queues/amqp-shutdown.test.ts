@@ -76,6 +76,7 @@ test('a shutdown delivers all confirmed messages of a non-durable queue, and end
   const stopped = daemon.stop();
   await until(() => logOf(daemon.process).some(({ msg }) => msg === 'stopping'), 'the shutdown begins');
   const before = received;
+  send();
   await until(() => received > before + 10, 'the events still arrive');
   worker.ack(job);
   await stopped;

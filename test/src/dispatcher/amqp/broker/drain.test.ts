@@ -34,6 +34,46 @@ for (const [scope, expected] of [
   });
 }
 
+/** Begins a drain while a worker runs the first of two jobs of a queue that ends with it. */
+async function startWithBacklog(scope: 'broker' | 'node') {
+  const world = await MemoryAmqpBroker.start();
+  const [worker, sender] = [world.connect(), world.connect()];
+  await worker.queue('jobs', { autoDelete: true, arguments: new Map([['x-max-priority', { type: 'I', value: 2 }]]) });
+  for (const body of ['running', 'waiting']) sender.send('', 'jobs', body, { priority: 1 });
+  sender.channel.flush();
+  await world.settle();
+  worker.channel.setPrefetch(1, false);
+  const jobs = await worker.consume('jobs');
+  const drain = new AmqpDrain(world.broker.queues, scope, 10_000);
+  for (const { connection } of [worker, sender]) connection.drain(drain);
+  drain.postpone();
+  ack(jobs.got[0]!);
+  await world.settle();
+  return { world, sender, jobs };
+}
+
+for (const scope of ['broker', 'node'] as const) {
+  test(`a stopping ${scope} starts no job from a queue that has accepted nothing since`, async () => {
+    const { world, jobs } = await startWithBacklog(scope);
+    await world.advance(1000);
+    assert.equal(jobs.bodies, 'running');
+  });
+
+  for (const priority of [0, 1]) {
+    test(`a stopping ${scope} delivers a new message of priority ${priority} after the older ones`, async () => {
+      const { world, sender, jobs } = await startWithBacklog(scope);
+      // The second publisher is not draining, like one at another node.
+      const publisher = priority === 0 ? sender : world.connect();
+      publisher.send('', 'jobs', 'new', { priority });
+      publisher.channel.flush();
+      await world.settle();
+      ack(jobs.got[1]!);
+      await world.settle();
+      assert.equal(jobs.bodies, 'running waiting new');
+    });
+  }
+}
+
 test('a queue that ends with the stop answers basic.get, and does not requeue a rejected message', async () => {
   const { service, sender } = await start();
   await sender.fill('events', 'a');
