@@ -13,6 +13,8 @@ export interface Placement {
   servesNodes(code: number, params: string): boolean;
   /** Whether any node reports a reachable provider for the service code. */
   hasProvider(code: number): boolean;
+  /** @internal Whether the request's owner node reports one. */
+  ownerHasProvider(code: number, params: string): boolean;
   /** Whether the provider is the link to another node. */
   isRemote(provider: Provider | undefined): boolean;
   /**

@@ -122,6 +122,65 @@ for (const kind of ['node', 'single dispatcher'] as const) {
   });
 }
 
+for (const [handover, releaseDelay, linkDelay] of [
+  ['a fast handover', 10, 0],
+  ['a handover with a slow link', 10, 50],
+  ['a slow handover', 1500, 50],
+] as const) {
+  test(`a call that waits at its new owner during ${handover} runs once`, async (t) => {
+    const { system, calls } = await started('node');
+    const { cluster } = system.nodes.get('b')!.dispatcher;
+    const params = [300, 301, 302, 303, 304, 305].find((each) => cluster!.ownerOf(SLEEP, String(each)) === 'b')!;
+    const { client } = system.client('b', 'a');
+    await system.wait(100);
+    t.mock.method(system.log, 'wait', () => 10);
+    const release = cluster!.membership.confirmRelease.bind(cluster!.membership);
+    cluster!.membership.confirmRelease = (change) => system.world.later(releaseDelay, () => release(change));
+    for (const wire of system.network.wires) if (wire.dialler.name === 'b') wire.toDialler.spike = linkDelay;
+    void system.nodes.get('b')!.dispatcher.stop();
+    await system.world.until(LONG, 1, () => cluster!.ownerOf(SLEEP, String(params)) === 'a');
+    const answer = client.request(SLEEP, { params }).then((message) => [message.text(), nodeOf(client)]);
+    await system.wait(LONG);
+    assert.deepEqual(calls, [params]);
+    assert.deepEqual(await answer, ['done', 'b']);
+  });
+}
+
+for (const [outcome, nodes, expected] of [
+  ['completes a call whose provider moves to the new owner', ['b', 'a'], [200, 300]],
+  ['does not wait for a call whose provider cannot move', ['b'], [200]],
+] as const) {
+  test(`a stopping node ${outcome}`, async () => {
+    const { system, calls, sleep, sleeper } = await started('node');
+    sleeper.kill();
+    system.publisher(...nodes).publisher.provide(SLEEP, sleep);
+    const { client } = system.client('b');
+    await system.wait(SETTLED);
+    const answered: number[] = [];
+    const call = (params: number) => void client.request(SLEEP, { params }).then(() => answered.push(params));
+    call(200);
+    await system.wait(10);
+    system.world.later(150, () => call(300));
+    const began = system.world.now;
+    await system.stop('b');
+    assert.deepEqual([calls, answered, system.world.now - began < 2000], [expected, expected, true]);
+  });
+}
+
+test('a stopping relay completes a call whose provider connected after the request', async () => {
+  const { system, calls, sleep, sleeper } = await started('single dispatcher');
+  sleeper.kill();
+  system.reload('b', [{ code: SLEEP, providers: [relayTo(addressOf('a'))] }, ...SERVICES.slice(2)]);
+  await system.wait(SETTLED);
+  void system.client('b', 'a').client.request(SLEEP, { params: 500 });
+  await system.wait(50);
+  system.provide(['a'], SLEEP, sleep);
+  await system.wait(50);
+  await system.stop('b');
+  await system.wait(SETTLED);
+  assert.deepEqual(calls, [500]);
+});
+
 test('a job at a stopping node can make calls on its own, a second and a new connection', async () => {
   const { system, runJob, beginStop } = await started('node');
   const [worker, second] = [system.client('b', 'a').client, system.client('b').client];

@@ -40,6 +40,8 @@ const OWNER_CHANGE_TIMEOUT_MS = 1000;
 const POLL_MS = 1000;
 const NO_PROVIDERS: readonly Provider[] = [];
 
+const reachesProvider = ({ codes, silent }: Lease, code: number): boolean => spans(codes, code) && !spans(silent, code);
+
 /** The recorded responses that this node has yet to store, as far as they concern a handover. */
 export interface UnstoredRecordings {
   /** Called before the lease announces that streams have been released. */
@@ -240,7 +242,13 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   }
 
   hasProvider(code: number): boolean {
-    return [...this.membership.nodes.all()].some(({ lease }) => spans(lease.codes, code) && !spans(lease.silent, code));
+    return [...this.membership.nodes.all()].some(({ lease }) => reachesProvider(lease, code));
+  }
+
+  /** @internal */
+  ownerHasProvider(code: number, params: string): boolean {
+    const owner = this.membership.nodes.get(this.ownerOf(code, params) ?? '');
+    return owner !== undefined && reachesProvider(owner.lease, code);
   }
 
   isRemote(provider: Provider | undefined): boolean {

@@ -2,6 +2,7 @@ import { payload } from '@trunkline/proto';
 import { NODE } from '../../access/access.js';
 import type { Peer } from '../../peers/peer.js';
 import type { Provider } from '../../providers/provider.js';
+import type { Upstream } from '../../providers/upstream.js';
 import { StreamMember } from '../delivery/member.js';
 import type { Stream } from '../stream.js';
 
@@ -63,7 +64,20 @@ export function awaitsProvider(peer: Peer): boolean {
 }
 
 /**
- * Returns the providers that have accepted a call of these peers and not completed it.
+ * Whether a handler may be working on a request for which another dispatcher has reported no provider. The request
+ * stays pending there, and a new owner node reports this during every handover.
+ */
+function mayHaveStarted({ service, code, params, lastNotice }: Stream, upstream: Upstream): boolean {
+  const { state, provider } = upstream;
+  if (state !== 'waiting' && state !== 'requested') return false;
+  const notice = provider.relay?.noticeOf(upstream);
+  if (notice !== 'NOT_PROVIDED' || !provider.isNode) return notice === 'TIMEOUT';
+  // A provider that moves to the owner has as long to arrive as any provider has before clients are notified.
+  return lastNotice !== 'NOT_PROVIDED' || service.placement?.ownerHasProvider(code, params) === true;
+}
+
+/**
+ * Returns the providers that have accepted a call of these peers, or may have started it, and not completed it.
  * @param since Selects the calls that are known to have begun after this time.
  */
 export function providersOfCalls(peers: Iterable<Peer>, since?: number): Set<Provider> {
@@ -73,7 +87,9 @@ export function providersOfCalls(peers: Iterable<Peer>, since?: number): Set<Pro
       if (since !== undefined && (began <= since || !Number.isFinite(began))) continue;
       const member = peer.requests.get(request);
       if (!(member instanceof StreamMember) || !isAwaited(peer, member.lane.stream)) continue;
-      for (const { state, provider } of member.lane.stream.upstreams) if (state === 'live') providers.add(provider);
+      const { stream } = member.lane;
+      for (const upstream of stream.upstreams)
+        if (upstream.state === 'live' || mayHaveStarted(stream, upstream)) providers.add(upstream.provider);
     }
   }
   return providers;
