@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { type RunningCommand, trunkline } from './command.js';
+import { freePort } from './process-system.js';
 
 /** A `trunkline dispatcher` child process on a free port. */
 export interface DaemonProcess {
@@ -51,30 +52,25 @@ export async function startDaemon(context: TestContext, configuration: object): 
   const folder = temporaryFolder(context);
   const file = join(folder, 'trunkline.json');
   let current = configuration;
-  let address = 'tcp://127.0.0.1:0';
+  // An outgoing connection could take an ephemeral port during a restart.
+  const address = `tcp://127.0.0.1:${await freePort()}`;
   let running: RunningCommand | undefined;
 
   const configure = (changed: object) => {
     current = changed;
-    write();
+    writeFileSync(file, JSON.stringify({ ...current, listen: [address] }));
   };
-  const write = () => writeFileSync(file, JSON.stringify({ ...current, listen: [address] }));
   const start = async (changed = current): Promise<void> => {
     configure(changed);
     const daemon = trunkline(context, ['dispatcher', '--config', file]);
     running = daemon;
     const started = () => logOf(daemon).some(({ msg }) => msg === 'dispatcher started');
     await daemon.until(started, 'the dispatcher has started');
-    address = logOf(daemon).find(({ msg }) => msg === 'listening')!.address!;
-    // Write the actual port into the file, so that a reload or a second dispatcher uses the same address.
-    write();
   };
 
   await start();
   return {
-    get address() {
-      return address;
-    },
+    address,
     folder,
     file,
     get process() {
