@@ -6,8 +6,10 @@ import type { ProviderSubscription } from './provider-subscription.js';
 const CLEANUP_TIMEOUT = 4000;
 /** A shorter wait, in milliseconds, is part of a normal start and does not make the stream stale. */
 const STALE_AFTER = 250;
-/** Time for which `close` waits for handlers, in milliseconds. */
-const CLOSE_TIMEOUT = 5000;
+/** Time for which `close` waits for handlers, in milliseconds. Test runners allow a hook 5 seconds. */
+const CLOSE_TIMEOUT = 4000;
+/** Additional time for a cleanup that the SDK has started. */
+const CLOSE_EXTENSION = 1000;
 
 /** The handlers of one request. */
 interface Handover {
@@ -118,9 +120,16 @@ export class Cleanups {
     return new Promise((resolve) => {
       const done = () => {
         timers.stop(timer);
+        timers.stop(extension);
         resolve();
       };
-      const timer = new Timer({ onTimer: done });
+      const extend = () => {
+        for (const subscription of pending) if (!subscription.isCleaning) pending.delete(subscription);
+        if (pending.size === 0) done();
+        else timers.start(extension, CLOSE_EXTENSION);
+      };
+      const timer = new Timer({ onTimer: extend });
+      const extension = new Timer({ onTimer: done });
       timers.start(timer, CLOSE_TIMEOUT);
       this.draining = { pending, done };
     });

@@ -159,6 +159,10 @@ export class ProviderSubscription implements Subscription {
     return !this.has(Fact.DETACHED) && (this.has(Fact.CLEANING) || !this.has(Fact.ANSWERED));
   }
 
+  get isCleaning(): boolean {
+    return this.has(Fact.CLEANING);
+  }
+
   // ---- Lifecycle ----
 
   private move(next: State): void {

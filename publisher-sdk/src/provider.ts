@@ -515,7 +515,7 @@ export class Provider implements AsyncDisposable {
 
   /**
    * Closes the provider: ends all subscriptions, sends their buffered responses, withdraws all handlers and rejects
-   * unconfirmed publishes. Waits up to 5 seconds for unfinished handlers and their cleanup.
+   * unconfirmed publishes. Waits up to 4 seconds for unfinished handlers, and 5 for a cleanup function or generator.
    * The connection closes unless a client shares it. Never rejects, may be called in any state,
    * and leaves nothing that keeps the process alive.
    */

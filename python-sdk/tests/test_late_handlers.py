@@ -124,8 +124,8 @@ async def test_a_table_is_live_once_the_handler_that_has_waited_sends_its_rows(a
 
 @pytest.mark.parametrize("kind", ["sleeping", "callback", "finally"])
 @in_loop
-async def test_close_waits_beyond_the_limit_of_generators_for_other_handlers(address, n, kind, monkeypatch):
-    monkeypatch.setattr("trunkline._cleanups.GENERATOR_TIMEOUT", 0)
+async def test_close_waits_longer_only_for_a_cleanup_that_has_started(address, n, kind, monkeypatch):
+    monkeypatch.setattr("trunkline._cleanups.CLOSE_TIMEOUT", 0)
     monkeypatch.setattr("trunkline._client.CLEANUP_TIMEOUT", 10 * PATIENCE)
     started, released = threading.Event(), threading.Event()
 
@@ -147,10 +147,10 @@ async def test_close_waits_beyond_the_limit_of_generators_for_other_handlers(add
     async with client.subscribe(PLAIN + n):
         await until(started.is_set)
     closing = asyncio.create_task(client.close())
-    done, _ = await asyncio.wait([closing], timeout=0.1)
+    done, _ = await asyncio.wait([closing], timeout=PATIENCE if kind == "sleeping" else 0.1)
     released.set()
     await closing
-    assert not done
+    assert bool(done) is (kind == "sleeping")
 
 
 @pytest.mark.parametrize("timeout", [-1, math.nan, "4s", True])

@@ -13,8 +13,8 @@ from ._messages import Request
 if TYPE_CHECKING:
     from ._upstream import Upstream
 
-# Seconds for which `close` waits for a blocking generator, from the end of its stream.
-GENERATOR_TIMEOUT = 4
+# Seconds for which `close` waits for a handler whose cleanup has not started.
+CLOSE_TIMEOUT = 4
 # A shorter wait, in seconds, is part of a normal start and does not make the stream stale.
 STALE_AFTER = 0.25
 # Least seconds between two equal log lines about one registered handler.
@@ -62,13 +62,14 @@ class _Stopping:
             logged_at[level] = monotonic()
             log.log(level, "service %d: %s: %s", self.upstream.route.code, TEXTS[level], REMEDY)
 
-    def closing(self) -> asyncio.Future[None]:
-        """Returns what `close` waits for. A blocking generator that wakes up would first start its next step."""
+    async def closing(self, cleanup_timeout: float) -> None:
         upstream = self.upstream
-        return asyncio.create_task(self._wait_for_generator()) if upstream.is_blocking_generator else upstream.finished
-
-    async def _wait_for_generator(self) -> None:
-        await asyncio.wait([self.upstream.finished], timeout=self._since + GENERATOR_TIMEOUT - monotonic())
+        began = monotonic()
+        # A blocking generator that wakes up would first start its next step, so its time counts from the stream's end.
+        spent = began - self._since if upstream.is_blocking_generator else 0
+        await asyncio.wait([upstream.finished], timeout=CLOSE_TIMEOUT - spent)
+        if upstream.is_cleaning:
+            await asyncio.wait([upstream.finished], timeout=began + cleanup_timeout - monotonic())
 
 
 class Cleanups:
@@ -103,8 +104,8 @@ class Cleanups:
     def is_delayed(self, request: Request) -> bool:
         return any(not (each.upstream.is_detached or each.released.done()) for each in self._stopping.get(request, ()))
 
-    def closing(self) -> list[asyncio.Future[None]]:
+    def closing(self, cleanup_timeout: float) -> list[asyncio.Future[None]]:
         """Returns what `close` waits for. A handler that closes the client cannot wait for itself."""
         caller = _cancellation.current.get()
         others = [each for same in self._stopping.values() for each in same if each.upstream.cancellation is not caller]
-        return [each.closing() for each in others]
+        return [asyncio.create_task(each.closing(cleanup_timeout)) for each in others]

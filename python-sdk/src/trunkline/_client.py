@@ -31,7 +31,7 @@ V = TypeVar("V")
 DEFAULT_REQUEST_TIMEOUT = 30
 # A caller that is cancelled sooner than this, in seconds, has merely lost interest.
 MIN_WAIT = 10
-# Seconds for which `close` waits for handlers and listeners.
+# Seconds for which `close` waits for listeners and for the cleanup of handlers.
 CLEANUP_TIMEOUT = 5
 
 
@@ -311,7 +311,7 @@ class Client:
             self._router.close(None)
             # A handler that closes its own client has just been cancelled, so the rest must not depend on this task.
             await asyncio.shield(self._connection.close())
-            if running := self._router.provider.cleanups.closing() + self._router.listeners.running():
+            if running := self._router.provider.cleanups.closing(CLEANUP_TIMEOUT) + self._router.listeners.running():
                 await asyncio.wait(running, timeout=CLEANUP_TIMEOUT)
 
     async def __aenter__(self) -> Self:

@@ -38,6 +38,7 @@ class Worker:
         self.exited: asyncio.Future[None] = self._loop.create_future()
         self._jobs: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         self._is_started = False
+        self.is_closing_generator = False
 
     def close(self) -> None:
         self._jobs.put(None)
@@ -105,6 +106,7 @@ class Worker:
                         break
             finally:
                 if isinstance(values, Generator):
+                    self.is_closing_generator = True
                     values.close()
 
         pumping = asyncio.create_task(self.call(pump))

@@ -88,7 +88,21 @@ class Upstream:
         self._running = 0
         # Whether the stream was reported as stale while the handler waited for the previous one.
         self._is_delayed = False
-        self.is_blocking_generator = False
+        self._generator_worker: Worker | None = None
+        self._callback_worker: Worker | None = None
+
+    @property
+    def is_blocking_generator(self) -> bool:
+        return self._generator_worker is not None
+
+    @property
+    def is_cleaning(self) -> bool:
+        """Whether a cleanup that the SDK has started still runs: a cancelled task, a callback or a generator's end."""
+        if self._callback_worker is not None and not self._callback_worker.exited.done():
+            return True
+        if self._generator_worker is not None:
+            return self._generator_worker.is_closing_generator
+        return self.handler.is_async or not self._task.done()
 
     def start(self, handler: Handler) -> None:
         self.handler = handler
@@ -149,6 +163,7 @@ class Upstream:
         self._provider.cleanups.on_stopping(self)
         if callbacks := self.cancellation._set():
             with contextlib.closing(Worker()) as worker:
+                self._callback_worker = worker
                 self._track(worker.exited)
                 try:
                     worker.submit(functools.partial(_cancellation.run_callbacks, callbacks))
@@ -197,7 +212,7 @@ class Upstream:
                 worker.close()
             await self._stream(result, _encode)
         elif isinstance(result, Iterator) and worker is not None:
-            self.is_blocking_generator = True
+            self._generator_worker = worker
             await self._stream(worker.iterate(result, _encode), None)
         elif isinstance(answer := _encode(result), Content):
             await self._respond(answer._replace(flags=answer.flags | FINAL))

@@ -105,7 +105,7 @@ for (const [kind, handlerOf] of Object.entries(kinds)) {
       await system.advance(10);
       const steps: string[] = [];
       void provider.close().then(() => steps.push('closed'));
-      await system.advance(4900);
+      await system.advance(kind === 'loop' ? 3900 : 4900);
       assert.deepEqual(steps, []);
       await system.advance(200);
       assert.deepEqual(steps, ['closed']);

@@ -37,9 +37,16 @@ export function callOutlasted(peer: Peer, request: number): void {
   if (!(member instanceof StreamMember)) return;
   const { stream } = member.lane;
   if (!mayDetach(stream) || !isCall(stream, member)) return;
-  if (!isRelayed(stream) && !stream.service.owner.parallelCallsOf(stream).outlasted()) return;
+  if (!isRelayed(stream) && !stream.service.owner.parallelCallsOf(stream).outlasted(waitOf(peer, request, stream)))
+    return;
   detach(stream);
   for (const upstream of stream.upstreams) upstream.provider.relay?.sendDetach(upstream);
+}
+
+/** Returns how long a caller has waited, in ms. For the callers of another dispatcher, the call's age stands in. */
+function waitOf({ calls, core }: Peer, request: number, stream: Stream): number {
+  const since = calls?.get(request) ?? Number.POSITIVE_INFINITY;
+  return core.roughNow() - (Number.isFinite(since) ? since : stream.since);
 }
 
 /** Handles an upstream dispatcher's report that it has detached the stream. */

@@ -18,10 +18,11 @@ const MAX_CALLS = 8;
  */
 const CALL_INTERVAL = 5000;
 /**
- * How long calls are kept after a caller's timeout, in ms. A hung call may hold a lock or connection that the later
- * ones need. The time doubles whenever it runs out, so that a slow call finishes eventually.
+ * Bounds of the time for which calls are kept after a caller's timeout, in ms. A hung call may hold a lock or connection
+ * that the later ones need, so the time starts at that caller's wait. It doubles whenever it runs out, so that a slow
+ * call finishes eventually.
  */
-const FIRST_KEEP = 60_000;
+const MIN_KEEP = 1000;
 const MAX_KEEP = 600_000;
 
 /** Whether another dispatcher or node calls the provider, and so manages the parallel calls. */
@@ -34,7 +35,8 @@ export class ParallelCalls implements TimerOwner {
   private streams: Stream[] = [];
   private readonly lastResponses = new Map<Stream, Uint8Array>();
   private readonly keeping = new Timer(this);
-  private keepFor = FIRST_KEEP;
+  /** The length of the current or last period of keeping, in ms. */
+  private keepFor = 0;
   private newestSince = 0;
 
   constructor(
@@ -60,11 +62,16 @@ export class ParallelCalls implements TimerOwner {
     }
   }
 
-  /** Records that the newest call has outlasted a caller. Returns whether later callers may start another call. */
-  outlasted(): boolean {
+  /**
+   * Records that the newest call has outlasted a caller. Returns whether later callers may start another call.
+   * @param waited The time for which that caller has waited, in ms.
+   */
+  outlasted(waited: number): boolean {
     const { core, streams } = this;
-    const { deadline } = streams[0]!.service.definition;
-    if (!this.keeping.active) core.context.timers.start(this.keeping, deadline ?? this.keepFor);
+    if (!this.keeping.active) {
+      this.keepFor = Math.min(Math.max(MIN_KEEP, waited, 2 * this.keepFor), MAX_KEEP);
+      core.context.timers.start(this.keeping, streams[0]!.service.definition.deadline ?? this.keepFor);
+    }
     if (streams.length <= KEPT_CALLS) return true;
     return streams.length < MAX_CALLS && core.roughNow() - this.newestSince >= CALL_INTERVAL;
   }
@@ -81,13 +88,13 @@ export class ParallelCalls implements TimerOwner {
   }
 
   onTimer(): void {
-    this.keepFor = Math.min(2 * this.keepFor, MAX_KEEP);
     this.review();
   }
 
   received(stream: Stream, buffer: Uint8Array, start: number, end: number): void {
-    if (this.streams.length === 1 && !stream.isDetached) {
-      // Nothing runs beside this stream any more, and it may be an endless one.
+    if (this.streams.length === 1 && !stream.isDetached && !hasCall(stream)) {
+      // Nothing runs beside this stream any more, and it may be an endless one. A call that reports progress stays,
+      // because the doubling would otherwise start over.
       this.remove(stream);
       return;
     }

@@ -10,6 +10,8 @@ const call = (client: Client, timeoutMs = 2000): Promise<string> =>
     (message) => message.text(),
     ({ code }) => code,
   );
+/** Keeps the oldest calls for the whole test. */
+const KEEPING = { deadline: '2m' };
 const never = new Promise(() => {});
 const running = (runs: readonly Subscription[]): number => runs.filter(({ over }) => !over).length;
 
@@ -34,7 +36,7 @@ for (const [where, start] of topologies) {
   for (const service of [{}, { cache: '1m' }]) {
     test(`the oldest call answers the callers that wait, with ${JSON.stringify(service)} ${where}`, async () => {
       for (const [name, begin] of Object.entries(beginnings)) {
-        const system = await start(service);
+        const system = await start({ ...service, ...KEEPING });
         const runs = await system.provide((run) => {
           begin(run);
           return never;
@@ -48,7 +50,7 @@ for (const [where, start] of topologies) {
   }
 
   test(`the kept calls are cancelled when the last caller has left ${where}`, async () => {
-    const system = await start({ linger: '0s' });
+    const system = await start({ linger: '0s', ...KEEPING });
     const runs = await system.provide(() => never);
     await keepCalling(system, 14);
     assert.equal(running(runs), 3);
@@ -59,7 +61,7 @@ for (const [where, start] of topologies) {
 
 for (const fate of ['hangs', 'fails']) {
   test(`a slow second call answers if the oldest ${fate}`, async () => {
-    const system = await standalone({});
+    const system = await standalone(KEEPING);
     const runs = await system.provide(() => never);
     const waiting = await keepCalling(system, 30);
     if (fate === 'fails') runs[0]!.refuse();
@@ -70,7 +72,7 @@ for (const fate of ['hangs', 'fails']) {
 }
 
 test('calls start 5 seconds apart while all of them hang, and the request recovers with the next', async () => {
-  const system = await standalone({});
+  const system = await standalone(KEEPING);
   let result: unknown = never;
   const runs = await system.provide(() => result);
   await keepCalling(system, 100);
@@ -109,7 +111,7 @@ test('at most eight calls of a request run, even if each has a patient caller', 
 });
 
 for (const [where, start] of topologies) {
-  test(`a hung call that holds a lock is cancelled after a minute ${where}`, async () => {
+  test(`a hung call that holds a lock is cancelled within seconds ${where}`, async () => {
     const system = await start({});
     let unlocked: Promise<unknown> | undefined;
     await system.provide(async ({ signal }) => {
@@ -117,7 +119,7 @@ for (const [where, start] of topologies) {
       await unlocked;
       return 'back';
     });
-    const waiting = await keepCalling(system, 115);
+    const waiting = await keepCalling(system, 8);
     await system.advance(2000);
     assert.deepEqual(await Promise.all(waiting), ['back', 'back', 'back']);
   });
@@ -126,11 +128,11 @@ for (const [where, start] of topologies) {
 test('the successor of a cancelled call is kept twice as long', async () => {
   const system = await standalone({});
   const runs = await system.provide(() => never);
-  await keepCalling(system, 115);
+  await keepCalling(system, 7);
   const successor = runs.find(({ over }) => !over)!;
-  await keepCalling(system, 170);
+  await keepCalling(system, 6);
   assert.deepEqual([runs[0]!.over, successor.over], [true, false]);
-  await keepCalling(system, 40);
+  await keepCalling(system, 2);
   assert.equal(successor.over, true);
 });
 
@@ -146,6 +148,8 @@ test('the oldest call is kept until the deadline', async () => {
 test('a hung call is cancelled although a reload has added the deadline after its start', async () => {
   const topology = await standalone({});
   const runs = await topology.provide(() => never);
+  for (const timeoutMs of [60_000, 62_000]) void call(topology.client(), timeoutMs);
+  await topology.advance(61_000);
   await keepCalling(topology, 10);
   await topology.system.reload(CENTRE, [{ code: CODE, deadline: '30s' }]);
   await keepCalling(topology, 10);
@@ -157,11 +161,45 @@ test('a hung call is cancelled although a reload has added the deadline after it
 test('calls are kept for at most 10 minutes, however long the outage has lasted', async () => {
   const system = await standalone({});
   const runs = await system.provide(() => never);
-  // The periods of 1, 2, 4 and 8 minutes are over after 16 minutes.
-  await keepCalling(system, 1600);
+  // The periods of 2 to 512 seconds are over after 18 minutes.
+  await keepCalling(system, 1800);
   const kept = runs.find(({ over }) => !over)!;
   await keepCalling(system, 850);
   assert.equal(kept.over, false);
   await keepCalling(system, 150);
   assert.equal(kept.over, true);
 });
+
+for (const [where, start] of topologies) {
+  test(`a slow call is answered in the end ${where}`, async () => {
+    for (const [name, work] of Object.entries(beginnings)) {
+      const { provide, client, advance } = await start({});
+      const runs = await provide(() => never);
+      const steps = new Map<Subscription, number>();
+      const [caller, results] = [client(), new Set<string>()];
+      for (let step = 0; step < 100 && !results.has('slow'); step++) {
+        void call(caller).then((result) => results.add(result));
+        await advance(600);
+        for (const run of runs) {
+          steps.set(run, (steps.get(run) ?? 0) + 1);
+          if (steps.get(run) === 20) run.respond('slow', { final: true });
+          else work(run);
+        }
+      }
+      assert.ok(results.has('slow'), name);
+    }
+  });
+
+  test(`a call is first kept for as long as its caller has waited ${where}`, async () => {
+    const { provide, client, advance } = await start({});
+    const runs = await provide(() => never);
+    void call(client(), 10_000);
+    void call(client(), 12_000);
+    await advance(11_000);
+    void call(client(), 60_000);
+    await advance(8000);
+    assert.equal(runs[0]!.over, false);
+    await advance(2000);
+    assert.equal(runs[0]!.over, true);
+  });
+}
