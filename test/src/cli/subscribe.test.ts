@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { connect } from '@trunkline/publisher';
 import { startDaemon } from '../support/cli-daemon.js';
@@ -185,21 +186,23 @@ test('reload applies a changed file and reports the changes or the errors', asyn
     const command = trunklineInProcess(context, ['reload', '--dispatcher', daemon.address, ...more]);
     return { exit: await command.exited, out: command.out, err: command.err };
   };
-  // The harness wrote the assigned port into the file, so `listen` differs from the port 0 used at startup.
+  const configure = (changed: object) =>
+    writeFileSync(daemon.file, JSON.stringify({ ...changed, listen: ['tcp://127.0.0.1:0'] }));
+  configure({ services: [{ code: 1, name: 'one' }] });
   const restart = 'needs a restart: listen\n';
   assert.deepEqual(await reload(), { exit: 0, out: restart, err: '' });
   const services = [
     { code: 1, name: 'one', probeAfter: '7s' },
     { code: 2, name: 'two' },
   ];
-  daemon.configure({ services, drain: '3s' });
+  configure({ services, drain: '3s' });
   const { exit, out } = await reload();
   assert.deepEqual([exit, out], [0, `added: two\nchanged: one (probeAfter)\napplied: drain\n${restart}`]);
-  daemon.configure({ services: [...services, { code: 2, name: 'again' }] });
+  configure({ services: [...services, { code: 2, name: 'again' }] });
   const refused = await reload();
   assert.equal(refused.exit, 3);
   assert.match(refused.err, /CONFIG_INVALID: .*services\[2\]/s);
-  daemon.configure({ services: [{ code: 1, name: 'one' }], drain: '3s' });
+  configure({ services: [{ code: 1, name: 'one' }], drain: '3s' });
   const { exit: done, out: report } = await reload('--json');
   assert.equal(done, 0);
   const changed = [{ name: 'one', fields: ['probeAfter'] }];
