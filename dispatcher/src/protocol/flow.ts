@@ -6,6 +6,7 @@ import type { Lane } from '../streams/delivery/lane.js';
 import { StreamMember } from '../streams/delivery/member.js';
 import { epochFor } from '../streams/delivery/snapshot.js';
 import { StreamSnapshot } from '../streams/delivery/stream-snapshot.js';
+import { memberClass } from '../streams/delivery/tracked-lane.js';
 import { acceptedStatus } from '../streams/status/stream-status.js';
 
 /** Handles FLOW, with which a client throttles one request whose handlers are slow (PROTOCOL.md §20). */
@@ -32,7 +33,7 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
   if (peer.session.state !== 'open') return;
   const lane = dedicatedLane(member.lane, request);
   if (lane === undefined) return;
-  const dedicated = new StreamMember(peer, lane, member.overflow, request, undefined);
+  const dedicated = new (memberClass(lane))(peer, lane, member.overflow, request, undefined);
   lane.keys?.copyFrom(member.lane.keys!);
   const { counter } = dedicated;
   counter?.start(stream.sequence, lane.delaysResponses);

@@ -8,6 +8,7 @@ import { callerLeaves, callOutlasted, confirmCallers } from '../streams/answers/
 import { groupOf, type Lane, type LaneOptions } from '../streams/delivery/lane.js';
 import { StreamMember } from '../streams/delivery/member.js';
 import { noteMirror } from '../streams/delivery/new-keys.js';
+import { memberClass } from '../streams/delivery/tracked-lane.js';
 import { checkMemoryFor } from '../streams/memory-shortage.js';
 import { firstStage, requestTimedOut } from '../streams/outcomes/request-progress.js';
 import type { Registry } from '../streams/registry.js';
@@ -140,7 +141,7 @@ export class Subscriptions {
     const pending = waits ? copyStart(start) : undefined;
     let member = lane.find(peer);
     if (member === undefined) {
-      member = new admission.Member(peer, lane, overflow, request, pending);
+      member = new (memberClass(lane, admission.Member))(peer, lane, overflow, request, pending);
       this.join(member);
     } else {
       member.addRequest(request, pending);

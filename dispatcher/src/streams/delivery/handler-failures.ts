@@ -11,10 +11,10 @@ export function logHandlerFailure({ core, definition }: Service, code: number, h
 }
 
 /** Unlike other gaps, this one does not flush the lane, which would call the failing handler again. */
-export function reportHandlerLoss(lane: Lane): void {
+export function reportHandlerLoss(lane: Lane, members = lane.members): void {
   const gap = losses.get(lane)?.gap ?? gapMessage(lane, { ...NOWHERE, reason: 'handler' });
   losses.set(lane, { gap, sequence: lane.stream.sequence });
-  for (const member of lane.members) {
+  for (const member of members) {
     if (member.counter?.disconnected) member.counter.count++;
     else if (member.answered && member.newestEntry?.buffer !== gap) member.sendControl(gap);
   }

@@ -323,22 +323,24 @@ export class SpecialLane extends Lane implements HostLane, TimerOwner {
   // ---- Delivery ----
 
   override deliver(buffer: Uint8Array, start: number, end: number, count: number): void {
-    const { delivery } = this;
-    if (delivery === undefined) {
+    if (this.delivery === undefined) {
       super.deliver(buffer, start, end, count);
       return;
     }
     // A final response ends the subscription, so it must not overtake delayed responses.
     if ((buffer[start + OFFSET.flags]! & Flag.FINAL) !== 0) this.flush();
     if (this.share !== undefined) this.deliverShare(this.share, buffer, start, end);
-    else this.guard(() => delivery.deliver(buffer, start, end, count), undefined);
+    else this.callHandler(buffer, start, end, count);
+  }
+
+  protected callHandler(buffer: Uint8Array, start: number, end: number, count: number): void {
+    this.guard(() => this.delivery!.deliver(buffer, start, end, count), undefined);
   }
 
   private deliverShare({ before, members, all }: GroupShare, buffer: Uint8Array, start: number, end: number): void {
     for (let at = start; at < end; at += readU32(buffer, at)) {
       const place = ((Math.imul(readU53(buffer, at + OFFSET.sequence), SPREAD) >>> 0) / 2 ** 32) * all;
-      if (place >= before && place < before + members)
-        this.guard(() => this.delivery!.deliver(buffer, at, at + readU32(buffer, at), 1), undefined);
+      if (place >= before && place < before + members) this.callHandler(buffer, at, at + readU32(buffer, at), 1);
     }
   }
 

@@ -6,8 +6,9 @@ import { lastResult } from '../answers/results.js';
 import type { Replaced } from '../retained/history.js';
 import type { Stream } from '../stream.js';
 import { KeyRemovals } from './key-removals.js';
-import { BROADCAST, type LaneOptions, laneKey, SpecialLane } from './lane.js';
+import { BROADCAST, type LaneOptions, laneKey, type SpecialLane } from './lane.js';
 import { Positions } from './positions.js';
+import { laneClass } from './tracked-lane.js';
 
 /**
  * Size of the shared buffers into which filtered responses are copied, equal to the maximum batch size. The copies are
@@ -110,7 +111,7 @@ export class SpecialLanes {
     const handler = returnHandler === BROADCAST ? undefined : service.returnHandler(returnHandler);
     const line = core.lines.allocate(this.stream);
     try {
-      return new SpecialLane(this.stream, line, key, { ...options, filter }, handler);
+      return new (laneClass(handler))(this.stream, line, key, { ...options, filter }, handler);
     } catch (error) {
       core.lines.release(line);
       if (filter) core.filters.release(filter);

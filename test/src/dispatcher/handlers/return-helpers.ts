@@ -15,7 +15,7 @@ export async function withHandler(handler: ReturnHandler, service: object = {}, 
   );
   const errors: Record<string, unknown>[] = [];
   system.server.dispatcher.core.log.error = (fields) => void errors.push({ ...fields });
-  let upstream: { respond(body: unknown, meta: Meta): unknown };
+  let upstream: { respond(body: unknown, meta: Meta): unknown; end(): unknown };
   const provide = () => {
     const provider = system.provider();
     provider.provide(1, (subscription) => {
@@ -49,7 +49,11 @@ export async function withHandler(handler: ReturnHandler, service: object = {}, 
     }
     return system.settle();
   };
+  const end = () => {
+    upstream.end();
+    return system.settle();
+  };
   const provider = provide();
   await system.settle();
-  return { system, errors, provider, provide, subscribe, send, ...(await subscribe()) };
+  return { system, errors, provider, provide, subscribe, send, end, ...(await subscribe()) };
 }
