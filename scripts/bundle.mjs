@@ -112,13 +112,26 @@ async function bundle(entries, dir, platform) {
 /** The globals that Jest's jsdom environment lacks, with the Node.js modules that have them. */
 const ABSENT_IN_JSDOM = { TextEncoder: 'util', TextDecoder: 'util', MessageChannel: 'worker_threads' };
 
+/**
+ * Returns a CommonJS entry point. A Jest suite that transforms the package can require `probe`, and gets the ES module
+ * `file`, so that all of the package runs in its sandbox. Any other gets the value of the expression `fallback`.
+ */
+const commonJsEntry = ({ probe, file, fallback }) => `let isTransformed = true;
+try {
+  require('${probe}');
+} catch {
+  isTransformed = false;
+}
+module.exports = isTransformed ? require('${file}') : ${fallback};
+`;
+
 /** Writes the SDKs for Jest, whose `require` cannot load ES modules. Runtimes and bundlers keep using those. */
 async function bundleCommonJs(entries, dir, platform) {
   const build = await prepare(entries, platform);
   await build.write({
     dir,
     format: 'cjs',
-    entryFileNames: '[name].cjs',
+    entryFileNames: 'copy-[name].cjs',
     chunkFileNames: 'chunk-[hash].cjs',
     codeSplitting: groupedBy(entries),
     keepNames: true,
@@ -132,15 +145,27 @@ async function bundleCommonJs(entries, dir, platform) {
       )
       .join('\n'),
   });
+  const modules = platform === 'browser' ? '../../browser' : '..';
+  // With one probe for all entry points, a suite never mixes the two copies of the SDKs.
+  const probe = `${modules}/subscriber.js`;
+  for (const file of entries.values()) {
+    const name = file.replace(/js$/, 'cjs');
+    writeFileSync(
+      join(dir, name),
+      commonJsEntry({ probe, file: `${modules}/${file}`, fallback: `require('./copy-${name}')` }),
+    );
+  }
 }
 
 /**
- * The dispatcher has ES modules as dependencies and imports its users' modules, so Node.js itself has to load it. In a
- * test's context, Jest replaces both `process` and `createRequire`.
+ * The dispatcher has ES modules as dependencies and imports its users' modules, so without a transform, Node.js itself
+ * has to load it. In a test's context, Jest replaces both `process` and `createRequire`.
  */
-const COMMONJS_DISPATCHER = `const { createRequire } = require('node:vm').runInThisContext('process').getBuiltinModule('module');
-module.exports = createRequire(__filename)('../dispatcher.js');
-`;
+const COMMONJS_DISPATCHER = commonJsEntry({
+  probe: '../dispatcher.js',
+  file: '../dispatcher.js',
+  fallback: `require('node:vm').runInThisContext('process').getBuiltinModule('module').createRequire(__filename)('../dispatcher.js')`,
+});
 
 /** An import that only fixes the order of chunks. No module has side effects, and users' bundlers warn about it. */
 const UNUSED_CHUNK = /^import "\.\/chunk-[\w-]+\.js";$/gm;

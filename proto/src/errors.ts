@@ -86,7 +86,9 @@ export class TrunklineError extends Error {
       value(this: unknown, value: unknown): boolean {
         if (this !== TrunklineError) return isInstance.call(this, value);
         try {
-          return value instanceof Error && value.name === 'TrunklineError' && 'retryable' in value;
+          // An error from outside Jest's sandbox is no instance of the sandbox's `Error`.
+          const isError = value instanceof Error || Object.prototype.toString.call(value) === '[object Error]';
+          return isError && (value as Error).name === 'TrunklineError' && 'retryable' in (value as Error);
         } catch {
           // Application code can throw anything, including a revoked proxy.
           return false;

@@ -19,12 +19,19 @@ const IMPORTS = {
   react: 'createElement',
   'react-dom/client': 'createRoot',
   'trunkline/react': 'TrunklineProvider, useEvents',
+  'trunkline/proto': 'TrunklineError',
+  'trunkline/subscriber/core': 'Client',
 };
 
 const cases = (jwksUrl: string, tokens: string[]) => `
 const until = async (isTrue) => {
   while (!isTrue()) await scheduler.wait(5);
 };
+
+test('instanceof works across entry points', async () => {
+  expect(client).toBeInstanceOf(Client);
+  await expect(Daemon.start({ configuration: { services: [{ code: -1 }] } })).rejects.toBeInstanceOf(TrunklineError);
+});
 
 test('a Buffer counts as bytes', async () => {
   provider.provide(1001, ({ paramsBytes, respond }) => void respond(Buffer.from(paramsBytes), { final: true, attrs: { a: Buffer.from('b') } }));
@@ -91,8 +98,31 @@ if (globalThis.document) test('a React component receives events', async () => {
   page.unmount();
 });`;
 
+const TRANSFORM = `exports.process = (text, file) => require(${JSON.stringify(join(root, 'node_modules/esbuild'))}).transformSync(text, {
+  format: 'cjs',
+  supported: { 'dynamic-import': false },
+  define: { 'import.meta.url': JSON.stringify('file://' + file) },
+});`;
+
+const SANDBOX_CASES = `
+test('the dispatcher and the SDKs share their classes', () => {
+  expect(Object.getPrototypeOf(require('trunkline/dispatcher').ConfigurationError)).toBe(require('trunkline/subscriber').TrunklineError);
+});
+
+test('the dispatcher sees the environment and the faked Date of the test', async () => {
+  process.env.SECRET = '${SECRET}';
+  jest.useFakeTimers({ now: 1700000000000, doNotFake: ['nextTick'] });
+  const access = { roles: { viewer: {} }, jwt: { secret: '\${SECRET}' } };
+  const own = await Daemon.start({ configuration: { access, services: [{ code: 1 }] } });
+  try {
+    await (await connect(own.address, { token: '${signWithSecret({ role: 'viewer', exp: 1_700_000_100 })}' })).close();
+  } finally {
+    await own.stop();
+  }
+});`;
+
 test(
-  'test runners use the installed package without configuration, with and without jsdom',
+  'test runners use the installed package, with and without jsdom',
   requires('npm-registry', 'test-runners'),
   async (t) => {
     const installation = await Installation.of(t, '--ignore-scripts', await packBuilt(t));
@@ -105,8 +135,11 @@ test(
     const more = cases(`${(await KeyServer.start(t, key)).url}/keys`, tokens);
     const printed = example(`require('trunkline/dispatcher')`);
     const imports = Object.entries(IMPORTS);
+    const options = ['--runInBand', '--testTimeout=60000', `--cacheDirectory=${join(folder, 'cache')}`];
+    const jest = (...args: string[]) =>
+      run(t, folder, process.execPath, join(tools, 'jest/bin/jest.js'), ...args, ...options);
 
-    await t.test('Jest', async () => {
+    await t.test('Jest without configuration', async () => {
       const text =
         printed + imports.map(([from, names]) => `const { ${names} } = require('${from}');`).join('\n') + more;
       installation.write('jest-node.test.js', text);
@@ -114,8 +147,16 @@ test(
         'jest-jsdom.test.js',
         `/** @jest-environment jsdom */\n${text.replace('services:', `${JSDOM_LISTENER} services:`)}`,
       );
-      const options = ['--runInBand', '--testTimeout=60000', `--cacheDirectory=${join(folder, 'cache')}`];
-      await run(t, folder, process.execPath, join(tools, 'jest/bin/jest.js'), 'jest-', ...options);
+      await jest('jest-');
+    });
+
+    await t.test('Jest with a transform of the package', async () => {
+      installation.write('transformed.test.js', printed + SANDBOX_CASES);
+      const configuration = {
+        transform: { '[.]js$': installation.write('transform.cjs', TRANSFORM) },
+        transformIgnorePatterns: ['node_modules/(?!trunkline|jose)'],
+      };
+      await jest('transformed', `--config=${JSON.stringify(configuration)}`);
     });
 
     await t.test('Vitest', async () => {

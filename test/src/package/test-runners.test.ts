@@ -1,6 +1,10 @@
-// The short form of `test-runners.long.ts`, with the parts of jsdom and Vue that matter to the package.
+// The short form of `test-runners.long.ts`, with the parts of Jest, jsdom and Vue that matter to the package.
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
 import { test } from 'node:test';
+import { runInNewContext } from 'node:vm';
 import { root } from '../docs/repository.js';
 import { requires } from '../support/requirements.js';
 import { run } from './installation.js';
@@ -32,3 +36,19 @@ test(
     assert.equal(await run(t, root, process.execPath, '--input-type=module', '--eval', program), '7 pending\n');
   },
 );
+
+for (const name of ['dispatcher', 'publisher', 'browser/subscriber']) {
+  test(`the CommonJS entry point ${name} prefers the ES module, and works if require cannot load that`, () => {
+    const file = join(root, `lib/commonjs/${name}.cjs`);
+    const native = createRequire(file);
+    const load = (loadEsModule: (path: string) => unknown) =>
+      runInNewContext(`${readFileSync(file, 'utf8')}; module.exports`, {
+        __filename: file,
+        module: {},
+        require: (path: string) => (path.endsWith('.js') ? loadEsModule(path) : native(path)),
+      });
+    assert.equal(load(native.resolve), join(root, `lib/${name}.js`));
+    const { connect, Daemon } = load(assert.fail);
+    assert.equal(typeof (connect ?? Daemon), 'function');
+  });
+}
