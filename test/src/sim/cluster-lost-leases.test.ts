@@ -6,8 +6,9 @@ import { record, ScriptedCluster, SETTLED } from './scripted-cluster.js';
 
 const LEASE = 6000;
 
-async function twoNodes() {
+async function twoNodes(alone: 'keep' | 'stop' = 'stop') {
   const system = new ScriptedCluster([{ code: 1 }]);
+  system.alone = alone;
   for (const node of 'ab') await system.start(node);
   system.provide(['a', 'b'], 1, (subscription) => void subscription.respond('x'));
   await system.wait(SETTLED);
@@ -16,21 +17,51 @@ async function twoNodes() {
   return { system, events, lease: (node: string) => system.log.newest(node)!.lease! };
 }
 
-test('a node that was cut off and finds no lease starts a new history, which other nodes adopt', async () => {
-  const { system, events, lease } = await twoNodes();
-  const { history } = lease('a');
+for (const alone of ['keep', 'stop'] as const) {
+  for (const outage of [2000, 60_000]) {
+    test(`sessions stay open if NATS returns empty after ${outage} ms, with alone: ${alone}`, async () => {
+      const { system, events } = await twoNodes(alone);
+      for (const node of 'ab') system.log.cut(node);
+      system.log.wipe();
+      await system.wait(outage);
+      for (const node of 'ab') system.log.restore(node);
+      await system.wait(2 * LEASE);
+      assert.ok(!events.includes('disconnected'), events.join());
+      assert.ok(events.includes('gap 0 history'), events.join());
+      assert.equal(events.at(-1), 'x');
+    });
+  }
+}
+
+test('a node that was cut off and finds no lease skips the terms that were used without it', async () => {
+  const { system, lease } = await twoNodes();
   system.log.cut('b');
-  await system.wait(LEASE);
-  system.log.cut('a');
-  system.log.wipe();
-  for (const node of 'ba') {
-    system.log.restore(node);
+  // Each of these makes the other node skip terms too.
+  for (let wipes = 0; wipes < 3; wipes++) {
+    system.log.wipe();
     await system.wait(2 * LEASE);
   }
-  assert.notEqual(lease('b').history, history);
-  assert.equal(lease('a').history, lease('b').history);
-  assert.ok(events.includes('gap 0 history lost'), events.join());
-  assert.equal(events.at(-1), 'x');
+  const { history, term } = lease('a');
+  system.nodes.get('a')!.process.kill();
+  system.log.wipe();
+  system.log.restore('b');
+  await system.wait(2 * LEASE);
+  assert.equal(lease('b').history, history);
+  assert.ok(system.log.entries.every((entry) => entry.lease!.term > term));
+});
+
+test('a node that is still cut off continues above a position from a node that has skipped many terms', async () => {
+  const { system, lease } = await twoNodes('keep');
+  await system.stop('a');
+  const first = system.client('b').client.subscribe(1);
+  system.log.cut('b');
+  await system.wait(60_000);
+  const after = (lease('b').term + 11_000) * 2 ** 32;
+  record(system.client('b').client.subscribe(1, { start: { after, epoch: first.epoch } }));
+  await system.wait(100);
+  system.log.restore('b');
+  await system.wait(LEASE);
+  assert.ok(lease('b').term * 2 ** 32 > after);
 });
 
 test('a node that was cut off keeps the history of a node that has stayed in contact', async () => {

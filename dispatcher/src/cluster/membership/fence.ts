@@ -69,6 +69,10 @@ export class Fence {
     if (this.reconnectedAt !== undefined && sentAt >= this.reconnectedAt) this.reconnectedAt = undefined;
   }
 
+  sinceRenewal(now: number): number {
+    return now - this.renewedAt;
+  }
+
   /** Whether the last lease renewal is so old that the lease may have expired. */
   isExpired(now: number): boolean {
     return now - this.renewedAt > this.cluster.lease * FENCE_FRACTION;

@@ -11,8 +11,6 @@ const PROPOSED = '?';
 export class HistoryId {
   onRenamed: () => void = () => {};
   private isFixed = false;
-  /** The ID to propose in place of the known one. It takes effect only if this node's lease is the earliest. */
-  private replacement: string | undefined = undefined;
   /** The revision at which each lease was first seen, by incarnation, so that a rewritten proposal keeps its rank. */
   private firstSeen = new Map<string, number>();
 
@@ -21,7 +19,7 @@ export class HistoryId {
 
   /** The cluster's random ID in the form that this node writes to its lease. */
   get text(): string {
-    return this.isFixed ? this.name : (this.replacement ?? this.name) + PROPOSED;
+    return this.isFixed ? this.name : this.name + PROPOSED;
   }
 
   /** Adopts the cluster's random ID from the leases of other nodes. Does nothing once this node has joined. */
@@ -40,16 +38,9 @@ export class HistoryId {
       min = rank;
       first = isProposed ? lease.history.slice(0, -PROPOSED.length) : lease.history;
     }
-    if (first === undefined) return;
-    this.replacement = undefined;
-    if (first === this.name) return;
+    if (first === undefined || first === this.name) return;
     this.name = first;
     this.onRenamed();
-  }
-
-  /** Proposes a new ID, unless a lease turns up that continues a history. */
-  propose(name: string): void {
-    this.replacement = name;
   }
 
   /** Makes the cluster's random ID final once this node has joined. */

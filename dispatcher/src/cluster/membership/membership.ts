@@ -13,6 +13,8 @@ import { Term } from './term.js';
 const TICKS_PER_GRACE = 10;
 /** Number of terms that a node skips when the lease store has lost changes, the last of which it may not have read. */
 const UNREAD_TERMS = 64;
+/** The highest average rate of membership changes that a node allows for while it is out of contact. */
+const TERMS_PER_SECOND = 20;
 
 /**
  * Membership state of this node. A `joining` node has no lease and owns no streams. A `member` holds a lease. A
@@ -42,6 +44,8 @@ export interface MembershipOptions {
    * reassigned streams or have reloaded their configuration.
    */
   readonly onReleased: () => void;
+  /** Called when another node has rewritten its lease without a change of owners. */
+  readonly onRenewed?: (node: string) => void;
   /** Called after every change of a lease. */
   readonly onLease?: (lease: Lease | undefined) => void;
   /** Called with the last lease of another node that has gone without completing a handover. */
@@ -84,6 +88,8 @@ export class Membership implements LeaseEvents, TimerOwner {
   /** The leases of the other nodes before the lease store was reloaded, kept until this node has joined again. */
   private beforeReset: readonly Lease[] = [];
   private revisionBeforeReset = 0;
+  /** Time at which the leases were last loaded. */
+  private loadedAt: number | undefined = undefined;
   /** Time before which this node must not join, because nodes without a lease may still serve streams. */
   private joinsAfter = Number.NEGATIVE_INFINITY;
   private wasFenced = false;
@@ -192,6 +198,14 @@ export class Membership implements LeaseEvents, TimerOwner {
     if (this.term.raiseTo(block)) this.own.write();
   }
 
+  /** Number of terms that other nodes may have used since this node was last in contact. */
+  get missedTerms(): number {
+    if (this.loadedAt === undefined) return 0;
+    const now = this.now();
+    const ms = Math.min(now - this.loadedAt, this.fence.sinceRenewal(now));
+    return Math.ceil((ms / 1000) * TERMS_PER_SECOND);
+  }
+
   /** Rewrites this node's lease after its served service codes or its forwarding table have changed. */
   rewriteLease(): void {
     this.own.write();
@@ -225,6 +239,7 @@ export class Membership implements LeaseEvents, TimerOwner {
       if (before?.acted !== lease?.acted) this.released();
       const mayUnblock = before?.table !== lease?.table || before?.finishing?.join() !== lease?.finishing?.join();
       if (mayUnblock && !isOwn) this.options.onReleased();
+      if (!isOwn) this.options.onRenewed?.(node);
     }
     if (isOwn && lease !== undefined && lease.acted >= this.leavingSince && !hasUnfinishedWork(lease))
       this.finishLeaving();
@@ -327,7 +342,10 @@ export class Membership implements LeaseEvents, TimerOwner {
     this.outwaitLostLeases(hasLostLeases);
     this.history.learn(this.nodes.all());
     this.nodes.restartTimeouts();
-    this.term.advance(this.term.value + (this.revision < this.revisionBeforeReset ? UNREAD_TERMS : 1));
+    const unread = this.revision < this.revisionBeforeReset ? UNREAD_TERMS : 1;
+    // Without a lease, nothing tells which terms the others have used. New epochs would end the subscribers' sessions.
+    this.term.advance(this.term.value + unread + (this.nodes.size === 0 ? this.missedTerms : 0));
+    this.loadedAt = this.now();
     this.past.begin(this.revision, this.table());
     this.ownersChanged();
   }
@@ -357,9 +375,6 @@ export class Membership implements LeaseEvents, TimerOwner {
       this.beforeReset = [...this.lostLeases(), ...this.nodes.others()];
       this.revisionBeforeReset = this.revision;
     }
-    // The others may have used any number of terms without this node. If no lease tells how many, only new epochs keep
-    // their sequence numbers from being used again.
-    if (this.mayBeEvicted) this.history.propose(hexText(this.options.context.random.bytes(8)));
     this.complete = false;
     this.nodes.clear();
     this.own.reset();

@@ -82,9 +82,9 @@ export class ClusterHistory implements SharedHistory {
    */
   reached(stream: Stream, sequence: number): void {
     if (sequence <= stream.sequence) return;
-    const { term } = this.membership;
+    const { term, missedTerms } = this.membership;
     const block = Math.floor(sequence / TERM) + 1;
-    if (block > term.block + MAX_TERMS_AHEAD) return;
+    if (block > term.block + missedTerms + MAX_TERMS_AHEAD) return;
     if (this.taken.has(stream)) {
       this.membership.raiseTerm(block);
       // Beyond the last block, the new era ends the stream instead.

@@ -28,7 +28,7 @@ import {
 import { ClusterHistory } from './cluster-history.js';
 import { ClusteredStream, clustered } from './clustered-stream.js';
 import { FinishingRequests, hashRanges } from './finishing-requests.js';
-import type { NodeLinkContext } from './node-link.js';
+import type { NodeLink, NodeLinkContext } from './node-link.js';
 import { NodeLinks } from './node-links.js';
 import { NodeProvider } from './node-provider.js';
 import { awaitsAnswer, followOwner, markStaleIfUnserved } from './owner-change.js';
@@ -130,6 +130,11 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
       onLease: (lease) => {
         sourceRunners.changed(Boolean(lease?.runners?.length));
         this.leaseChanged();
+      },
+      onRenewed: (node) => {
+        // An owner refuses requests while its lease may have expired, and their backoff can far outlast the outage.
+        const link = this.links.get(node);
+        if (link !== undefined) this.retryRefused(link);
       },
       onReleased: () => this.released(),
       onLost: (lease) => this.recordings?.nodeLost(lease),
@@ -370,12 +375,14 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
 
   /** Retries the streams that were waiting for their previous owner node to unsubscribe from the provider. */
   private released(): void {
-    for (const { relay, provider } of this.links.values()) {
-      if (!relay.hasRefused) continue;
-      relay.hasRefused = false;
-      this.core.bulkTasks.each([...provider.upstreams].values(), (upstream) => upstream.offered());
-    }
+    for (const link of this.links.values()) this.retryRefused(link);
     this.assignWaiting();
+  }
+
+  private retryRefused({ relay, provider }: NodeLink): void {
+    if (!relay.hasRefused) return;
+    relay.hasRefused = false;
+    this.core.bulkTasks.each([...provider.upstreams].values(), (upstream) => upstream.offered());
   }
 
   private assignWaiting(): void {
