@@ -60,12 +60,14 @@ test('a subscriber with two addresses fails over to the running dispatcher', asy
   const bind = `tcp://127.0.0.1:${await freePort()}`;
   const services = [{ code: 1, providers: [bind] }];
   await using one = await ProcessSystem.start({ services });
-  await using two = await ProcessSystem.start({ services });
+  // If both were running, a slow handshake with the first would send the client to the second.
+  await using two = await ProcessSystem.start({ services }, { running: false });
   await one.provider({ 1: { every: 10 } }, { bind });
   const client = await two.client({ attemptMs: 200 }, [one.address, two.address]);
   const seen = watch(client.subscribe(1));
   await flows(seen);
   assert.equal((await one.streams()).length, 1);
+  await two.startDispatcher();
   await one.dispatcher.kill();
   await until(() => seen.accepted === 2, 'the client has moved to the second dispatcher');
   await flows(seen);
