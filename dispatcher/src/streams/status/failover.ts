@@ -6,8 +6,8 @@
 // 3. When no provider is left, the stream waits there, or else at the first one that had no handler or provider.
 // 4. The next round begins after a backoff. A provider that connects, recovers or offers the code is tried at once.
 // 5. While the stream can wait at one provider, the rejection of another does not end it.
-// 6. A standby may be passive, so it keeps a request only by responding or completing it. Until then, the request also
-//    waits at the primary, which takes it back by accepting it. A running call stays, because it would run twice.
+// 6. A standby may be passive, so it keeps a request only by responding or completing it. Until then, the request
+//    returns to the primary once that can serve it. A running call stays, because it would run twice.
 //
 // With the service option `failoverAfter`, `outage.ts` applies these rules to a provider whose source is unavailable.
 import { Timer, type TimerOwner } from '@trunkline/proto';
@@ -104,17 +104,18 @@ export class Failover implements TimerOwner {
 
   /** @param fallback Where to wait between rounds if `waitsAt` is unavailable. */
   private advance(upstream: Upstream, fallback: Provider): void {
-    const { stream, tried, kept } = this;
+    const { stream, tried, kept, primary } = this;
     if (kept !== undefined) tried.set(kept.provider, 'unserved');
     const responsive = responsiveProviders(stream);
-    const untried = responsive.filter((provider) => !tried.has(provider));
+    const open = responsive.filter((provider) => !tried.has(provider));
+    const untried = primary !== undefined && open.includes(primary) ? [primary] : open;
     const waitsAt = responsive.find((each) => each === this.waitsAt && tried.get(each) === 'unserved');
     // A send handler may decline the others, and the request then keeps waiting.
     const canWait = (waitsAt !== undefined && kept === undefined) || (this.cause === 'outage' && !fallback.busy);
     const mayDecline = canWait && untried.length > 0;
     const next = mayDecline ? askSendHandler(stream.service, stream, untried) : untried;
     if (next.length > 0) {
-      if (this.primary !== undefined) this.scheduleRound();
+      if (primary !== undefined) this.scheduleRound();
       this.move(upstream, next);
       return;
     }
@@ -135,7 +136,7 @@ export class Failover implements TimerOwner {
     return primary !== undefined && this.stream.upstreams.some(({ provider }) => provider !== primary);
   }
 
-  /** Lets the request wait at the primary as well. The standby keeps running, because it may merely be quiet. */
+  /** Returns the request to the primary. Until that is available, the standby keeps running, because it may merely be quiet. */
   private askPrimary(): void {
     const { stream } = this;
     if (!this.awaitsStandby || stream.upstreams.length > 1 || this.kept !== undefined) return;
@@ -143,8 +144,16 @@ export class Failover implements TimerOwner {
     if (!mayMove(stream, standby) || !responsiveProviders(stream).includes(primary)) return;
     if (stream.isDetached || stream.linger?.isUnused) return;
     if (hasCall(stream) && !stream.source?.isDown(standby)) return;
-    stream.assign(stream.service.candidates(stream.code, [primary]));
-    this.lastKept = stream.upstreamOf(primary);
+    if (primary.relay !== undefined) {
+      // A relay does not report a new provider, so the request has to wait there as well.
+      stream.assign(stream.service.candidates(stream.code, [primary]));
+      this.lastKept = stream.upstreamOf(primary);
+    } else if (!this.tried.has(primary)) {
+      if (standby.state === 'live') standby.markStale('returning to the first provider');
+      else this.move(standby, [primary]);
+      // A primary that has only reconnected may still have no handler.
+      this.tried.delete(standby.provider);
+    }
   }
 
   private move(upstream: Upstream, eligible: readonly Provider[]): void {

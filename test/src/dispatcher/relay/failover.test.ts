@@ -183,6 +183,7 @@ for (const kind of ['relay', 'static'] as const) {
           const subscription = client.subscribe(1);
           const seen = record(subscription);
           await world.advance(warmUp);
+          if (kind === 'static') assert.equal(entries().length, 1);
           await serve(A, (run) => {
             run.respond('primary', { key: 'k' });
             run.loaded();
