@@ -71,6 +71,7 @@ export class ProviderMessages {
     sink: Pick<Stream, 'receive'> = upstream.stream,
   ): void {
     const isFinal = (batch[start + OFFSET.flags]! & Flag.FINAL) !== 0;
+    streamOf(upstream).failover?.responded(upstream);
     if (isFinal) streamOf(upstream).completeness?.ending(upstream, true);
     this.deliver(session, sink, batch, start, end, count);
     if (isFinal) upstream.end({ code: 'COMPLETED', message: '' }, true);

@@ -6,6 +6,9 @@
 // 3. When no provider is left, the stream waits there, or else at the first one that had no handler or provider.
 // 4. The next round begins after a backoff. A provider that connects, recovers or offers the code is tried at once.
 // 5. While the stream can wait at one provider, the rejection of another does not end it.
+// 6. A standby may be passive, so it keeps a request only by responding or completing it. Until then, the request
+//    returns to the primary once that can serve it. A running call stays, because it would run twice. A request
+//    waits at a primary relay only while the standby has not accepted it or reports an outage.
 //
 // With the service option `failoverAfter`, `outage.ts` applies these rules to a provider whose source is unavailable.
 import { Timer, type TimerOwner } from '@trunkline/proto';
@@ -38,9 +41,14 @@ export class Failover implements TimerOwner {
 
   constructor(private readonly stream: Stream) {}
 
-  /** The stale subscription that the stream keeps while it asks one other provider at a time. */
+  /** The stale subscription, or the request at the primary, that the stream keeps while it asks one other provider at a time. */
   get kept(): Upstream | undefined {
     return this.lastKept?.state === 'closed' ? undefined : this.lastKept;
+  }
+
+  /** The first provider that had no handler, until another one responds. `failoverAfter` has its own rules for that. */
+  private get primary(): Provider | undefined {
+    return this.waitsAt?.up && this.stream.service.definition.failoverAfter === undefined ? this.waitsAt : undefined;
   }
 
   /** @param isWaiting Whether the request is pending at the provider, as opposed to a subscription that is stale. */
@@ -49,6 +57,7 @@ export class Failover implements TimerOwner {
     const isOnly = this.stream.upstreams.length === 1;
     if (upstream === this.kept && !isOnly) return;
     if (isOnly && upstream.servedBy === 'dispatcher' && upstream.state === 'stale') this.lastKept = upstream;
+    else if (isOnly && isWaiting) this.lastKept = undefined;
     if (isWaiting && !this.waitsAt?.up) this.waitsAt = provider;
     this.tried.set(provider, 'unserved');
     this.advance(upstream, provider);
@@ -74,7 +83,8 @@ export class Failover implements TimerOwner {
     const { stream } = this;
     const { provider, state } = upstream;
     const place = this.kept?.provider ?? this.waitsAt;
-    if (state !== 'requested' || isSuccess(ending) || !place?.up || place === provider) return false;
+    if (state !== 'requested' && this.primary === undefined) return false;
+    if (isSuccess(ending) || !place?.up || place === provider) return false;
     if (!this.skip(upstream, 'rejected')) return false;
     this.rejection = `${ending.code}: ${ending.message}`.slice(0, MAX_REJECTION);
     warnOnce(stream.service, stream, REJECTED, { provider: provider.label, error: this.rejection });
@@ -95,24 +105,62 @@ export class Failover implements TimerOwner {
 
   /** @param fallback Where to wait between rounds if `waitsAt` is unavailable. */
   private advance(upstream: Upstream, fallback: Provider): void {
-    const { stream, tried, timer, kept } = this;
+    const { stream, tried, kept, primary } = this;
     if (kept !== undefined) tried.set(kept.provider, 'unserved');
     const responsive = responsiveProviders(stream);
-    const untried = responsive.filter((provider) => !tried.has(provider));
+    const open = responsive.filter((provider) => !tried.has(provider));
+    const untried = primary !== undefined && open.includes(primary) ? [primary] : open;
     const waitsAt = responsive.find((each) => each === this.waitsAt && tried.get(each) === 'unserved');
     // A send handler may decline the others, and the request then keeps waiting.
     const canWait = (waitsAt !== undefined && kept === undefined) || (this.cause === 'outage' && !fallback.busy);
     const mayDecline = canWait && untried.length > 0;
     const next = mayDecline ? askSendHandler(stream.service, stream, untried) : untried;
     if (next.length > 0) {
+      if (primary !== undefined) this.scheduleRound();
       this.move(upstream, next);
       return;
     }
-    if (!timer.active) {
-      stream.core.context.timers.start(timer, requestBackoff(stream, Math.min(this.rounds++, MAX_DOUBLINGS)));
-    }
+    this.scheduleRound();
     const place = kept?.provider ?? waitsAt ?? fallback;
     if (place !== upstream.provider) this.move(upstream, [place]);
+  }
+
+  private scheduleRound(): void {
+    const { stream, timer } = this;
+    if (timer.active) return;
+    stream.core.context.timers.start(timer, requestBackoff(stream, Math.min(this.rounds++, MAX_DOUBLINGS)));
+  }
+
+  /** Whether the stream is at a standby that has yet to respond. */
+  private get awaitsStandby(): boolean {
+    const { primary } = this;
+    return primary !== undefined && this.stream.upstreams.some(({ provider }) => provider !== primary);
+  }
+
+  /** Returns the request to the primary. Until that is available, the standby keeps running, because it may merely be quiet. */
+  private askPrimary(): void {
+    const { stream } = this;
+    if (!this.awaitsStandby || attemptsOf(stream).length > 1) return;
+    const [primary, standby] = [this.primary!, attemptsOf(stream)[0]!];
+    const isDown = stream.source?.isDown(standby) === true;
+    if (primary.relay !== undefined && standby.state === 'live' && !isDown) {
+      // The stream may merely be quiet, and a waiting request would make that dispatcher report a missing provider.
+      this.choose(standby);
+      return;
+    }
+    if (this.kept !== undefined || (hasCall(stream) && !isDown)) return;
+    if (!mayMove(stream, standby) || !responsiveProviders(stream).includes(primary)) return;
+    if (stream.isDetached || stream.linger?.isUnused) return;
+    if (primary.relay !== undefined) {
+      // A relay does not report a new provider, so the request has to wait there as well.
+      stream.assign(stream.service.candidates(stream.code, [primary]));
+      this.lastKept = stream.upstreamOf(primary);
+    } else if (!this.tried.has(primary)) {
+      if (standby.state === 'live') standby.markStale('returning to the first provider');
+      else this.move(standby, [primary]);
+      // A primary that has only reconnected may still have no handler.
+      this.tried.delete(standby.provider);
+    }
   }
 
   private move(upstream: Upstream, eligible: readonly Provider[]): void {
@@ -129,8 +177,18 @@ export class Failover implements TimerOwner {
   }
 
   /** Makes a provider eligible again in this round. */
-  forget(provider: Provider): void {
+  available(provider: Provider): void {
     this.tried.delete(provider);
+    if (provider === this.primary) this.askPrimary();
+  }
+
+  accepted(upstream: Upstream): void {
+    if (upstream === this.kept || upstream.provider === this.primary || !this.awaitsStandby) this.served(upstream);
+    else this.choose(upstream);
+  }
+
+  responded(upstream: Upstream): void {
+    if (this.waitsAt !== undefined && upstream !== this.kept && upstream.state !== 'stale') this.served(upstream);
   }
 
   /** The round continues for a while, because providers that answer and then fail at once would cause a busy loop. */
@@ -151,10 +209,19 @@ export class Failover implements TimerOwner {
     // The timers of many streams can expire together.
     stream.core.bulkTasks.after(() => {
       if (this.timer.active || stream.failover !== this) return;
+      if (this.awaitsStandby && attemptsOf(stream).every(isWorking)) {
+        this.scheduleRound();
+        this.askPrimary();
+        return;
+      }
       // A call may have had effects before it failed, so the rounds do not repeat it.
       for (const [provider, outcome] of this.tried)
         if (outcome !== 'rejected' || !hasCall(stream)) this.tried.delete(provider);
-      if (stream.hasLiveUpstream && !stream.outage?.isOngoing) this.close();
+      if (stream.hasLiveUpstream && !stream.outage?.isOngoing) {
+        // A reload that adds `failoverAfter` ends the wait at the primary.
+        if (this.kept !== undefined && this.kept.state !== 'live') stream.leaveUpstream(this.kept, true);
+        this.close();
+      }
       reviewFailover(stream);
     });
   }
@@ -164,6 +231,8 @@ export class Failover implements TimerOwner {
     this.stream.failover = undefined;
   }
 }
+
+const isWorking = ({ state, isUnserved }: Upstream): boolean => state !== 'stale' && !isUnserved;
 
 export const responsiveProviders = (stream: Stream): Provider[] =>
   stream.service.candidates(stream.code).filter(({ busy }) => !busy);
@@ -197,7 +266,7 @@ export function leaveOutage(stream: Stream, upstream: Upstream, failed: readonly
  * @param available A provider that has just connected, recovered or offered the stream's code.
  */
 export function reviewFailover(stream: Stream, available?: Provider): void {
-  if (available !== undefined) stream.failover?.forget(available);
+  if (available !== undefined) stream.failover?.available(available);
   const upstreams = attemptsOf(stream);
   const { sendHandler, failoverAfter } = stream.service.definition;
   // A custom send handler may have chosen the only provider with the right data, so only a failure starts a search.

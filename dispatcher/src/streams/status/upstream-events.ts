@@ -1,5 +1,6 @@
 // How a stream reacts to the events of its upstream subscriptions: status, failover, retry and completion.
 import { type Ending, isSuccess, type Upstream, type UpstreamEvents } from '../../providers/upstream.js';
+import { hasCall } from '../answers/calls.js';
 import type { Stream } from '../stream.js';
 import { beginRun, breakAnswer, reportUnknownGap } from './continuity.js';
 import { missedDeadline } from './deadline.js';
@@ -23,7 +24,7 @@ export const upstreamEvents: UpstreamEvents = {
     const stream = streamOf(upstream);
     const isAdded = joinsProviders(stream) && upstream.provider.relay === undefined;
     if (isNewRun) stream.completeness?.begin(upstream);
-    stream.failover?.served(upstream);
+    stream.failover?.accepted(upstream);
     const isRestart = isNewRun && !isAdded && beginRun(stream);
     const event = isRestart ? RESTART : stream.generation === upstream.generation ? ANSWERED : BOUNDARY;
     stream.generation = upstream.generation;
@@ -64,7 +65,7 @@ export const upstreamEvents: UpstreamEvents = {
 
   ended(upstream, ending, isFinal) {
     const stream = streamOf(upstream);
-    if (stream.failover?.skipsRejection(upstream, ending)) return;
+    if (waitsElsewhere(upstream, ending)) return;
     end(upstream, ending, isFinal, isRetried(stream, upstream, ending));
   },
 
@@ -74,10 +75,22 @@ export const upstreamEvents: UpstreamEvents = {
     if (ending === undefined) return;
     stream.core.failures.note('provider', ending.code, stream.code);
     upstream.close(true, true);
+    if (!hasCall(stream) && waitsElsewhere(upstream, ending)) return;
     // A call may have side effects, so only the option `retry` repeats it.
     end(upstream, ending, false, stream.isTable || isRetried(stream, upstream, ending));
   },
 };
+
+/** Returns true if a stream continues after a standby's error. It becomes stale if the standby had accepted it. */
+function waitsElsewhere(upstream: Upstream, ending: Ending): boolean {
+  const stream = streamOf(upstream);
+  const { failover } = stream;
+  const { state, provider } = upstream;
+  if (!failover?.skipsRejection(upstream, ending)) return false;
+  if (state !== 'requested' && !stream.isClosed)
+    providerLost(stream, `a standby answered ${failover.rejection}`, provider.label);
+  return true;
+}
 
 /**
  * Ends an upstream subscription. Unless it is retried, the stream ends too if no other one remains or the provider sent

@@ -16,6 +16,17 @@ const [A, B, C] = ['tcp://127.0.0.1:7401', 'tcp://127.0.0.1:7402', 'tcp://127.0.
 
 type Kind = 'relay' | 'static';
 
+/** Handlers of a standby that sends no response. */
+const passive: Record<string, (run: Subscription) => unknown> = {
+  accepts: () => {},
+  hangs: () => new Promise(() => {}),
+  'reports an outage': (run) => void run.stale('passive'),
+  'accepts and fails': (run) => {
+    run.live();
+    throw new TrunklineError('REFUSED', 'passive');
+  },
+};
+
 /** An edge with the entries A, B and C, none of which has a handler yet. */
 async function start(kind: Kind, options: object = {}, atCentre: object = {}) {
   const world = new MemoryRelays();
@@ -52,8 +63,10 @@ async function start(kind: Kind, options: object = {}, atCentre: object = {}) {
     return result;
   };
   const moves = () => edge.registry.service(1)!.totals.upstreams.closed;
+  const entries = () =>
+    [...edge.registry.allStreams()].flatMap(({ upstreams }) => upstreams.map(({ provider }) => provider.label));
   await world.advance(10);
-  return { world, client, providers, runs, serve, call, moves };
+  return { world, client, providers, entries, runs, serve, call, moves };
 }
 
 for (const kind of ['relay', 'static'] as const) {
@@ -136,7 +149,10 @@ for (const kind of ['relay', 'static'] as const) {
 
   test(`${kind}: a stream whose source is unavailable stays at its entry`, async () => {
     const { world, client, serve, runs } = await start(kind);
-    await serve(B, (run) => void run.stale('database down'));
+    await serve(B, (run) => {
+      run.respond(1);
+      run.stale('database down');
+    });
     const subscription = client.subscribe(1);
     await world.advance(50);
     for (const address of [A, C]) await serve(address);
@@ -155,6 +171,97 @@ for (const kind of ['relay', 'static'] as const) {
       assert.equal(result.outcome, 'pending');
       await serve(A, (run) => run.refuse('REFUSED'));
       assert.deepEqual([result.outcome, runs], ['REFUSED', [B, A]]);
+    });
+  }
+
+  for (const [behavior, handler] of Object.entries(passive)) {
+    if (kind === 'relay' && behavior === 'accepts') continue;
+    test(`${kind}: the primary gets a stream back from a standby that ${behavior}`, async () => {
+      for (const options of [{}, { keep: 'lastPerKey' }, { retry: true }, { deadline: '1s' }, { cache: '1m' }]) {
+        for (const warmUp of [500, 20_000]) {
+          const { world, client, serve, runs, entries } = await start(kind, options, options);
+          await serve(B, handler);
+          const subscription = client.subscribe(1);
+          const seen = record(subscription);
+          await world.advance(warmUp);
+          if (kind === 'static') assert.equal(entries().length, 1);
+          await serve(A, (run) => {
+            run.respond('primary', { key: 'k' });
+            run.loaded();
+          });
+          if (kind === 'relay') await world.advance(10_000);
+          const context = JSON.stringify({ options, warmUp, seen, runs: runs.length });
+          assert.deepEqual([subscription.state, seen.at(-1), entries()], ['live', 'primary', [A]], context);
+          assert.ok(runs.length <= 6, context);
+          // An accepted stream gets a gap whenever it changes its central dispatcher.
+          assert.ok(kind === 'relay' || !seen.some((event) => event.startsWith('gap')), context);
+        }
+      }
+    });
+  }
+
+  for (const behavior of ['reports an outage', 'accepts and fails']) {
+    test(`${kind}: the primary gets a call back from a standby that ${behavior}`, async () => {
+      const { world, serve, call, runs } = await start(kind);
+      await serve(B, passive[behavior]);
+      const result = call();
+      await world.advance(30_000);
+      await serve(A, () => 'answer');
+      assert.deepEqual([result.outcome, runs], ['answer', [B, A]]);
+    });
+  }
+
+  test(`${kind}: a stream is stale after the error of a standby that had accepted it`, async () => {
+    const { world, client, serve } = await start(kind);
+    await serve(B, passive['accepts and fails']);
+    const subscription = client.subscribe(1);
+    await world.advance(100);
+    assert.equal(subscription.state, 'stale');
+  });
+
+  test(`${kind}: a call that is running at a standby is not repeated at the primary`, async () => {
+    const { world, serve, call, runs } = await start(kind);
+    let answer = (_: string) => {};
+    await serve(B, () => new Promise((resolve) => (answer = resolve)));
+    const result = call();
+    await world.advance(5000);
+    await serve(A, () => 'again');
+    await world.advance(30_000);
+    answer('slow');
+    await world.advance(10);
+    assert.deepEqual([result.outcome, runs], ['slow', [B]]);
+  });
+
+  test(`${kind}: no request waits at the primary while a quiet standby serves the stream`, async () => {
+    const { world, client, serve, entries } = await start(kind);
+    const handlers: Subscription[] = [];
+    await serve(B, (run) => void handlers.push(run));
+    const subscription = client.subscribe(1);
+    await world.advance(60_000);
+    assert.deepEqual([subscription.state, entries()], ['live', [B]]);
+    handlers[0]!.stale('database down');
+    await world.advance(20_000);
+    handlers[0]!.live();
+    await world.advance(10_000);
+    assert.deepEqual([subscription.state, entries(), handlers.length], ['live', [B], 1]);
+  });
+
+  for (const event of ['its first response', 'a reload that adds failoverAfter']) {
+    test(`${kind}: a quiet standby is not interrupted, and keeps its stream after ${event}`, async () => {
+      const { world, client, serve, runs, entries, providers } = await start(kind);
+      const handlers: Subscription[] = [];
+      await serve(B, (run) => void handlers.push(run));
+      const subscription = client.subscribe(1);
+      await world.advance(60_000);
+      handlers[0]!.stale('database down');
+      await world.advance(20_000);
+      handlers[0]!.live();
+      if (event === 'its first response') handlers[0]!.respond(1);
+      else await world.reload(EDGE, [{ code: 1, providers, failoverAfter: '5s' }]);
+      await world.advance(10_000);
+      await serve(A);
+      await world.advance(30_000);
+      assert.deepEqual([subscription.state, runs, entries()], ['live', [B], [B]]);
     });
   }
 
@@ -379,7 +486,7 @@ test('providers that accept a request and then report no handler cause no busy l
 
 test('after any failures of links and providers, a table is current and has one upstream subscription', async () => {
   const entry = fc.constantFrom(A, B, C);
-  const event = fc.constantFrom('serve', 'serve', 'leave', 'hang', 'subscribe', 'silence', 'cut', 'repair');
+  const event = fc.constantFrom('serve', 'serve', 'passive', 'leave', 'hang', 'subscribe', 'silence', 'cut', 'repair');
   const steps = fc.array(fc.tuple(event, entry, fc.constantFrom(0, 5, 2100, 7000)), { minLength: 6, maxLength: 20 });
   const property = fc.asyncProperty(steps, entry, async (steps, last) => {
     const keep = { keep: 'lastPerKey' };
@@ -404,7 +511,8 @@ test('after any failures of links and providers, a table is current and has one 
     table.on('status', (status) => status === 'live' && sizes.add(table.size));
     for (const [index, [event, address, pause]] of steps.entries()) {
       const link = links.get(address)!;
-      if (event === 'serve' || event === 'leave') leave(address);
+      if (event === 'serve' || event === 'passive' || event === 'leave') leave(address);
+      if (event === 'passive') served.set(address, await serve(address, passive['reports an outage']));
       if (event === 'serve') served.set(address, await serve(address, load(`${index}`)));
       if (event === 'hang') served.get(address)?.link?.pause();
       if (event === 'subscribe') new Client(world.dial(address)).table(1);
