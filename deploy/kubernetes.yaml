@@ -109,7 +109,7 @@ spec:
               app.kubernetes.io/name: trunkline
       containers:
         - name: trunkline
-          image: registry.example.com/trunkline:1.2.0
+          image: registry.example.com/trunkline:1.3.0
           env:
             - name: POD_NAME
               valueFrom:
