@@ -36,18 +36,26 @@ async function runOne(name: string): Promise<boolean> {
     if (code === 0 && !values.keep) rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
   });
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(2));
-  const violations = await new Drill(system, name, Number(values.seed)).run(new RegExp(values.event));
+  const drill = new Drill(system, name, Number(values.seed));
+  const violations = await drill.run(new RegExp(values.event), () => process.send?.('started'));
   const { allowed, broken } = verdict(system.ledger, name, violations);
   const result = `${name}, seed ${values.seed}: ${broken.length === 0 ? 'all promises held' : 'FAILED'}`;
   console.log(['', figures(system.ledger), ...allowed, ...broken, result].join('\n'));
   return broken.length === 0;
 }
 
-/** Most of a run is waiting, so the deployments run side by side. */
+/**
+ * Most of a run is waiting, so the deployments run side by side. They start in turn, because starting all processes at
+ * once starves the dispatchers on two cores. The clusters take longest, so they go first.
+ */
 async function runAll(): Promise<boolean> {
-  const runs = Object.keys(DEPLOYMENTS).map((name) =>
-    once(fork(import.meta.filename, [...process.argv.slice(2), '--deployment', name]), 'exit'),
-  );
+  const runs: Promise<unknown[]>[] = [];
+  for (const name of Object.keys(DEPLOYMENTS).reverse()) {
+    const child = fork(import.meta.filename, [...process.argv.slice(2), '--deployment', name]);
+    const exit = once(child, 'exit');
+    runs.push(exit);
+    await Promise.race([once(child, 'message'), exit]);
+  }
   return (await Promise.all(runs)).every(([code]) => code === 0);
 }
 
