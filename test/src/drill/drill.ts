@@ -73,11 +73,8 @@ export class Drill implements Stage {
     await this.recover(() => [...unserved(ledger), ...oversubscribed(ledger), ...lingering(ledger)]);
   }
 
-  /**
-   * Runs the events whose names match, in the order of the seed, and returns all violations.
-   * @param onStarted Called once all processes run the current build.
-   */
-  async run(selection: RegExp, onStarted?: () => void): Promise<Violation[]> {
+  /** Runs the events whose names match, in the order of the seed, and returns all violations. */
+  async run(selection: RegExp): Promise<Violation[]> {
     const { system } = this;
     const { ledger } = system;
     const events = eventsOf(this)
@@ -90,12 +87,10 @@ export class Drill implements Stage {
     using _problems = watchProblems(system);
     this.begin('start', false);
     for (const tier of system.tiers) await Promise.all(tier.map((machine) => system.start(machine, release)));
-    if (release === undefined) onStarted?.();
     await this.settle();
     for (const { name, isGraceful, run } of events) {
       this.begin(name, isGraceful);
       await run();
-      if (name === UPGRADE) onStarted?.();
       await this.settle();
     }
     // Without clients, the queues must drain and every upstream subscription must end.

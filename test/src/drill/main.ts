@@ -2,7 +2,7 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { availableParallelism, tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { repository } from '../support/command.js';
@@ -36,27 +36,25 @@ async function runOne(name: string): Promise<boolean> {
     if (code === 0 && !values.keep) rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
   });
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(2));
-  const drill = new Drill(system, name, Number(values.seed));
-  const violations = await drill.run(new RegExp(values.event), () => process.send?.('started'));
+  const violations = await new Drill(system, name, Number(values.seed)).run(new RegExp(values.event));
   const { allowed, broken } = verdict(system.ledger, name, violations);
   const result = `${name}, seed ${values.seed}: ${broken.length === 0 ? 'all promises held' : 'FAILED'}`;
   console.log(['', figures(system.ledger), ...allowed, ...broken, result].join('\n'));
   return broken.length === 0;
 }
 
-/**
- * Most of a run is waiting, so the deployments run side by side. They start in turn, because starting all processes at
- * once starves the dispatchers on two cores. The clusters take longest, so they go first.
- */
+/** Runs one deployment per core at a time. More would starve a restarting dispatcher, whose streams then fall behind. */
 async function runAll(): Promise<boolean> {
-  const runs: Promise<unknown[]>[] = [];
-  for (const name of Object.keys(DEPLOYMENTS).reverse()) {
-    const child = fork(import.meta.filename, [...process.argv.slice(2), '--deployment', name]);
-    const exit = once(child, 'exit');
-    runs.push(exit);
-    await Promise.race([once(child, 'message'), exit]);
-  }
-  return (await Promise.all(runs)).every(([code]) => code === 0);
+  const remaining = Object.keys(DEPLOYMENTS).values();
+  let hasPassed = true;
+  const runRemaining = async () => {
+    for (const name of remaining) {
+      const [code] = await once(fork(import.meta.filename, [...process.argv.slice(2), '--deployment', name]), 'exit');
+      hasPassed &&= code === 0;
+    }
+  };
+  await Promise.all(Array.from({ length: availableParallelism() }, runRemaining));
+  return hasPassed;
 }
 
 process.exit((await (values.deployment === undefined ? runAll() : runOne(values.deployment))) ? 0 : 1);
