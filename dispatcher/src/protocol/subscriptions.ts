@@ -1,4 +1,4 @@
-import { OFFSET, payload, readU32, readU53, type Session, sameBytes, TrunklineError } from '@trunkline/proto';
+import { OFFSET, payload, readU32, readU53, type Session, sameBytes, TrunklineError, Type } from '@trunkline/proto';
 import { NODE } from '../access/access.js';
 import type { Core } from '../core/core.js';
 import type { FormerPeers } from '../peers/former-peers.js';
@@ -13,6 +13,7 @@ import { checkMemoryFor } from '../streams/memory-shortage.js';
 import { firstStage, requestTimedOut } from '../streams/outcomes/request-progress.js';
 import type { Registry } from '../streams/registry.js';
 import type { Service } from '../streams/services.js';
+import { isUnhandled } from '../streams/status/notices.js';
 import type { Stream } from '../streams/stream.js';
 import type { Overflow } from '../table/service.js';
 import { type Admission, ClientAdmission, type SubscriptionLimits } from './admission.js';
@@ -67,8 +68,22 @@ export class Subscriptions {
   cancel(peer: Peer, session: Session, batch: Uint8Array, at: number): void {
     const fields = session.decode(payload.cancel, batch, at);
     if (fields === undefined) return;
+    if (peer.isDownstream && readU53(batch, at + OFFSET.sequence) === 1) {
+      this.retract(peer, fields.request);
+      return;
+    }
     callerLeaves(peer, fields.request);
     peer.cancel(fields.request);
+  }
+
+  /** Gives a request back to a relay, unless a handler has received it. That does not count as a refusal. */
+  private retract(peer: Peer, request: number): void {
+    const member = peer.requests.get(request);
+    if (!(member instanceof StreamMember) || !isUnhandled(member.lane.stream)) return;
+    const { code } = member;
+    peer.cancel(request);
+    const refusal = { request, code: 'NOT_PROVIDED', message: 'retracted', retryable: true, position: 0 };
+    peer.session.send({ type: Type.REFUSED, code }, payload.refused.encode(refusal));
   }
 
   /** Handles DETACH, with which a client reports that a call has outlasted a caller. */

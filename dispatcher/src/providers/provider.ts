@@ -19,6 +19,12 @@ export interface RelayPort {
   probe(upstream: Upstream): void;
   /** Called when the upstream subscription closes. If `cancel` is true, the relay must send CANCEL. */
   closed(upstream: Upstream, cancel: boolean): void;
+  /**
+   * Asks the upstream dispatcher to refuse a pending request unless a handler has received it by then. Returns false if
+   * no request is pending there, or that dispatcher cannot answer.
+   * @internal
+   */
+  retract(upstream: Upstream): boolean;
   /** Reports to the upstream dispatcher whether the stream is open without subscribers. */
   sendIdle(upstream: Upstream, isIdle: boolean): void;
   /** Notifies the upstream dispatcher that the stream's call has outlasted a caller. */

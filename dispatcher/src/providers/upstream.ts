@@ -353,6 +353,12 @@ export class Upstream extends Timer {
     if (this.state === 'waiting') this.enqueueAgain();
   }
 
+  /** @internal Fails over after a relay has given the request back, or repeats it if no other provider is left. */
+  retracted(): void {
+    if (this.state === 'waiting') this.events.waits(this);
+    this.offered();
+  }
+
   private enqueueAgain(): void {
     if (!this.move('queued')) return;
     this.provider.pacer.add(this);

@@ -42,10 +42,11 @@ export const FEATURES = [
   'move',
   'leave',
   'post',
+  'retract',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 /** The features in the released type of `Session.peerFeatures`, which must not widen. Test others with `peerHas`. */
-export type ReleasedFeature = Exclude<Feature, 'callers' | 'move' | 'leave' | 'post'>;
+export type ReleasedFeature = Exclude<Feature, 'callers' | 'move' | 'leave' | 'post' | 'retract'>;
 
 /** The session that sends a HELLO or WELCOME. */
 interface Greeter {
@@ -80,6 +81,7 @@ function isListed(feature: Feature, context: SessionContext, { link, isInitiator
   if (feature === 'move') return isInitiator || (context.isNode === true && context.isRefuge?.() === true);
   if (feature === 'leave') return isInitiator || context.isRefuge?.() === true;
   if (feature === 'post') return context.forwardsPost === true;
+  if (feature === 'retract') return !isInitiator;
   if (feature === 'parts') return link.needsParts === true;
   if (feature === 'marks') return context.isRelay !== true;
   if (feature === 'delta') return isInitiator && !withoutDeltas.has(context);

@@ -47,6 +47,8 @@ export class RelayRequest {
   isLoading = false;
   /** Whether the snapshot is all that an upstream dispatcher without LOAD messages can supply of the state. */
   isLoadedBySnapshot = false;
+  /** Whether the upstream dispatcher has been asked to refuse the request if it is still unserved. */
+  isRetracted = false;
   /** Code of the last NOTICE about this request from the upstream dispatcher. ACCEPTED changes it to TIMEOUT. */
   notice: Missing = '';
   noticeText = '';

@@ -224,9 +224,17 @@ export class Relay implements RelayPort {
     if (cancel) this.cancel(request);
   }
 
-  private cancel({ id, upstream }: RelayRequest): void {
+  retract({ generation, provider, isUnserved }: Upstream): boolean {
+    const request = this.requests.get(generation);
+    if (request === undefined || !isUnserved || provider.busy || !this.peer?.session.peerHas('retract')) return false;
+    request.isRetracted = true;
+    this.cancel(request, true);
+    return true;
+  }
+
+  private cancel({ id, upstream }: RelayRequest, ifUnserved = false): void {
     const bytes = payload.cancel.encode({ request: id });
-    this.peer?.session.send({ type: Type.CANCEL, code: upstream.stream.code }, bytes);
+    this.peer?.session.send({ type: Type.CANCEL, code: upstream.stream.code, sequence: ifUnserved ? 1 : 0 }, bytes);
   }
 
   refusalOf(code: number): Ending | undefined {
@@ -375,13 +383,13 @@ export class Relay implements RelayPort {
     const { upstream } = request;
     const stream = streamOf(upstream);
     const joined = readU53(batch, at + OFFSET.sequence);
+    if (request.notice !== '') request.notice = 'TIMEOUT';
     // Exchanging one outage for another could replace the retained responses with older ones.
     const isAlsoDown = answer.status === 'stale' && joined > 0 && stream.failover?.kept?.state === 'live';
     if ((isAlsoDown || request.isUnrelatedAndStale(answer)) && stream.failover?.skip(upstream)) return;
     stream.failover?.choose(upstream);
     const isNew = stream.status === 'pending';
     request.line = line;
-    if (request.notice !== '') request.notice = 'TIMEOUT';
     this.lines.set(line, request);
     const continuation = request.begin(answer, joined);
     // A reload has made the stream a table while the request was waiting.
@@ -429,6 +437,7 @@ export class Relay implements RelayPort {
       this.savePosition(request);
       upstream.notProvided();
       this.routing.refused?.(upstream);
+      if (request.isRetracted) upstream.retracted();
     } else upstream.end({ code: knownCode(code, 'REFUSED'), message, retryable });
   }
 

@@ -165,6 +165,11 @@ export class Failover implements TimerOwner {
 
   private move(upstream: Upstream, eligible: readonly Provider[]): void {
     const { stream } = this;
+    // A provider may have started the call since the relay's notice, so the move waits for the relay's refusal.
+    if (upstream !== this.kept && hasCall(stream) && upstream.provider.relay?.retract(upstream)) {
+      this.scheduleRound();
+      return;
+    }
     if (upstream !== this.kept) stream.leaveUpstream(upstream, true);
     stream.assign(stream.service.candidates(stream.code, eligible));
   }

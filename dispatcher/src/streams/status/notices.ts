@@ -164,6 +164,12 @@ function missingForRelays(stream: Stream, last: Missing): Missing {
   return stream.upstreams.every(isHeld) ? 'DISCONNECTED' : missing;
 }
 
+/** Whether a notice would now tell relays that no handler has received the stream's request. */
+export function isUnhandled(stream: Stream): boolean {
+  const missing = missingForRelays(stream, stream.lastRelayNotice);
+  return missing === 'NOT_PROVIDED' || missing === 'DISCONNECTED';
+}
+
 function lacksProvider({ service: { placement }, code }: Stream, upstream: Upstream, last: Missing): boolean {
   const notice = upstream.provider.relay?.noticeOf(upstream) ?? '';
   if (notice !== '') return notice === 'NOT_PROVIDED';

@@ -534,3 +534,28 @@ test('after any failures of links and providers, a table is current and has one 
   });
   await fc.assert(property, { numRuns: 40 });
 });
+
+test('a call runs once if its provider arrives while the edge is leaving for another dispatcher', async () => {
+  for (const address of [A, B]) {
+    for (let arrival = 0; arrival < 3600; arrival += 70) {
+      const { world, serve, call, runs } = await start('relay');
+      world.runtime.latency = 50;
+      const arrived = call();
+      await world.advance(arrival);
+      await serve(address, () => 'answer');
+      await world.advance(15_000);
+      assert.deepEqual([arrived.outcome, runs], ['answer', [address]], `after ${arrival} ms`);
+    }
+  }
+});
+
+test('a call leaves a dispatcher that goes silent before it has given the call back', async () => {
+  const { world, serve, call, runs } = await start('relay');
+  const result = call();
+  await world.advance(1000);
+  const link = world.network.links(A)[0]!;
+  for (const end of [link, link.peer!]) end.pause();
+  await serve(B, () => 'answer');
+  await world.advance(10_000);
+  assert.deepEqual([result.outcome, runs], ['answer', [B]]);
+});
