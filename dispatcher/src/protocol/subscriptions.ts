@@ -69,7 +69,7 @@ export class Subscriptions {
     const fields = session.decode(payload.cancel, batch, at);
     if (fields === undefined) return;
     if (peer.isDownstream && readU53(batch, at + OFFSET.sequence) === 1) {
-      this.retract(peer, fields.request);
+      this.retract(peer, readU32(batch, at + OFFSET.code), fields.request);
       return;
     }
     callerLeaves(peer, fields.request);
@@ -77,10 +77,11 @@ export class Subscriptions {
   }
 
   /** Gives a request back to a relay, unless a handler has received it. That does not count as a refusal. */
-  private retract(peer: Peer, request: number): void {
+  private retract(peer: Peer, code: number, request: number): void {
     const member = peer.requests.get(request);
-    if (!(member instanceof StreamMember) || !isUnhandled(member.lane.stream)) return;
-    const { code } = member;
+    // A stopping dispatcher keeps no record of the requests that it leaves unanswered.
+    const isUnserved = member instanceof StreamMember ? isUnhandled(member.lane.stream) : this.core.isDraining;
+    if (!isUnserved) return;
     peer.cancel(request);
     const refusal = { request, code: 'NOT_PROVIDED', message: 'retracted', retryable: true, position: 0 };
     peer.session.send({ type: Type.REFUSED, code }, payload.refused.encode(refusal));
