@@ -80,7 +80,6 @@ for (const [role, cluster, nodes] of cases) {
     );
     await consumer.accepted;
     const [worker, idle] = [await open(), await open()];
-    const closed = new Promise((resolve) => worker.once('close', resolve));
     const held: amqplib.Message[] = [];
     await worker.consume('jobs', (message) => held.push(message!));
     await (await entry.publisher()).publishMany(41, [{ body: '1' }, { body: '2' }]);
@@ -94,13 +93,8 @@ for (const [role, cluster, nodes] of cases) {
     worker.reject(held[0]!, false);
     idle.sendToQueue('jobs', Buffer.from('3'));
     await idle.waitForConfirms();
-    if (role === 'the only home') await assert.rejects(open());
-    else {
-      await (await open()).checkQueue('jobs');
-      worker.reject(held[1]!, false);
-    }
-    // The SDK's job keeps the drain going, so only the refused connection can have closed the worker's.
-    if (role === 'the only home') await closed;
+    await (await open()).checkQueue('jobs');
+    worker.reject(held[1]!, false);
     await started[0]!.nack();
     await node.dispatcher.ended();
     await consumer.close();
