@@ -164,7 +164,7 @@ function missingForRelays(stream: Stream, last: Missing): Missing {
   return stream.upstreams.every(isHeld) ? 'DISCONNECTED' : missing;
 }
 
-/** Whether a notice would now tell relays that no handler has received the stream's request. */
+/** Whether the request is pending because no provider is available. Must agree with the notices sent to relays. */
 export function isUnhandled(stream: Stream): boolean {
   const missing = missingForRelays(stream, stream.lastRelayNotice);
   return missing === 'NOT_PROVIDED' || missing === 'DISCONNECTED';
