@@ -16,7 +16,6 @@ import type { Peer } from './peers/peer.js';
 import { receiveFlow } from './protocol/flow.js';
 import { isPassive } from './protocol/passive-peers.js';
 import { reviewGroups } from './streams/delivery/member.js';
-import { SHUTDOWN_REASON } from './streams/status/stream-status.js';
 
 /** Once a shutdown has ignored a session's publishes to this many queues, it ignores all of them. */
 const MAX_IGNORED_QUEUES = 1024;
@@ -220,7 +219,7 @@ export class MessageRouter {
     const code = readU32(batch, at + OFFSET.code);
     const isQueue = code !== 0 && (this.modules.isQueue(code) || clustering.mayBeRemoteQueue(peer, code, batch, at));
     if (core.isDraining && this.defers(peer, code, isQueue)) {
-      if (!isQueue && peer.isDownstream) sendUnavailable(peer.session, code, payload.requestId(batch, at));
+      if (!isQueue && peer.isDownstream) subscriptions.defer(peer, code, payload.requestId(batch, at));
       return;
     }
     if (code !== 0 && clustering.turnsAway(peer)) return;
@@ -234,10 +233,4 @@ export class MessageRouter {
     else if (isQueue) queueMessages.request(peer, batch, at);
     else subscriptions.request(peer, batch, at, clustering.admissionFor(peer));
   }
-}
-
-/** Lets a relay take a request to another upstream dispatcher. */
-function sendUnavailable(session: Session, code: number, request: number): void {
-  const notice = { ranges: [request, request], code: 'DISCONNECTED', message: SHUTDOWN_REASON };
-  session.send({ type: Type.NOTICE, code }, payload.notice.encode(notice));
 }

@@ -14,6 +14,7 @@ import { firstStage, requestTimedOut } from '../streams/outcomes/request-progres
 import type { Registry } from '../streams/registry.js';
 import type { Service } from '../streams/services.js';
 import { isUnhandled } from '../streams/status/notices.js';
+import { SHUTDOWN_REASON } from '../streams/status/stream-status.js';
 import type { Stream } from '../streams/stream.js';
 import type { Overflow } from '../table/service.js';
 import { type Admission, ClientAdmission, type SubscriptionLimits } from './admission.js';
@@ -32,12 +33,14 @@ const MAX_NAME = 256;
 export class Subscriptions {
   private readonly clients: ClientAdmission;
   private readonly userLimits: UserLimits;
+  /** The IDs of each relay's requests that a shutdown has left unanswered. */
+  private readonly deferred = new WeakMap<Peer, Set<number>>();
 
   constructor(
     private readonly core: Core,
     private readonly registry: Registry,
     private readonly formerPeers: FormerPeers,
-    limits: SubscriptionLimits,
+    private readonly limits: SubscriptionLimits,
   ) {
     this.clients = new ClientAdmission(core, limits, formerPeers);
     this.userLimits = new UserLimits(core, formerPeers);
@@ -65,6 +68,15 @@ export class Subscriptions {
     }
   }
 
+  /** Lets a relay take a request to another upstream dispatcher, because this one is stopping. */
+  defer(peer: Peer, code: number, request: number): void {
+    const requests = this.deferred.get(peer) ?? new Set();
+    // A call beyond the limit cannot be retracted, and moves when the session closes.
+    if (requests.size < this.limits.maxSubscriptions) this.deferred.set(peer, requests.add(request));
+    const notice = { ranges: [request, request], code: 'DISCONNECTED', message: SHUTDOWN_REASON };
+    peer.session.send({ type: Type.NOTICE, code }, payload.notice.encode(notice));
+  }
+
   cancel(peer: Peer, session: Session, batch: Uint8Array, at: number): void {
     const fields = session.decode(payload.cancel, batch, at);
     if (fields === undefined) return;
@@ -79,8 +91,9 @@ export class Subscriptions {
   /** Gives a request back to a relay, unless a handler has received it. That does not count as a refusal. */
   private retract(peer: Peer, code: number, request: number): void {
     const member = peer.requests.get(request);
-    // A stopping dispatcher keeps no record of the requests that it leaves unanswered.
-    const isUnserved = member instanceof StreamMember ? isUnhandled(member.lane.stream) : this.core.isDraining;
+    // A request that is neither open nor deferred has ended, and its answer may still be in the send buffer.
+    const isUnserved =
+      member instanceof StreamMember ? isUnhandled(member.lane.stream) : this.deferred.get(peer)?.delete(request);
     if (!isUnserved) return;
     peer.cancel(request);
     const refusal = { request, code: 'NOT_PROVIDED', message: 'retracted', retryable: true, position: 0 };

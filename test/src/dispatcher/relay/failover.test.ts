@@ -2,72 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { SendHandler } from '@trunkline/dispatcher';
-import { payload, TrunklineError, Type } from '@trunkline/proto';
-import { Provider, type Subscription } from '@trunkline/publisher/core';
+import { payload, Type } from '@trunkline/proto';
+import type { Subscription } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import fc from '../../support/fast-check.js';
 import { configure, noHandlers } from '../../support/memory-dispatcher.js';
-import type { MemoryLink } from '../../support/memory-link.js';
 import { MemoryRelays, relayTo } from '../../support/memory-relays.js';
 import { record } from '../../support/memory-system.js';
-
-const EDGE = 'tcp://127.0.0.1:7400';
-const [A, B, C] = ['tcp://127.0.0.1:7401', 'tcp://127.0.0.1:7402', 'tcp://127.0.0.1:7403'];
-
-type Kind = 'relay' | 'static';
-
-/** Handlers of a standby that sends no response. */
-const passive: Record<string, (run: Subscription) => unknown> = {
-  accepts: () => {},
-  hangs: () => new Promise(() => {}),
-  'reports an outage': (run) => void run.stale('passive'),
-  'accepts and fails': (run) => {
-    run.live();
-    throw new TrunklineError('REFUSED', 'passive');
-  },
-};
-
-/** An edge with the entries A, B and C, none of which has a handler yet. */
-async function start(kind: Kind, options: object = {}, atCentre: object = {}) {
-  const world = new MemoryRelays();
-  const bound = new Map<string, Provider>();
-  for (const address of [A, B, C]) {
-    if (kind === 'relay') await world.start(address, [{ code: 1, ...atCentre }]);
-    else {
-      bound.set(address, new Provider());
-      await world.network.listen(address, bound.get(address)!.host(world.runtime.context()));
-    }
-  }
-  const providers = [A, B, C].map((address) => (kind === 'relay' ? relayTo(address) : address));
-  const edge = await world.start(EDGE, [{ code: 1, providers, ...options }]);
-  const client = new Client(world.dial(EDGE));
-  /** The entry of each call of a handler. */
-  const runs: string[] = [];
-  const serve = async (address: string, handler: (run: Subscription) => unknown = () => {}) => {
-    const provider = bound.get(address) ?? new Provider();
-    provider.provide(1, (run) => {
-      runs.push(address);
-      return handler(run) as undefined;
-    });
-    const connection = kind === 'relay' ? world.dial(address) : undefined;
-    if (connection !== undefined) provider.attach(connection);
-    await world.advance(10);
-    return { provider, link: connection?.session?.link as MemoryLink };
-  };
-  const call = (id = 0) => {
-    const result = { outcome: 'pending' };
-    client.request(1, { params: { id }, timeoutMs: 600_000 }).then(
-      (reply) => Object.assign(result, { outcome: reply.text() }),
-      ({ code }) => Object.assign(result, { outcome: code }),
-    );
-    return result;
-  };
-  const moves = () => edge.registry.service(1)!.totals.upstreams.closed;
-  const entries = () =>
-    [...edge.registry.allStreams()].flatMap(({ upstreams }) => upstreams.map(({ provider }) => provider.label));
-  await world.advance(10);
-  return { world, client, providers, entries, runs, serve, call, moves };
-}
+import { A, B, C, EDGE, passive, start } from './three-entries.js';
 
 for (const kind of ['relay', 'static'] as const) {
   for (const sendHandler of ['failover', 'roundRobin', 'hash']) {
@@ -158,128 +100,6 @@ for (const kind of ['relay', 'static'] as const) {
     for (const address of [A, C]) await serve(address);
     await world.advance(60_000);
     assert.deepEqual([subscription.state, runs], ['stale', [B]]);
-  });
-
-  for (const code of ['REFUSED', 'FORBIDDEN', 'PARAMS_INVALID', 'HANDLER_FAILED'] as const) {
-    test(`${kind}: a standby's ${code} lets a call wait for the primary, whose own error ends it`, async () => {
-      const { world, serve, call, runs } = await start(kind);
-      await serve(B, () => {
-        throw code === 'HANDLER_FAILED' ? new Error('down') : new TrunklineError(code, 'passive');
-      });
-      const result = call();
-      await world.advance(30_000);
-      assert.equal(result.outcome, 'pending');
-      await serve(A, (run) => run.refuse('REFUSED'));
-      assert.deepEqual([result.outcome, runs], ['REFUSED', [B, A]]);
-    });
-  }
-
-  for (const [behavior, handler] of Object.entries(passive)) {
-    if (kind === 'relay' && behavior === 'accepts') continue;
-    test(`${kind}: the primary gets a stream back from a standby that ${behavior}`, async () => {
-      for (const options of [{}, { keep: 'lastPerKey' }, { retry: true }, { deadline: '1s' }, { cache: '1m' }]) {
-        for (const warmUp of [500, 20_000]) {
-          const { world, client, serve, runs, entries } = await start(kind, options, options);
-          await serve(B, handler);
-          const subscription = client.subscribe(1);
-          const seen = record(subscription);
-          await world.advance(warmUp);
-          if (kind === 'static') assert.equal(entries().length, 1);
-          await serve(A, (run) => {
-            run.respond('primary', { key: 'k' });
-            run.loaded();
-          });
-          if (kind === 'relay') await world.advance(10_000);
-          const context = JSON.stringify({ options, warmUp, seen, runs: runs.length });
-          assert.deepEqual([subscription.state, seen.at(-1), entries()], ['live', 'primary', [A]], context);
-          assert.ok(runs.length <= 6, context);
-          // An accepted stream gets a gap whenever it changes its central dispatcher.
-          assert.ok(kind === 'relay' || !seen.some((event) => event.startsWith('gap')), context);
-        }
-      }
-    });
-  }
-
-  for (const behavior of ['reports an outage', 'accepts and fails']) {
-    test(`${kind}: the primary gets a call back from a standby that ${behavior}`, async () => {
-      const { world, serve, call, runs } = await start(kind);
-      await serve(B, passive[behavior]);
-      const result = call();
-      await world.advance(30_000);
-      await serve(A, () => 'answer');
-      assert.deepEqual([result.outcome, runs], ['answer', [B, A]]);
-    });
-  }
-
-  test(`${kind}: a stream is stale after the error of a standby that had accepted it`, async () => {
-    const { world, client, serve } = await start(kind);
-    await serve(B, passive['accepts and fails']);
-    const subscription = client.subscribe(1);
-    await world.advance(100);
-    assert.equal(subscription.state, 'stale');
-  });
-
-  test(`${kind}: a call that is running at a standby is not repeated at the primary`, async () => {
-    const { world, serve, call, runs } = await start(kind);
-    let answer = (_: string) => {};
-    await serve(B, () => new Promise((resolve) => (answer = resolve)));
-    const result = call();
-    await world.advance(5000);
-    await serve(A, () => 'again');
-    await world.advance(30_000);
-    answer('slow');
-    await world.advance(10);
-    assert.deepEqual([result.outcome, runs], ['slow', [B]]);
-  });
-
-  test(`${kind}: no request waits at the primary while a quiet standby serves the stream`, async () => {
-    const { world, client, serve, entries } = await start(kind);
-    const handlers: Subscription[] = [];
-    await serve(B, (run) => void handlers.push(run));
-    const subscription = client.subscribe(1);
-    await world.advance(60_000);
-    assert.deepEqual([subscription.state, entries()], ['live', [B]]);
-    handlers[0]!.stale('database down');
-    await world.advance(20_000);
-    handlers[0]!.live();
-    await world.advance(10_000);
-    assert.deepEqual([subscription.state, entries(), handlers.length], ['live', [B], 1]);
-  });
-
-  for (const event of ['its first response', 'a reload that adds failoverAfter']) {
-    test(`${kind}: a quiet standby is not interrupted, and keeps its stream after ${event}`, async () => {
-      const { world, client, serve, runs, entries, providers } = await start(kind);
-      const handlers: Subscription[] = [];
-      await serve(B, (run) => void handlers.push(run));
-      const subscription = client.subscribe(1);
-      await world.advance(60_000);
-      handlers[0]!.stale('database down');
-      await world.advance(20_000);
-      handlers[0]!.live();
-      if (event === 'its first response') handlers[0]!.respond(1);
-      else await world.reload(EDGE, [{ code: 1, providers, failoverAfter: '5s' }]);
-      await world.advance(10_000);
-      await serve(A);
-      await world.advance(30_000);
-      assert.deepEqual([subscription.state, runs, entries()], ['live', [B], [B]]);
-    });
-  }
-
-  test(`${kind}: waiting subscribers learn of a standby's error, also behind a further relay`, async () => {
-    const { world, client, serve } = await start(kind);
-    const further = 'tcp://127.0.0.1:7404';
-    await world.start(further, [{ code: 1, providers: [relayTo(EDGE)] }]);
-    const reasons: string[] = [];
-    const watch = (at: number, each: Client) =>
-      each.subscribe(1).on('waiting', ({ message }) => (reasons[at] = message));
-    watch(0, client);
-    watch(1, new Client(world.dial(further)));
-    await world.advance(3000);
-    await serve(B, () => Promise.reject(new TrunklineError('REFUSED', 'passive')));
-    await world.advance(12_000);
-    watch(2, new Client(world.dial(EDGE)));
-    await world.advance(1000);
-    assert.deepEqual(reasons, Array(3).fill('waiting: no provider for service 1: a standby answered REFUSED: passive'));
   });
 
   test(`${kind}: a stream tries an entry as soon as that responds again`, async () => {
@@ -533,29 +353,4 @@ test('after any failures of links and providers, a table is current and has one 
     assert.deepEqual([[...sizes], [...world.errors.values()].flat()], [[1], []]);
   });
   await fc.assert(property, { numRuns: 40 });
-});
-
-test('a call runs once if its provider arrives while the edge is leaving for another dispatcher', async () => {
-  for (const address of [A, B]) {
-    for (let arrival = 0; arrival < 3600; arrival += 70) {
-      const { world, serve, call, runs } = await start('relay');
-      world.runtime.latency = 50;
-      const arrived = call();
-      await world.advance(arrival);
-      await serve(address, () => 'answer');
-      await world.advance(15_000);
-      assert.deepEqual([arrived.outcome, runs], ['answer', [address]], `after ${arrival} ms`);
-    }
-  }
-});
-
-test('a call leaves a dispatcher that goes silent before it has given the call back', async () => {
-  const { world, serve, call, runs } = await start('relay');
-  const result = call();
-  await world.advance(1000);
-  const link = world.network.links(A)[0]!;
-  for (const end of [link, link.peer!]) end.pause();
-  await serve(B, () => 'answer');
-  await world.advance(10_000);
-  assert.deepEqual([result.outcome, runs], ['answer', [B]]);
 });
