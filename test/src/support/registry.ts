@@ -9,5 +9,6 @@ export function hideExtraCertificates({ NODE_EXTRA_CA_CERTS: file, ...env }: Nod
 
 /** Returns the environment for a command that may connect to a package registry. */
 export function registryEnvironment(): NodeJS.ProcessEnv {
-  return { NODE_EXTRA_CA_CERTS: process.env[HIDDEN], ...process.env };
+  // `npm run -s` passes its log level on, which would hide the errors of a nested npm.
+  return { NODE_EXTRA_CA_CERTS: process.env[HIDDEN], ...process.env, npm_config_loglevel: undefined };
 }
