@@ -35,7 +35,10 @@ test('near the memory limit, new streams that retain are refused, and one proble
   assert.deepEqual([await open(1, 0), await open(2, 0), ends], ['value', 'value', ['LIMIT_EXCEEDED']]);
   const { items } = await show<{ items: { kind: string; text: string }[] }>('overview');
   const texts = items.filter(({ kind }) => kind === 'memory').map(({ text }) => text);
-  assert.match(texts.join('\n'), /^memory is low: new streams are refused.* by retained responses$/);
+  assert.match(
+    texts.join('\n'),
+    /^memory is low: new streams are refused.* by retained responses, led by 1 \(\d+ MiB\)$/,
+  );
 });
 
 test('streams whose values grow beyond the memory limit are ended', async (t) => {
