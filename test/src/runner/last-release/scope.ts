@@ -2,7 +2,7 @@
 
 /** These check the repository, its tools or private modules, or inject bugs into the product. */
 const NOT_PROMISED = [
-  /^(bench|fuzz|released|runner|sim|sources\/contract)\//,
+  /^(bench|drill|fuzz|released|runner|sim|sources\/contract)\//,
   /^api\/reports\./,
   /^conformance\/(broken-drivers|runner)\./,
   /^docs\/(architecture|core-imports|fields|module-graph|protocol)\./,
@@ -16,11 +16,11 @@ const MOSTLY_PROMISED = [
   /^(amqp-clients|monitoring|queues)\//,
   /^cluster\/admin\./,
   /^dispatcher\/access\/(groups|limits|passwords|per-user|permissions|several-roles|user-limits)\./,
-  /^dispatcher\/admin\/(failures|lists|views)\./,
-  /^dispatcher\/amqp\/(channel|connection|broker\/(definitions|expiry-and-dead-letters|policies|quorum))\./,
-  /^dispatcher\/(config\/(machine|placeholders|queues)|http\/api|memory\/(alarm|streams)|queues\/delays|streams\/params-schema)\./,
+  /^dispatcher\/admin\/(failures|lists|service-health|views)\./,
+  /^dispatcher\/amqp\/(channel|connection|broker\/(definitions|drain|expiry-and-dead-letters|policies|quorum|slow-start))\./,
+  /^dispatcher\/(config\/(machine|placeholders|queues)|http\/api|memory\/(alarm|rings|streams)|queues\/delays|streams\/params-schema)\./,
   /^dispatcher\/(params|reload)\//,
-  /^sources\/(feed-failures|polling|reloads|request-costs|requests|resumption|templates|time-templates|websocket)\./,
+  /^sources\/(feed-failures|polling|reloads|request-costs|requests|resumption|saved-results|templates|time-templates|unsent-requests|websocket)\./,
 ];
 
 const INTERNAL_IMPORT = /^import [^;]*'[^']*\/(dist|internal)[/']/m;
