@@ -84,6 +84,7 @@ export class Subscriptions {
       this.retract(peer, readU32(batch, at + OFFSET.code), fields.request);
       return;
     }
+    this.deferred.get(peer)?.delete(fields.request);
     callerLeaves(peer, fields.request);
     peer.cancel(fields.request);
   }

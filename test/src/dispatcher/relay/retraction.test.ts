@@ -1,6 +1,8 @@
 // An edge moves a call only after its central dispatcher has given it back (PROTOCOL.md §18.1).
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { payload, Type } from '@trunkline/proto';
+import { MemoryRelays } from '../../support/memory-relays.js';
 import { A, B, start } from './three-entries.js';
 
 test('a call runs once if its provider arrives while the edge is leaving for another dispatcher', async () => {
@@ -51,4 +53,26 @@ test('a stopping dispatcher does not give back a call whose answer waits for cre
   link.resume();
   await world.advance(10_000);
   assert.equal(result.outcome, 'answer');
+});
+
+test('a stopping dispatcher gives back at most maxSubscriptions requests, and does not count cancelled ones', async () => {
+  const world = new MemoryRelays();
+  const central = await world.start(A, [{ code: 1 }], { session: { maxSubscriptions: 2 } });
+  await world.provider(A, 1);
+  const edge = await world.peer(A);
+  edge.session.send({ type: Type.ROUTES });
+  // This call keeps the shutdown waiting.
+  edge.request(1, 1, { call: true });
+  await world.settle();
+  void central.stop();
+  edge.request(1, 2);
+  edge.cancel(2, 1);
+  for (const request of [3, 4, 5]) edge.request(1, request);
+  for (const request of [2, 3, 4, 5])
+    edge.session.send({ type: Type.CANCEL, code: 1, sequence: 1 }, payload.cancel.encode({ request }));
+  await world.settle();
+  assert.deepEqual(
+    edge.take('REFUSED').map(({ fields }) => fields.request),
+    [3, 4],
+  );
 });
