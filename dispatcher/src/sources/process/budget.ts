@@ -15,6 +15,8 @@ const FIRST_PAUSE = 2000;
 export const BAN_PAUSE = 60_000;
 const MAX_GUESSED_PAUSE = 3_600_000;
 const MIN_PAUSE = 1000;
+/** Shortest wait, in ms. A mere rounding error would be lost when added to the time, so its timer would fire at once. */
+const MIN_WAIT = 0.001;
 const MIN_PACE = 1 / 64;
 /** Rise of the pace with each success. Hundreds of requests then succeed before the next rejection. */
 const RECOVERY = 0.001;
@@ -125,7 +127,7 @@ export class Budget {
   /** Spends one request and returns 0, or returns the time until a request may be sent, in ms. */
   take(): number {
     const wait = Math.max(this.pause, this.refillTime, this.permit.isValid ? 0 : PERMIT_POLL) || this.save();
-    if (wait > 0) return wait;
+    if (wait > 0) return Math.max(wait, MIN_WAIT);
     this.tokens--;
     this.recentRate += 1 / AVERAGED;
     return 0;

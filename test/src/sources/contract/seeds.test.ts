@@ -23,6 +23,10 @@ test('a value that a reload has held back is not current after a reconnection', 
   assert.equal((await simulateSource('sse', 5)).failure, undefined);
 });
 
+test('a bucket that lacks a token only by a rounding error does not cause a busy loop', async () => {
+  assert.equal((await simulateSource('sse-topics', 45)).failure, undefined);
+});
+
 test('a seed of the contract replays identically, with and without a trace', async () => {
   const fixed = { routes: [true, true], hasOAuth: true, troubles: ['down', 'stop runner'] as const };
   const lines: string[] = [];
