@@ -13,7 +13,7 @@ type IpOf = (machine: string) => string;
 interface Edition {
   /** The number of reloads. */
   readonly revision: number;
-  /** Whether no dispatcher runs the last release. */
+  /** Whether no dispatcher runs release 1.2.0. */
   readonly isUpgraded: boolean;
 }
 

@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { buildRelease } from '../released/versions.js';
-import { LAST_RELEASE } from '../support/requirements.js';
 import { allowanceFor } from './allowances.js';
 import { AREAS, type Area } from './app/settings.js';
 import { watchCosts } from './costs.js';
@@ -12,6 +11,8 @@ import type { System } from './system.js';
 
 /** `session.patience` and the longest backoff. */
 const RECOVERY_MS = 90_000;
+/** The upgrade starts from 1.2.0. Its allowances and its first configuration are specific to that release. */
+const OLD_RELEASE = 'cf2852b2';
 
 /** One run of the events against one deployment. */
 export class Drill implements Stage {
@@ -82,7 +83,7 @@ export class Drill implements Stage {
       .filter(({ name }) => selection.test(name))
       .sort((a, b) => a.rank - b.rank);
     if (events.length === 0) throw new Error(`no event of the deployment ${this.name} matches ${selection}`);
-    const release = events[0]!.name === UPGRADE ? (await buildRelease(LAST_RELEASE, ['cli'])).root : undefined;
+    const release = events[0]!.name === UPGRADE ? (await buildRelease(OLD_RELEASE, ['cli'])).root : undefined;
     using _costs = watchCosts(system);
     using _problems = watchProblems(system);
     this.begin('start', false);

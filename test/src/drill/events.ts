@@ -101,14 +101,14 @@ async function roll(system: System, order: readonly string[]): Promise<void> {
   }
 }
 
-/** The dispatchers run the last release until this event. The manual advises to upgrade the home last. */
+/** The dispatchers run release 1.2.0 until this event. The manual advises to upgrade the home last. */
 async function upgrade(system: System): Promise<void> {
   const home = await homeOf(system);
   await roll(
     system,
     system.deployment.dispatchers.toSorted((a, b) => Number(a === home) - Number(b === home)),
   );
-  // Adds the options that the last release rejects.
+  // Adds the options that release 1.2.0 rejects.
   await system.reload();
 }
 

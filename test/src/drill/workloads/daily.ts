@@ -9,7 +9,7 @@ const WORKLOAD = 'sources/daily';
 const PORT = PORTS.upstream + 1;
 const NAMES = [...'abcde'];
 
-/** The last release rejects `saveResults`, so its dispatchers get a file without it, and poll another path. */
+/** Release 1.2.0 rejects `saveResults`, so its dispatchers get a file without it, and poll another path. */
 export const dailySourceAt = (host: string, saveResults: boolean) => ({
   http: `http://${host}:${PORT}/${saveResults ? 'saved' : 'unsaved'}`,
   budget: '100/1d',
