@@ -184,6 +184,8 @@ test('recovers the intact commits and reports the loss when the write-ahead log 
   await store.open();
   for (let first = 1; first <= 20; first++) {
     await store.commit(commit({ append: [chunk(1, first, first, 5000)], put: put({ last: String(first) }) }));
+    // A backup suspends checkpoints, so the last commits stay in the log, and no file changes while it is copied.
+    if (first === 15) await store.snapshot();
   }
   const killed = snapshot(context, directory);
   await store.close();
