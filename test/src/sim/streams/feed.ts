@@ -65,9 +65,6 @@ export class Feed implements TableFeed {
       provider.feeds.delete(this);
       sources.followers.delete(this);
       this.endGuess();
-      // A failover discards the unsent tombstones, and only the next provider's mark would make up for them (M-180).
-      const losesTombstones = stage.hasFailoverAfter && this.isStale && this.queue.some(({ removed }) => removed);
-      if (losesTombstones && style === 'unmarked') stage.model.unmarked.add(this.stream);
     });
     if (provider.reportsLive) stage.later(LIVE_EVERY, () => this.tick());
     const isEmpty = this.queue.length === 0;

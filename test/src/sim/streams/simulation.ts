@@ -74,7 +74,6 @@ export class StreamSimulation {
       tables,
       dice: world.dice,
       valueBytes: this.scenario.hasPages ? 270 : undefined,
-      hasFailoverAfter: this.scenario.tiers.some(({ failoverAfter }) => failoverAfter !== undefined),
       now: () => world.now,
       later: (ms, run) => world.later(ms, run, process),
       trace: (line) => world.trace(line),

@@ -17,8 +17,6 @@ export interface Stage {
   readonly dice: Dice;
   /** The size of a table's values, if it is not the usual one. */
   readonly valueBytes?: number | undefined;
-  /** Whether an outage of the source moves a table to another provider. */
-  readonly hasFailoverAfter?: boolean;
   now(): number;
   later(ms: number, run: () => void): void;
   trace(line: string): void;
