@@ -1,5 +1,5 @@
 // A program declares its queue at startup, and its next version keeps fewer messages.
-// Runs on: c347545b cf2852b2 3abcfab4
+// Runs on: c347545b cf2852b2
 import * as publisher from 'trunkline/publisher';
 import * as subscriber from 'trunkline/subscriber';
 

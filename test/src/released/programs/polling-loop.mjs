@@ -1,5 +1,5 @@
 // Polls once a minute, and its only subscriber leaves and returns.
-// Runs on: 2d09149 974b0e0 310997f1 8f792c82 cf2852b2 3abcfab4
+// Runs on: 2d09149 974b0e0 310997f1 8f792c82 cf2852b2
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as publisher from 'trunkline/publisher';
 import * as subscriber from 'trunkline/subscriber';

@@ -1,5 +1,5 @@
 // A script waits over HTTP until a job in a table is done.
-// Runs on: c347545b cf2852b2 3abcfab4
+// Runs on: c347545b cf2852b2
 import { Daemon } from 'trunkline/dispatcher';
 import * as publisher from 'trunkline/publisher';
 
