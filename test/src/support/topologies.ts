@@ -51,9 +51,9 @@ export async function standalone(options: object, more: object = {}): Promise<To
   return { ...topologyOf(connect, connect, (ms) => system.advance(ms)), system };
 }
 
-async function relayed(options: object): Promise<Topology> {
+async function relayed(options: object, atEdge: object = {}): Promise<Topology> {
   const { system, ...centre } = await standalone(options);
-  await system.start(EDGE, [{ code: CODE, providers: [relayTo(CENTRE)] }]);
+  await system.start(EDGE, [{ code: CODE, ...atEdge, providers: [relayTo(CENTRE)] }]);
   return { ...centre, client: () => new Client(dial(system, EDGE)) };
 }
 
@@ -69,9 +69,12 @@ async function clustered(options: object): Promise<Topology> {
   );
 }
 
-/** Functions that start each topology. The service options apply where the provider connects. */
-export const topologies: readonly (readonly [name: string, start: (options: object) => Promise<Topology>])[] = [
-  ['on one dispatcher', standalone],
+/** The service options apply where the provider connects, and `atEdge` at the edge of a relay. */
+export type StartTopology = (options: object, atEdge?: object) => Promise<Topology>;
+
+/** Functions that start each topology. */
+export const topologies: readonly (readonly [name: string, start: StartTopology])[] = [
+  ['on one dispatcher', (options) => standalone(options)],
   ['through a relay', relayed],
   ['in a cluster', clustered],
 ];

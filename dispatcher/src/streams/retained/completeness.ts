@@ -31,7 +31,7 @@ export class Completeness implements InferenceEvents {
   /** Whether the state has been complete before, so that the retained responses are an earlier, whole state. */
   wasComplete = false;
   wasMarked = false;
-  /** Whether responses were lost at the provider since the state was last complete. */
+  /** Whether responses were lost at the provider, or by leaving it during an outage, since the state was last complete. */
   hasLoss = false;
   /**
    * - `owed`: the state needs a load that has not finished, and may not have begun.
@@ -99,8 +99,15 @@ export class Completeness implements InferenceEvents {
 
   /** Called when a provider's handler starts, or when an upstream dispatcher reports that it has. */
   begin(upstream: Upstream): void {
+    this.hasLoss ||= upstream.servedBy === 'handler' && this.hasMissedChanges;
     this.ensure(upstream).start();
     this.review();
+  }
+
+  /** Whether `failoverAfter` has cancelled a provider that would have brought the retained state up to date. */
+  private get hasMissedChanges(): boolean {
+    const { failover, history, hasBegun } = this.stream;
+    return failover?.hasLeftOutage === true && hasBegun && history?.isState === true && !sendsOnlyChanges(this.stream);
   }
 
   /** Handles a LOAD message. */

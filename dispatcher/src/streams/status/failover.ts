@@ -37,6 +37,8 @@ export class Failover implements TimerOwner {
   private rounds = 0;
   /** `outage` once `failoverAfter` has expired, so that the search may have cancelled a subscription that would recover. */
   cause: 'provider' | 'outage' = 'provider';
+  /** Whether the stream has moved since `failoverAfter` expired. It then misses the changes made during the outage. */
+  hasLeftOutage = false;
   private readonly timer = new Timer(this);
 
   constructor(private readonly stream: Stream) {}
@@ -170,6 +172,7 @@ export class Failover implements TimerOwner {
       this.scheduleRound();
       return;
     }
+    this.hasLeftOutage = this.cause === 'outage';
     if (upstream !== this.kept) stream.leaveUpstream(upstream, true);
     stream.assign(stream.service.candidates(stream.code, eligible));
   }

@@ -66,3 +66,7 @@ for (const [seed, what] of [
 
 test('4 seeds with failoverAfter agree with the model of streams', () =>
   assertAgreement(4, { 'source outage': 2 }, FIRST_STANDBY_SEED));
+
+test('a row that is deleted during an outage leaves a table that fails over (seed 300185)', async () => {
+  assert.equal((await simulateStreams(300_185)).failure, undefined);
+});
