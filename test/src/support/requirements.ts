@@ -21,9 +21,9 @@ export interface Requirement {
 }
 
 /** Commits of the releases, oldest first. Compatibility with older commits is not promised. */
-export const RELEASES = ['2d09149', '974b0e0', '310997f1', 'c347545b', '8f792c82', 'cf2852b2'] as const;
+export const RELEASES = ['2d09149', '974b0e0', '310997f1', 'c347545b', '8f792c82', 'cf2852b2', '46d5f4a6'] as const;
 /** The commit whose tests and manual `npm run test:released` runs against the current build. */
-export const LAST_RELEASE = 'cf2852b2';
+export const LAST_RELEASE = '46d5f4a6';
 /** Search path for servers. Debian installs them in `/usr/sbin`, which is not on the PATH of ordinary users. */
 export const SERVER_PATH = `${process.env.PATH}${delimiter}/usr/sbin`;
 const POSTGRES_VERSIONS = '/usr/lib/postgresql';

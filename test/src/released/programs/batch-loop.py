@@ -1,5 +1,5 @@
 # A worker collects batches with `async for` and `break`.
-# Runs on: 310997f1 8f792c82 cf2852b2
+# Runs on: 310997f1 8f792c82 cf2852b2 46d5f4a6
 import asyncio, sys, trunkline
 
 async def main():

@@ -1,5 +1,5 @@
 // A pipeline checks the configuration without the packages of a source's module.
-// Runs on: c347545b cf2852b2
+// Runs on: c347545b cf2852b2 46d5f4a6
 import { writeFileSync } from 'node:fs';
 import { checkFiles } from 'trunkline/dispatcher';
 

@@ -1,5 +1,5 @@
 # Takes a flag from the environment, and passes options that have no effect.
-# Runs on: 310997f1 8f792c82 cf2852b2
+# Runs on: 310997f1 8f792c82 cf2852b2 46d5f4a6
 import os, sys, trunkline
 
 with trunkline.sync.connect([sys.argv[1]], shuffle=os.environ.get("SHUFFLE", "1")) as client:

@@ -1,5 +1,5 @@
 // An HTTP wrapper adds an Idempotency-Key to every POST, also for a read-only service.
-// Runs on: c347545b cf2852b2
+// Runs on: c347545b cf2852b2 46d5f4a6
 import { Daemon } from 'trunkline/dispatcher';
 import * as publisher from 'trunkline/publisher';
 

@@ -1,5 +1,5 @@
 # A blocking generator polls once a minute, and its only subscriber leaves and returns.
-# Runs on: 310997f1 8f792c82 cf2852b2
+# Runs on: 310997f1 8f792c82 cf2852b2 46d5f4a6
 import sys, time, trunkline
 
 client = trunkline.sync.connect(sys.argv[1])

@@ -1,5 +1,5 @@
 // A source shows the newest items of a long list.
-// Runs on: 310997f1 8f792c82 cf2852b2
+// Runs on: 310997f1 8f792c82 cf2852b2 46d5f4a6
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { Daemon } from 'trunkline/dispatcher';

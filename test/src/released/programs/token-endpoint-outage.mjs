@@ -1,5 +1,5 @@
 // A page renders while its token endpoint briefly answers with an empty error response.
-// Runs on: c347545b cf2852b2
+// Runs on: c347545b cf2852b2 46d5f4a6
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createElement, useEffect } from 'react';
 import { Daemon } from 'trunkline/dispatcher';

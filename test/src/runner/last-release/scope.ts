@@ -20,6 +20,7 @@ const MOSTLY_PROMISED = [
   /^dispatcher\/amqp\/(channel|connection|broker\/(definitions|drain|expiry-and-dead-letters|policies|quorum|slow-start))\./,
   /^dispatcher\/(config\/(machine|placeholders|queues)|http\/api|memory\/(alarm|rings|streams)|queues\/delays|streams\/params-schema)\./,
   /^dispatcher\/(params|reload)\//,
+  /^dispatcher\/providers\/failover-after-state\./,
   /^sources\/(feed-failures|polling|reloads|request-costs|requests|resumption|saved-results|templates|time-templates|unsent-requests|websocket)\./,
 ];
 
