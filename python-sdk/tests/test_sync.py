@@ -219,6 +219,7 @@ def test_queues_are_administered(address):
         assert (queue.name, queue.declared_by, queue.groups[0].dead_lettered) == ("jobs", "admin", 3)
         assert queue.groups[0].paused and queues.resume_group(7010, "g")
         assert queues.redrive(7010, dry_run=True).redriven == 3
+        assert queues.redrive(7010, keep_x_death=True, dry_run=True).redriven == 3
         queues.declare(7012, name="other jobs")
         preview = queues.redrive(7010, to="other jobs", dry_run=True)
         assert (preview.destinations, preview.names[7012]) == ({(7012, "*"): 3}, "other jobs")

@@ -20,6 +20,7 @@ export const redrive: Command = {
     group: { value: 'NAME', help: 'move only the dead letters of this consumer group' },
     to: { value: 'QUEUE', help: 'move the messages to the queue with this code or name instead' },
     limit: { value: 'N', help: 'move at most N messages' },
+    'keep-x-death': { help: 'leave the x-death header of AMQP messages unchanged' },
     'dry-run': { help: 'report the messages without moving them' },
     ...adminOptions,
     json: { help: 'print the result as JSON' },
@@ -38,6 +39,7 @@ Exit codes: 1 some messages cannot be moved, or a restart has interrupted --limi
         filter: input.text('filter'),
         group: groupNameOf(input),
         limit: input.integer('limit', 1),
+        keepXDeath: input.flag('keep-x-death'),
       };
       let latest: RedriveResult | undefined;
       const progress = new Progress(

@@ -38,9 +38,24 @@ export function DeleteQueue({ queue: { code, name, messages, groups } }: { reado
   );
 }
 
+export function KeepXDeath({ checked, onChange }: { readonly checked: boolean; onChange(checked: boolean): void }) {
+  return (
+    <label class="checkbox">
+      <input
+        name="keep-x-death"
+        type="checkbox"
+        checked={checked}
+        onChange={(event) => onChange(event.currentTarget.checked)}
+      />
+      Keep the x-death header of AMQP messages unchanged
+    </label>
+  );
+}
+
 export function Redrive({ queue: { code, name, messages } }: { readonly queue: QueueRow }) {
   const [filter, setFilter] = useState('');
   const [to, setTo] = useState('');
+  const [keepXDeath, setKeepXDeath] = useState(false);
   return (
     <Action
       name="Redrive"
@@ -69,10 +84,11 @@ export function Redrive({ queue: { code, name, messages } }: { readonly queue: Q
               onInput={(event) => setTo(event.currentTarget.value)}
             />
           </label>
+          <KeepXDeath checked={keepXDeath} onChange={setKeepXDeath} />
         </>
       }
       run={async () => {
-        const options = { filter, ...(to !== '' && { to: /^\d+$/.test(to) ? Number(to) : to }) };
+        const options = { filter, keepXDeath, ...(to !== '' && { to: /^\d+$/.test(to) ? Number(to) : to }) };
         const {
           redriven,
           skipped,

@@ -5,6 +5,7 @@ import { act } from '../dispatcher.js';
 import { type Page, type Peeked, type Place, readPage } from '../message-pages.js';
 import { Json } from '../parts.js';
 import type { QueueRow } from '../rows.js';
+import { KeepXDeath } from './queue-actions.js';
 
 const OLDEST: Place = { from: 1 };
 const NEWEST: Place = { to: Number.MAX_SAFE_INTEGER };
@@ -114,8 +115,9 @@ interface MessageProps {
 function QueueMessage({ code, item, mayRedrive, onChange }: MessageProps) {
   const { sequence, ageMs, tag, key, body, attrs = {} } = item;
   const reason = deadLetterReason(item);
+  const [keepXDeath, setKeepXDeath] = useState(false);
   const redrive = async () => {
-    const request = { do: 'redrive', code, after: sequence - 1, until: sequence };
+    const request = { do: 'redrive', code, after: sequence - 1, until: sequence, keepXDeath };
     const { redriven, reasons, warnings } = await act<{
       redriven: number;
       warnings?: string[];
@@ -141,7 +143,12 @@ function QueueMessage({ code, item, mayRedrive, onChange }: MessageProps) {
         {mayRedrive && reason !== undefined && (
           <Action
             name="Redrive message"
-            question={<p>Move message {sequence} back to the consumer group that failed it?</p>}
+            question={
+              <>
+                <p>Move message {sequence} back to the consumer group that failed it?</p>
+                <KeepXDeath checked={keepXDeath} onChange={setKeepXDeath} />
+              </>
+            }
             run={redrive}
           />
         )}

@@ -203,16 +203,20 @@ class Queues:
         group: str | None = None,
         to: int | str | None = None,
         limit: int | None = None,
+        keep_x_death: bool = False,
         dry_run: bool = False,
         on_progress: Callable[[RedriveResult], object] | None = None,
     ) -> RedriveResult:
         """Moves dead letters back to the groups that failed them. `on_progress` receives the totals so far.
 
         `to` is the code or name of a queue that receives them instead. The result's `warnings` are also logged.
+        `keep_x_death` leaves the `x-death` header of AMQP messages unchanged.
         After QUEUE_FULL, each message is in exactly one of the two queues, so the call can be repeated.
         """
         check_listener("on_progress", on_progress)
-        redrive = _Redrive(self, code=code, filter=filter, group=group, to=to, limit=limit, dryRun=dry_run)
+        redrive = _Redrive(
+            self, code=code, filter=filter, group=group, to=to, limit=limit, keepXDeath=keep_x_death, dryRun=dry_run
+        )
         while True:
             total = await redrive.step()
             if on_progress is not None:
@@ -227,7 +231,10 @@ class _Redrive:
     def __init__(self, queues: Queues, **params: Any) -> None:
         self.is_done = False
         self._queues = queues
-        self._params = params | {"dryRun": check_flag("dry_run", params["dryRun"])}
+        self._params = params | {
+            "dryRun": check_flag("dry_run", params["dryRun"]),
+            "keepXDeath": check_flag("keep_x_death", params["keepXDeath"]) or None,
+        }
         self._counts = Counter[str]()
         self._destinations = Counter[tuple[int, str]]()
         self._reasons = Counter[str]()
@@ -238,7 +245,10 @@ class _Redrive:
     async def _send(self, **more: object) -> Any:
         # An older dispatcher would ignore `to`, whereas it rejects an unknown action.
         action = "redrive" if self._params["to"] is None else "redriveTo"
-        return await self._queues._call(do=action, maxTimeMs=REDRIVE_STEP_MS, **(self._params | more))
+        step = await self._queues._call(do=action, maxTimeMs=REDRIVE_STEP_MS, **(self._params | more))
+        if self._params["keepXDeath"] and not step.get("keepXDeath"):
+            raise TrunklineError("REFUSED", "this dispatcher is too old to keep x-death in a redrive: upgrade it first")
+        return step
 
     def _warn(self, text: str) -> None:
         if text not in self._warnings:
@@ -339,16 +349,20 @@ class BlockingQueues:
         group: str | None = None,
         to: int | str | None = None,
         limit: int | None = None,
+        keep_x_death: bool = False,
         dry_run: bool = False,
         on_progress: Callable[[RedriveResult], object] | None = None,
     ) -> RedriveResult:
         """Moves dead letters back to the groups that failed them. `on_progress` receives the totals so far.
 
         `to` is the code or name of a queue that receives them instead. The result's `warnings` are also logged.
+        `keep_x_death` leaves the `x-death` header of AMQP messages unchanged.
         After QUEUE_FULL, each message is in exactly one of the two queues, so the call can be repeated.
         """
         check_listener("on_progress", on_progress, plain=True)
-        redrive = _Redrive(self._queues, code=code, filter=filter, group=group, to=to, limit=limit, dryRun=dry_run)
+        redrive = _Redrive(
+            self._queues, code=code, filter=filter, group=group, to=to, limit=limit, keepXDeath=keep_x_death, dryRun=dry_run
+        )
         while True:
             total = self._wait(redrive.step)
             if on_progress is not None:

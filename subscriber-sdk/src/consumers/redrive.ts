@@ -13,6 +13,11 @@ export interface RedriveOptions {
   readonly to?: number | string;
   /** Maximum number of messages to move. Default: no limit. */
   readonly limit?: number;
+  /**
+   * Leaves the `x-death` header of AMQP messages unchanged. Otherwise a message that several queues have dead-lettered
+   * loses the entries of the queue that it returns to. Releases up to 1.3.0 cause REFUSED. Default: false.
+   */
+  readonly keepXDeath?: boolean;
   /** Reports the messages without moving them. Default: false. */
   readonly dryRun?: boolean;
   /** Called with the totals so far, about twice a second and at the end. */
@@ -47,6 +52,7 @@ export interface RedriveResult {
 const STEP_MS = 500;
 
 const UNCERTAIN = 'a restart or takeover interrupted the redrive, so more messages may have moved than were counted';
+const TOO_OLD = 'this dispatcher is too old to keep x-death in a redrive: upgrade it first';
 
 type Step = RedriveResult & { readonly next?: number; readonly until: number; readonly step?: string };
 
@@ -57,18 +63,31 @@ type Step = RedriveResult & { readonly next?: number; readonly until: number; re
 export async function redriveInSteps(
   request: (params: object) => Promise<unknown>,
   code: number,
-  { filter, group, to, limit, dryRun, onProgress }: RedriveOptions,
+  { filter, group, to, limit, keepXDeath, dryRun, onProgress }: RedriveOptions,
 ): Promise<RedriveResult> {
   let total: RedriveResult | undefined;
   const send = async (more: object) => {
     const left = limit === undefined || total === undefined ? limit : limit - total.redriven;
     // An older dispatcher would ignore `to`, whereas it rejects an unknown action.
     const action = to === undefined ? 'redrive' : 'redriveTo';
-    const params = { do: action, code, filter, group, to, limit: left, dryRun, ...more, maxTimeMs: STEP_MS };
+    const params = {
+      do: action,
+      code,
+      filter,
+      group,
+      to,
+      limit: left,
+      keepXDeath,
+      dryRun,
+      ...more,
+      maxTimeMs: STEP_MS,
+    };
     try {
-      return (await request(
+      const { keepXDeath: isKept, ...step } = (await request(
         Object.fromEntries(Object.entries(params).filter(([, value]) => value !== undefined)),
-      )) as Step;
+      )) as Step & Pick<RedriveOptions, 'keepXDeath'>;
+      if (keepXDeath && !isKept) throw new TrunklineError('REFUSED', TOO_OLD);
+      return step;
     } catch (error) {
       if (dryRun || !total?.redriven || !(error instanceof TrunklineError)) throw error;
       const moved = `earlier steps moved ${total.uncertain ? 'at least ' : ''}${total.redriven}`;

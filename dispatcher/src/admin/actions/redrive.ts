@@ -19,6 +19,7 @@ export const redriveInputs: Inputs = {
   group: { description: 'Move only the dead letters of this consumer group.', type: 'string' },
   limit: integer('Maximum number of messages to move.', 1),
   dryRun: { description: 'Report the messages without moving them.', type: 'boolean', default: false },
+  keepXDeath: { description: 'Leave the x-death header of AMQP messages unchanged.', type: 'boolean', default: false },
   after: { ...integer('Start after this sequence number of the dead letter queue.', 0), default: 0 },
   until: integer('Stop at this sequence number. Defaults to the newest dead letter.', 0),
   maxTimeMs: integer(
@@ -45,6 +46,7 @@ interface RedriveFields {
   readonly group?: string;
   readonly limit?: number;
   readonly dryRun: boolean;
+  readonly keepXDeath: boolean;
   readonly after: number;
   readonly until?: number;
   readonly maxTimeMs?: number;
@@ -74,7 +76,7 @@ export async function runRedrive(dispatcher: AdminContext, given: Fields, actor:
 
 async function runStep(dispatcher: AdminContext, fields: RedriveFields, actor: Actor): Promise<object> {
   const { queues } = dispatcher;
-  const { code, filter, group, limit = MAX, dryRun, after, until = MAX, maxTimeMs, to } = fields;
+  const { code, filter, group, limit = MAX, dryRun, after, until = MAX, maxTimeMs, to, keepXDeath } = fields;
   // With a destination, the permission to write to the original queues does not matter.
   const broker = (to === undefined ? dispatcher.broker?.actingAs?.(actor) : undefined) ?? dispatcher.broker;
   const deadLetterQueue = deadLetterQueueOf(dispatcher, code);
@@ -91,11 +93,13 @@ async function runStep(dispatcher: AdminContext, fields: RedriveFields, actor: A
     to: to === undefined ? undefined : destinationOf(dispatcher, actor, deadLetterQueue, to),
     dryRun,
     maxTime: maxTimeMs,
-    amqpRoute: (bytes, at) => broker?.redriveRoute?.(deadLetterQueue, bytes, at) ?? 'AMQP is not configured',
+    amqpRoute: (bytes, at) =>
+      broker?.redriveRoute?.(deadLetterQueue, bytes, at, keepXDeath) ?? 'AMQP is not configured',
   });
   const codes = [deadLetterQueue, ...report.destinations.map((each) => each.code)];
   const names = Object.fromEntries(codes.map((each) => [each, queues.stored(each)?.declaration.name]));
-  return { deadLetterQueue, ...report, names };
+  // Older releases ignore `keepXDeath`, so clients look for it in the result.
+  return { deadLetterQueue, ...report, names, ...(keepXDeath && { keepXDeath }) };
 }
 
 /**

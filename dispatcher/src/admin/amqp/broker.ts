@@ -99,7 +99,7 @@ export interface OperatedBroker {
   channels(): Iterable<AmqpChannelRow>;
   consumers(): Iterable<AmqpConsumerRow>;
   /** Returns the route of an AMQP dead letter in the queue with the given code, or the reason why it has none. */
-  redriveRoute?(code: number, bytes: Uint8Array, at: number): RedriveRoute | string;
+  redriveRoute?(code: number, bytes: Uint8Array, at: number, keepXDeath?: boolean): RedriveRoute | string;
   /** Returns the AMQP queue with the given code as the destination of a redrive. Checks no permission. */
   redriveDestination?(code: number): RedriveDestination | undefined;
   /** Returns the service codes that may hold an AMQP queue's dead letters. Empty if it receives dead letters itself. */

@@ -52,10 +52,10 @@ export class BrokerOperator implements OperatedBroker {
     this.query(() => this.access.check(queue.host.name, right, 'queue', queue.name));
   }
 
-  redriveRoute(code: number, bytes: Uint8Array, at: number): RedriveRoute | string {
+  redriveRoute(code: number, bytes: Uint8Array, at: number, keepXDeath = false): RedriveRoute | string {
     const deadLetters = this.broker.owners.get(code);
     if (deadLetters === undefined) return `queue ${code} is not an AMQP queue`;
-    const route = amqpRoute(deadLetters, bytes, at);
+    const route = amqpRoute(deadLetters, bytes, at, keepXDeath);
     if (typeof route === 'string') return route;
     const { configured, host, name } = this.broker.owners.get(route.code)!;
     if (configured || this.actor.role.allowsIn(host.name, 'write', name)) return route;

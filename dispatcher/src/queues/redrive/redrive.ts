@@ -302,8 +302,9 @@ class Redrive {
     await sleep(this.source.timers, 0);
   }
 
-  private count({ code, group, hadExpired }: RedriveRoute): void {
+  private count({ code, group, hadExpired, editsXDeath }: RedriveRoute): void {
     if (hadExpired) this.checkTtl(code);
+    if (editsXDeath) this.warn(EDITS_X_DEATH);
     const { destinations } = this.report;
     this.report.redriven++;
     const known = destinations.find((each) => each.code === code && each.group === group);
@@ -344,6 +345,8 @@ class Redrive {
 
 const CONSUMED = 'every consumer group of the dead letter queue has finished with the message';
 const CLOSED = 'the dead letter queue was deleted or moved to another node before the redrive had finished';
+const EDITS_X_DEATH =
+  'messages that were dead-lettered by several queues lose the x-death entries of the queue that they return to: if your workers read that header, use --keep-x-death or "keepXDeath"';
 const LEAVING = 'the message is being moved to another dead letter queue';
 
 const NO_MEMORY: PublishRefusal = {

@@ -11,6 +11,8 @@ export interface RedriveRoute {
   readonly group: string;
   /** Whether the message left that queue because its TTL expired. */
   readonly hadExpired?: boolean;
+  /** Whether the message loses that queue's entries in its `x-death` header. */
+  readonly editsXDeath?: boolean;
   /** Returns the reason why the consumer group would not receive the message, if there is one. */
   obstacle?(): string | undefined;
   /** Publishes the message to its original queue, where only the consumer group that failed it receives it. */

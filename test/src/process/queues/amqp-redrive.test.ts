@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '@trunkline/subscriber';
+import { redriveInSteps } from '@trunkline/subscriber/core';
 import amqplib from 'amqplib';
 import { startAmqp } from '../../support/amqp-daemon.js';
+import { trunklineInProcess } from '../../support/in-process-command.js';
 import { quiet } from '../../support/in-process-daemon.js';
 import { until } from '../../support/wait.js';
 
@@ -51,4 +53,39 @@ test('a redrive warns of a wait queue, and moves a parked job to the given queue
     ['job', 'work', 3, 3],
   );
   await connection.close();
+});
+
+test('a redrive warns that it edits x-death, and keeps the header on request', async (context) => {
+  const { daemon, url } = await startAmqp(context);
+  const connection = await amqplib.connect(url);
+  const channel = await connection.on('error', () => {}).createConfirmChannel();
+  await channel.assertQueue('dead');
+  await channel.assertQueue('work', { deadLetterExchange: '', deadLetterRoutingKey: 'dead' });
+  await channel.assertQueue('wait', { messageTtl: 1, deadLetterExchange: '', deadLetterRoutingKey: 'work' });
+  const arrival = (name: string) => until(async () => (await channel.checkQueue(name)).messageCount === 1, name);
+  const failAndRedrive = async (...flags: string[]) => {
+    channel.sendToQueue('wait', Buffer.from('job'));
+    await arrival('work');
+    channel.reject((await channel.get('work')) as amqplib.GetMessage, false);
+    await arrival('dead');
+    const command = trunklineInProcess(context, ['redrive', 'dead', '--dispatcher', daemon.address, ...flags]);
+    assert.equal(await command.exited, 0);
+    const { properties } = (await channel.get('work', { noAck: true })) as amqplib.GetMessage;
+    return { stderr: command.err, deaths: properties.headers!['x-death']!.map(({ queue }) => queue) };
+  };
+  const edited = await failAndRedrive();
+  assert.deepEqual(edited.deaths, ['wait']);
+  assert.match(edited.stderr, /warning: .*--keep-x-death/);
+  const kept = { stderr: '', deaths: ['work', 'wait'] };
+  assert.deepEqual(await failAndRedrive('--keep-x-death'), kept);
+  assert.deepEqual(await failAndRedrive('--keep-x-death', '--to', 'work'), kept);
+  await connection.close();
+});
+
+test('a redrive with keepXDeath moves nothing if the dispatcher ignores the option', async () => {
+  const olderDispatcher = async ({ dryRun }: { dryRun?: boolean }) => {
+    assert.equal(dryRun, true);
+    return { redriven: 0, until: 1, step: 'first' };
+  };
+  await assert.rejects(redriveInSteps(olderDispatcher, 4002, { keepXDeath: true }), /too old to keep x-death/);
 });

@@ -25,7 +25,12 @@ const FULL: PublishRefusal = { code: 'QUEUE_FULL', message: 'the queue has reach
  * Routes a dead letter to the queue that the newest entry of its `x-death` header names. The message bypasses the
  * exchanges, so that the other queues that received the original do not get it again.
  */
-export function amqpRoute(deadLetters: AmqpQueue, bytes: Uint8Array, at: number): RedriveRoute | string {
+export function amqpRoute(
+  deadLetters: AmqpQueue,
+  bytes: Uint8Array,
+  at: number,
+  keepXDeath = false,
+): RedriveRoute | string {
   const content = new StoredMessages().begin(bytes, at, at + readU32(bytes, at));
   content.next();
   const properties = readProperties(content);
@@ -40,17 +45,18 @@ export function amqpRoute(deadLetters: AmqpQueue, bytes: Uint8Array, at: number)
     return `the AMQP queue ${JSON.stringify(name.slice(0, 255))} does not exist`;
   const { code, queue } = level;
   const obstacle = () => (queue.groups.has(AMQP_GROUP) ? undefined : `queue ${code} has no group "${AMQP_GROUP}"`);
+  const before = keepXDeath ? headers : beforeDeathIn(name, headers);
   const send = (confirm: Confirm) => {
     const size = content.bodyEnd - content.bodyStart;
     publish(origin, { size, priority }, confirm, () => {
-      const before = beforeDeathIn(name, headers);
       const header = before === stored ? undefined : encodeHeader({ ...properties, headers: before }, size);
       const message = copyOf(content, FOR_AMQP_GROUP, namesBefore(death, content), header);
       message[OFFSET.flags] = message[OFFSET.flags]! | REDRIVEN;
       return message;
     });
   };
-  return { code, group: AMQP_GROUP, hadExpired: textOf(death.get('reason')) === 'expired', obstacle, send };
+  const hadExpired = textOf(death.get('reason')) === 'expired';
+  return { code, group: AMQP_GROUP, hadExpired, editsXDeath: before !== headers, obstacle, send };
 }
 
 /**
