@@ -41,7 +41,8 @@ export const publish: Command = {
   },
   details: `Exits when the input ends and all messages are confirmed. If the dispatcher is unavailable, the command waits.
 Unconfirmed messages are resent after a reconnection and are stored only once. With --id, running the command
-again on the same input stores no message twice within the queue's deduplication window.
+again on the same input stores no message twice while the queue remembers the IDs: for deduplication.window (default:
+10m), and up to deduplication.maxIds (default: 100,000) from all publishers. Beyond that, every line may be stored again.
 
 Each line is published unchanged, without its line ending (LF or CRLF). UTF-16 input with a byte order mark is
 converted to UTF-8.

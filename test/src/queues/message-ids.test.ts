@@ -165,3 +165,22 @@ test('a message keeps its publish time across redeliveries, restarts and changes
     dates,
   );
 });
+
+test('an ID that is evicted within its window causes one warning per window, and no failure', async (t) => {
+  const { system, publish } = await start({ deduplication: { window: '1m', maxIds: 2 } });
+  const { queues } = system.server.owner;
+  const warnings = t.mock.method(queues, 'warn').mock;
+  const failures = t.mock.method(queues.failures, 'note').mock;
+  await publish(['a', 'b']);
+  await system.advance(61_000);
+  await publish(['c', 'd']);
+  assert.equal(warnings.callCount(), 0);
+  await publish(['e', 'f']);
+  await system.advance(50_000);
+  await publish(['g', 'h']);
+  assert.equal(warnings.callCount(), 1);
+  assert.match(warnings.calls[0]!.arguments[2], /maxIds/);
+  await system.advance(11_000);
+  await publish(['i']);
+  assert.deepEqual([warnings.callCount(), failures.callCount()], [2, 0]);
+});

@@ -84,6 +84,8 @@ export class MessageIds {
    * an extra commit.
    */
   private obsolete: IdBlock[] = [];
+  /** Time of the last warning about `maxIds`, on the queue's clock. */
+  private warnedAt = Number.NEGATIVE_INFINITY;
   private readonly timer = new Timer({ onTimer: () => this.sweep() });
 
   constructor(private readonly queue: Queue) {}
@@ -191,9 +193,18 @@ export class MessageIds {
       if (this.sequences.get(id) === block.sequences[this.forgotten]) {
         this.sequences.delete(id);
         this.fingerprints.delete(id);
+        if (block.time > oldest && this.warnedAt <= oldest) this.warnOfEviction(block);
       }
       if (++this.forgotten === block.ids.length) this.dropOldest();
     }
+  }
+
+  /** This counts as no failure, because it is harmless for publishers that retry soon enough. */
+  private warnOfEviction({ time }: IdBlock): void {
+    const { queue } = this;
+    const { window, maxIds } = queue.options.deduplication;
+    this.warnedAt = queue.time();
+    queue.host.warn(queue, { maxIds, windowMs: window, ageMs: this.warnedAt - time }, EVICTED);
   }
 
   private dropOldest(): void {
@@ -277,6 +288,9 @@ export function decodeIds(bytes: Uint8Array): IdBlock {
   } while (!reader.done);
   return block;
 }
+
+const EVICTED =
+  'message IDs are evicted within the deduplication window, so a repeated publish may be stored twice: raise deduplication.maxIds';
 
 const conflict = (id: string): PublishRefusal => ({
   code: 'REFUSED',
