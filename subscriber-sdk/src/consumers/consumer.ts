@@ -138,6 +138,8 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   private iterated: QueueMessage | undefined = undefined;
   private readonly slice: TimeSlice;
   private life = 0;
+  /** The latest `life` whose ignored outcomes have been logged, and the latest whose silence has been. */
+  private readonly warned = { ignored: 0, silence: 0 };
   private loop: MessageIterator<QueueMessage> | undefined = undefined;
   /** Reason why the consumer ended. */
   private endedBy: TrunklineError | undefined = undefined;
@@ -296,7 +298,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     message.settled = true;
     if (!this.holds(message)) {
       if (message.life === 0) this.warnOfTimeout(message);
-      else this.warnOfLostSession(`the outcome of message ${message.sequence} is ignored`);
+      else this.warnOfLostSession(message);
       return;
     }
     if (this.unsettled.size > 0) this.release(message);
@@ -314,12 +316,21 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     if (silence <= liveness.allowed) return;
     const { life } = this;
     void this.settlements.confirmed().then(() => {
-      if (this.life !== life) this.warnOfLostSession(`an outcome that followed ${silence} ms of silence may be lost`);
+      if (this.life !== life) this.warnOfSilence(life, silence);
     });
   }
 
-  private warnOfLostSession(what: string): void {
-    if (this.state === 'ended') return;
+  private warnOfLostSession({ life, sequence }: QueueMessage): void {
+    if (this.state === 'ended' || life <= this.warned.ignored) return;
+    this.warned.ignored = life;
+    const text = `the outcome of message ${sequence} is ignored: its session has ended. The same applies to the other jobs of that session. See the dispatcher's log for the cause`;
+    this.side.log.warn({ code: this.code }, text);
+  }
+
+  private warnOfSilence(life: number, silence: number): void {
+    if (this.state === 'ended' || life <= this.warned.silence) return;
+    this.warned.silence = life;
+    const what = `an outcome that followed ${silence} ms of silence may be lost`;
     const remedy =
       "If a job blocks the event loop, move it to a thread or raise the dispatcher's session.patience, which applies regardless of ackTimeout";
     this.side.log.warn({ code: this.code }, `${what}: its session has ended. ${remedy}`);

@@ -46,3 +46,22 @@ test('the worker and the dispatcher name session.patience when a job blocks for 
     'the dispatcher warns',
   );
 });
+
+test('the jobs of a lost session cause one warning, which does not blame the event loop', async (t) => {
+  const local = await InProcessDaemon.start(t, services);
+  const warnings: string[] = [];
+  const log = { ...silentLog, warn: (_fields: object, text: string) => void warnings.push(text) };
+  await using client = await connect(local.address, { log });
+  const [worker] = local.dispatcher.peers.values();
+  await using publisher = await connectPublisher(local.address, quiet);
+  await publisher.publishMany(1, [{}, {}, {}]);
+  let started = 0;
+  client.consume(1, { group: 'g', concurrency: 3 }, async ({ signal }) => {
+    if (++started <= 3) await new Promise((resolve) => signal.addEventListener('abort', resolve));
+  });
+  await until(() => started === 3, 'the jobs run');
+  worker!.session.close('SESSION_LOST', 'the connection broke', true);
+  await until(() => started === 6, 'the jobs run again');
+  assert.equal(warnings.filter((text) => text.includes('is ignored')).length, 1);
+  assert.doesNotMatch(warnings.join(), /event loop/);
+});
