@@ -29,7 +29,13 @@ export async function withNameResolved(command: Command, kind: 'live' | 'queue',
   const takesRange = command.operands.startsWith('CODE[-CODE]');
   if (matches.length === 1 && (match.from === match.to || takesRange)) return input.resolved(codesText(match));
   const choices = matches.map((each) => `${codesText(each)}${each.vhost ? ` (vhost ${each.vhost})` : ''}`);
-  throw new Failure(Exit.USAGE, `the name ${shown} belongs to several codes: use one of ${choices.join(', ')}`);
+  const caution = matches.some(({ vhost }) => vhost)
+    ? ' (look it up each time, because the code of an AMQP queue can change)'
+    : '';
+  throw new Failure(
+    Exit.USAGE,
+    `the name ${shown} belongs to several codes: use one of ${choices.join(', ')}${caution}`,
+  );
 }
 
 async function lookUp(input: Input, name: string, queue: boolean): Promise<Match[]> {

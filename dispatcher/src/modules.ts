@@ -245,6 +245,7 @@ export class Modules {
         providerMessages: providers,
         pushes: this.pushes,
         sourceRunners: this.sourceRunners,
+        localQueues: () => this.queues,
         queuesHost: this.queuesHost(),
       },
       this.admin,

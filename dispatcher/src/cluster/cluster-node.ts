@@ -8,6 +8,7 @@ import type { ProviderMessages } from '../protocol/provider-messages.js';
 import type { ProviderSessions } from '../protocol/provider-sessions.js';
 import type { Pushes } from '../protocol/pushes.js';
 import type { SourceRunners } from '../protocol/sources/source-runners.js';
+import type { Queues } from '../queues/index.js';
 import type { Recorder } from '../streams/recorder.js';
 import type { Registry } from '../streams/registry.js';
 import type { CodeOwners } from '../table/code-owners.js';
@@ -41,6 +42,7 @@ export interface ClusterHost {
   readonly providerSessions: ProviderSessions;
   readonly pushes: Pushes;
   readonly sourceRunners: SourceRunners;
+  readonly localQueues: () => Queues;
   readonly queuesHost: QueuesHost;
   /** Returns the current assignment of queues to nodes. */
   homes(): QueueHomes;
@@ -72,7 +74,7 @@ export class ClusterNode implements Cluster {
     this.router = new StreamRouter(host, options, this.credentials.token, () => this.disconnectClients());
     const routeTo = (node: string) => this.router.routeTo(host.homes().resolve(node));
     const absences = new PlannedAbsences(this.router, host.homes);
-    this.services = new NodeServices({ core, transport, self: options.node, routeTo }, host.homeOf, host.homes, {
+    this.services = new NodeServices({ core, transport, self: options.node, routeTo }, host, {
       isPlanned: (home) => absences.has(home),
       returnPost: (peer) => host.queuesHost.queueMessages.returnPost(peer),
     });

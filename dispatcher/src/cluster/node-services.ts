@@ -1,28 +1,33 @@
 import { OFFSET, readU32 } from '@trunkline/proto';
 import type { Peer } from '../peers/peer.js';
+import type { Queues } from '../queues/index.js';
 import type { QueueHomes } from '../table/queue-homes.js';
 import type { Handovers } from './queues/home-session.js';
+import { QueueNames } from './queues/queue-names.js';
 import { RemoteQueues } from './queues/remote-queues.js';
 import { NodeCalls } from './rpc/node-calls.js';
 import { type NodeNetwork, NodeType } from './rpc/node-session.js';
 import { Tunnels } from './rpc/tunnels.js';
+
+interface QueuePlaces {
+  /** Returns the other node that stores the queue with the given code. */
+  homeOf(code: number): string | undefined;
+  homes(): QueueHomes;
+  localQueues(): Queues;
+}
 
 /** Bundles the traffic between nodes other than live streams: remote queues, RPC calls and AMQP tunnels. */
 export class NodeServices {
   readonly queues: RemoteQueues;
   readonly calls: NodeCalls;
   readonly tunnels: Tunnels;
+  readonly names: QueueNames;
 
-  /** @param homeOf Returns the other node that stores the queue with the given code. */
-  constructor(
-    network: NodeNetwork,
-    homeOf: (code: number) => string | undefined,
-    homes: () => QueueHomes,
-    handovers: Handovers,
-  ) {
+  constructor(network: NodeNetwork, { homeOf, homes, localQueues }: QueuePlaces, handovers: Handovers) {
     this.queues = new RemoteQueues(network, homeOf, homes, handovers);
     this.calls = new NodeCalls(network);
     this.tunnels = new Tunnels(network);
+    this.names = new QueueNames({ network, calls: this.calls, handovers, homes, local: localQueues });
   }
 
   /** Handles consecutive RPC or tunnel messages from another node. */

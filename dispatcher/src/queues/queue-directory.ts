@@ -19,6 +19,8 @@ export interface QueueEntry {
    * `autoDelete` if it is deleted when unused.
    */
   lifetime?: 'temporary' | 'autoDelete';
+  /** Set for an AMQP queue that belongs to one connection. */
+  exclusive?: boolean;
 }
 
 /** Indexes queues by service code, by AMQP name and by `Queue` instance. */

@@ -40,3 +40,19 @@ test('posts outlast restarts of a fixed home, but not a crash', requires('nats-s
   }
   await assertNoWaitAfterCrash(system, 'a', 'b');
 });
+
+test('posts to an AMQP name outlast handovers of replicated queues', requires('nats-server'), async () => {
+  const amqp = { address: '127.0.0.1:0', codes: '41-50' };
+  await using system = await ReplicatedCluster.create({ ...settings, services: [], amqp });
+  await system.start('a');
+  await system.roles({ a: 'home' });
+  await (await system.amqp('a')).channel.assertQueue('mail');
+  await system.start('d');
+  for (const [home, standby] of ['ab', 'ba'] as Iterable<string>[]) {
+    await system.start(standby!);
+    await system.roles({ [home!]: 'home', [standby!]: 'standby', d: '' });
+    await assertPostsOutlast(system, [standby!, 'd'], () => system.stop(home!), 'mail');
+  }
+  await system.node('a').dispatcher.kill();
+  assert.equal((await postToQueue(system.http('d'), '5m', 1, 'mail')).status, 503);
+});

@@ -5,8 +5,8 @@ import type { ReplicatedCluster } from '../replication/replicated-cluster.js';
 const LINES = [1, 1, 1, 3, 40];
 const PADDING = 'x'.repeat(4000);
 
-export async function postToQueue(url: string, timeout: string, lines = 1) {
-  const response = await fetch(`${url}/queues/41?timeout=${timeout}`, {
+export async function postToQueue(url: string, timeout: string, lines = 1, target = '41') {
+  const response = await fetch(`${url}/queues/${target}?timeout=${timeout}`, {
     method: 'POST',
     headers: { 'content-type': 'application/x-ndjson' },
     body: `{"body":"${PADDING}"}\n`.repeat(lines),
@@ -15,14 +15,19 @@ export async function postToQueue(url: string, timeout: string, lines = 1) {
 }
 
 /** Posts to queue 41 at the nodes throughout an event, and checks that every line is stored once and in order. */
-export async function assertPostsOutlast(system: ReplicatedCluster, nodes: string[], event: () => Promise<void>) {
+export async function assertPostsOutlast(
+  system: ReplicatedCluster,
+  nodes: string[],
+  event: () => Promise<void>,
+  target = '41',
+) {
   const before = (await system.depth(nodes[0]!, 41))!;
   const replies: { status: number; text: string }[] = [];
   let isOver = false;
   const posters = nodes.flatMap((node) =>
     LINES.map(async (lines) => {
       const url = system.http(node);
-      while (!isOver) replies.push(await postToQueue(url, '1m', lines));
+      while (!isOver) replies.push(await postToQueue(url, '1m', lines, target));
     }),
   );
   try {

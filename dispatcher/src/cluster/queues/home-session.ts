@@ -13,6 +13,7 @@ import type { Peer } from '../../peers/peer.js';
 import { POST_RETURNED, type QueueMessages } from '../../protocol/queue-messages.js';
 import { type NodeNetwork, NodeSession, type NodeSessionEvents } from '../rpc/node-session.js';
 import { SendQueue } from '../rpc/send-queue.js';
+import type { PinnedPosts } from './pinned-posts.js';
 import type { PostSessions } from './post-sessions.js';
 import { DRAIN_CALL, RemoteConsumer } from './remote-consumer.js';
 import { RemotePublishers, sendAgain, unavailableMessage } from './remote-publishers.js';
@@ -31,6 +32,7 @@ export interface Proxying {
   readonly network: NodeNetwork;
   readonly handovers: Handovers;
   readonly posts: PostSessions;
+  readonly pinned: PinnedPosts;
 }
 
 /**
@@ -176,6 +178,8 @@ export class HomeSession implements NodeSessionEvents {
   // ---- Events from the home node ----
 
   onOpen(): void {
+    // The end of the client's session also drops the messages that wait for this one.
+    if (this.proxying.pinned.failIfMoved(this.peer)) return;
     for (const consumer of this.consumers.values()) consumer.sendRequest();
     this.publishers.onHomeAvailable();
   }
@@ -187,7 +191,7 @@ export class HomeSession implements NodeSessionEvents {
   }
 
   startsOver({ code }: TrunklineError): boolean {
-    if (!this.isPost || code !== POST_RETURNED) return false;
+    if (!this.isPost || code !== POST_RETURNED || this.proxying.pinned.has(this.peer)) return false;
     this.publishers.askAll();
     return true;
   }

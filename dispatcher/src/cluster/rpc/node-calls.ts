@@ -14,7 +14,16 @@ import { type NodeNetwork, NodeSession, type NodeSessionEvents, NodeType, unavai
 import { SendQueue } from './send-queue.js';
 
 /** Maps each kind of RPC call to the code in its message header. */
-const callCodes = { admin: 1, metrics: 2, management: 3, record: 4, transition: 5, push: 6, rows: 7 } as const;
+const callCodes = {
+  admin: 1,
+  metrics: 2,
+  management: 3,
+  record: 4,
+  transition: 5,
+  push: 6,
+  rows: 7,
+  queueName: 8,
+} as const;
 export type CallKind = keyof typeof callCodes;
 type CallHandler = (request: Uint8Array) => Promise<Uint8Array>;
 

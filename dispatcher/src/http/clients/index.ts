@@ -26,6 +26,7 @@ import { invalidOption, type Options } from './options.js';
 import { pooledMessage } from './pooled-bytes.js';
 import { Post } from './post.js';
 import { BODY_TYPES, type BodyType, metaOf, Publication } from './publish.js';
+import { QueueTarget } from './queue-target.js';
 import { RequestAnswer } from './request-answer.js';
 import { arrivedBody, RequestBodies, SHORT_BODY } from './request-bodies.js';
 import type { Route } from './routes.js';
@@ -83,7 +84,7 @@ interface OpenCall {
   readonly session: LocalSession;
   readonly peer: Peer;
   readonly code: number;
-  /** Undefined for a queue or an unknown code. */
+  /** Undefined for an unknown code. */
   readonly service: Service | undefined;
 }
 
@@ -222,7 +223,7 @@ export class HttpClients implements StreamServices {
   }
 
   /** Opens the session of a call, and passes it to `serve`. The session ends with the response. */
-  private inSession(call: Call, serve: (opened: OpenCall) => Promise<void> | void, after?: EventId): void {
+  private inSession(call: Call, serve: (session: LocalSession) => Promise<void> | void, after?: EventId): void {
     const { route, request, response, address, token } = call;
     this.gate.becomeSession(request);
     this.inTurn(call, () => {
@@ -233,7 +234,7 @@ export class HttpClients implements StreamServices {
       // Naming an open session as the previous one would cancel its subscription, but the ID may come from another tab.
       const previous = after === undefined || this.streams.has(after.session) ? undefined : fromBase64(after.session);
       const verifying = session.open(token, previous);
-      const proceed = () => serve(this.authorize(session, route));
+      const proceed = () => serve(session);
       return verifying === undefined ? proceed() : verifying.then(proceed);
     });
   }
@@ -250,14 +251,12 @@ export class HttpClients implements StreamServices {
     return session;
   }
 
-  private authorize(session: LocalSession, { verb, target }: Route): OpenCall {
+  private authorize(session: LocalSession, { target }: Route): OpenCall {
     const { dispatcher } = this;
     const { peer } = session;
-    const permission = verb === 'publish' ? 'publish' : 'subscribe';
-    const code = resolveTarget(dispatcher.configuration, peer, permission, target);
+    const code = resolveTarget(dispatcher.configuration, peer, 'subscribe', target);
     const isQueue = dispatcher.owners.find(code)?.kind === 'queue';
-    if (isQueue && verb !== 'publish')
-      throw invalidOption(`${code} is a queue, which HTTP clients can only publish to`);
+    if (isQueue) throw invalidOption(`${code} is a queue, which HTTP clients can only publish to`);
     return { session, peer, code, service: dispatcher.registry.service(code) };
   }
 
@@ -276,7 +275,7 @@ export class HttpClients implements StreamServices {
     options.choice('output');
     const terms = { format, after, heartbeat: options.heartbeat, isLive: options.choice('start') === 'live' };
     const resumed = request.method === 'HEAD' ? undefined : after;
-    this.inSession(call, (opened) => this.serveStream(call, opened, terms), resumed);
+    this.inSession(call, (session) => this.serveStream(call, this.authorize(session, call.route), terms), resumed);
     // Node.js accepts one connection per iteration, and pages that reconnect together are cheaper to serve together.
     this.steps.expectMore();
   }
@@ -362,7 +361,8 @@ export class HttpClients implements StreamServices {
 
   /** @param body The body of a `request`, if it has been read. */
   private subscribe(call: Call, single: SingleCall, body?: Buffer): void {
-    this.inSession(call, (opened) => {
+    this.inSession(call, (session) => {
+      const opened = this.authorize(session, call.route);
       const { service } = opened;
       if (single.isValue)
         return this.awaitAnswer(call, single, opened, call.options.params(service?.paramsSchema?.rule));
@@ -408,19 +408,24 @@ export class HttpClients implements StreamServices {
   private publish(call: Call): void {
     const { timeout } = call.options;
     const meta = metaOf(call.options, call.request.headers['idempotency-key']?.toString());
-    this.inSession(call, (opened) => this.store(call, opened, meta, timeout));
+    this.inSession(call, (session) => this.store(call, session, meta, timeout));
   }
 
-  private async store(call: Call, { session, code }: OpenCall, meta: Partial<Meta>, timeout: number): Promise<void> {
+  private async store(call: Call, session: LocalSession, meta: Partial<Meta>, timeout: number): Promise<void> {
     const { request, response } = call;
-    const publication = new Publication(session, code);
+    const target = new QueueTarget(this.dispatcher, session.peer, call.route, timeout);
+    const found = target.resolve();
+    let code = found instanceof Promise ? await found : found;
     const type = bodyTypeOf(request);
     const isLines = type === 'application/x-ndjson';
     const read = this.bodies.read(response, MAX_PUBLISH_BODY, this.dispatcher.queues.find(code));
     const body = read instanceof Promise ? await read : read;
+    // An AMQP name may have moved to another code while the client was sending.
+    if (found instanceof Promise && read instanceof Promise) code = await target.resolve();
+    const publication = new Publication(session, code);
     if (isLines) await publication.parseLines(body, meta);
     else publication.parseMessage(body, type === 'application/json', meta);
-    const error = await publication.store(timeout);
+    const error = await publication.store(target.timeout);
     session.close(CALL_OVER);
     const { sequences } = publication;
     if (error?.code === 'TIMEOUT') this.dispatcher.core.failures.note('publish', error.message, code);

@@ -26,8 +26,9 @@ export const optionSchemas = {
   key: { type: 'string', description: 'Key of the message.' },
   tag: { type: 'string', description: 'Tag of the message.' },
   id: { type: 'string', description: 'Message ID for deduplication, like the Idempotency-Key header.' },
-  ttl: { type: 'string', description: 'Time after which the message expires, such as 5m.' },
+  ttl: { type: 'string', description: 'Time after which the message expires, such as 5m. It includes the delay.' },
   delay: { type: 'string', description: 'Time before which the message is not delivered, such as 30s.' },
+  vhost: { type: 'string', description: 'AMQP virtual host in which the name of the queue is resolved. Default: /.' },
 } as const;
 export type OptionName = keyof typeof optionSchemas;
 type Choice = 'removals' | 'start' | 'overflow' | 'output';
@@ -41,7 +42,7 @@ export const optionsOf: Readonly<Record<Verb, readonly OptionName[]>> = {
   value: ['filter', 'output', 'timeout'],
   request: ['output', 'timeout'],
   push: ['key', 'tag', 'timeout'],
-  publish: ['key', 'tag', 'id', 'ttl', 'delay', 'timeout'],
+  publish: ['key', 'tag', 'id', 'ttl', 'delay', 'timeout', 'vhost'],
 };
 
 /**

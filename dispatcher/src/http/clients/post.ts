@@ -57,8 +57,9 @@ export class Post {
     { target, options }: Route,
   ) {
     const code = resolveTarget(dispatcher.configuration, user, 'provide', target);
-    if (dispatcher.owners.find(code)?.kind === 'queue')
-      throw invalidOption(`${code} is a queue: post to /queues/${code}`);
+    const owner = dispatcher.owners.find(code);
+    if (owner?.kind === 'queue')
+      throw invalidOption(`${code} is a queue: post to /queues/${owner.queue.by === 'amqp' ? 'NAME' : code}`);
     const service = dispatcher.registry.service(code);
     if (service === undefined) throw unknownService(code);
     if (!service.definition.push) throw notPushed(code);

@@ -51,9 +51,15 @@ function decoded(segment: string): string | undefined {
   }
 }
 
+/** @throws TrunklineError OPTION_INVALID */
+export function decodeTarget(segment: string): string {
+  const target = decoded(segment);
+  if (target === undefined) throw invalidOption('the path has an invalid percent-encoding');
+  return target;
+}
+
 /**
- * Resolves the code or name in a path, and checks that the session may use it. A restricted role gets the same error for
- * an unknown name as for a forbidden one, so it cannot find out which names exist.
+ * Resolves the code or configured name in a path, and checks that the session may use it.
  * @throws TrunklineError FORBIDDEN, UNKNOWN_SERVICE or OPTION_INVALID.
  */
 export function resolveTarget(
@@ -62,20 +68,30 @@ export function resolveTarget(
   verb: Permission,
   segment: string,
 ): number {
-  const target = decoded(segment);
-  if (target === undefined) throw invalidOption('the path has an invalid percent-encoding');
+  const target = decodeTarget(segment);
   const code = findTarget(configuration, verb, segment);
-  const { role } = peer.principal;
-  const shown = shortened(target);
-  if (code === undefined ? !role.allowsAll(verb, 1, MAX_CODE) : !role.allows(verb, code)) {
-    peer.core.audit.note(peer.subject, verb, code === undefined ? shown : `${code}`, 'FORBIDDEN');
-    throw role.refusal(verb === 'provide' ? `lacks the permission "provide" for ${shown}` : `may not use ${shown}`);
-  }
+  authorizeTarget(peer, verb, target, code);
   if (code !== undefined) return code;
+  const shown = shortened(target);
   const kind = verb === 'publish' ? 'queue' : 'live service';
   const isAmbiguous = namesOf(configuration)[verb].get(target) === AMBIGUOUS;
   const problem = isAmbiguous
     ? `the name ${shown} belongs to several codes: use a code`
-    : `no ${kind} is named ${shown}${verb === 'publish' ? ' in the configuration: for a queue that was declared at run time, use its code' : ''}`;
+    : `no ${kind} is named ${shown}`;
   throw new TrunklineError('UNKNOWN_SERVICE', problem);
+}
+
+/** A restricted role is refused an unknown name like a forbidden one, so it cannot find out which names exist. */
+export function allowsTarget({ principal: { role } }: TargetUser, verb: Permission, code: number | undefined): boolean {
+  return code === undefined ? role.allowsAll(verb, 1, MAX_CODE) : role.allows(verb, code);
+}
+
+/** @throws TrunklineError FORBIDDEN */
+export function authorizeTarget(peer: TargetUser, verb: Permission, target: string, code: number | undefined): void {
+  if (allowsTarget(peer, verb, code)) return;
+  const shown = shortened(target);
+  peer.core.audit.note(peer.subject, verb, code === undefined ? shown : `${code}`, 'FORBIDDEN');
+  throw peer.principal.role.refusal(
+    verb === 'provide' ? `lacks the permission "provide" for ${shown}` : `may not use ${shown}`,
+  );
 }

@@ -171,6 +171,7 @@ export class AmqpQueue implements QueueDestination {
     const { queue, declaration } = entry;
     if (this.owner !== undefined || this.name.startsWith(GENERATED_PREFIX)) entry.lifetime = 'temporary';
     else if (this.autoDelete || this.args.expires !== undefined) entry.lifetime = 'autoDelete';
+    if (this.owner !== undefined) entry.exclusive = true;
     const level = new PriorityLevel(this, priority, declaration.code, queue);
     this.host.context.owners.set(declaration.code, this);
     const at = this.levels.findIndex((other) => other.priority < priority);
