@@ -20,6 +20,7 @@ import type { Binding, QueueDestination } from '../routing/exchange.js';
 import type { VirtualHost } from '../virtual-host.js';
 import { overflowQueues } from './dead-letters.js';
 import { engineOptions } from './engine-options.js';
+import { IgnoredSettings } from './ignored-settings.js';
 import { LengthLimit } from './length-limit.js';
 import { PriorityLevel } from './priority-level.js';
 import { inequivalent, QueueArguments } from './queue-arguments.js';
@@ -78,6 +79,8 @@ export class AmqpQueue implements QueueDestination {
   private lastUse: number;
   limit: LengthLimit | undefined = undefined;
   private expiry: Timer | undefined = undefined;
+  /** Set for a configured queue. */
+  private ignored: IgnoredSettings | undefined = undefined;
 
   private constructor(
     readonly host: VirtualHost,
@@ -148,6 +151,8 @@ export class AmqpQueue implements QueueDestination {
     const durable = entry.declaration.options.storage === 'disk';
     const args = QueueArguments.read(EMPTY_TABLE, name);
     const queue = new AmqpQueue(host, { name, durable, autoDelete: false, args, owner: undefined }, true);
+    queue.ignored = new IgnoredSettings(host, name);
+    queue.ignored.checkPolicies();
     queue.attach(0, entry);
     return queue;
   }
@@ -225,6 +230,7 @@ export class AmqpQueue implements QueueDestination {
    * configuration.
    */
   applyPolicies(): void {
+    this.ignored?.checkPolicies();
     const args = this.args.under(this.host.policies.definitionFor(this.args.type, this.name));
     if (this.configured || args === this.args) return;
     this.args = args;
@@ -262,6 +268,7 @@ export class AmqpQueue implements QueueDestination {
     const { place, durable, autoDelete } = this;
     if (this.owner !== (given.exclusive ? connection : undefined)) throw this.locked();
     if (durable !== given.durable) throw inequivalent('durable', `'${durable}'`, `'${given.durable}'`, place);
+    this.ignored?.checkDeclaration(given);
     // Accept any arguments when a client redeclares a queue that is defined in the configuration file, because the
     // client cannot know the configured values.
     if (this.configured) return;

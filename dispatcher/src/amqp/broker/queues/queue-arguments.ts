@@ -94,6 +94,8 @@ const quorumChecks: ArgumentChecks = new Map<string, ArgumentCheck>([
   ['x-quorum-initial-group-size', count],
 ]);
 
+export const isQueueArgument = (name: string): boolean => classicChecks.has(name) || quorumChecks.has(name);
+
 const streamArguments = ['x-initial-cluster-size', 'x-max-age', 'x-stream-max-segment-size-bytes'];
 
 /** The arguments that a queue type or a consumer accepts, and those that belong to another queue type. */
