@@ -361,7 +361,14 @@ class BlockingQueues:
         """
         check_listener("on_progress", on_progress, plain=True)
         redrive = _Redrive(
-            self._queues, code=code, filter=filter, group=group, to=to, limit=limit, keepXDeath=keep_x_death, dryRun=dry_run
+            self._queues,
+            code=code,
+            filter=filter,
+            group=group,
+            to=to,
+            limit=limit,
+            keepXDeath=keep_x_death,
+            dryRun=dry_run,
         )
         while True:
             total = self._wait(redrive.step)
