@@ -195,7 +195,8 @@ export class Worker {
  */
 export function profiling(role) {
   if (!(process.env.BENCH_PROFILE ?? '').split(',').includes(role)) return [];
-  return ['--cpu-prof', `--cpu-prof-dir=${process.env.BENCH_PROFILE_DIR ?? 'profiles'}`];
+  // A server runs in the temporary folder, so a profile at a relative path would be deleted with it.
+  return ['--cpu-prof', `--cpu-prof-dir=${resolvePath(process.env.BENCH_PROFILE_DIR ?? 'profiles')}`];
 }
 
 /** Kills all child processes and removes the temporary folder. Called on every exit of the benchmark. */
