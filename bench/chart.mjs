@@ -44,6 +44,10 @@ const sections = [
     includes: (row) => row.unit === 'µs' && /^(latency|cold-latency|queue-live)/.test(row.name),
     logarithmic: true,
   },
+  {
+    title: 'A bad day, server CPU time per job, µs (shorter is better)',
+    includes: (row) => row.name.startsWith('bad-'),
+  },
 ];
 
 export function chart({ rows, machine, date }) {

@@ -5,7 +5,7 @@ import { BASE, compared, inTurns } from './lib/builds.mjs';
 import { flushMs, machine, packageVersion, watchStealTime } from './lib/machine.mjs';
 import { readOptions, usage } from './lib/options.mjs';
 import { NotInstalledError, runCleanly } from './lib/processes.mjs';
-import { loadQueueSystem, queueSystemNames } from './lib/queue-system.mjs';
+import { badDaySystemNames, loadQueueSystem, queueSystemNames } from './lib/queue-system.mjs';
 import { evaluate, rowText, summary, systemsWithoutMessages } from './lib/report.mjs';
 import { loadSystem, systemNames } from './lib/system.mjs';
 
@@ -26,6 +26,7 @@ const files = [
   'queues',
   'amqp',
   'many-queues',
+  'bad-day',
   'nodes',
   'replicated',
 ];
@@ -35,6 +36,7 @@ const systemsOf = {
   live: systemNames,
   queues: queueSystemNames,
   amqp: amqpSystemNames,
+  'bad-day': badDaySystemNames,
   nodes: ['trunkline', 'nats'],
   replicated: ['trunkline', 'nats', 'rabbitmq'],
 };
@@ -42,6 +44,7 @@ const loaders = {
   live: loadSystem,
   queues: loadQueueSystem,
   amqp: loadAmqpSystem,
+  'bad-day': loadQueueSystem,
   nodes: loadSystem,
   replicated: loadSystem,
 };

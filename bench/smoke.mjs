@@ -1,4 +1,4 @@
-// Checks that the adapter of one system works: `node bench/smoke.mjs live|queues|amqp SYSTEM`. The adapter runs for a
+// Checks that the adapter of one system works: `node bench/smoke.mjs GROUP SYSTEM`. The adapter runs for a
 // moment in the same client processes that the scenarios use. `--list` prints all groups and systems.
 import { AmqpSetup } from './lib/amqp-setup.mjs';
 import { amqpSystemNames, loadAmqpSystem } from './lib/amqp-system.mjs';
@@ -7,9 +7,10 @@ import { ProcessGroup } from './lib/process-group.mjs';
 import { NotInstalledError, runCleanly } from './lib/processes.mjs';
 import { PushSetup } from './lib/push-setup.mjs';
 import { QueueSetup } from './lib/queue-setup.mjs';
-import { loadQueueSystem, queueSystemNames } from './lib/queue-system.mjs';
+import { badDaySystemNames, loadQueueSystem, queueSystemNames } from './lib/queue-system.mjs';
 import { StreamSetup } from './lib/stream-setup.mjs';
 import { loadSystem, systemNames } from './lib/system.mjs';
+import { openWorkload, workloads } from './scenarios/bad-day.mjs';
 import http, { openHttp, requestText, VALUE } from './scenarios/http.mjs';
 import httpWork, { openWork, operations, PLAIN } from './scenarios/http-work.mjs';
 import idle from './scenarios/idle.mjs';
@@ -134,10 +135,18 @@ function checkAmqp(system) {
   });
 }
 
+async function checkBadDay(system) {
+  for (const workload of workloads.filter(({ systems }) => systems.includes(system.name))) {
+    await withSetup(openWorkload(workload, system), (setup) => setup.measure(workload.loads.smoke));
+    console.log(`ok: ${workload.title}`);
+  }
+}
+
 const groups = new Map([
   ['live', { names: systemNames, load: loadSystem, check: checkLive }],
   ['queues', { names: queueSystemNames, load: loadQueueSystem, check: checkQueues }],
   ['amqp', { names: amqpSystemNames, load: loadAmqpSystem, check: checkAmqp }],
+  ['bad-day', { names: badDaySystemNames, load: loadQueueSystem, check: checkBadDay }],
 ]);
 
 await runCleanly(async () => {
@@ -148,7 +157,7 @@ await runCleanly(async () => {
   }
   const group = groups.get(groupName);
   if (!group?.names.includes(name)) {
-    console.error('Usage: node bench/smoke.mjs live|queues|amqp SYSTEM (--list prints the systems)');
+    console.error('Usage: node bench/smoke.mjs live|queues|amqp|bad-day SYSTEM (--list prints the systems)');
     return 2;
   }
   const system = await group.load(name);

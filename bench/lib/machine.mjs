@@ -90,15 +90,34 @@ export function residentBytes(pid, field = 'VmRSS') {
   }
 }
 
-/** Returns the CPU time that a process has used in seconds, or undefined if `/proc` is unavailable. */
-export function cpuSeconds(pid) {
+/** Returns a process's parent, its CPU ticks and those of its reaped children, or undefined if it cannot be read. */
+function processStat(pid) {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    const setups = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-    return (Number(setups[11]) + Number(setups[12])) / TICKS_PER_SECOND;
+    const fields = stat
+      .slice(stat.lastIndexOf(')') + 2)
+      .split(' ')
+      .map(Number);
+    return { pid, parent: fields[1], ticks: fields[11] + fields[12], reapedTicks: fields[13] + fields[14] };
   } catch {
     return undefined;
   }
+}
+
+/** Returns the CPU time that a process has used in seconds, or undefined if `/proc` is unavailable. */
+export function cpuSeconds(pid) {
+  const stat = processStat(pid);
+  return stat === undefined ? undefined : stat.ticks / TICKS_PER_SECOND;
+}
+
+/** Like `cpuSeconds`, but includes all descendants of the process. Unlike `cpuOf`, it counts threads that have exited. */
+export function treeCpuSeconds(rootPid) {
+  const root = processStat(rootPid);
+  if (root === undefined) return undefined;
+  const all = readdirSync('/proc').map(Number).filter(Number.isInteger).map(processStat);
+  const total = ({ pid, ticks, reapedTicks }) =>
+    all.filter((each) => each?.parent === pid).reduce((sum, child) => sum + total(child), ticks + reapedTicks);
+  return total(root) / TICKS_PER_SECOND;
 }
 
 /** Runs `action`, and returns its result and the CPU time of the processes meanwhile, in seconds. */

@@ -6,6 +6,7 @@ export const usage = `Usage:
   npm run bench -- [options]          Calls and live streams
   npm run bench -- queues [options]   Durable queues
   npm run bench -- amqp [options]     AMQP clients
+  npm run bench -- bad-day [options]  Large queues with retries, delays, expiry and overflow
   npm run bench -- nodes [options]    Clusters
   npm run bench -- replicated [options]  Replicated queues on three nodes
   npm run bench -- live queues [options]  Several groups in one run
@@ -18,6 +19,7 @@ Options:
                   live streams: nats, nats-c, redis, mosquitto, rabbitmq, nchan, nginx, limit, views, handler, trunkline-ws, nats-ws
                   queues: redis-stream, rabbitmq-quorum, rabbitmq-classic, jetstream, redis-raw, jetstream-raw
                   amqp: rabbitmq
+                  bad-day: bullmq, rabbitmq-quorum, rabbitmq-classic
                   replicated: nats, rabbitmq
   --against DIR Compare with the built checkout in DIR instead of the peers, in alternating short windows
   --json FILE   Write the machine, the versions and every round to FILE

@@ -4,6 +4,7 @@
  *
  *   name, title, client    `client` is the npm package of the system's Node.js client, or a description of the client.
  *   guarantee              Durability of a confirmed message, if the message is not flushed to disk.
+ *   queueType              The `x-queue-type` of an AMQP broker's queues.
  *   version()              Returns the server version. Throws NotInstalledError if the server is not installed.
  *   start()                Starts the server with its data in `scratch()` and returns { url, pid, stop() }.
  *   connect(url)           Runs in a client process and returns a client:
@@ -14,6 +15,11 @@
  *                                       acknowledged after `onMessage(body)` returns.
  *     jobs(queue, concurrency, handle)  Creates a queue with a worker that awaits `handle(data)`, and returns an async
  *                                       function that adds a job. Only `queue-jobs` calls it, and no other method.
+ *     backlog(queue, retry)  Creates a queue for the `bad-day` jobs. `retry` is undefined or { attempts, delayMs, jitter }:
+ *                            the delay doubles after each attempt, and is lengthened by up to the share `jitter`.
+ *       add(jobs)                  Adds a batch of { data, delayMs }.
+ *       work(concurrency, handle)  Starts a worker that awaits `handle(data)`, and returns a function that stops it.
+ *       counts()                   Returns the server's numbers of jobs as { unfinished, failed }.
  */
 export const queueSystemNames = [
   'trunkline',
@@ -25,6 +31,8 @@ export const queueSystemNames = [
   'jetstream-raw',
   'bullmq',
 ];
+
+export const badDaySystemNames = ['trunkline', 'bullmq', 'rabbitmq-quorum', 'rabbitmq-classic'];
 
 /** Maximum number of unacknowledged messages per consumer, for systems that have such a setting. */
 export const WINDOW = 4096;

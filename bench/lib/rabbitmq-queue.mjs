@@ -10,6 +10,7 @@ export function rabbitQueue(type) {
     name: `rabbitmq-${type}`,
     title: `RabbitMQ, ${type} queue`,
     client: 'amqplib',
+    queueType: type,
     version: rabbitmq.version,
     warning: rabbitmq.warning,
     start: rabbitmq.start,

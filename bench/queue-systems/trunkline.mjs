@@ -7,6 +7,7 @@ import live from '../systems/trunkline.mjs';
 
 /** First service code of the queues that the benchmark declares at run time. */
 const FIRST_QUEUE = 5000;
+const FIRST_DEAD_LETTER_QUEUE = 4000;
 
 export default {
   name: 'trunkline',
@@ -72,6 +73,7 @@ export default {
         await from.consume(code, { group: 'workers', concurrency }, (message) => handle(message.json())).accepted;
         return (data) => to.publish(code, data);
       },
+      backlog: async (queue, retry) => createBacklog(await publisher(), await subscriber(), queue, retry),
       async consume(queue, group, onMessage) {
         const handler = (message) => onMessage(message.body);
         const consumer = (await subscriber()).consume(FIRST_QUEUE + queue, { group, window: WINDOW }, handler);
@@ -80,3 +82,32 @@ export default {
     };
   },
 };
+
+function retryOptions({ attempts, delayMs, jitter }) {
+  return { maxDeliveries: attempts, retry: { immediateRetries: 0, initialDelay: `${delayMs}ms`, factor: 2, jitter } };
+}
+
+async function createBacklog(publisher, client, queue, retry) {
+  const [code, deadLetter] = [FIRST_QUEUE + queue, FIRST_DEAD_LETTER_QUEUE + queue];
+  await client.queues.declare(deadLetter, { storage: 'disk' });
+  await client.queues.declare(code, { storage: 'disk', deadLetter, ...(retry && retryOptions(retry)) });
+  return {
+    add: (batch) =>
+      publisher.publishMany(
+        code,
+        batch.map(({ data, delayMs }) => ({ body: data, delayMs })),
+      ),
+    async work(concurrency, handle) {
+      const consumer = client.consume(code, { group: 'workers', concurrency }, (message) => handle(message.json()));
+      consumer.on('error', (error) => {
+        if (error.code !== 'HANDLER_FAILED') console.error(error);
+      });
+      await consumer.accepted;
+      return () => consumer.stop();
+    },
+    async counts() {
+      const lengths = new Map((await client.queues.list()).map((each) => [each.code, each.messages]));
+      return { unfinished: lengths.get(code), failed: lengths.get(deadLetter) };
+    },
+  };
+}

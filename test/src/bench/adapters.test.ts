@@ -10,4 +10,6 @@ test('every benchmark adapter has a smoke test', async (t) => {
 });
 
 // adapters.long.ts tests the others.
-for (const adapter of ['live trunkline', 'live nats', 'queues trunkline', 'amqp trunkline']) testAdapter(adapter);
+for (const adapter of ['live trunkline', 'live nats', 'queues trunkline', 'amqp trunkline', 'bad-day trunkline']) {
+  testAdapter(adapter);
+}

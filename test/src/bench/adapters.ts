@@ -30,6 +30,10 @@ export const adapters: Record<string, RequirementName[]> = {
   'queues bullmq': ['redis-server', 'bench-clients'],
   'amqp trunkline': [],
   'amqp rabbitmq': ['rabbitmq-server'],
+  'bad-day trunkline': [],
+  'bad-day bullmq': ['redis-server', 'bench-clients'],
+  'bad-day rabbitmq-quorum': ['rabbitmq-server'],
+  'bad-day rabbitmq-classic': ['rabbitmq-server'],
 };
 
 export function testAdapter(adapter: string): void {

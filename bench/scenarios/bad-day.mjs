@@ -1,0 +1,123 @@
+// Queues with a backlog of 30 MB, several times Trunkline's cache, whose messages fail, wait, expire or are dropped.
+import { loadAmqpSystem } from '../lib/amqp-system.mjs';
+import { withDeadline } from '../lib/deadline.mjs';
+import { treeCpuSeconds } from '../lib/machine.mjs';
+import { ProcessGroup } from '../lib/process-group.mjs';
+import { interleaveCold } from '../lib/rounds.mjs';
+
+/** Time after which an unfinished step fails the run. */
+const LIMIT_MS = 120_000;
+
+const JOBS = { systems: ['trunkline', 'bullmq'], role: 'job-backlog', start: (system) => system.start() };
+const AMQP = {
+  systems: ['trunkline', 'rabbitmq-quorum', 'rabbitmq-classic'],
+  role: 'amqp-backlog',
+  // Trunkline's queue adapter has no AMQP listener.
+  start: async (system) => ((await loadAmqpSystem(system.name)) ?? system).start(),
+};
+
+const retryAfter = (delayMs) => ({ attempts: 4, delayMs, jitter: 0.25 });
+
+/** `prepare` and `measured` are functions of the role. Each receives one of the `loads`. */
+export const workloads = [
+  {
+    ...JOBS,
+    name: 'bad-failing',
+    title: '5% of a batch keeps failing',
+    prepare: 'createQueue',
+    measured: 'failing',
+    loads: {
+      full: { count: 60_000, size: 500, retry: retryAfter(1500) },
+      quick: { count: 15_000, size: 2000, retry: retryAfter(400) },
+      warm: { count: 5000, size: 500, retry: retryAfter(50) },
+      smoke: { count: 100, size: 500, retry: retryAfter(10) },
+    },
+  },
+  {
+    ...JOBS,
+    name: 'bad-delayed',
+    title: 'randomly delayed jobs',
+    prepare: 'createQueue',
+    measured: 'delayed',
+    loads: {
+      full: { count: 60_000, size: 500, delayMs: 7000 },
+      quick: { count: 15_000, size: 2000, delayMs: 2000 },
+      warm: { count: 5000, size: 500, delayMs: 400 },
+      smoke: { count: 100, size: 500, delayMs: 20 },
+    },
+  },
+  {
+    ...AMQP,
+    name: 'bad-wait-queue',
+    title: 'AMQP wait queue',
+    prepare: 'createWaitQueue',
+    measured: 'flowThroughWaitQueue',
+    loads: {
+      full: { count: 14_000, size: 3000, rate: 1000, ttlMs: 10_000 },
+      quick: { count: 3500, size: 12_000, rate: 1000, ttlMs: 2500 },
+      warm: { count: 1500, size: 3000, rate: 1000, ttlMs: 200 },
+      smoke: { count: 50, size: 3000, rate: 1000, ttlMs: 20 },
+    },
+  },
+  {
+    ...AMQP,
+    name: 'bad-full-queue',
+    title: 'publishes to a full AMQP queue',
+    prepare: 'createFullQueue',
+    measured: 'publishToFullQueue',
+    loads: {
+      full: { count: 4000, size: 1000, maxLength: 30_000 },
+      quick: { count: 1000, size: 1000, maxLength: 30_000 },
+      warm: { count: 1000, size: 1000, maxLength: 1000 },
+      smoke: { count: 10, size: 1000, maxLength: 50 },
+    },
+  },
+];
+
+/** Starts a server and a client process. `measure` runs a load on new queues, and throws unless it completes. */
+export async function openWorkload({ name, role, start, prepare, measured }, system) {
+  const processes = new ProcessGroup(system, await start(system));
+  const { pid, url } = processes.server;
+  const client = processes.worker(role);
+  const setUp = (step, args) => withDeadline(client.call(step, args), LIMIT_MS, () => `${name}: ${step}`);
+  try {
+    await setUp('open', { system: system.name, url, queueType: system.queueType });
+  } catch (error) {
+    await processes.close();
+    throw error;
+  }
+  return {
+    async measure(load) {
+      await setUp(prepare, load);
+      const [before, begin] = [treeCpuSeconds(pid), performance.now()];
+      const counts = await client.call(measured, { limitMs: LIMIT_MS, ...load });
+      const serverCpu = treeCpuSeconds(pid) - before;
+      const seconds = (performance.now() - begin) / 1000;
+      return { cpuUs: (serverCpu * 1e6) / load.count, serverCpu, seconds, count: load.count, ...counts };
+    },
+    close: () => processes.close(),
+  };
+}
+
+function scenario(workload) {
+  const { name, systems, loads } = workload;
+  const title = `${workload.title}, server CPU time`;
+  return {
+    name,
+    title,
+    group: 'bad-day',
+    systems,
+    quick: systems,
+    async run(bench) {
+      const results = await interleaveCold(bench, (system) => openWorkload(workload, system), {
+        async measure(setup) {
+          await setup.measure(loads.warm);
+          return setup.measure(bench.quick ? loads.quick : loads.full);
+        },
+      });
+      return [{ name, title, unit: 'µs', value: 'cpuUs', better: 'less', results }];
+    },
+  };
+}
+
+export default workloads.map(scenario);
