@@ -369,12 +369,18 @@ export class Group implements TimerOwner {
 
   /** Pauses or resumes deliveries. The state survives restarts. Returns false if the state was already set. */
   pause(paused: boolean): boolean {
+    if (!this.setPaused(paused)) return false;
+    this.rules.pauseChanged?.(paused);
+    this.pump();
+    return true;
+  }
+
+  /** Like `pause`, but delivers nothing yet. */
+  setPaused(paused: boolean): boolean {
     if (this.paused === paused) return false;
     this.isPaused = paused;
     this.changed();
     if (paused) for (const member of this.members) member.askToHandBack();
-    this.rules.pauseChanged?.(paused);
-    this.pump();
     return true;
   }
 

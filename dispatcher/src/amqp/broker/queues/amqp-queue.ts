@@ -455,11 +455,9 @@ export class AmqpQueue implements QueueDestination {
   }
 
   pauseChanged(level: PriorityLevel, paused: boolean): void {
-    for (const other of this.levels) {
-      if (other === level) continue;
-      if (level.priority === 0) other.pause(paused);
-      else other.wake();
-    }
+    // A lower priority would overtake one that is still paused.
+    if (level.priority === 0) for (const other of this.levels) other.consumers().setPaused(paused);
+    for (const other of this.levels) other.wake();
   }
 
   /**

@@ -71,10 +71,6 @@ export class PriorityLevel {
     return this.group?.paused === true;
   }
 
-  pause(paused: boolean): void {
-    this.consumers().pause(paused);
-  }
-
   /** Number of messages that await delivery. Messages on their way to the dead letter exchange have left the queue. */
   get readyCount(): number {
     const { group } = this;

@@ -270,6 +270,19 @@ test('pausing a queue applies to all priority levels, including levels created l
   assert.equal(next.bodies, 'p5 p1 p0');
 });
 
+test('a resumed queue delivers its cached messages by priority', async () => {
+  const { world, one } = await start({ args: table({ 'x-max-priority': int(5) }) });
+  const consumer = await one.consume('q');
+  const { queue } = [...world.queues.queues.all()].find(({ declaration }) => declaration.name === 'q')!;
+  queue.groups.get('amqp')!.pause(true);
+  for (const priority of [0, 1, 5]) one.send('', 'q', `p${priority}`, { priority });
+  one.channel.flush();
+  await world.settle();
+  queue.groups.get('amqp')!.pause(false);
+  await world.settle();
+  assert.equal(consumer.bodies, 'p5 p1 p0');
+});
+
 test('a closing channel or connection does not requeue messages to its own remaining consumers', async () => {
   for (const closes of ['channel', 'connection']) {
     const { world, one } = await start();
