@@ -338,6 +338,11 @@ export class Queue {
     return this.lazyCompactor?.takeCuts() ?? [];
   }
 
+  /** Returns the chunks that the next commit splits. */
+  takeSplits(): readonly Range[] {
+    return this.lazyCompactor?.takeSplits() ?? [];
+  }
+
   /** Deletes messages that no group needs, anywhere in the queue. None of them may be deleted already. */
   discard(first: number, last: number): void {
     if (first === this.floor + 1) {
@@ -345,7 +350,7 @@ export class Queue {
       return;
     }
     this.removed.add(first, last);
-    this.chunkSizes.free(first, last);
+    this.chunkSizes.free(first, last, this.chunks.notedSizes);
     this.reclaimer.removed(first, last);
   }
 
@@ -366,6 +371,7 @@ export class Queue {
     this.chunks.cache.trim(upTo);
     if (this.chunkSizes.isWorthTrimming(upTo)) this.trimChunks();
     if (upTo < this.last) this.sizeMeter.schedule();
+    else this.chunks.notedSizes?.evict();
     if (upTo < this.last && this.durable && this.bytes + this.freed >= COMPACT_HEAD_FROM) this.compactor.floorRaised();
   }
 
@@ -421,6 +427,7 @@ export class Queue {
     this.lazyReclaimer?.stop();
     this.lazyCompactor?.stop();
     this.lazyMeter?.stop();
+    this.chunks.stop();
     this.groupSet.stopTimers();
     this.publishBuffer.resume();
   }
@@ -434,6 +441,7 @@ export class Queue {
     this.lazyReclaimer?.stop();
     this.lazyCompactor?.stop();
     this.lazyMeter?.stop();
+    this.chunks.stop();
     this.groupSet.end(reason);
     this.chunks.cache.clear();
     this.publishBuffer.refuse({ code: 'UNKNOWN_SERVICE', message: reason, retryable: false });

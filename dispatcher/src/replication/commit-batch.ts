@@ -8,6 +8,7 @@ export class CommitBatch implements Commit {
   readonly drop: number[] = [];
   readonly free: Required<Commit>['free'][number][] = [];
   readonly cut: Required<Commit>['cut'][number][] = [];
+  readonly split: Required<Commit>['split'][number][] = [];
   /** The last appended sequence number of each queue. */
   private readonly ends = new Map<number, number>();
   /** For each queue with deletions, the highest sequence number that they could affect. */
@@ -24,7 +25,7 @@ export class CommitBatch implements Commit {
     });
   }
 
-  add({ append, put, trim, drop, free, cut }: Required<Commit>): void {
+  add({ append, put, trim, drop, free, cut, split }: Required<Commit>): void {
     for (const chunk of append) {
       this.append.push(chunk);
       this.ends.set(chunk.queue, chunk.last);
@@ -42,6 +43,7 @@ export class CommitBatch implements Commit {
       this.cut.push(each);
       this.deleted.set(each.queue, Number.POSITIVE_INFINITY);
     }
+    for (const each of split) this.split.push(each);
     for (const queue of drop) {
       this.drop.push(queue);
       this.deleted.set(queue, Number.POSITIVE_INFINITY);

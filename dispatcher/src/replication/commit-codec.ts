@@ -8,10 +8,11 @@ export const EMPTY_COMMIT: Commit = { append: [], put: new Map(), trim: [], drop
 
 /**
  * Encodes a commit as five counted lists: chunks, records, trims, frees and drops. A cut is a free with a negated queue
- * ID, which release 1.0.0 ignores.
+ * ID, which release 1.0.0 ignores. A split is a free with swapped ends, which is an empty range for releases before 1.4.0.
  */
-export function encodeCommit({ append, put, trim, drop, free = [], cut = [] }: Commit): Uint8Array {
-  let size = 5 * 4 + 16 * trim.length + 24 * (free.length + cut.length) + 8 * drop.length;
+export function encodeCommit({ append, put, trim, drop, free = [], cut = [], split = [] }: Commit): Uint8Array {
+  const ranges = free.length + cut.length + split.length;
+  let size = 5 * 4 + 16 * trim.length + 24 * ranges + 8 * drop.length;
   for (const { bytes } of append) size += 28 + bytes.length;
   for (const [key, value] of put) size += 8 + Buffer.byteLength(key) + (value?.length ?? 0);
   const out = Buffer.allocUnsafe(size);
@@ -41,9 +42,10 @@ export function encodeCommit({ append, put, trim, drop, free = [], cut = [] }: C
   }
   count(trim.length);
   for (const { queue, upTo } of trim) numbers(queue, upTo);
-  count(free.length + cut.length);
+  count(ranges);
   for (const { queue, first, last } of free) numbers(queue, first, last);
   for (const { queue, first, last } of cut) numbers(-queue, first, last);
+  for (const { queue, first, last } of split) numbers(queue, last, first);
   count(drop.length);
   for (const queue of drop) numbers(queue);
   return out;
@@ -85,5 +87,7 @@ export function decodeCommit({ buffer, byteOffset, length }: Uint8Array): Requir
   };
   if (at !== length) throw malformed();
   const cut = commit.free.filter(({ queue }) => queue < 0).map((each) => ({ ...each, queue: -each.queue }));
-  return { ...commit, free: commit.free.filter(({ queue }) => queue >= 0), cut };
+  const others = commit.free.filter(({ queue }) => queue >= 0);
+  const split = others.flatMap(({ queue, first, last }) => (first > last ? { queue, first: last, last: first } : []));
+  return { ...commit, free: others.filter(({ first, last }) => first <= last), cut, split };
 }

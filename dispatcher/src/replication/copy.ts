@@ -47,7 +47,7 @@ export class Copy {
   }
 
   /** After one failure, all later commits fail too, because they would move the position past the missing commit. */
-  async apply({ append, put, trim, drop, free = [], cut = [] }: Commit, position: Position): Promise<void> {
+  async apply({ append, put, trim, drop, free = [], cut = [], split = [] }: Commit, position: Position): Promise<void> {
     if (this.failure !== undefined) throw this.failure;
     try {
       await this.store.commit({
@@ -57,6 +57,7 @@ export class Copy {
         drop,
         free,
         cut,
+        split,
       });
     } catch (error) {
       this.failure ??= error;

@@ -31,7 +31,7 @@ export class DiskWatch implements CopyLocation {
         return this.watch(store.open());
       },
       commit: (commit) => this.watch(store.commit(commit)),
-      read: (queue, from, maxBytes) => this.watch(store.read(queue, from, maxBytes)),
+      read: (...request) => this.watch(store.read(...request)),
       usage: async () => {
         const usage = await this.watch(store.usage());
         this.bytes = usage.bytes;

@@ -2,6 +2,7 @@ import type { Log } from '@trunkline/proto';
 import { TrunklineError } from '@trunkline/proto/errors';
 import type { HomeStore } from '../cluster/queues/replica.js';
 import { SerialQueue } from '../core/serial-queue.js';
+import type { Range } from '../queues/ranges.js';
 import {
   type Chunk,
   type Commit,
@@ -310,10 +311,10 @@ export class LogStore implements HomeStore, BaseHost {
 
   // ---- Reading ----
 
-  async read(queue: number, from: number, maxBytes: number): Promise<readonly Chunk[]> {
+  async read(queue: number, from: number, maxBytes: number, only?: readonly Range[]): Promise<readonly Chunk[]> {
     this.checkOpen();
     try {
-      return await this.copy.store.read(queue, from, maxBytes);
+      return await this.copy.store.read(queue, from, maxBytes, only);
     } catch (error) {
       if (!(error instanceof StoreDamage) || !this.options.onDamage()) throw error;
       // Hide the damage from the queue, which would skip the messages although the log still has them.

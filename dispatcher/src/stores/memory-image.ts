@@ -1,8 +1,9 @@
-import { Ranges } from '../queues/ranges.js';
+import { type Range, Ranges } from '../queues/ranges.js';
 import { ChunkList } from '../queues/storage/chunk-list.js';
-import type { Chunk, Commit, StoredQueue } from '../queues/storage/store.js';
+import { type Chunk, type Commit, SPLIT_BYTES, type StoredQueue } from '../queues/storage/store.js';
 import { checkChunk } from './check-chunk.js';
 import { cutChunk } from './cut-chunk.js';
+import { readRanges } from './read-ranges.js';
 
 interface PlacedChunk extends Chunk {
   /** Total bytes appended to the queue up to the end of this chunk, including chunks that were later deleted. */
@@ -31,10 +32,26 @@ class StoredChunks extends ChunkList<PlacedChunk> {
     range.add(first, end);
     this.free({ first, last: end });
     for (const chunk of new Set([this.find(first), this.find(end)])) {
-      const parts = chunk && cutChunk(chunk, [...range.holes(chunk.first, chunk.last)]);
-      const placed = parts?.map(({ bytesAfter, ...part }) => ({ ...part, done: chunk!.done - bytesAfter }));
-      if (placed !== undefined) this.replace(chunk!, placed);
+      if (chunk !== undefined) this.rewrite(chunk, [...range.holes(chunk.first, chunk.last)]);
     }
+  }
+
+  split(first: number, last: number): void {
+    for (let chunk = this.seek(first, last); chunk !== undefined; chunk = this.seek(chunk.last + 1, last)) {
+      this.rewrite(chunk, [chunk], SPLIT_BYTES);
+    }
+  }
+
+  private rewrite(chunk: PlacedChunk, kept: readonly Range[], maxBytes?: number): void {
+    const parts = cutChunk(chunk, kept, maxBytes);
+    const placed = parts?.map(({ bytesAfter, ...part }) => ({ ...part, done: chunk.done - bytesAfter }));
+    if (placed !== undefined) this.replace(chunk, placed);
+  }
+
+  /** Returns the first chunk with a message in a range. */
+  private seek(first: number, last: number): PlacedChunk | undefined {
+    const [chunk] = this.from(first);
+    return chunk !== undefined && chunk.first <= last ? chunk : undefined;
   }
 
   /** Size in bytes from the queue's first chunk to its last, including any chunks deleted in between. */
@@ -43,7 +60,8 @@ class StoredChunks extends ChunkList<PlacedChunk> {
     return oldest === undefined ? 0 : this.done - oldest.done + oldest.bytes.byteLength;
   }
 
-  read(from: number, maxBytes: number): Chunk[] {
+  read(from: number, maxBytes: number, only?: readonly Range[]): Chunk[] {
+    if (only !== undefined) return readRanges(from, maxBytes, only, (first, last) => this.seek(first, last));
     const found: Chunk[] = [];
     let size = 0;
     for (const { first, last, bytes } of this.from(from)) {
@@ -63,7 +81,7 @@ export class MemoryImage {
   readonly records = new Map<string, Uint8Array>();
   readonly queues = new Map<number, StoredChunks>();
 
-  apply({ append, put, trim, drop, free = [], cut = [] }: Commit): void {
+  apply({ append, put, trim, drop, free = [], cut = [], split = [] }: Commit): void {
     const ends = new Map<number, number | undefined>();
     for (const chunk of append) {
       const end = ends.has(chunk.queue) ? ends.get(chunk.queue) : this.queues.get(chunk.queue)?.newest?.last;
@@ -83,6 +101,7 @@ export class MemoryImage {
       else this.records.set(key, value);
     }
     for (const { queue, first, last } of cut) this.queues.get(queue)?.cut(first, last);
+    for (const { queue, first, last } of split) this.queues.get(queue)?.split(first, last);
     for (const { queue, upTo } of trim) {
       const list = this.queues.get(queue);
       list?.trim(upTo);

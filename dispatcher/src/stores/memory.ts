@@ -1,4 +1,5 @@
 import { TrunklineError } from '@trunkline/proto/errors';
+import type { Range } from '../queues/ranges.js';
 import type { Chunk, Commit, Store, StoreContents } from '../queues/storage/store.js';
 import { MemoryImage } from './memory-image.js';
 
@@ -35,9 +36,9 @@ export class MemoryStore implements Store {
     return failed;
   }
 
-  async read(queue: number, from: number, maxBytes: number): Promise<readonly Chunk[]> {
+  async read(queue: number, from: number, maxBytes: number, only?: readonly Range[]): Promise<readonly Chunk[]> {
     this.check();
-    return this.image.queues.get(queue)?.read(from, maxBytes) ?? [];
+    return this.image.queues.get(queue)?.read(from, maxBytes, only) ?? [];
   }
 
   async usage(): Promise<{ bytes: number; free: undefined }> {

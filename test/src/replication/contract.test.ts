@@ -23,7 +23,7 @@ function storeOf(start: () => Replica): Store {
       return home.open();
     },
     commit: (commit) => opened((store) => store.commit(commit)),
-    read: (queue, from, maxBytes) => opened((store) => store.read(queue, from, maxBytes)),
+    read: (...request) => opened((store) => store.read(...request)),
     usage: () => opened((store) => store.usage()),
     async close() {
       await home?.close();

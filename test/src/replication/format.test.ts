@@ -54,8 +54,15 @@ for (const [who, hasCopy] of [
 }
 
 test('a cut is stored as a free with a negated queue ID', () => {
-  const commit = { ...EMPTY_COMMIT, free: [], cut: [{ queue: 2, first: 4, last: 8 }] };
+  const commit = { ...EMPTY_COMMIT, free: [], cut: [{ queue: 2, first: 4, last: 8 }], split: [] };
   const stored = '0000000000000000000000000100000000000000000000c00000000000001040000000000000204000000000';
+  assert.equal(Buffer.from(encodeCommit(commit)).toString('hex'), stored);
+  assert.deepEqual(decodeCommit(Buffer.from(stored, 'hex')), commit);
+});
+
+test('a split is stored as a free with swapped ends, which is an empty range for earlier releases', () => {
+  const commit = { ...EMPTY_COMMIT, free: [], cut: [], split: [{ queue: 2, first: 4, last: 8 }] };
+  const stored = '0000000000000000000000000100000000000000000000400000000000002040000000000000104000000000';
   assert.equal(Buffer.from(encodeCommit(commit)).toString('hex'), stored);
   assert.deepEqual(decodeCommit(Buffer.from(stored, 'hex')), commit);
 });

@@ -31,8 +31,8 @@ function frozen(commit: Commit): Commit {
   const put = new Map<string, Uint8Array | null>();
   for (const [key, value] of commit.put) put.set(key, value?.slice() ?? null);
   const append = commit.append.map((chunk) => ({ ...chunk, bytes: chunk.bytes.slice() }));
-  const { trim, drop, free = [], cut = [] } = commit;
-  return { append, put, trim: [...trim], drop: [...drop], free: [...free], cut: [...cut] };
+  const { trim, drop, free = [], cut = [], split = [] } = commit;
+  return { append, put, trim: [...trim], drop: [...drop], free: [...free], cut: [...cut], split: [...split] };
 }
 
 /**
@@ -111,11 +111,11 @@ export class SimulatedDisk {
   }
 
   /** @internal */
-  read(store: SimulatedStore, queue: number, from: number, maxBytes: number): Promise<Chunk[]> {
+  read(store: SimulatedStore, ...request: Parameters<Store['read']>): Promise<Chunk[]> {
     return new Promise((resolve, reject) => {
       this.later(this.behaviour.read, store, () => {
         try {
-          resolve(this.readNow(queue, from, maxBytes));
+          resolve(this.readNow(...request));
         } catch (error) {
           reject(error);
         }
@@ -138,12 +138,12 @@ export class SimulatedDisk {
     if (this.holder === store) this.holder = undefined;
   }
 
-  private readNow(queue: number, from: number, maxBytes: number): Chunk[] {
+  private readNow(...[queue, from, maxBytes, only]: Parameters<Store['read']>): Chunk[] {
     if (this.readsToFail > 0) {
       this.readsToFail--;
       throw new TrunklineError('STORE_FAILED', 'reading: the device fails');
     }
-    const chunks = this.image.queues.get(queue)?.read(from, maxBytes) ?? [];
+    const chunks = this.image.queues.get(queue)?.read(from, maxBytes, only) ?? [];
     const bad = (chunk: Chunk) =>
       this.damages.find(({ queue: q, first, last }) => q === queue && first <= chunk.last && last >= chunk.first);
     const index = chunks.findIndex((chunk) => bad(chunk) !== undefined);
@@ -220,9 +220,9 @@ export class SimulatedStore implements Store {
     await this.disk.commit(this, commit);
   }
 
-  async read(queue: number, from: number, maxBytes: number): Promise<readonly Chunk[]> {
+  async read(...request: Parameters<Store['read']>): Promise<readonly Chunk[]> {
     this.check();
-    return this.disk.read(this, queue, from, maxBytes);
+    return this.disk.read(this, ...request);
   }
 
   async usage(): Promise<{ readonly bytes: number; readonly free: number | undefined }> {

@@ -12,6 +12,7 @@ import type { VirtualHostRight } from '../../access/role.js';
 import { hex } from '../../core/hex.js';
 import { sleep } from '../../core/waiting.js';
 import type { Group, MessageFilter, Queue } from '../../queues/index.js';
+import { ReadWindow } from '../../queues/storage/read-window.js';
 import { nativeCopy, storedAt } from '../../queues/storage/stored-message.js';
 import { danglingReferences } from '../../table/plan/reference-effects.js';
 import type { AdminContext } from '../context.js';
@@ -264,6 +265,7 @@ interface PeekTerms {
 async function peek(queue: Queue, terms: PeekTerms): Promise<{ items: object[]; next: number }> {
   const { after, until = Number.MAX_SAFE_INTEGER, limit, form, filter, text } = terms;
   const items: object[] = [];
+  const window = new ReadWindow(queue);
   let budget = terms.until === undefined ? Number.POSITIVE_INFINITY : STEP_BYTES;
   let bytes = 0;
   let examined = 0;
@@ -271,7 +273,7 @@ async function peek(queue: Queue, terms: PeekTerms): Promise<{ items: object[]; 
   while (next <= Math.min(until, queue.last)) {
     if (items.length >= limit || budget <= 0) return { items, next: next - 1 };
     next = queue.firstFrom(next);
-    const chunk = await queue.chunks.load(next).catch((error: unknown) => {
+    const chunk = await window.load(next).catch((error: unknown) => {
       if (items.length === 0) throw error;
     });
     if (chunk === undefined) return { items, next: items.length === 0 ? until : next - 1 };

@@ -1,5 +1,6 @@
 import { State } from '../../queues/groups/message-page.js';
 import type { Group, Queue } from '../../queues/index.js';
+import { ReadWindow } from '../../queues/storage/read-window.js';
 import { isForGroup, timesOf } from '../../queues/storage/stored-message.js';
 
 /** The cost of reading a chunk, in examined messages. */
@@ -137,12 +138,13 @@ export class BacklogWatch {
   /** Looks for an unread message that is due. A group learns of delays only when it reads, which takes a consumer. */
   async search(budget: SearchBudget, now: number): Promise<void> {
     const { queue } = this;
+    const window = new ReadWindow(queue);
     this.searchedAt = now;
     while (budget.left > 0 && this.dueUnread() === undefined && !queue.closed) {
       const first = this.firstUnread(this.searched + 1);
       if (first > queue.last) break;
       budget.left -= CHUNK_COST;
-      const chunk = await queue.chunks.load(first).catch(() => undefined);
+      const chunk = await window.load(first).catch(() => undefined);
       // An unreadable message counts as due, so that it cannot hide the backlog behind it.
       if (chunk === undefined) this.firstDue = { sequence: first, due: 0 };
       for (let sequence = first; chunk && sequence <= chunk.last; sequence = this.firstUnread(sequence + 1)) {
@@ -152,6 +154,7 @@ export class BacklogWatch {
         if (--budget.left <= 0 || due <= queue.time()) break;
       }
     }
+    window.evict();
     this.update(now);
   }
 

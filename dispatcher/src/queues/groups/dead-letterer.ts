@@ -4,7 +4,9 @@ import type { Confirm, PublishRefusal } from '../publish/publisher.js';
 import type { CachedChunk } from '../storage/cached-chunk.js';
 import { isForGroup } from '../storage/stored-message.js';
 import { ChunkLoader } from './chunk-loader.js';
+import { type DeadLetterCause, DeadLetterList } from './dead-letter-list.js';
 import type { Group } from './group.js';
+import { MAX_UPCOMING, ScatteredReader } from './scattered-reader.js';
 
 /** Limits on the messages and bytes in flight to the dead letter queue. One message of any size is always allowed. */
 const MAX_SENDING = 256;
@@ -23,21 +25,10 @@ export const DEAD_LETTER_DEFERRED: PublishRefusal = {
   retryable: true,
 };
 
-/** The reason for dead-lettering a message, and the message's delivery count. */
-interface DeadLetterCause {
-  readonly count: number;
-  readonly reason: string;
-  /** Size of the message, once it has had to wait for memory. */
-  readonly size?: number;
-}
-
-/** Dead letters by sequence number, oldest first. */
-type DeadLetterList = Map<number, DeadLetterCause>;
-
 /** Moves a consumer group's failed messages to the dead letter queue, or drops them if none is configured. */
 export class DeadLetterer {
-  private readonly waiting: DeadLetterList = new Map();
-  private readonly deferred: DeadLetterList = new Map();
+  private readonly waiting = new DeadLetterList();
+  private readonly deferred = new Map<number, DeadLetterCause>();
   /** The dead letters that stay on disk until a destination has memory again. Other dead letters overtake them. */
   private readonly blocked = new Map<Destination, DeadLetterList>();
   private waitsForMemory = false;
@@ -45,6 +36,7 @@ export class DeadLetterer {
   private sending = 0;
   private sendingBytes = 0;
   private chunk: CachedChunk | undefined = undefined;
+  private reader: ScatteredReader | undefined = undefined;
   private running = false;
   private readonly loader: ChunkLoader;
 
@@ -101,7 +93,8 @@ export class DeadLetterer {
    */
   private drain(list: DeadLetterList, blockedBy?: Destination): void {
     const { loader } = this;
-    for (const [sequence, cause] of list) {
+    for (let sequence = list.oldest; sequence !== undefined; sequence = list.oldest) {
+      const cause = list.get(sequence)!;
       if (this.sending >= MAX_SENDING || (this.sending > 0 && this.sendingBytes >= MAX_SENDING_BYTES)) return;
       if (loader.loading || loader.retrying || loader.closed || blockedBy?.lacksMemory(cause.size!)) return;
       if (!this.process(list, sequence, cause)) return;
@@ -195,7 +188,7 @@ export class DeadLetterer {
       const blockedBy = destinations.find((destination) => isBehind(destination) || destination.lacksMemory(size));
       if (blockedBy === undefined) return false;
       end();
-      const blocked: DeadLetterList = this.blocked.get(blockedBy) ?? new Map();
+      const blocked = this.blocked.get(blockedBy) ?? new DeadLetterList();
       this.blocked.set(blockedBy, blocked.set(sequence, { ...cause, size }));
       return true;
     };
@@ -237,21 +230,27 @@ export class DeadLetterer {
   }
 
   private chunkOf(list: DeadLetterList, sequence: number): CachedChunk | undefined {
-    const { queue } = this.group;
-    const has = ({ first, last }: CachedChunk) => first <= sequence && last >= sequence;
-    if (this.chunk === undefined || !has(this.chunk)) this.chunk = queue.chunks.find(sequence);
-    if (this.chunk !== undefined) return this.chunk;
-    this.loader.load(() => queue.chunks.load(sequence), {
-      loaded: (chunk) => {
-        this.chunk = chunk;
-        if (chunk === undefined) this.skipDamaged(list, sequence);
+    const { group, chunk } = this;
+    if (chunk !== undefined && chunk.first <= sequence && chunk.last >= sequence) return chunk;
+    this.chunk = this.reader?.find(sequence) ?? group.heldChunk(sequence) ?? group.queue.chunks.find(sequence);
+    if (this.chunk === undefined) this.load(list, sequence);
+    return this.chunk;
+  }
+
+  private load(list: DeadLetterList, sequence: number): void {
+    this.reader ??= new ScatteredReader(this.group);
+    const { reader } = this;
+    this.loader.load(() => reader.read(sequence, list.first(MAX_UPCOMING)), {
+      loaded: (read) => {
+        reader.keep(read);
+        this.chunk = reader.find(sequence);
+        if (this.chunk === undefined) this.skipDamaged(list, sequence);
       },
       failed: (damage) => {
         if (damage !== undefined) this.skipDamaged(list, sequence);
         return damage !== undefined;
       },
     });
-    return undefined;
   }
 
   private skipDamaged(list: DeadLetterList, sequence: number): void {
@@ -261,6 +260,7 @@ export class DeadLetterer {
 
   close(): void {
     this.loader.close();
+    this.reader?.evict();
     this.group.queue.timers.stop(this.deferral);
   }
 }

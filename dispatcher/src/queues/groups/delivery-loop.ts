@@ -36,7 +36,7 @@ interface SingleTake {
 export class DeliveryLoop {
   /** Time since which the next message has exceeded the size limit of every consumer in the group, or undefined. */
   tooLargeSince: number | undefined = undefined;
-  private readonly reader: GroupReader;
+  readonly reader: GroupReader;
   private running = false;
   private closed = false;
   private skipped = 0;
@@ -46,6 +46,8 @@ export class DeliveryLoop {
   private rebalancer: Rebalancer | undefined = undefined;
   private takes: SingleTake[] = [];
   private readonly later = new Timer({ onTimer: () => this.run() });
+  /** Active while the loop has yielded to the event loop. */
+  private readonly nextSlice = new Timer({ onTimer: () => this.run() });
   /** Cached expiry time of the first undelivered message. */
   private head = { sequence: 0, messageTtl: 0, due: 0, expires: 0 };
   private readonly headTimer = new Timer({ onTimer: () => this.run() });
@@ -70,14 +72,15 @@ export class DeliveryLoop {
 
   private deliverAll(): void {
     this.running = true;
-    this.skipped = 0;
+    // Each finished dead letter runs the loop, and must not grant it another slice in the same turn.
+    this.skipped = this.nextSlice.active ? MAX_SKIPPED - 1 : 0;
     while (this.step()) {
       if (this.skipped < MAX_SKIPPED) continue;
-      this.group.queue.timers.start(this.later, 0);
+      if (!this.nextSlice.active && !this.closed) this.group.queue.timers.start(this.nextSlice, 0);
       break;
     }
     this.running = false;
-    this.reader.releasePassed();
+    this.reader.rest();
     this.group.readyMessages.check();
     if (this.group.members.length < 2 || this.group.rules.deal !== 'share' || this.closed) return;
     this.rebalancer ??= new Rebalancer(this.group);
@@ -174,7 +177,6 @@ export class DeliveryLoop {
     // A scheduled message must not keep the later ones from expiring.
     const isDelayed = messageTtl > 0 && ready === undefined && left > 0 && this.head.due > queue.time();
     if (left > 0 && !isDelayed) {
-      if (group.members.length === 0) this.reader.releaseFetched();
       if (left < Number.POSITIVE_INFINITY) queue.timers.start(this.headTimer, Math.min(left, MAX_DELAY));
       return false;
     }
@@ -365,6 +367,7 @@ export class DeliveryLoop {
     if (maxDeliveries > 0 && count >= maxDeliveries) {
       // Dead-letter messages that have already reached `maxDeliveries`. This happens after a restart or after the limit
       // has been lowered.
+      this.skipped++;
       group.deadLetterer.add(first, count, 'delivered too often');
       return true;
     }
@@ -372,6 +375,7 @@ export class DeliveryLoop {
     if (chunk === undefined) return false;
     const { bytes } = chunk;
     const start = chunk.offsetOf(first);
+    group.queue.chunks.noteSize(first, readU32(bytes, start));
     if (!this.isDue(chunk, start, first)) {
       this.skipped++;
       this.deferOrSettle(chunk, start, first, fresh);
@@ -398,6 +402,7 @@ export class DeliveryLoop {
       if (messageTtl > 0 || isTimed(bytes, at) || !this.isWanted(bytes, at, sequence)) break;
       if (!member.selects(bytes, at) || group.interruptionsOf(sequence) !== group.interruptionsOf(first)) break;
       if (at + readU32(bytes, at) - start > Math.min(RUN_BYTES, member.port.maxMessage)) break;
+      group.queue.chunks.noteSize(sequence, readU32(bytes, at));
       at += readU32(bytes, at);
       sequence++;
     }
@@ -452,6 +457,7 @@ export class DeliveryLoop {
     this.reader.close();
     this.rebalancer?.close();
     this.group.queue.timers.stop(this.later);
+    this.group.queue.timers.stop(this.nextSlice);
     this.group.queue.timers.stop(this.headTimer);
     for (const { done } of this.takes.splice(0)) done(false);
   }

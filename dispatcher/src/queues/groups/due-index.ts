@@ -58,6 +58,24 @@ export class DueIndex {
     return sequence;
   }
 
+  /** Returns up to `max` messages that are due at `time`, the earliest first, without removing them. */
+  peek(time: number, max: number): number[] {
+    const { dues, sequences } = this;
+    const found = new Set<number>();
+    // A second heap orders the positions whose parents have been visited.
+    const frontier = new DueIndex(() => true);
+    const reach = (index: number) => index < this.length && frontier.add(index, dues[index]!, Number.POSITIVE_INFINITY);
+    reach(0);
+    for (let visited = 0; visited < max; visited++) {
+      const index = frontier.take(time);
+      if (index === undefined) break;
+      if (this.isDelayed(sequences[index]!, dues[index]!)) found.add(sequences[index]!);
+      reach(2 * index + 1);
+      reach(2 * index + 2);
+    }
+    return [...found];
+  }
+
   private removeFirst(): void {
     const last = --this.length;
     if (last > 0) this.siftDown(0, this.dues[last]!, this.sequences[last]!);

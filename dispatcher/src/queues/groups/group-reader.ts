@@ -1,16 +1,27 @@
-import type { CacheHolder } from '../../memory/read-cache.js';
 import type { CachedChunk } from '../storage/cached-chunk.js';
-import { ChunkLoader } from './chunk-loader.js';
+import { ReadWindow } from '../storage/read-window.js';
+import { ChunkLoader, type LoadHandlers } from './chunk-loader.js';
 import type { Group } from './group.js';
+import { MAX_UPCOMING, ScatteredReader } from './scattered-reader.js';
 
-/** Reads a consumer group's messages from the queue's cache, or from the store if the group is lagging. */
-export class GroupReader implements CacheHolder {
-  /** Message chunks that were loaded or copied for this consumer group. */
-  private fetched: readonly CachedChunk[] = [];
+/**
+ * A read of retries includes the delayed messages that are due within this time, in ms. New messages wait while a retry
+ * is being read, so they would never get a turn if each retry needed a read.
+ */
+const DUE_AHEAD = 1000;
+
+/**
+ * Reads a consumer group's messages from the queue's cache, or from the store if the group is lagging. It reads ahead of
+ * the unread messages, and leaves those that have returned to a `ScatteredReader`.
+ */
+export class GroupReader extends ReadWindow {
   /** Location of the next unread message, while that message is in memory. */
   private cursor: { chunk: CachedChunk; sequence: number; at: number } | undefined = undefined;
   /** The next read starts after this message: the end of the first quarter of the latest read. */
   private readAheadAfter = 0;
+  /** The read position at the end of the previous delivery round. */
+  private restedAt = 0;
+  private returned: ScatteredReader | undefined = undefined;
   private readonly loader: ChunkLoader;
 
   constructor(
@@ -18,7 +29,15 @@ export class GroupReader implements CacheHolder {
     /** Called when a chunk of messages has been loaded from the store or found to be damaged. */
     resume: () => void,
   ) {
+    super(group.queue);
     this.loader = new ChunkLoader(group.queue, resume);
+  }
+
+  /** Returns the chunk that holds a message, if this reader has it. */
+  held(sequence: number): CachedChunk | undefined {
+    const { cursor } = this;
+    if (cursor !== undefined && cursor.chunk.first <= sequence && cursor.chunk.last >= sequence) return cursor.chunk;
+    return this.returned?.find(sequence) ?? this.find(sequence);
   }
 
   /**
@@ -26,24 +45,25 @@ export class GroupReader implements CacheHolder {
    * returns undefined.
    */
   chunkAt(sequence: number): CachedChunk | undefined {
-    const { cursor } = this;
-    if (cursor !== undefined && cursor.chunk.first <= sequence && cursor.chunk.last >= sequence) return cursor.chunk;
-    const fetched = this.fetched.find(({ first, last }) => first <= sequence && last >= sequence);
-    if (fetched !== undefined) return fetched;
-    const resident = this.group.queue.chunks.cache.find(sequence);
+    const held = this.held(sequence);
+    if (held !== undefined) return held;
+    const isUnread = sequence >= this.group.next;
+    const resident = this.queue.chunks.cache.find(sequence);
     if (resident === undefined) {
-      this.fetch(sequence);
+      if (this.loader.loading) return undefined;
+      if (isUnread) this.fetchUnread(sequence);
+      else this.fetchReturned(sequence);
       return undefined;
     }
-    const chunk = resident.open(this.group.queue.host);
+    const chunk = resident.open(this.queue.host);
     if (chunk !== resident) this.keep([chunk]);
-    else if (this.fetched.length > 0) this.keep([]);
+    else if (isUnread && this.chunks.length > 0) this.keep([]);
     return chunk;
   }
 
-  private keep(chunks: readonly CachedChunk[]): void {
-    this.fetched = chunks;
-    this.report();
+  /** Consumers will ask for all messages, so their first read already has the full size. */
+  protected override read(sequence: number): Promise<CachedChunk[]> {
+    return this.group.consumerCount > 0 ? this.queue.chunks.read(sequence) : super.read(sequence);
   }
 
   /** Keeps the result of a read from the store, after the `unread` chunks of earlier reads. */
@@ -52,18 +72,18 @@ export class GroupReader implements CacheHolder {
     this.keep([...unread, ...chunks]);
   }
 
-  /** Reports the size of this reader's messages to the read cache, which may evict them. */
-  private report(): void {
-    const { fetched, cursor } = this;
-    const { durable, host } = this.group.queue;
-    let bytes = durable && cursor !== undefined && !fetched.includes(cursor.chunk) ? cursor.chunk.size : 0;
-    for (const { size } of fetched) bytes += size;
-    host.memory.cache.resize(host.memory.cache.readers, this, bytes);
+  protected override report(): void {
+    const chunk = this.queue.durable ? this.cursor?.chunk : undefined;
+    super.report(this.bytes + (chunk !== undefined && this.find(chunk.first) !== chunk ? chunk.size : 0));
   }
 
-  evict(): void {
-    this.fetched = [];
+  protected override onIdle(): void {
+    if (this.group.consumerCount === 0) this.evict();
+  }
+
+  override evict(): void {
     this.cursor = undefined;
+    super.evict();
   }
 
   offsetOf(chunk: CachedChunk, sequence: number): number {
@@ -87,7 +107,7 @@ export class GroupReader implements CacheHolder {
   /** Drops the reference to a fully read chunk, so that a group that has caught up holds no messages in memory. */
   private release({ last }: CachedChunk): void {
     this.cursor = undefined;
-    const newest = this.fetched[this.fetched.length - 1];
+    const newest = this.chunks[this.chunks.length - 1];
     if (newest === undefined) return;
     if (newest.last <= last) this.keep([]);
     else if (last >= this.readAheadAfter) this.readAhead(newest.last + 1);
@@ -95,62 +115,91 @@ export class GroupReader implements CacheHolder {
 
   /** Starts loading the next chunks while the group still has messages to deliver, so that it need not wait for them. */
   private readAhead(sequence: number): void {
-    const { group, loader } = this;
-    const { queue } = group;
+    const { group, loader, queue } = this;
     if (loader.loading || sequence > queue.last || queue.chunks.cache.find(sequence) !== undefined) return;
-    loader.load(() => queue.chunks.read(sequence), {
+    loader.load(() => this.read(sequence), {
       loaded: (chunks) => {
-        const unread = this.fetched.filter(({ last }) => last >= group.next);
+        const unread = this.chunks.filter(({ last }) => last >= group.next);
         this.keepRead(chunks, unread);
       },
-      // `fetch` repeats the read and handles the error when the group reaches these messages.
+      // `fetchUnread` repeats the read and handles the error when the group reaches these messages.
       failed: () => true,
     });
   }
 
-  /** Frees the messages that were read ahead from the store. Called while the consumer group is idle. */
-  releaseFetched(): void {
-    if (this.fetched.length === 0) return;
-    this.cursor = undefined;
-    this.keep([]);
-  }
-
-  /** Releases the chunks that lie entirely before the read position, after messages were deleted or skipped. */
-  releasePassed(): void {
-    const { next, states } = this.group;
+  /**
+   * Ends a delivery round. Releases the chunks if the read position has passed them all. Without a consumer, they stay
+   * only while that position moves.
+   */
+  rest(): void {
+    const { next, states, members } = this.group;
     if (this.cursor !== undefined && this.cursor.chunk.last < next) {
       this.cursor = undefined;
       this.report();
     }
-    const newest = this.fetched[this.fetched.length - 1];
-    if (newest !== undefined && newest.last < next && states.readyCount === 0) this.keep([]);
+    const newest = this.chunks[this.chunks.length - 1];
+    if (newest === undefined) return;
+    if (newest.last < next && states.readyCount === 0) this.keep([]);
+    else if (members.some(({ window }) => window > 0)) return;
+    else if (next !== this.restedAt || !this.awaitsRelease) this.releaseWhenIdle();
+    this.restedAt = next;
   }
 
-  private fetch(sequence: number): void {
-    const { group, loader } = this;
-    const { queue } = group;
-    if (loader.loading) return;
-    loader.load(() => queue.chunks.read(sequence), {
+  private fetchUnread(sequence: number): void {
+    this.loader.load(() => this.read(sequence), {
       loaded: (chunks) => {
         this.keepRead(chunks);
-        const first = chunks[0]?.first ?? queue.last + 1;
-        if (first > sequence && sequence > queue.floor) group.skipTo(sequence, first - 1, 'damaged');
+        this.skipMissing(sequence, chunks[0]);
       },
-      failed: (damage, error) => {
-        queue.log.error(
-          { failure: 'store', group: group.name, sequence, error: String(error) },
-          'failed to read a queue from the store',
-        );
-        if (damage === undefined || damage.last < sequence) return false;
-        group.skipTo(Math.max(sequence, damage.first), damage.last, 'damaged');
-        return true;
-      },
+      failed: this.onFailure(sequence),
     });
+  }
+
+  private fetchReturned(sequence: number): void {
+    this.returned ??= new ScatteredReader(this.group);
+    const { returned } = this;
+    this.loader.load(() => returned.read(sequence, this.upcoming(sequence)), {
+      loaded: (read) => {
+        returned.keep(read);
+        this.skipMissing(sequence, read.chunks[0]);
+      },
+      failed: this.onFailure(sequence),
+    });
+  }
+
+  /** Returns the ready messages from `sequence` on, and the delayed ones that will soon be delivered among them. */
+  private upcoming(sequence: number): number[] {
+    const { states } = this.group;
+    const ready: number[] = [];
+    for (const each of states.ready(sequence)) if (ready.push(each) === MAX_UPCOMING) break;
+    const end = ready.length < MAX_UPCOMING ? Number.POSITIVE_INFINITY : ready.at(-1)!;
+    const due = states.dueBy(this.queue.time() + DUE_AHEAD, MAX_UPCOMING).filter((each) => each < end);
+    return [...ready, ...due].filter((each) => this.find(each) === undefined);
+  }
+
+  /** Skips the messages between a requested one and the chunk that the store has returned for it. */
+  private skipMissing(sequence: number, chunk: CachedChunk | undefined): void {
+    const { group, queue } = this;
+    const first = chunk?.first ?? queue.last + 1;
+    if (first > sequence && sequence > queue.floor) group.skipTo(sequence, first - 1, 'damaged');
+  }
+
+  private onFailure(sequence: number): LoadHandlers<unknown>['failed'] {
+    const { group, queue } = this;
+    return (damage, error) => {
+      queue.log.error(
+        { failure: 'store', group: group.name, sequence, error: String(error) },
+        'failed to read a queue from the store',
+      );
+      if (damage === undefined || damage.last < sequence) return false;
+      group.skipTo(Math.max(sequence, damage.first), damage.last, 'damaged');
+      return true;
+    };
   }
 
   close(): void {
     this.loader.close();
-    this.cursor = undefined;
-    this.keep([]);
+    this.returned?.evict();
+    this.evict();
   }
 }

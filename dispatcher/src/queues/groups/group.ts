@@ -2,6 +2,7 @@ import { MAX_DELAY, Timer, type TimerOwner } from '@trunkline/proto';
 import type { MessageFilter } from '../options.js';
 import type { Queue } from '../queue.js';
 import { type Range, Ranges } from '../ranges.js';
+import type { CachedChunk } from '../storage/cached-chunk.js';
 import { backoffDelay } from './backoff.js';
 import { CrashSuspects } from './crash-suspects.js';
 import { DeadLetterer } from './dead-letterer.js';
@@ -212,6 +213,11 @@ export class Group implements TimerOwner {
 
   isDone(sequence: number): boolean {
     return this.states.isSettled(sequence);
+  }
+
+  /** Returns the chunk that holds a message, if the group has read it for a delivery and still has it. */
+  heldChunk(sequence: number): CachedChunk | undefined {
+    return this.loop?.reader.held(sequence);
   }
 
   /** Moves the read position: `sequence` becomes the first unread message. */

@@ -45,6 +45,8 @@ export class MessagePage {
   readonly stateCounts = new Uint16Array(STATES);
   /** Number of unfinished messages with at least `FAILING_AFTER` failed delivery attempts. */
   failing = 0;
+  /** No message before this index is ready. */
+  private readyFrom = 0;
   private states = new Uint8Array(PAGE_MESSAGES);
   /** Failed delivery attempts per message. The array is allocated on first use. */
   private counts: Uint32Array | undefined = undefined;
@@ -78,6 +80,7 @@ export class MessagePage {
     const { stateCounts: tally, states } = this;
     if (this.isFailing(offset)) this.failing--;
     tally[states[offset]! & STATE]!--;
+    if (state === State.READY && (tally[state] === 0 || offset < this.readyFrom)) this.readyFrom = offset;
     tally[state]!++;
     states[offset] = fresh ? state | FRESH : state;
     if (this.isFailing(offset)) this.failing++;
@@ -117,6 +120,15 @@ export class MessagePage {
     if (this.isSettled) return PAGE_MESSAGES;
     let next = offset;
     while (next < PAGE_MESSAGES && (this.states[next]! & STATE) === State.SETTLED) next++;
+    return next;
+  }
+
+  /** Returns the index of the first ready message at or after `offset`, or the block size if there is none. */
+  firstReady(offset: number): number {
+    const { states } = this;
+    let next = Math.max(offset, this.readyFrom);
+    while (next < PAGE_MESSAGES && (states[next]! & STATE) !== State.READY) next++;
+    if (offset <= this.readyFrom) this.readyFrom = next;
     return next;
   }
 

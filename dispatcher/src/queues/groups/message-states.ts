@@ -322,6 +322,11 @@ export class MessageStates {
     return this.delayedCount === 0 ? undefined : this.dues.earliest;
   }
 
+  /** Returns up to `max` delayed messages that are due at `time`, the earliest first. */
+  dueBy(time: number, max: number): number[] {
+    return this.dueIndex?.peek(time, max) ?? [];
+  }
+
   /** Marks up to `max` delayed messages that are due at `now` as ready. Returns the number of such messages. */
   endDelays(now: number, max: number): number {
     let ended = 0;
@@ -360,8 +365,7 @@ export class MessageStates {
       if (page === undefined || page.stateCounts[State.READY] === 0) continue;
       if (from === 0) this.readyFrom = index;
       const start = index * PAGE_MESSAGES;
-      let offset = Math.max(0, from - start);
-      while (offset < PAGE_MESSAGES && page.stateOf(offset) !== State.READY) offset++;
+      const offset = page.firstReady(Math.max(0, from - start));
       if (offset === PAGE_MESSAGES) continue;
       const end = page.endOfRun(offset, Math.min(PAGE_MESSAGES, offset + max));
       const fresh = page.isFresh(offset);
@@ -370,15 +374,16 @@ export class MessageStates {
     return undefined;
   }
 
-  /** Yields the sequence numbers of all messages that are ready for redelivery, in order. */
-  *ready(): Generator<number> {
+  /** Yields the sequence numbers of the messages from `from` on that are ready for redelivery, in order. */
+  *ready(from = 0): Generator<number> {
     let left = this.readyCount;
-    for (let index = Math.max(this.readyFrom, pageOf(this.position + 1)); left > 0 && index <= this.lastPage; index++) {
+    const firstPage = Math.max(this.readyFrom, pageOf(Math.max(from, this.position + 1)));
+    for (let index = firstPage; left > 0 && index <= this.lastPage; index++) {
       const page = this.pages.get(index);
       if (page === undefined || page.stateCounts[State.READY] === 0) continue;
-      for (let offset = 0; offset < PAGE_MESSAGES; offset++) {
-        if (page.stateOf(offset) !== State.READY) continue;
-        yield index * PAGE_MESSAGES + offset;
+      const start = index * PAGE_MESSAGES;
+      for (let at = page.firstReady(Math.max(0, from - start)); at < PAGE_MESSAGES; at = page.firstReady(at + 1)) {
+        yield start + at;
         left--;
       }
     }

@@ -1,6 +1,7 @@
 import type { LargeRanges } from '../large-ranges.js';
 import type { Range } from '../ranges.js';
 import type { CachedChunk } from './cached-chunk.js';
+import type { NotedSizes } from './noted-sizes.js';
 
 interface SizedPart {
   readonly first: number;
@@ -87,6 +88,11 @@ export class ChunkSizes {
     return this.parts.length > 1 ? oldest.last : undefined;
   }
 
+  /** Whether the end of the oldest stored chunk is unknown. */
+  get hasCoarseHead(): boolean {
+    return this.parts[0]?.coarse === true;
+  }
+
   /** Returns the sequence number up to which messages must be deleted, in whole chunks, to meet a size limit. */
   endToFit(maxBytes: number): number {
     let excess = this.bytes - maxBytes;
@@ -118,17 +124,20 @@ export class ChunkSizes {
     return low;
   }
 
-  /** Subtracts messages that are removed from the middle of the queue, provisionally with the average size in their range. */
-  free(first: number, last: number): void {
+  /** Subtracts messages that are removed from the middle of the queue. Unless noted, they count with the average size in their range. */
+  free(first: number, last: number, sizes?: NotedSizes): void {
     const { parts } = this;
     const from = this.find(first);
     let to = from;
     for (; to < parts.length && parts[to]!.first <= last; to++) {
       const part = parts[to]!;
       const count = Math.min(part.live, Math.min(last, part.last) - Math.max(first, part.first) + 1);
-      this.resize(part, count === part.live ? 0 : Math.round(part.bytes * (1 - count / part.live)));
+      const noted = sizes?.sizeOf(Math.max(first, part.first), Math.min(last, part.last));
+      const left = noted === undefined ? Math.round(part.bytes * (1 - count / part.live)) : part.bytes - noted;
+      this.resize(part, count === part.live ? 0 : Math.max(0, left));
       part.live -= count;
-      part.accuracy = part.live === 0 ? 'exact' : 'provisional';
+      if (part.live === 0) part.accuracy = 'exact';
+      else if (noted === undefined) part.accuracy = 'provisional';
     }
     // Adjacent ranges without messages become one, so that they do not cause the others to be merged.
     const start = Math.max(0, from - 1);
@@ -143,6 +152,16 @@ export class ChunkSizes {
   /** Returns the oldest range from `from` on that must be measured. */
   unmeasured(floor: number, from = 0): Range | undefined {
     return this.parts.find((part) => part.last >= from && part.last > floor && needsMeasuring(part, floor));
+  }
+
+  /** Returns the next ranges after `sequence` that must be measured. */
+  unmeasuredAfter(sequence: number, max: number): Range[] {
+    const ranges: Range[] = [];
+    for (let index = this.find(sequence + 1); index < this.parts.length && ranges.length < max; index++) {
+      const { first, last, accuracy } = this.parts[index]!;
+      if (accuracy === 'provisional') ranges.push({ first, last });
+    }
+    return ranges;
   }
 
   /**

@@ -1,16 +1,28 @@
 import { TrunklineError } from '@trunkline/proto';
 import { MIB } from '../../options/units.js';
+import { LazySet } from '../lazy-collections.js';
 import type { Queue } from '../queue.js';
+import type { Range } from '../ranges.js';
 import { CachedChunk, isValidChunk } from './cached-chunk.js';
+import { NotedSizes } from './noted-sizes.js';
+import type { ReadWindow } from './read-window.js';
 import { CachedTail, QueueContents, type ResidentChunks } from './resident-chunks.js';
 import { storedAt } from './stored-message.js';
 
 /** Maximum number of bytes read from the store at once for a lagging consumer group. */
 const READ_BYTES = MIB;
+/** Maximum number of ranges in one read of scattered messages. */
+export const MAX_READ_RANGES = 256;
 
-/** Reads a queue's messages from the cache of recent chunks, or from the store on a cache miss. */
+/**
+ * Reads a queue's messages from memory, or from the store on a cache miss. A reader that moves in sequence uses a
+ * `ReadWindow`, and one that needs scattered messages names their ranges.
+ */
 export class ChunkSource {
   readonly cache: ResidentChunks;
+  notedSizes: NotedSizes | undefined = undefined;
+  /** The windows that hold chunks. Undefined once the queue has stopped. */
+  private windows: LazySet<ReadWindow> | undefined = new LazySet();
 
   constructor(private readonly queue: Queue) {
     const { memory } = queue.host;
@@ -22,21 +34,48 @@ export class ChunkSource {
    * call.
    */
   find(sequence: number): CachedChunk | undefined {
-    return this.cache.find(sequence)?.open(this.queue.host);
+    const resident = this.cache.find(sequence);
+    if (resident !== undefined || !this.queue.durable) return resident?.open(this.queue.host);
+    for (const window of this.windows ?? []) {
+      const chunk = window.find(sequence);
+      if (chunk !== undefined) return chunk;
+    }
+    return undefined;
+  }
+
+  /** Records whether a window holds chunks. Returns false if it must not, because the queue has stopped. */
+  track(window: ReadWindow, holdsChunks: boolean): boolean {
+    if (holdsChunks) this.windows?.add(window);
+    else if (this.windows?.delete(window) && this.windows.size === 0) this.windows.clear();
+    return this.windows !== undefined;
+  }
+
+  /** Notes the size of a message that is delivered out of order. */
+  noteSize(sequence: number, size: number): void {
+    if (this.windows === undefined) return;
+    this.notedSizes ??= new NotedSizes(this.queue.host);
+    this.notedSizes.add(sequence, size);
+  }
+
+  stop(): void {
+    this.notedSizes?.evict();
+    for (const window of this.windows ?? []) window.evict();
+    this.windows = undefined;
   }
 
   /** Reads less ahead when many groups are lagging, so that they do not evict each other's chunks. */
-  private get readAhead(): number {
+  get readAhead(): number {
     return Math.ceil(Math.min(READ_BYTES, this.queue.host.memory.cache.readerShare));
   }
 
   /**
    * Reads chunks from the store, starting with the chunk that contains `sequence`.
+   * @param only See `Store.read`.
    * @throws TrunklineError STORE_DAMAGED or STORE_FAILED if the chunks cannot be read.
    */
-  async read(sequence: number, maxBytes = this.readAhead): Promise<CachedChunk[]> {
+  async read(sequence: number, maxBytes = this.readAhead, only?: readonly Range[]): Promise<CachedChunk[]> {
     if (!this.queue.durable || this.queue.host.store === undefined) return [];
-    const chunks = await this.queue.host.store.read(this.queue.id, sequence, maxBytes);
+    const chunks = await this.queue.host.store.read(this.queue.id, sequence, maxBytes, only);
     const valid: CachedChunk[] = [];
     for (const chunk of chunks) {
       if (!isValidChunk(chunk)) {
@@ -64,13 +103,12 @@ export class ChunkSource {
    * Returns the oldest readable chunk with a message at or after `from`, skipping damaged chunks.
    * @throws TrunklineError STORE_FAILED if the store cannot be read.
    */
-  async loadOldest(from = 0): Promise<CachedChunk | undefined> {
+  async loadOldest(from = 0, window?: ReadWindow): Promise<CachedChunk | undefined> {
     const { queue } = this;
     for (let next = queue.firstFrom(Math.max(from, queue.floor + 1)); next <= queue.last; ) {
-      const cached = this.find(next);
-      if (cached !== undefined) return cached;
       try {
-        return (await this.read(next, 1))[0];
+        if (window !== undefined) return await window.next(next);
+        return this.find(next) ?? (await this.read(next, 1))[0];
       } catch (error) {
         const damage = damageOf(error);
         if (damage === undefined || damage.last < next) throw error;

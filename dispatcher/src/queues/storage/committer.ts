@@ -81,6 +81,7 @@ interface ChangedQueues {
   readonly freed: readonly (Range & { readonly queue: Queue })[];
   /** Ranges that the commit cuts out of their chunks. */
   readonly cut: readonly (Range & { readonly queue: Queue })[];
+  readonly split: NonNullable<Commit['split']>;
 }
 
 /** An in-flight commit, with everything that must be notified or rolled back when the commit finishes. */
@@ -274,6 +275,7 @@ export class Committer implements Flushable {
       drop: [...drops, ...changed.emptied.map(({ id }) => id)],
       free: changed.freed.map(({ queue, first, last }) => ({ queue: queue.id, first, last })),
       cut: changed.cut.map(({ queue, first, last }) => ({ queue: queue.id, first, last })),
+      split: changed.split,
     };
     const inFlight = { batches, groups, publishers, records, changed, drops, done };
     this.inFlight++;
@@ -325,6 +327,7 @@ export class Committer implements Flushable {
     const emptied: Queue[] = [];
     const freed: (Range & { queue: Queue })[] = [];
     const cut: typeof freed = [];
+    const split: (Range & { queue: number })[] = [];
     for (const queue of this.changedRecords.splice(0)) {
       if (queue.closed || !queue.pending.hasRecord) continue;
       const deletion = queue.pending.take();
@@ -333,8 +336,9 @@ export class Committer implements Flushable {
       else if (deletion === 'trim') trimmed.push(queue);
       for (const range of queue.takeFrees()) freed.push({ queue, ...range });
       for (const range of queue.takeCuts()) cut.push({ queue, ...range });
+      for (const range of queue.takeSplits()) split.push({ queue: queue.id, ...range });
     }
-    return { trimmed, emptied, freed, cut };
+    return { trimmed, emptied, freed, cut, split };
   }
 
   private prepareGroups(): Map<Group, GroupCommit> {

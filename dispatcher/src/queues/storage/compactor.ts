@@ -3,21 +3,26 @@ import { LargeRanges } from '../large-ranges.js';
 import type { Queue } from '../queue.js';
 import type { Range } from '../ranges.js';
 import type { CachedChunk } from './cached-chunk.js';
+import { MAX_READ_RANGES } from './chunk-source.js';
+import { SPLIT_BYTES } from './store.js';
 
 /** Minimum time for which a message stays before its chunk is examined, in ms. Most chunks are deleted whole meanwhile. */
 const EXAMINE_AFTER = 500;
 /** Number and size of the reads in one step, and the time between two steps, in ms. */
-const STEP_READS = 16;
-const READ_BYTES = 64 * 1024;
+const STEP_READS = 8;
+const READ_BYTES = 512 * 1024;
 const STEP_EVERY = 20;
 /** Bytes that the store needs for a chunk in addition to its messages. */
 const CHUNK_OVERHEAD = 64;
 /** Deleted messages of a smaller total size are not worth a write. */
 const MIN_GAIN = 512;
+/** A chunk is split each time that reads have discarded this many times its size, which bounds the cost of both. */
+const SPLIT_AFTER = 3;
 
 /**
  * Cuts the deleted messages out of a stored chunk that other messages keep alive. It does so once that halves the chunk,
- * so all rewrites of a chunk together are no larger than the chunk.
+ * so all cuts of a chunk together write no more than the chunk. It also splits large chunks that are read for single
+ * messages, because a chunk can be read and verified only as a whole.
  */
 export class Compactor {
   /** Messages next to deleted ones. They wait in `recent` for one period, and are examined in the next. */
@@ -25,6 +30,9 @@ export class Compactor {
   private due = new LargeRanges();
   /** The deleted messages that the next commit cuts out of their chunks. */
   private cuts: Range[] = [];
+  private splits: Range[] = [];
+  /** The bytes of large chunks that were read and discarded since the last split. */
+  private waste = 0;
   /** The floor at the previous period, and the floor from which the oldest chunk may be worth cutting. */
   private head = { seen: 0, worthFrom: 0 };
   /** The number of messages that had been deleted at the last `squeeze`. */
@@ -65,6 +73,23 @@ export class Compactor {
     return this.cuts.splice(0);
   }
 
+  takeSplits(): Range[] {
+    return this.splits.splice(0);
+  }
+
+  /** Notes that a chunk was read from the store, and that some of its bytes were not needed. */
+  wasted(chunk: CachedChunk, bytes: number): void {
+    const { first, last, size } = chunk;
+    if (size <= 2 * SPLIT_BYTES || bytes < 0.75 * size || first === last) return;
+    this.waste += bytes;
+    if (this.waste < SPLIT_AFTER * size || this.splits.some((split) => split.first === first)) return;
+    this.waste = 0;
+    this.splits.push({ first, last });
+    // Nothing would delete a part that has only deleted messages.
+    for (const range of this.deletedIn(chunk)) this.cuts.push(range);
+    this.queue.changed(false);
+  }
+
   /** Adds a range to the next commit. */
   cut(range: Range): void {
     this.cuts.push(range);
@@ -99,7 +124,7 @@ export class Compactor {
       if (!this.isLive(sequence)) continue;
       reads++;
       // The cache may have a chunk that the store has cut already. The consumers report an unreadable chunk.
-      const chunks = await queue.chunks.read(sequence, due.size > 0 ? READ_BYTES : 1).catch(() => []);
+      const chunks = await queue.chunks.read(sequence, READ_BYTES, this.nextDue()).catch(() => []);
       for (const chunk of this.isStopped ? [] : chunks) this.examine(chunk);
     }
     this.isReading = false;
@@ -110,14 +135,27 @@ export class Compactor {
     if (this.due.size > 0 || (queue.depth > 0 && queue.floor >= head.worthFrom)) this.stepAfter(EXAMINE_AFTER);
   }
 
-  private examine(chunk: CachedChunk): void {
+  /** Returns the next messages to examine. */
+  private nextDue(): Range[] {
+    const ranges: Range[] = [];
+    for (const range of this.due) if (ranges.push(range) === MAX_READ_RANGES) break;
+    return ranges.filter(({ first }) => this.isLive(first));
+  }
+
+  private deletedIn({ first, last }: Range): Range[] {
     const { floor, removed } = this.queue;
-    const { first, last, size } = chunk;
-    this.due.remove(first, last);
-    const startOf = (sequence: number) => (sequence > last ? size : chunk.offsetOf(sequence));
     const deleted: Range[] = floor >= first ? [{ first, last: Math.min(floor, last) }] : [];
     for (const hole of removed.overlapping(first, last))
       deleted.push({ first: Math.max(hole.first, first), last: Math.min(hole.last, last) });
+    return deleted;
+  }
+
+  private examine(chunk: CachedChunk): void {
+    const { floor } = this.queue;
+    const { first, last, size } = chunk;
+    this.due.remove(first, last);
+    const startOf = (sequence: number) => (sequence > last ? size : chunk.offsetOf(sequence));
+    const deleted = this.deletedIn(chunk);
     let gain = 0;
     for (const range of deleted) gain += startOf(range.last + 1) - startOf(range.first) - CHUNK_OVERHEAD;
     const needed = Math.max(MIN_GAIN, this.isSqueezing ? 0 : size / 2);
@@ -128,5 +166,7 @@ export class Compactor {
       while (end < last && gain + startOf(end + 1) - startOf(floor + 1) < needed) end++;
       this.head.worthFrom = end;
     }
+    // Each further deletion between the messages of this chunk causes another read.
+    if (gain < needed && deleted.some((range) => range.first > floor)) this.wasted(chunk, size);
   }
 }

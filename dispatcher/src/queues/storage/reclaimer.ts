@@ -1,8 +1,9 @@
-import { OFFSET, readU32, readU53, Timer } from '@trunkline/proto';
+import { Timer } from '@trunkline/proto';
 import { LargeRanges } from '../large-ranges.js';
 import type { Queue } from '../queue.js';
 import type { Range } from '../ranges.js';
 import { damageOf } from './chunk-source.js';
+import { ReadWindow } from './read-window.js';
 import { QueueContents } from './resident-chunks.js';
 import { storedAt } from './stored-message.js';
 
@@ -12,6 +13,8 @@ const SWEEP_AFTER = 100;
 const MAX_WAIT = 60_000;
 /** Maximum number of ranges that one sweep examines, and that one commit deletes from the store. */
 const MAX_RANGES = 4096;
+/** Maximum number of messages whose age one sweep checks. */
+const MAX_AGES = 4096;
 
 /**
  * Deletes the messages that every group has settled and that `retain` no longer covers, wherever they are in the queue.
@@ -25,6 +28,7 @@ export class Reclaimer {
   private readonly unfreed = new LargeRanges();
   /** Messages up to this sequence number have reached the age `retain`. */
   private aged = { upTo: 0, retain: 0 };
+  private window: ReadWindow | undefined = undefined;
   private isReading = false;
   private isStopped = false;
   private readonly timer = new Timer({ onTimer: () => this.sweep() });
@@ -163,12 +167,15 @@ export class Reclaimer {
     let wait = 0;
     this.isReading = true;
     try {
-      const chunk = await queue.chunks.load(sequence);
+      this.window ??= new ReadWindow(queue);
+      let chunk = await this.window.load(sequence);
       if (chunk === undefined) aged.upTo = sequence;
-      const { bytes } = chunk ?? { bytes: new Uint8Array() };
-      for (let at = chunk?.offsetOf(sequence) ?? 0; at < bytes.length && wait <= 0; at += readU32(bytes, at)) {
-        wait = storedAt(bytes, at) + aged.retain - queue.time();
-        if (wait <= 0) aged.upTo = readU53(bytes, at + OFFSET.sequence);
+      for (let next = sequence, count = 0; chunk !== undefined && count < MAX_AGES; count++) {
+        wait = storedAt(chunk.bytes, chunk.offsetOf(next)) + aged.retain - queue.time();
+        if (wait > 0) break;
+        aged.upTo = next;
+        next = queue.firstFrom(next + 1);
+        if (next > chunk.last) chunk = next > (this.candidates.last ?? 0) ? undefined : queue.chunks.find(next);
       }
     } catch (error) {
       const damage = damageOf(error);

@@ -1,7 +1,9 @@
 import { Timer } from '@trunkline/proto';
+import { sleep } from '../../core/waiting.js';
 import type { QueueOptions } from '../options.js';
 import type { Queue } from '../queue.js';
 import type { CachedChunk } from './cached-chunk.js';
+import { ReadWindow } from './read-window.js';
 import { timesOf } from './stored-message.js';
 
 const MIN_AGE_CHECK = 50;
@@ -10,6 +12,8 @@ const MAX_AGE_CHECK = 60_000;
 const RESCAN_SPACING = 20;
 /** Maximum time after a start for which `maxAge` spares expired messages that await dead-lettering, in ms. */
 const MAX_DEAD_LETTER_GRACE = 600_000;
+/** The check of `maxAge` yields to the event loop after this many messages. */
+const MAX_CHECKED = 4096;
 
 export interface QueueSize {
   readonly messages: number;
@@ -24,6 +28,9 @@ export const sizeLimitOf = ({ maxMessages, maxBytes }: Required<QueueOptions>): 
 /** Drops a queue's messages when they exceed its size or age limits, whether or not the groups have settled them. */
 export class Retention {
   private timer: Timer | undefined = undefined;
+  private window: ReadWindow | undefined = undefined;
+  /** The oldest message that was too young at the last check. It need not be read again until it has aged. */
+  private young: { sequence: number; stored: number } | undefined = undefined;
   private checking = false;
   /** Up to this sequence number, only messages with a delay or a grace period remain. See `dropTime`. */
   private checkedUpTo = 0;
@@ -192,10 +199,7 @@ export class Retention {
     const isRescan = began >= this.rescanAt;
     if (isRescan) this.watch();
     try {
-      for (let isDone = false; !isDone; ) {
-        const chunk = await queue.chunks.loadOldest(this.checkedUpTo + 1);
-        isDone = chunk === undefined || queue.closed || this.ageLimit === 0 || !this.dropOld(chunk);
-      }
+      await this.dropAllOld();
     } catch (error) {
       queue.log.warn(
         { failure: 'store', queue: queue.id, error: String(error) },
@@ -209,6 +213,21 @@ export class Retention {
     for (const group of queue.allGroups()) group.pump();
   }
 
+  private async dropAllOld(): Promise<void> {
+    const { queue, young } = this;
+    const next = Math.max(this.checkedUpTo, queue.floor) + 1;
+    if (young !== undefined && young.sequence <= next && queue.time() < young.stored + this.ageLimit) return;
+    this.window ??= new ReadWindow(queue);
+    for (let checked = 0; ; ) {
+      const chunk = await queue.chunks.loadOldest(this.checkedUpTo + 1, this.window);
+      if (chunk === undefined || queue.closed || this.ageLimit === 0 || !this.dropOld(chunk)) return;
+      checked += chunk.last - chunk.first + 1;
+      if (checked < MAX_CHECKED) continue;
+      checked = 0;
+      await sleep(queue.timers, 0);
+    }
+  }
+
   /**
    * Drops the messages of a chunk that exceed the age limit, along with any unreadable messages before them. Returns
    * true if later chunks may have such messages too.
@@ -220,7 +239,10 @@ export class Retention {
     let next = Math.max(first, chunk.first);
     for (; next <= chunk.last; next++) {
       const { stored, due, expires } = timesOf(chunk.bytes, chunk.offsetOf(next), queue.options.messageTtl, now);
-      if (now < stored + ageLimit) break;
+      if (now < stored + ageLimit) {
+        this.young = { sequence: next, stored };
+        break;
+      }
       const dropAt = this.dropTime(next, due + ageLimit, expires);
       if (now >= dropAt || queue.removed.has(next)) continue;
       this.dropAged(first, next - 1);

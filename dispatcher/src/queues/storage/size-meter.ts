@@ -3,6 +3,7 @@ import { MIB } from '../../options/units.js';
 import type { Queue } from '../queue.js';
 import type { Range } from '../ranges.js';
 import type { CachedChunk } from './cached-chunk.js';
+import { MAX_READ_RANGES } from './chunk-source.js';
 
 /** Time from a deletion to the measurement, in ms. Most chunks are deleted whole meanwhile. */
 const MEASURE_AFTER = 500;
@@ -42,7 +43,7 @@ export class SizeMeter {
     const chunk = first > range.last ? undefined : this.find(first);
     if (chunk !== undefined) chunkSizes.measured([chunk], floor, removed);
     else if (first > range.last) chunkSizes.emptied(range.last);
-    else if (this.state === 'idle') void this.read(first, range.last, Math.min(MAX_READ, MIB + wanted));
+    else if (this.state === 'idle') void this.read(first, range.last, wanted);
     return chunk !== undefined || first > range.last;
   }
 
@@ -79,13 +80,24 @@ export class SizeMeter {
     this.onMeasured();
   }
 
+  /** Returns the ranges for one read, or undefined to read ahead of a size limit that is dropping the oldest ranges. */
+  private rangesFrom(first: number, last: number, wanted: number): Range[] | undefined {
+    const { chunkSizes, floor } = this.queue;
+    if (wanted > 0 && first === floor + 1 && chunkSizes.hasCoarseHead) return undefined;
+    return [{ first, last }, ...chunkSizes.unmeasuredAfter(last, MAX_READ_RANGES)];
+  }
+
   /** `ChunkSource.read` passes the chunks to `ChunkSizes`, as it does for the reads of consumers. */
-  private async read(first: number, last: number, bytes: number): Promise<void> {
+  private async read(first: number, last: number, wanted: number): Promise<void> {
     const { queue } = this;
     let isUnreadable: boolean;
     this.state = 'reading';
     try {
-      const chunks = await queue.chunks.read(first, bytes);
+      const chunks = await queue.chunks.read(
+        first,
+        Math.min(MAX_READ, MIB + wanted),
+        this.rangesFrom(first, last, wanted),
+      );
       [this.lastRead] = chunks;
       this.schedule();
       isUnreadable = (chunks[0]?.first ?? last + 1) > first;

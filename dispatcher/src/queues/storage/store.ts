@@ -1,4 +1,5 @@
 import { TrunklineError } from '@trunkline/proto/errors';
+import type { Range } from '../ranges.js';
 import type { RecordSet } from './record-set.js';
 
 /**
@@ -8,6 +9,8 @@ import type { RecordSet } from './record-set.js';
 
 /** The record in which a copy of a replicated store keeps its position in the log. */
 export const POSITION_RECORD = 'log';
+/** Maximum size of the parts of a split chunk, in bytes. A single message may be larger. */
+export const SPLIT_BYTES = 16 * 1024;
 
 /**
  * The messages of one queue that were stored by one commit, or a part of them, concatenated in wire format.
@@ -48,6 +51,11 @@ export interface Commit {
    * deleted.
    */
   readonly cut?: readonly { readonly queue: number; readonly first: number; readonly last: number }[];
+  /**
+   * Divides the chunks of a range of at least two messages into small ones, so that single messages are cheap to read. The
+   * store may do this later or not at all.
+   */
+  readonly split?: readonly { readonly queue: number; readonly first: number; readonly last: number }[];
 }
 
 /**
@@ -133,9 +141,11 @@ export interface Store {
   /**
    * Reads about `maxBytes` of chunks, starting with the first chunk that ends at or above `from`. Returns at least one
    * chunk if any exists.
+   * @param only Limits the further chunks to those with messages in these ranges, in the order of the ranges. A store that
+   * ignores it is slower, but correct.
    * @throws StoreDamage if the range is damaged, or TrunklineError STORE_FAILED.
    */
-  read(queue: number, from: number, maxBytes: number): Promise<readonly Chunk[]>;
+  read(queue: number, from: number, maxBytes: number, only?: readonly Range[]): Promise<readonly Chunk[]>;
   /** Returns the store's size on disk and, if known, the remaining free space, in bytes. */
   usage(): Promise<{ readonly bytes: number; readonly free: number | undefined }>;
   /**

@@ -11,8 +11,8 @@ const FIXED_NUMBERS = 5;
 const DELETED = -1;
 
 /** Whether a commit fits into a slot, and has only the kinds of changes that publishing and consuming in order cause. */
-export function fitsSlot({ append, put, trim, drop, free, cut }: Commit): boolean {
-  if (drop.length > 0 || free?.length || cut?.length) return false;
+export function fitsSlot({ append, put, trim, drop, free, cut, split }: Commit): boolean {
+  if (drop.length > 0 || free?.length || cut?.length || split?.length) return false;
   if (FIXED_NUMBERS + 4 * append.length + 2 * put.size + 2 * trim.length > NUMBERS) return false;
   let size = 0;
   for (const { bytes } of append) size += bytes.length;

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { TrunklineError } from '@trunkline/proto/errors';
+import type { Range } from '../../queues/ranges.js';
 import type { Chunk } from '../../queues/storage/store.js';
 import { CommitMarker } from './commit-marker.js';
 import { makeDirectory } from './directory.js';
@@ -181,8 +182,8 @@ export class StoreDatabase {
     this.wrote(PROBE_BYTES);
   }
 
-  read(queue: number, from: number, maxBytes: number): Chunk[] {
-    return this.queues.read(queue, from, maxBytes);
+  read(queue: number, from: number, maxBytes: number, only?: readonly Range[]): Chunk[] {
+    return this.queues.read(queue, from, maxBytes, only);
   }
 
   usage(): { bytes: number; free: number } {
@@ -197,7 +198,8 @@ export class StoreDatabase {
   housekeep(quiet: boolean): boolean {
     if (this.broken !== undefined) return false;
     try {
-      if (this.reclaim(quiet) || this.cut()) return true;
+      const hasReclaimed = this.reclaim(quiet);
+      if (this.cut() || hasReclaimed) return true;
       if (!this.pinned.active) {
         if (this.migrate() || this.vacuum(quiet)) return true;
         if (quiet && this.logged >= this.logBytes / 4) this.checkpoint();

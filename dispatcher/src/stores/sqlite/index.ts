@@ -1,5 +1,6 @@
 import { Worker } from 'node:worker_threads';
 import { TrunklineError } from '@trunkline/proto/errors';
+import type { Range } from '../../queues/ranges.js';
 import type { Chunk, Commit, Store, StoreContents, StoreSnapshot } from '../../queues/storage/store.js';
 import { fitsSlot } from './commit-slot.js';
 import { errorOf } from './faults.js';
@@ -111,15 +112,15 @@ export class SqliteStore implements Store {
     // Copy each record, because the caller keeps the original and cloning a view would copy its entire underlying
     // buffer.
     for (const [key, value] of commit.put) put.set(key, value === null ? null : new Uint8Array(value));
-    const { trim, drop, free = [], cut = [] } = commit;
+    const { trim, drop, free = [], cut = [], split = [] } = commit;
     return this.request(
-      { kind: 'commit', failures: this.failures, commit: { append, put, trim, drop, free, cut } },
+      { kind: 'commit', failures: this.failures, commit: { append, put, trim, drop, free, cut, split } },
       transfer,
     );
   }
 
-  read(queue: number, from: number, maxBytes: number): Promise<readonly Chunk[]> {
-    return this.request({ kind: 'read', queue, from, max: maxBytes });
+  read(queue: number, from: number, maxBytes: number, only?: readonly Range[]): Promise<readonly Chunk[]> {
+    return this.request({ kind: 'read', queue, from, max: maxBytes, only });
   }
 
   usage(): Promise<{ readonly bytes: number; readonly free: number | undefined }> {

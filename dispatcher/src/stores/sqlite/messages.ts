@@ -1,4 +1,5 @@
 import type { ErrorCode } from '@trunkline/proto/errors';
+import type { Range } from '../../queues/ranges.js';
 import type { Commit, Damage, StoreContents } from '../../queues/storage/store.js';
 
 /**
@@ -31,7 +32,14 @@ export interface WorkerData extends SqliteOptions {
 export type StoreRequest =
   | { readonly id: number; readonly kind: 'open' | 'usage' | 'probe' | 'pin' | 'unpin' | 'close' }
   | { readonly id: number; readonly kind: 'readPinned'; readonly offset: number; readonly length: number }
-  | { readonly id: number; readonly kind: 'read'; readonly queue: number; readonly from: number; readonly max: number }
+  | {
+      readonly id: number;
+      readonly kind: 'read';
+      readonly queue: number;
+      readonly from: number;
+      readonly max: number;
+      readonly only: readonly Range[] | undefined;
+    }
   | CommitRequest;
 
 export interface CommitRequest {

@@ -1,5 +1,7 @@
+import type { Range } from '../../queues/ranges.js';
 import { type Chunk, type Commit, type Damage, StoreDamage, type StoredQueue } from '../../queues/storage/store.js';
 import { checkChunk } from '../check-chunk.js';
+import { readRanges } from '../read-ranges.js';
 import type { ChunkTable } from './chunk-table.js';
 import { isCorrupt } from './faults.js';
 import type { Database } from './library.js';
@@ -84,9 +86,14 @@ export class QueueChunks {
     return { queues: [...stored.values()], damages: [...damages.values()], no };
   }
 
-  read(queue: number, from: number, maxBytes: number): Chunk[] {
+  read(queue: number, from: number, maxBytes: number, only?: readonly Range[]): Chunk[] {
+    if (only === undefined) return this.readInOrder(queue, from, maxBytes);
+    return readRanges(from, maxBytes, only, (first, last) => this.readInOrder(queue, first, 0, last)[0]);
+  }
+
+  private readInOrder(queue: number, from: number, maxBytes: number, upTo?: number): Chunk[] {
     for (const segment of this.segmentsOf(queue)) {
-      const chunks = segment.read(from, maxBytes);
+      const chunks = segment.read(from, maxBytes, upTo);
       if (chunks.length > 0) return chunks;
     }
     return [];
@@ -130,8 +137,10 @@ export class QueueChunks {
     }
   }
 
-  /** Leaves the cuts of a commit to background cleanup. Call it after the transaction, which may be rolled back. */
-  cutLater({ cut = [], free = [] }: Pick<Commit, 'cut' | 'free'>): void {
+  /** Leaves the cuts and splits of a commit to background cleanup. Call it after the transaction, which may be rolled back. */
+  cutLater({ cut = [], split = [], free = [] }: Pick<Commit, 'cut' | 'split' | 'free'>): void {
+    for (const { queue, first, last } of split)
+      for (const segment of this.segmentsOf(queue)) this.cuts.addSplit(segment, first, last);
     for (const { queue, first, last } of cut)
       for (const segment of this.segmentsOf(queue)) this.cuts.add(segment, first, last);
     for (const { queue, first, last } of this.cuts.isEmpty ? [] : free)

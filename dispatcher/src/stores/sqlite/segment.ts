@@ -186,8 +186,8 @@ export class Segment implements Place {
   }
 
   /** @throws StoreDamage if the chunk is corrupt. */
-  partsOf(row: Row, kept: readonly Range[]): ChunkPart[] | undefined {
-    return kept.length === 0 ? [] : cutChunk({ ...row, bytes: this.bytesOf(row) }, kept);
+  partsOf(row: Row, kept: readonly Range[], maxBytes?: number): ChunkPart[] | undefined {
+    return kept.length === 0 ? [] : cutChunk({ ...row, bytes: this.bytesOf(row) }, kept, maxBytes);
   }
 
   /** Replaces a chunk with parts of it, which keep its commit number and their place in the running total of bytes. */
@@ -248,10 +248,10 @@ export class Segment implements Place {
   }
 
   /**
-   * Reads chunks of messages starting at sequence number `from`. Stops at `maxBytes`, but returns at least one chunk if
+   * Reads the chunks with messages from `from` to `upTo`. Stops at `maxBytes`, but returns at least one chunk if
    * any exists.
    */
-  read(from: number, maxBytes: number): Chunk[] {
+  read(from: number, maxBytes: number, upTo = MAX): Chunk[] {
     const chunks: Chunk[] = [];
     // Do not search past this queue's last message. The search could hit a corrupt page of another queue, and this
     // queue would be reported as damaged.
@@ -260,7 +260,7 @@ export class Segment implements Place {
     try {
       for (let next = Math.max(from, this.base + 1); next <= end; ) {
         const row = this.guard(next, () => this.seek(next));
-        if (row === undefined) break;
+        if (row === undefined || row.first > upTo) break;
         size += row.size;
         if (chunks.length > 0 && size > maxBytes) break;
         chunks.push({ first: row.first, last: row.last, bytes: this.bytesOf(row) });

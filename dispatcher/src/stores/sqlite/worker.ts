@@ -95,7 +95,7 @@ function respond(id: number, doing: string, run: () => unknown): void {
 function handle(request: StoreRequest): void {
   if (request.kind === 'commit') commit(request);
   else if (request.kind === 'read') {
-    respond(request.id, 'reading', () => opened().read(request.queue, request.from, request.max));
+    respond(request.id, 'reading', () => opened().read(request.queue, request.from, request.max, request.only));
   } else if (request.kind === 'usage') respond(request.id, 'checking disk usage', () => opened().usage());
   else if (request.kind === 'probe') respond(request.id, 'storing', () => opened().probe());
   else if (request.kind === 'pin') respond(request.id, 'starting the backup', () => opened().pin());

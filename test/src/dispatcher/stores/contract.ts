@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { type Commit, MemoryImage, type Store, type StoreContents } from '@trunkline/dispatcher/stores';
+import { SPLIT_BYTES } from '../../../../dispatcher/dist/queues/storage/store.js';
 import fc from '../../support/fast-check.js';
 import { until } from '../../support/wait.js';
 import { assertChunks, chunk, commit, put, ranges, readAll, record, rejects } from './helpers.js';
@@ -44,6 +45,7 @@ export function contract(implementation: Implementation, modelRuns = 25): void {
     test(`${name}: ${what}`, async (context) => run(await open(context, implementation.place(context)), context));
 
   chunks(check);
+  scattered(check);
   refusals(check);
   records(check);
   lifetime(check, implementation);
@@ -52,6 +54,45 @@ export function contract(implementation: Implementation, modelRuns = 25): void {
 }
 
 type Check = (what: string, run: (opened: Opened, context: TestContext) => Promise<void>) => void;
+
+function scattered(check: Check): void {
+  const range = (first: number, last = first) => ({ queue: 1, first, last });
+
+  check('reads only the chunks of the given ranges, each once and in their order', async ({ store }) => {
+    const tenAt = (index: number) => chunk(1, 10 * index + 1, 10 * index + 10);
+    const append = Array.from({ length: 9 }, (_, index) => tenAt(index));
+    await store.commit(commit({ append, free: [range(41, 50)] }));
+    const only = [range(25), range(85), range(45), range(9, 21), range(86), range(200)];
+    assertChunks(await store.read(1, 22, 1e6, only), [2, 8, 0, 1].map(tenAt));
+    assert.equal(ranges(await store.read(1, 22, 800, only)), '21-30 81-90');
+    assert.equal(ranges(await store.read(1, 45, 0, only)), '51-60');
+    assert.equal(ranges(await store.read(1, 91, 1e6, only)), '');
+  });
+
+  check('splits a chunk into small ones, without its deleted messages', async (opened) => {
+    const size = SPLIT_BYTES / 4;
+    const messages = (first: number, last: number) => {
+      const bytes = Buffer.alloc(size * (last - first + 1));
+      for (let at = 0; at < bytes.length; at += size) bytes.fill(first + at / size, at).writeUInt32LE(size, at);
+      return { ...range(first, last), bytes };
+    };
+    await opened.store.commit(commit({ append: [messages(1, 10), messages(11, 30), messages(31, 40)] }));
+    await opened.store.commit(commit({ split: [range(11, 30), range(31, 40)], cut: [range(16, 18)] }));
+    await opened.store.commit(commit({ free: [range(23, 26)] }));
+    const expected = '1-10 11-14 15-15 19-22 27-30 31-34 35-38 39-40';
+    await until(async () => ranges(await readAll(opened.store, 1)) === expected, `the chunks are ${expected}`);
+    const parts = await readAll(opened.store, 1);
+    assertChunks(
+      parts,
+      parts.map(({ first, last }) => messages(first, last)),
+    );
+    const { contents, store } = await opened.reopen();
+    if (contents.queues.length === 0) return;
+    assert.deepEqual([contents.queues, contents.damages], [[{ ...range(1, 40), bytes: 40 * size }], []]);
+    await store.commit(commit({ append: [messages(41, 41)], trim: [{ queue: 1, upTo: 36 }] }));
+    assert.equal(ranges(await readAll(store, 1)), '35-38 39-40 41-41');
+  });
+}
 
 function chunks(check: Check): void {
   check('reads stored chunks in order, separately per queue', async ({ store, contents }) => {

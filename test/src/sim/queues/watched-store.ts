@@ -47,8 +47,8 @@ export class WatchedStore implements Store {
     }
   }
 
-  read(queue: number, from: number, maxBytes: number): Promise<readonly Chunk[]> {
-    return this.store.read(queue, from, maxBytes);
+  read(...request: Parameters<Store['read']>): Promise<readonly Chunk[]> {
+    return this.store.read(...request);
   }
 
   usage(): ReturnType<Store['usage']> {

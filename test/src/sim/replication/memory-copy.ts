@@ -82,7 +82,7 @@ export class MemoryDisk {
     return {
       open: () => inOrder(() => ({ records: new Map(this.image.records), queues: this.image.stored(), damages: [] })),
       commit: (changes) => inOrder(() => commit(changes)),
-      read: (queue, from, maxBytes) => inOrder(() => this.image.queues.get(queue)?.read(from, maxBytes) ?? []),
+      read: (queue, ...request) => inOrder(() => this.image.queues.get(queue)?.read(...request) ?? []),
       usage: () => inOrder(() => ({ bytes: dump(this.image).length, free: this.free })),
       snapshot: () => inOrder(snapshot),
       close: () => inOrder(() => undefined),
