@@ -41,6 +41,8 @@ export interface QueueHost {
   refusal(): PublishRefusal | undefined;
   /** Schedules the queue for the next commit. A change that is not `urgent` may wait for another commit. */
   queueChanged(queue: Queue, urgent: boolean): void;
+  /** See `Committer.paced`. */
+  paced(change: () => void): void;
   groupChanged(group: Group, urgent: boolean): void;
   publisherChanged(queue: Queue, publisher: Publisher): void;
   publisherForgotten(queue: Queue, publisher: Publisher): void;

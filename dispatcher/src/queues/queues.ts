@@ -210,6 +210,10 @@ export class Queues implements QueueHost {
     this.committer.queueChanged(queue, urgent);
   }
 
+  paced(change: () => void): void {
+    this.committer.paced(change);
+  }
+
   groupChanged(group: Group, urgent: boolean): void {
     this.committer.groupChanged(group, urgent);
   }

@@ -51,6 +51,10 @@ export class DeadLetterer {
     return size;
   }
 
+  private get isSaturated(): boolean {
+    return this.sending >= MAX_SENDING || (this.sending > 0 && this.sendingBytes >= MAX_SENDING_BYTES);
+  }
+
   /** Yields the sequence numbers of the expired messages that are waiting. */
   *expired(): Generator<number> {
     for (const list of [this.waiting, this.deferred, ...this.blocked.values()])
@@ -95,7 +99,7 @@ export class DeadLetterer {
     const { loader } = this;
     for (let sequence = list.oldest; sequence !== undefined; sequence = list.oldest) {
       const cause = list.get(sequence)!;
-      if (this.sending >= MAX_SENDING || (this.sending > 0 && this.sendingBytes >= MAX_SENDING_BYTES)) return;
+      if (this.isSaturated) return;
       if (loader.loading || loader.retrying || loader.closed || blockedBy?.lacksMemory(cause.size!)) return;
       if (!this.process(list, sequence, cause)) return;
     }
@@ -219,9 +223,13 @@ export class DeadLetterer {
         this.loader.retryLater();
       },
     };
-    try {
+    const publish = () => {
       if (queue.onDeadLetter === undefined) queue.host.deadLetter(queue, message, confirm);
       else queue.onDeadLetter(message, confirm);
+    };
+    try {
+      if (reason === 'expired' && !this.isSaturated) queue.host.paced(publish);
+      else publish();
     } catch (error) {
       // The message stays in its queue and is retried, without holding up the others.
       if (isSending) confirm.refused(0, 1, DEAD_LETTER_DEFERRED);

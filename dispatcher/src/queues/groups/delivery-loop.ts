@@ -46,7 +46,6 @@ export class DeliveryLoop {
   private rebalancer: Rebalancer | undefined = undefined;
   private takes: SingleTake[] = [];
   private readonly later = new Timer({ onTimer: () => this.run() });
-  /** Active while the loop has yielded to the event loop. */
   private readonly nextSlice = new Timer({ onTimer: () => this.run() });
   /** Cached expiry time of the first undelivered message. */
   private head = { sequence: 0, messageTtl: 0, due: 0, expires: 0 };
@@ -55,6 +54,11 @@ export class DeliveryLoop {
   constructor(private readonly group: Group) {
     this.reader = new GroupReader(group, () => this.run());
     this.choice = new MemberChoice(group);
+  }
+
+  /** Whether the loop has used up its time slice, and continues in the next turn of the event loop. */
+  get hasYielded(): boolean {
+    return this.nextSlice.active;
   }
 
   run(): void {
@@ -72,11 +76,11 @@ export class DeliveryLoop {
 
   private deliverAll(): void {
     this.running = true;
-    // Each finished dead letter runs the loop, and must not grant it another slice in the same turn.
-    this.skipped = this.nextSlice.active ? MAX_SKIPPED - 1 : 0;
+    // Each commit and acknowledgement runs the loop. It may then deliver, but gets no new slice in the same turn.
+    this.skipped = this.hasYielded ? MAX_SKIPPED - 1 : 0;
     while (this.step()) {
       if (this.skipped < MAX_SKIPPED) continue;
-      if (!this.nextSlice.active && !this.closed) this.group.queue.timers.start(this.nextSlice, 0);
+      if (!this.hasYielded && !this.closed) this.group.queue.timers.start(this.nextSlice, 0);
       break;
     }
     this.running = false;

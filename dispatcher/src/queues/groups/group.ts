@@ -559,7 +559,7 @@ export class Group implements TimerOwner {
     this.countDeadLetters(1);
     this.reportDeadLetter(sequence);
     this.settle(sequence, sequence);
-    this.pump();
+    if (this.loop?.hasYielded !== true) this.pump();
   }
 
   /** A consumer without a group tracks its own position, and needs to know that no redelivery will follow. */

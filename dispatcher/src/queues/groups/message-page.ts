@@ -39,6 +39,9 @@ const ALL_SETTLED = new Uint8Array(PAGE_MESSAGES).fill(State.SETTLED);
 const HAS_COUNT = 16;
 const HAS_DUE = 32;
 
+/** Shared, because a page with many due times would grow a new buffer eight times in each commit. */
+const pageWriter = new RecordWriter();
+
 /** The states, failed delivery counts and due times of a fixed-size block of a consumer group's messages. */
 export class MessagePage {
   /** Number of messages in each state. */
@@ -147,7 +150,7 @@ export class MessagePage {
 
   /** Run-length encodes the message states from index `offset` on. Returns undefined if there is nothing to store. */
   encode(offset: number): Uint8Array | undefined {
-    const writer = new RecordWriter().integer(1).integer(offset);
+    const writer = pageWriter.reset().integer(1).integer(offset);
     let last = 0;
     let empty = true;
     for (let at = offset; at < PAGE_MESSAGES; ) {

@@ -31,6 +31,8 @@ const MAX_IN_FLIGHT = 2;
 export const STORE_RETRY = 500;
 /** Maximum time for which a non-urgent record waits to join another commit, in ms. */
 const LAZY_COMMIT_DELAY = 50;
+/** Minimum time from one commit to the next if only paced changes ask for it, in ms. */
+const PACED_INTERVAL = 10;
 export const TIME_RECORD = 'time';
 
 export function queueRecord(id: number): string {
@@ -135,6 +137,9 @@ export class Committer implements Flushable {
   private closed = false;
   private readonly retry = new Timer({ onTimer: () => this.retryStore() });
   private readonly lazyTimer = new Timer({ onTimer: () => this.schedule() });
+  private isPacing = false;
+  /** The time from which a paced change starts a commit at once. */
+  private pacedFrom = Number.NEGATIVE_INFINITY;
   private settledListeners: (() => void)[] = [];
   private readonly changedRecords: Queue[] = [];
 
@@ -212,8 +217,22 @@ export class Committer implements Flushable {
     return new Promise((resolve) => this.settledListeners.push(resolve));
   }
 
+  /** Makes changes that no client is waiting for. A steady flow of them shares its commits, instead of causing a flush each. */
+  paced(change: () => void): void {
+    const { isPacing } = this;
+    this.isPacing = true;
+    try {
+      change();
+    } finally {
+      this.isPacing = isPacing;
+    }
+  }
+
   private schedule(): void {
-    this.urgent = true;
+    const { clock, timers } = this.options;
+    const wait = this.isPacing && !this.urgent && !this.closed ? this.pacedFrom - clock.now() : 0;
+    if (wait > 0) timers.start(this.lazyTimer, wait);
+    else this.urgent = true;
     if (this.scheduled || this.closed) return;
     this.scheduled = true;
     this.options.flusher.add(this);
@@ -247,6 +266,7 @@ export class Committer implements Flushable {
     this.urgent = false;
     // The waiting changes join this commit. Their timer would give later ones a commit that a publish must wait for.
     this.options.timers.stop(this.lazyTimer);
+    this.pacedFrom = this.options.clock.now() + PACED_INTERVAL;
     const budget = { bytes: Math.min(store.commitBytes ?? COMMIT_BYTES, this.fittingBytes), messages: COMMIT_MESSAGES };
     const batches = this.takeBatches(budget);
     const changed = this.takeQueueRecords();

@@ -8,6 +8,8 @@ import { SPLIT_BYTES } from './store.js';
 
 /** Minimum time for which a message stays before its chunk is examined, in ms. Most chunks are deleted whole meanwhile. */
 const EXAMINE_AFTER = 500;
+/** Maximum number of such periods for which the deletions of a small share of a queue are collected. */
+const MAX_PERIODS = 20;
 /** Number and size of the reads in one step, and the time between two steps, in ms. */
 const STEP_READS = 8;
 const READ_BYTES = 512 * 1024;
@@ -25,9 +27,11 @@ const SPLIT_AFTER = 3;
  * messages, because a chunk can be read and verified only as a whole.
  */
 export class Compactor {
-  /** Messages next to deleted ones. They wait in `recent` for one period, and are examined in the next. */
+  /** Messages next to deleted ones. They wait in `recent` for at least one period, and are examined in the next. */
   private recent = new LargeRanges();
   private due = new LargeRanges();
+  /** The number of periods since `recent` began, and the number of messages that have been deleted in them. */
+  private collected = { periods: 0, messages: 0 };
   /** The deleted messages that the next commit cuts out of their chunks. */
   private cuts: Range[] = [];
   private splits: Range[] = [];
@@ -44,8 +48,9 @@ export class Compactor {
 
   constructor(private readonly queue: Queue) {}
 
-  /** Notes a range of removed messages that is new or has grown. */
-  removed({ first, last }: Range): void {
+  /** Notes a range of removed messages that is new or has grown by `count`. */
+  removed({ first, last }: Range, count: number): void {
+    this.collected.messages += count;
     for (const neighbor of [first - 1, last + 1]) if (this.isLive(neighbor)) this.recent.add(neighbor, neighbor);
     if (this.recent.size > 0) this.stepAfter(EXAMINE_AFTER);
   }
@@ -80,7 +85,7 @@ export class Compactor {
   /** Notes that a chunk was read from the store, and that some of its bytes were not needed. */
   wasted(chunk: CachedChunk, bytes: number): void {
     const { first, last, size } = chunk;
-    if (size <= 2 * SPLIT_BYTES || bytes < 0.75 * size || first === last) return;
+    if (size <= 4 * SPLIT_BYTES || bytes < 0.75 * size || first === last) return;
     this.waste += bytes;
     if (this.waste < SPLIT_AFTER * size || this.splits.some((split) => split.first === first)) return;
     this.waste = 0;
@@ -120,7 +125,7 @@ export class Compactor {
     this.isReading = true;
     for (let reads = 0; reads < STEP_READS && due.size > 0 && !this.isStopped; ) {
       const sequence = due.head()!.first;
-      due.remove(sequence, sequence);
+      due.remove(sequence, Math.max(sequence, queue.floor, queue.firstFrom(sequence) - 1));
       if (!this.isLive(sequence)) continue;
       reads++;
       // The cache may have a chunk that the store has cut already. The consumers report an unreadable chunk.
@@ -130,9 +135,14 @@ export class Compactor {
     this.isReading = false;
     if (due.size > 0) return this.stepAfter(STEP_EVERY);
     this.isSqueezing = false;
-    [this.due, this.recent] = [this.recent, due];
+    // Scattered deletions in a large queue would otherwise cause a read each.
+    if (++this.collected.periods >= MAX_PERIODS || 2 * this.collected.messages >= queue.depth) {
+      [this.due, this.recent] = [this.recent, due];
+      this.collected = { periods: 0, messages: 0 };
+    }
     head.seen = queue.floor;
-    if (this.due.size > 0 || (queue.depth > 0 && queue.floor >= head.worthFrom)) this.stepAfter(EXAMINE_AFTER);
+    if (this.due.size + this.recent.size > 0 || (queue.depth > 0 && queue.floor >= head.worthFrom))
+      this.stepAfter(EXAMINE_AFTER);
   }
 
   /** Returns the next messages to examine. */

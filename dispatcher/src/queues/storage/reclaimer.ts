@@ -76,7 +76,7 @@ export class Reclaimer {
     if (!queue.durable) this.freed(hole);
     else {
       this.unfreed.add(first, last);
-      queue.compactor.removed(hole);
+      queue.compactor.removed(hole, last - first + 1);
       queue.changed(false);
     }
   }

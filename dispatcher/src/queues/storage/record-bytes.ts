@@ -9,10 +9,10 @@ export class RecordWriter {
   private at = 0;
 
   integer(value: number): this {
-    this.reserve(8);
+    if (this.at + 8 > this.buffer.length) this.reserve(8);
     let rest = value;
     while (rest > 127) {
-      this.buffer[this.at++] = (rest % 128) | 128;
+      this.buffer[this.at++] = (rest & 127) | 128;
       rest = Math.floor(rest / 128);
     }
     this.buffer[this.at++] = rest;
@@ -29,6 +29,12 @@ export class RecordWriter {
 
   text(value: string): this {
     return value === '' ? this.integer(0) : this.bytes(encoder.encode(value));
+  }
+
+  /** Starts another record in the same buffer. */
+  reset(): this {
+    this.at = 0;
+    return this;
   }
 
   finish(): Uint8Array {

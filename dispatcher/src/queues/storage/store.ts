@@ -9,8 +9,8 @@ import type { RecordSet } from './record-set.js';
 
 /** The record in which a copy of a replicated store keeps its position in the log. */
 export const POSITION_RECORD = 'log';
-/** Maximum size of the parts of a split chunk, in bytes. A single message may be larger. */
-export const SPLIT_BYTES = 16 * 1024;
+/** Maximum size of the parts of a split chunk, in bytes, unless a message is larger. Two fill a page of SQLite. */
+export const SPLIT_BYTES = 4000;
 
 /**
  * The messages of one queue that were stored by one commit, or a part of them, concatenated in wire format.

@@ -22,6 +22,7 @@ export interface Row {
  */
 export const SLOTS = 1024;
 export const TABLE_PREFIX = 'chunks_';
+export const WITHIN_ROWS = 64;
 const MAX = Number.MAX_SAFE_INTEGER;
 const SLOT_KEYS = Array.from({ length: SLOTS }, (_, slot) => BigInt(slot) << 53n);
 
@@ -43,6 +44,11 @@ const SQL = {
   slot: (table: string) =>
     `SELECT first >> 53 AS slot FROM ${table} WHERE first BETWEEN ? AND ? ORDER BY first LIMIT 1`,
   bytes: (table: string) => `SELECT bytes FROM ${table} WHERE first = ?`,
+  chunk: (table: string) =>
+    `SELECT first & ${MAX} AS sequence, last, sum, iif(last >= ? AND size <= ?, bytes, NULL) AS bytes FROM ${table}
+     WHERE first BETWEEN ? AND ? ORDER BY first DESC LIMIT 1`,
+  within: (table: string) =>
+    `SELECT last, size FROM ${table} WHERE first BETWEEN ? AND ? AND last <= ? ORDER BY first LIMIT ${WITHIN_ROWS}`,
   deleteThrough: (table: string) => `DELETE FROM ${table} WHERE first BETWEEN ? AND ?`,
   deleteWithin: (table: string) => `DELETE FROM ${table} WHERE first BETWEEN ? AND ? AND last <= ?`,
 };
@@ -137,6 +143,24 @@ export class ChunkTable {
 
   bytes(slot: number, first: number): Uint8Array | undefined {
     return (this.statement('bytes').get(keyOf(slot, first)) as { bytes: Uint8Array } | undefined)?.bytes;
+  }
+
+  /** Returns the chunk that holds a message, unless it exceeds `maxBytes`. The checksum is not verified. */
+  chunkOf(slot: number, sequence: number, maxBytes: number): (Chunk & { sum: number }) | undefined {
+    const row = this.statement('chunk').get(sequence, maxBytes, keyOf(slot, 0), keyOf(slot, sequence)) as
+      | { sequence: bigint; last: bigint; sum: bigint; bytes: unknown }
+      | undefined;
+    if (!(row?.bytes instanceof Uint8Array)) return undefined;
+    return { first: Number(row.sequence), last: Number(row.last), sum: Number(row.sum), bytes: row.bytes };
+  }
+
+  /** Returns the first chunks that lie entirely within a sequence range, up to `WITHIN_ROWS`. */
+  within(slot: number, first: number, last: number): Pick<Row, 'last' | 'size'>[] {
+    const rows = this.statement('within').all(keyOf(slot, first), keyOf(slot, last), BigInt(last));
+    return (rows as { last: bigint; size: bigint }[]).map((row) => ({
+      last: Number(row.last),
+      size: Number(row.size),
+    }));
   }
 
   private statement(name: keyof typeof SQL): Statement {

@@ -2,7 +2,7 @@ import type { Range } from '../../queues/ranges.js';
 import { type Chunk, type Damage, StoreDamage, type StoredQueue } from '../../queues/storage/store.js';
 import { type ChunkPart, cutChunk } from '../cut-chunk.js';
 import { chunkSum } from './checksum.js';
-import type { ChunkTable, Row } from './chunk-table.js';
+import { type ChunkTable, type Row, WITHIN_ROWS } from './chunk-table.js';
 import { isCorrupt } from './faults.js';
 import { PAGE_BYTES } from './space.js';
 import type { Place } from './table-pool.js';
@@ -173,13 +173,15 @@ export class Segment implements Place {
     let next = from;
     let isDone = false;
     while (!isDone && budget.pages > 0 && budget.bytes > 0) {
-      const row = next <= to ? this.table.ceiling(this.slot, next) : undefined;
-      if (row === undefined || row.last > to) isDone = true;
-      else {
+      const rows = next <= to ? this.table.within(this.slot, next, to) : [];
+      let count = 0;
+      for (; count < rows.length && budget.pages > 0 && budget.bytes > 0; count++) {
+        const row = rows[count]!;
         budget.pages -= Math.min(1, row.size / PAGE_BYTES + 1 / RECLAIM_ROWS);
         budget.bytes -= row.size;
         next = row.last + 1;
       }
+      isDone = count === rows.length && count < WITHIN_ROWS;
     }
     this.table.deleteWithin(this.slot, from, next - 1);
     return isDone ? undefined : next;
@@ -259,19 +261,39 @@ export class Segment implements Place {
     let size = 0;
     try {
       for (let next = Math.max(from, this.base + 1); next <= end; ) {
-        const row = this.guard(next, () => this.seek(next));
-        if (row === undefined || row.first > upTo) break;
-        size += row.size;
-        if (chunks.length > 0 && size > maxBytes) break;
-        chunks.push({ first: row.first, last: row.last, bytes: this.bytesOf(row) });
+        const room = chunks.length === 0 ? MAX : maxBytes - size;
+        const chunk = this.intactChunk(next, room) ?? this.nextChunk(next, upTo, room);
+        if (chunk === undefined) break;
+        chunks.push(chunk);
+        size += chunk.bytes.byteLength;
         if (size >= maxBytes) break;
-        next = row.last + 1;
+        next = chunk.last + 1;
       }
     } catch (error) {
       // Return the intact chunks read so far. The next read starts at the corrupt chunk and reports the error.
       if (chunks.length === 0 || !(error instanceof StoreDamage)) throw error;
     }
     return chunks;
+  }
+
+  /** Reads the chunk of a message with one query instead of two. Leaves gaps and damage to `nextChunk`. */
+  private intactChunk(sequence: number, maxBytes: number): Chunk | undefined {
+    try {
+      const row = this.table.chunkOf(this.slot, sequence, maxBytes);
+      if (row === undefined) return undefined;
+      const { first, last, sum, bytes } = row;
+      return chunkSum(this.queue, first, last, bytes) === sum ? { first, last, bytes } : undefined;
+    } catch (error) {
+      if (!isCorrupt(error)) throw error;
+      return undefined;
+    }
+  }
+
+  /** Reads the first chunk with a message from `from` to `upTo`, unless it exceeds `maxBytes`. */
+  private nextChunk(from: number, upTo: number, maxBytes: number): Chunk | undefined {
+    const row = this.guard(from, () => this.seek(from));
+    if (row === undefined || row.first > upTo || row.size > maxBytes) return undefined;
+    return { first: row.first, last: row.last, bytes: this.bytesOf(row) };
   }
 
   /** Returns the last chunk that starts at or before a sequence number and has not been logically deleted. */
