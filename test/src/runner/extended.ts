@@ -27,6 +27,7 @@ export const SLOW_FILES = [
   'dispatcher/peers/slow-links',
   'dispatcher/protocol/arbitrary-messages',
   'dispatcher/queues/large-ranges',
+  'dispatcher/queues/read-cost',
   'dispatcher/queues/redrive-conservation',
   'dispatcher/queues/space',
   'dispatcher/reload/renewed-key-files',
