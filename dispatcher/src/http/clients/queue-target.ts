@@ -10,6 +10,9 @@ import { allowsTarget, authorizeTarget, decodeTarget, findTarget, namesOf, resol
 
 /** The queue in the path of a post: a code, a configured name or an AMQP name, in this order. */
 export class QueueTarget {
+  /** The AMQP name that was resolved, if any. */
+  amqpName: string | undefined = undefined;
+
   constructor(
     private readonly dispatcher: AdminContext,
     private readonly peer: Peer,
@@ -45,8 +48,10 @@ export class QueueTarget {
       const problem = `no queue is named ${shortened(name)} in the virtual host ${shortened(vhost)}`;
       const remedy =
         'select another with ?vhost=, or for a queue from trunkline declare, use the code that you gave it';
-      throw new TrunklineError('UNKNOWN_SERVICE', `${problem}: ${remedy}`);
+      const limit = this.dispatcher.nodeServices === undefined ? '' : '; AMQP names need a home node newer than 1.3.0';
+      throw new TrunklineError('UNKNOWN_SERVICE', `${problem}: ${remedy}${limit}`);
     }
+    this.amqpName = name;
     if (!found.durable) this.dispatcher.nodeServices?.queues.pinned.add(this.peer);
     return found.code;
   }

@@ -47,6 +47,21 @@ test('a post resolves a code, a configured name, and then an AMQP name in one vi
   assert.equal(failure(await site.post('/queues/21?vhost=shop', '1')), '400 OPTION_INVALID');
 });
 
+test('the routing key of a post defaults to the AMQP name in its path', async (t) => {
+  const { site, channel } = await startWithChannel(t);
+  const { code } = site.local.dispatcher.queues.named('/', 'mail')!.declaration;
+  for (const [path, key] of [
+    ['mail', 'mail'],
+    ['mail?key=urgent', 'urgent'],
+    [code, ''],
+  ]) {
+    await site.post(`/queues/${path}`, '1');
+    const message = await channel.get('mail', { noAck: true });
+    assert.ok(message);
+    assert.equal(message.fields.routingKey, key);
+  }
+});
+
 test('an AMQP name has the permissions of its code, and a forbidden name looks like an unknown one', async (t) => {
   const access = { roles: { feed: { provide: 'all', publish: [100] } }, tokens: [namedToken('feed')] };
   const site = await Site.start(t, services, { amqp, access });
