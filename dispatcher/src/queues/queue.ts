@@ -299,7 +299,11 @@ export class Queue {
 
   /** Logs the unprocessed messages of a range that is about to be deleted. */
   noteDeleting(cause: string, first = 1, last = this.last): void {
-    this.host.noteDeleted(this, this.groupSet.countUnprocessed(first, Math.min(last, this.last)), cause);
+    const [only] = this.groups.size === 1 && first === 1 && last === this.last ? this.groups.values() : [];
+    // The dead letters that have been sent are not lost, unless another group needs them.
+    const sent = only?.pendingDeadLetters ? only.deadLetterer.sentCount : 0;
+    const count = this.groupSet.countUnprocessed(first, Math.min(last, this.last));
+    this.host.noteDeleted(this, Math.max(0, count - sent), cause);
   }
 
   /** Deletes the messages that every group has consumed. */

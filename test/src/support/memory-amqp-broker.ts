@@ -186,7 +186,9 @@ export class TestChannel {
   }
 
   count(queue: string): number {
-    return this.channel.checkQueue(queue).messages;
+    const status = this.channel.checkQueue(queue);
+    if (status instanceof Promise) throw new Error(`the queue ${queue} is still expiring messages`);
+    return status.messages;
   }
 
   close(): void {

@@ -21,6 +21,7 @@ import { ChannelPublisher, type PublisherTerms, REPLY_TO } from './publish/chann
 import type { ConnectionFlow } from './publish/connection-flow.js';
 import { ExchangeTarget, type Target } from './publish/publish-target.js';
 import { AmqpQueue } from './queues/amqp-queue.js';
+import { whenDeadLettered, whenExpired } from './queues/pending-expiry.js';
 import { consumerPriority, QueueArguments } from './queues/queue-arguments.js';
 import { type PrefetchLimiter, QueueConsumer, UNLIMITED } from './queues/queue-consumer.js';
 import { QueueGetter } from './queues/queue-getter.js';
@@ -97,15 +98,15 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     if (terms.name.startsWith(REPLY_TO)) return this.checkQueue(terms.name);
     const queue = await this.change(() => this.host.declareQueue(terms, this.connection.user));
     this.lastQueue = queue.name;
-    return statusOf(queue);
+    return whenExpired(queue)?.then(() => statusOf(queue)) ?? statusOf(queue);
   }
 
-  checkQueue(name: string): QueueStatus {
+  checkQueue(name: string): QueueStatus | Promise<QueueStatus> {
     if (name.startsWith(REPLY_TO)) return this.checkReplyAddress(cleanName(name));
     const queue = this.queue(name);
     queue.touch();
     this.lastQueue = queue.name;
-    return statusOf(queue);
+    return whenExpired(queue)?.then(() => statusOf(queue)) ?? statusOf(queue);
   }
 
   /**
@@ -121,7 +122,9 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     return { name, messages: 0, consumers: 1 };
   }
 
-  deleteQueue(name: string, options: { readonly ifUnused: boolean; readonly ifEmpty: boolean }): Promise<number> {
+  async deleteQueue(name: string, options: { readonly ifUnused: boolean; readonly ifEmpty: boolean }): Promise<number> {
+    const moving = options.ifEmpty ? whenDeadLettered(this.host.queues.get(this.queueName(name))) : undefined;
+    if (moving !== undefined) await moving;
     return this.change(() => this.host.deleteQueue(this.queueName(name), options, this.connection.user));
   }
 
@@ -133,7 +136,9 @@ export class BrokerChannelImpl implements BrokerChannel, PrefetchLimiter, Publis
     return this.change(() => this.host.unbind('queue', this.completed(binding), this.connection.user));
   }
 
-  purgeQueue(name: string): Promise<number> {
+  async purgeQueue(name: string): Promise<number> {
+    const expiring = whenExpired(this.readableQueue(name));
+    if (expiring !== undefined) await expiring;
     return this.change(() => this.readableQueue(name).purge());
   }
 

@@ -130,7 +130,7 @@ export interface BrokerChannel {
   unbindExchange(binding: BindingTerms): Promise<void>;
   declareQueue(queue: QueueTerms): Promise<QueueStatus>;
   /** Implements a passive `queue.declare`. */
-  checkQueue(name: string): QueueStatus;
+  checkQueue(name: string): QueueStatus | Promise<QueueStatus>;
   /** Deletes a queue, and resolves with the number of messages deleted. */
   deleteQueue(name: string, options: { readonly ifUnused: boolean; readonly ifEmpty: boolean }): Promise<number>;
   bindQueue(binding: BindingTerms): Promise<void>;

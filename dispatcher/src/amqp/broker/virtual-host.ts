@@ -23,6 +23,7 @@ import {
 } from './names.js';
 import type { BindingTerms, ExchangeTerms, QueueTerms, VirtualHostRight } from './ports.js';
 import { AmqpQueue, type QueueProperties } from './queues/amqp-queue.js';
+import { isDeadLettering } from './queues/pending-expiry.js';
 import { checkSameArgument, inequivalent, QueueArguments } from './queues/queue-arguments.js';
 import {
   ALTERNATE,
@@ -330,7 +331,8 @@ export class VirtualHost {
     queue.checkAccess(user);
     const place = describeResource('queue', name, this.name);
     if (options.ifUnused && queue.consumerCount > 0) throw new AmqpError('PRECONDITION_FAILED', `${place} in use`);
-    if (options.ifEmpty && queue.messageCount > 0) throw new AmqpError('PRECONDITION_FAILED', `${place} not empty`);
+    if (options.ifEmpty && (queue.messageCount > 0 || isDeadLettering(queue)))
+      throw new AmqpError('PRECONDITION_FAILED', `${place} not empty`);
     if (queue.configured) {
       throw new AmqpError('ACCESS_REFUSED', `${place} is declared in the configuration of the dispatcher`);
     }

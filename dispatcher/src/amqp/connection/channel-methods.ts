@@ -164,9 +164,8 @@ async function declareQueue(
   { queue, passive, noWait, ...terms }: MethodArguments<'queue.declare'>,
 ): Promise<void> {
   const { broker } = channel;
-  const { name, messages, consumers } = passive
-    ? broker.checkQueue(queue)
-    : await broker.declareQueue({ name: queue, ...terms });
+  const status = passive ? broker.checkQueue(queue) : broker.declareQueue({ name: queue, ...terms });
+  const { name, messages, consumers } = status instanceof Promise ? await status : status;
   if (noWait || !channel.isOpen) return;
   channel.reply('queue.declare-ok', { queue: name, messageCount: messages, consumerCount: consumers });
 }

@@ -1,6 +1,7 @@
 import { booleanInput, exchangeInputs, policyInputs, queueInputs } from '../../admin/amqp/inputs.js';
 import type { Inputs } from '../../admin/input.js';
 import { plainPolicy, policyOf } from '../broker/definitions/import.js';
+import { whenDeadLettered, whenExpired } from '../broker/queues/pending-expiry.js';
 import { getInputs, getMessages, publish, publishInputs } from './messages.js';
 import { type ManagementRequest, NotFoundError, type RouteOperations } from './operation.js';
 import { argumentsIn, checkName, exchangeIn, hostsOf, list, mapped } from './route-helpers.js';
@@ -202,6 +203,7 @@ export const topologyRoutes: Readonly<Record<string, RouteOperations>> = {
         const place = enter(names[0]!);
         checkName(place, 'configure', 'queue', names[1]!);
         const options = { ifUnused: fields['if-unused'] === true, ifEmpty: fields['if-empty'] === true };
+        if (options.ifEmpty) await whenDeadLettered(place.host.queues.get(names[1]!));
         place.host.deleteQueue(names[1]!, options, place.user);
         await broker.stored();
         return 204;
@@ -217,6 +219,7 @@ export const topologyRoutes: Readonly<Record<string, RouteOperations>> = {
         checkName(place, 'read', 'queue', names[1]!);
         const queue = place.host.queue(names[1]!, place.user);
         await queue.whenSettled();
+        await whenExpired(queue);
         queue.purge();
         await broker.stored();
         return 204;

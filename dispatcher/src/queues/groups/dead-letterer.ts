@@ -7,6 +7,7 @@ import { ChunkLoader } from './chunk-loader.js';
 import { type DeadLetterCause, DeadLetterList } from './dead-letter-list.js';
 import type { Group } from './group.js';
 import { MAX_UPCOMING, ScatteredReader } from './scattered-reader.js';
+import { TurnBudget } from './turn-budget.js';
 
 /** Limits on the messages and bytes in flight to the dead letter queue. One message of any size is always allowed. */
 const MAX_SENDING = 256;
@@ -39,9 +40,11 @@ export class DeadLetterer {
   private reader: ScatteredReader | undefined = undefined;
   private running = false;
   private readonly loader: ChunkLoader;
+  private readonly budget: TurnBudget;
 
   constructor(private readonly group: Group) {
     this.loader = new ChunkLoader(group.queue, () => this.run());
+    this.budget = new TurnBudget(group.queue, 2 * MAX_SENDING, () => this.run());
   }
 
   /** Number of messages that have not reached the dead letter queue yet. */
@@ -49,6 +52,16 @@ export class DeadLetterer {
     let size = this.waiting.size + this.deferred.size + this.sending;
     if (this.blocked.size > 0) for (const list of this.blocked.values()) size += list.size;
     return size;
+  }
+
+  /** Whether dead letters are waiting for their turn, rather than for a destination that has refused them. */
+  get isBusy(): boolean {
+    return this.waiting.size > 0 && !this.loader.retrying;
+  }
+
+  /** Number of dead letters that their destinations have accepted, but not stored yet. */
+  get sentCount(): number {
+    return this.sending;
   }
 
   private get isSaturated(): boolean {
@@ -99,7 +112,7 @@ export class DeadLetterer {
     const { loader } = this;
     for (let sequence = list.oldest; sequence !== undefined; sequence = list.oldest) {
       const cause = list.get(sequence)!;
-      if (this.isSaturated) return;
+      if (this.isSaturated || this.budget.isUsedUp) return;
       if (loader.loading || loader.retrying || loader.closed || blockedBy?.lacksMemory(cause.size!)) return;
       if (!this.process(list, sequence, cause)) return;
     }
@@ -175,6 +188,7 @@ export class DeadLetterer {
     const { group } = this;
     const at = chunk.offsetOf(sequence);
     const size = readU32(chunk.bytes, at);
+    this.budget.spend();
     this.sending++;
     this.sendingBytes += size;
     let isSending = true;
@@ -268,6 +282,7 @@ export class DeadLetterer {
 
   close(): void {
     this.loader.close();
+    this.budget.close();
     this.reader?.evict();
     this.group.queue.timers.stop(this.deferral);
   }

@@ -9,6 +9,7 @@ import type { Member } from './member.js';
 import { MemberChoice } from './member-choice.js';
 import type { ReadyRun } from './message-states.js';
 import { Rebalancer } from './rebalancer.js';
+import { TurnBudget } from './turn-budget.js';
 
 /** Maximum size of one delivery batch, in bytes. A single message may exceed the limit. */
 const RUN_BYTES = 65536;
@@ -39,26 +40,28 @@ export class DeliveryLoop {
   readonly reader: GroupReader;
   private running = false;
   private closed = false;
-  private skipped = 0;
+  private readonly skips: TurnBudget;
+  /** Whether the current round has skipped a message. */
+  private hasSkipped = false;
   /** The earliest expiry of the messages that `isDue` has passed for the next delivery. */
   private firstExpiry = Number.POSITIVE_INFINITY;
   private readonly choice: MemberChoice;
   private rebalancer: Rebalancer | undefined = undefined;
   private takes: SingleTake[] = [];
   private readonly later = new Timer({ onTimer: () => this.run() });
-  private readonly nextSlice = new Timer({ onTimer: () => this.run() });
   /** Cached expiry time of the first undelivered message. */
   private head = { sequence: 0, messageTtl: 0, due: 0, expires: 0 };
   private readonly headTimer = new Timer({ onTimer: () => this.run() });
 
   constructor(private readonly group: Group) {
     this.reader = new GroupReader(group, () => this.run());
+    this.skips = new TurnBudget(group.queue, MAX_SKIPPED, () => this.run());
     this.choice = new MemberChoice(group);
   }
 
   /** Whether the loop has used up its time slice, and continues in the next turn of the event loop. */
   get hasYielded(): boolean {
-    return this.nextSlice.active;
+    return this.skips.isUsedUp && !this.closed;
   }
 
   run(): void {
@@ -76,19 +79,20 @@ export class DeliveryLoop {
 
   private deliverAll(): void {
     this.running = true;
-    // Each commit and acknowledgement runs the loop. It may then deliver, but gets no new slice in the same turn.
-    this.skipped = this.hasYielded ? MAX_SKIPPED - 1 : 0;
-    while (this.step()) {
-      if (this.skipped < MAX_SKIPPED) continue;
-      if (!this.hasYielded && !this.closed) this.group.queue.timers.start(this.nextSlice, 0);
-      break;
-    }
+    // A loop that has yielded still delivers, up to the next message that it has to skip.
+    this.hasSkipped = false;
+    while (this.step()) if (this.hasSkipped && this.skips.isUsedUp) break;
     this.running = false;
     this.reader.rest();
     this.group.readyMessages.check();
     if (this.group.members.length < 2 || this.group.rules.deal !== 'share' || this.closed) return;
     this.rebalancer ??= new Rebalancer(this.group);
     this.rebalancer.watch();
+  }
+
+  private countSkip(): void {
+    this.hasSkipped = true;
+    this.skips.spend();
   }
 
   /** Performs one delivery or one preparatory step. Returns true if more work may be possible. */
@@ -137,7 +141,7 @@ export class DeliveryLoop {
     if (run === undefined && next <= last && member.selection?.isExhausted !== true) return this.deliverNew(member);
     if (run === undefined || run.first > last) member.clearOverdue();
     else if (member.selection?.hasExcluded(run.first) || (this.choice.isSecondBest && run.count > 0)) {
-      this.skipped++;
+      this.countSkip();
       member.skipOverdue(run.first);
     } else return this.redeliver(member, run);
     return true;
@@ -186,7 +190,7 @@ export class DeliveryLoop {
     }
     const chunk = group.rules.expireHead && !isDelayed ? undefined : this.reader.chunkAt(sequence);
     if (chunk === undefined && (isDelayed || !group.rules.expireHead)) return false;
-    this.skipped++;
+    this.countSkip();
     if (ready === undefined) {
       if (sequence > group.next) group.settle(group.next, sequence - 1);
       group.advanceTo(sequence + 1);
@@ -275,7 +279,7 @@ export class DeliveryLoop {
 
   /** Records that a message does not match a consumer's own filter. */
   private exclude({ selection }: Member, sequence: number): void {
-    this.skipped++;
+    this.countSkip();
     selection?.exclude(sequence);
   }
 
@@ -301,7 +305,7 @@ export class DeliveryLoop {
 
   /** Advances past a message that is delayed, expired or filtered out. */
   private skip(chunk: CachedChunk, at: number, sequence: number): void {
-    this.skipped++;
+    this.countSkip();
     this.reader.advance(chunk, sequence + 1, at + readU32(chunk.bytes, at));
     this.deferOrSettle(chunk, at, sequence, true);
   }
@@ -371,7 +375,7 @@ export class DeliveryLoop {
     if (maxDeliveries > 0 && count >= maxDeliveries) {
       // Dead-letter messages that have already reached `maxDeliveries`. This happens after a restart or after the limit
       // has been lowered.
-      this.skipped++;
+      this.countSkip();
       group.deadLetterer.add(first, count, 'delivered too often');
       return true;
     }
@@ -381,7 +385,7 @@ export class DeliveryLoop {
     const start = chunk.offsetOf(first);
     group.queue.chunks.noteSize(first, readU32(bytes, start));
     if (!this.isDue(chunk, start, first)) {
-      this.skipped++;
+      this.countSkip();
       this.deferOrSettle(chunk, start, first, fresh);
       return true;
     }
@@ -461,7 +465,7 @@ export class DeliveryLoop {
     this.reader.close();
     this.rebalancer?.close();
     this.group.queue.timers.stop(this.later);
-    this.group.queue.timers.stop(this.nextSlice);
+    this.skips.close();
     this.group.queue.timers.stop(this.headTimer);
     for (const { done } of this.takes.splice(0)) done(false);
   }

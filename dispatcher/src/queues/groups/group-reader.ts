@@ -33,6 +33,10 @@ export class GroupReader extends ReadWindow {
     this.loader = new ChunkLoader(group.queue, resume);
   }
 
+  get isLoading(): boolean {
+    return this.loader.loading;
+  }
+
   /** Returns the chunk that holds a message, if this reader has it. */
   held(sequence: number): CachedChunk | undefined {
     const { cursor } = this;

@@ -92,28 +92,29 @@ test('split chunks free the space of their finished messages, and the size of th
   assert.ok(world.disk.image.queues.get(1)!.bytes <= 20 * size);
 });
 
-for (const [name, options] of [
-  ['messageTtl', { messageTtl: 1000, deadLetter: 4002 }],
-  ['maxAge', { maxAge: 1000 }],
+for (const [name, options, limit] of [
+  ['messageTtl', { messageTtl: 1000, deadLetter: 4002 }, 1024],
+  ['maxAge', { maxAge: 1000 }, 5000],
+  ['messageTtl without dead letters', { messageTtl: 1000 }, 5000],
 ] as const) {
   test(`mass expiry by ${name} yields to the event loop`, async () => {
     const world = await MemoryQueueEngine.start({ storage: 'memory' }, { storage: 'memory' });
     const { queue, runtime } = world;
-    const group = queue.groupSet.ensure('g', {});
+    queue.groupSet.ensure('g', {});
     for (let round = 0; round < 30; round++) await world.store(...Array(1000).fill('m'));
     await world.advance(2000);
     const steps: number[] = [];
-    let left = group.readyCount;
+    let left = queue.depth;
     const advance = runtime.timers.advance.bind(runtime.timers);
     runtime.timers.advance = () => {
-      steps.push(left - group.readyCount);
-      left = group.readyCount;
+      steps.push(left - queue.depth);
+      left = queue.depth;
       advance();
     };
     queue.reconfigure({ ...queue.options, ...options });
     await world.advance(1000);
     assert.deepEqual([queue.depth, left], [0, 0]);
-    assert.ok(Math.max(...steps) <= 10_000, `${Math.max(...steps)} messages expired in one turn`);
+    assert.ok(Math.max(...steps) <= limit, `${Math.max(...steps)} messages expired in one turn`);
   });
 }
 

@@ -22,6 +22,7 @@ import { overflowQueues } from './dead-letters.js';
 import { engineOptions } from './engine-options.js';
 import { IgnoredSettings } from './ignored-settings.js';
 import { LengthLimit } from './length-limit.js';
+import { EXPIRY_CHECK, isDeadLettering } from './pending-expiry.js';
 import { PriorityLevel } from './priority-level.js';
 import { inequivalent, QueueArguments } from './queue-arguments.js';
 import type { QueueConsumer } from './queue-consumer.js';
@@ -294,8 +295,9 @@ export class AmqpQueue implements QueueDestination {
     if (this.consumers.size > 0 || this.engine.isRestoring) this.lastUse = now;
     const left = this.lastUse + this.args.expires! - now;
     this.expiry ??= new Timer({ onTimer: () => this.checkUse() });
-    if (left <= 0) this.host.removeQueue(this, 'the queue was deleted by x-expires');
-    else this.engine.timers.start(this.expiry, Math.min(MAX_DELAY, left));
+    if (left > 0) this.engine.timers.start(this.expiry, Math.min(MAX_DELAY, left));
+    else if (isDeadLettering(this)) this.engine.timers.start(this.expiry, EXPIRY_CHECK);
+    else this.host.removeQueue(this, 'the queue was deleted by x-expires');
   }
 
   // ---- Messages ----

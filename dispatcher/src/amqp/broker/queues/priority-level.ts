@@ -62,6 +62,14 @@ export class PriorityLevel {
     );
   }
 
+  get isExpiring(): boolean {
+    return this.group?.isSkipping === true;
+  }
+
+  get isDeadLettering(): boolean {
+    return this.group?.isDeadLettering === true;
+  }
+
   get hadConsumer(): boolean {
     return this.group?.hadConsumer === true;
   }

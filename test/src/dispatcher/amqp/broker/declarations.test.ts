@@ -63,7 +63,7 @@ test('generates queue names, reserves the amq. prefix, strips line breaks and de
   await one.bind('x', '');
   one.send('x', 'withends', 'by the short form');
   await one.fill('withends', 'second');
-  assert.equal(one.channel.checkQueue('').messages, 2);
+  assert.equal(one.count(''), 2);
 });
 
 test('validates exchange types and redeclarations, and protects predeclared and in-use exchanges', async () => {

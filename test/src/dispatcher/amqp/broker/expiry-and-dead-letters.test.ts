@@ -287,3 +287,51 @@ test('repeated x-death entries of one queue and reason are merged', async () => 
     ['q rejected 3', 'retry expired 5', 'q expired 1'],
   );
 });
+
+/** Returns a queue in which 10,000 messages have just begun to expire, because the message before them has been taken. */
+async function inMassExpiry(args = {}) {
+  const { world, one } = await start({ ...dlx, ...args }, { durable: true });
+  one.send('', 'q', 'head');
+  for (let count = 0; count < 10_000; count++) one.send('', 'q', 'old', { expiration: '5' });
+  one.channel.flush();
+  await world.advance(100);
+  const { groups } = [...world.queues.queues.all()].find(({ declaration }) => declaration.name === 'q')!.queue;
+  world.queues.disk.behaviour.flush = [20, 20];
+  groups.get('amqp')!.dropReady(1, 'purged');
+  return { world, one };
+}
+
+test('a declaration does not count, and a purge does not delete, the messages of a mass expiry', async () => {
+  const { world, one } = await inMassExpiry();
+  const [status, purged] = await Promise.all([
+    one.channel.checkQueue('q'),
+    one.channel.purgeQueue('q'),
+    world.advance(3000),
+  ]);
+  assert.deepEqual([status.messages, purged, one.count('dead')], [0, 0, 10_000]);
+});
+
+test('a deletion with if-empty waits for the dead letters of a mass expiry', async () => {
+  const { world, one } = await inMassExpiry();
+  await world.advance(50);
+  await Promise.all([one.channel.deleteQueue('q', { ifEmpty: true, ifUnused: false }), world.advance(3000)]);
+  assert.equal(one.count('dead'), 10_000);
+});
+
+test('a deletion with if-empty fails if the dead letters take too long', async () => {
+  const { world, one } = await inMassExpiry();
+  world.queues.disk.behaviour.flush = [500, 500];
+  const deletion = one.channel.deleteQueue('q', { ifEmpty: true, ifUnused: false });
+  await Promise.all([assert.rejects(deletion, /not empty/), world.advance(60_000)]);
+  assert.equal(one.count('dead'), 10_000);
+});
+
+test('x-expires waits for the dead letters of a mass expiry', async () => {
+  const { world, one } = await inMassExpiry({ 'x-expires': int(300) });
+  const losses: unknown[] = [];
+  world.queues.onLog = (_, { cause, messages }) => void losses.push([cause, messages]);
+  await world.advance(3000);
+  assert.deepEqual(losses, [['the queue was purged', 1]]);
+  assert.equal(one.count('dead'), 10_000);
+  assert.throws(() => one.count('q'), /no queue/);
+});
