@@ -411,7 +411,7 @@ export class HttpClients implements StreamServices {
     this.inSession(call, (session) => this.store(call, session, meta, timeout));
   }
 
-  private async store(call: Call, session: LocalSession, given: Partial<Meta>, timeout: number): Promise<void> {
+  private async store(call: Call, session: LocalSession, meta: Partial<Meta>, timeout: number): Promise<void> {
     const { request, response } = call;
     const target = new QueueTarget(this.dispatcher, session.peer, call.route, timeout);
     const found = target.resolve();
@@ -423,8 +423,7 @@ export class HttpClients implements StreamServices {
     // An AMQP name may have moved to another code while the client was sending.
     if (found instanceof Promise && read instanceof Promise) code = await target.resolve();
     // As with the default exchange, the name is the routing key, by which a dead letter exchange routes too.
-    const meta = given.key || target.amqpName === undefined ? given : { ...given, key: target.amqpName };
-    const publication = new Publication(session, code);
+    const publication = new Publication(session, code, target.amqpName);
     if (isLines) await publication.parseLines(body, meta);
     else publication.parseMessage(body, type === 'application/json', meta);
     const error = await publication.store(target.timeout);

@@ -102,6 +102,10 @@ export class Options {
   }
 
   /** Returns the value of an option, or an empty string. */
+  has(name: OptionName): boolean {
+    return this.query.has(name);
+  }
+
   text(name: OptionName): string {
     return this.query.get(name) ?? '';
   }

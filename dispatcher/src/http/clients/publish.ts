@@ -47,7 +47,8 @@ export function metaOf(options: Options, header = ''): Partial<Meta> {
   if (![id, ''].includes(options.text('id'))) throw invalidOption('id and the Idempotency-Key header differ');
   if (id.length > MAX_MESSAGE_ID) throw invalidOption(`id must have at most ${MAX_MESSAGE_ID} characters`);
   const [ttlMs, delayMs] = [options.duration('ttl'), options.duration('delay')];
-  const meta: { -readonly [Name in keyof Meta]?: Meta[Name] } = { key: options.text('key'), tag: options.text('tag') };
+  const meta: { -readonly [Name in keyof Meta]?: Meta[Name] } = { tag: options.text('tag') };
+  if (options.has('key')) meta.key = options.text('key');
   if (id !== '') meta.id = id;
   if (ttlMs) meta.ttlMs = ttlMs;
   if (delayMs) meta.delayMs = delayMs;
@@ -115,6 +116,8 @@ export class Publication implements SessionListener {
   constructor(
     private readonly session: LocalSession,
     private readonly code: number,
+    /** The key of the messages that have none. Fingerprints omit it, so a retry may name the queue in another way. */
+    private readonly defaultKey = '',
   ) {}
 
   /** @throws TrunklineError BODY_INVALID, META_INVALID or MESSAGE_TOO_LARGE. */
@@ -154,7 +157,7 @@ export class Publication implements SessionListener {
     const flags = (json ? Flag.JSON : 0) | (meta.id === undefined ? 0 : Flag.ID);
     const sequence = this.messages.length + 1;
     const header = { type: Type.PUBLISH, code: this.code, line: UNTRACKED_PUBLISHER, sequence, flags };
-    const message = this.session.checked(pooledMessage(header, body, meta));
+    const message = this.session.checked(pooledMessage(header, body, { key: this.defaultKey, ...meta }));
     this.messages.push(message);
     this.sequences.push(null);
     return message;

@@ -53,6 +53,7 @@ test('the routing key of a post defaults to the AMQP name in its path', async (t
   for (const [path, key] of [
     ['mail', 'mail'],
     ['mail?key=urgent', 'urgent'],
+    ['mail?key=', ''],
     [code, ''],
   ]) {
     await site.post(`/queues/${path}`, '1');
@@ -60,6 +61,8 @@ test('the routing key of a post defaults to the AMQP name in its path', async (t
     assert.ok(message);
     assert.equal(message.fields.routingKey, key);
   }
+  for (const path of [code, 'mail']) assert.equal((await site.post(`/queues/${path}?id=retry`, '1')).status, 201);
+  assert.equal((await channel.checkQueue('mail')).messageCount, 1);
 });
 
 test('an AMQP name has the permissions of its code, and a forbidden name looks like an unknown one', async (t) => {
