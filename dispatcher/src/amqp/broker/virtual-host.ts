@@ -331,8 +331,9 @@ export class VirtualHost {
     queue.checkAccess(user);
     const place = describeResource('queue', name, this.name);
     if (options.ifUnused && queue.consumerCount > 0) throw new AmqpError('PRECONDITION_FAILED', `${place} in use`);
-    if (options.ifEmpty && (queue.messageCount > 0 || isDeadLettering(queue)))
-      throw new AmqpError('PRECONDITION_FAILED', `${place} not empty`);
+    if (options.ifEmpty && isDeadLettering(queue))
+      throw new AmqpError('PRECONDITION_FAILED', `${place} not empty: it is still dead-lettering, so try again later`);
+    if (options.ifEmpty && queue.messageCount > 0) throw new AmqpError('PRECONDITION_FAILED', `${place} not empty`);
     if (queue.configured) {
       throw new AmqpError('ACCESS_REFUSED', `${place} is declared in the configuration of the dispatcher`);
     }

@@ -43,6 +43,8 @@ export class DeliveryLoop {
   private readonly skips: TurnBudget;
   /** Whether the current round has skipped a message. */
   private hasSkipped = false;
+  /** The group's number of expired messages when the loop last had nothing left to do. */
+  private expiredAtRest = 0;
   /** The earliest expiry of the messages that `isDue` has passed for the next delivery. */
   private firstExpiry = Number.POSITIVE_INFINITY;
   private readonly choice: MemberChoice;
@@ -64,6 +66,11 @@ export class DeliveryLoop {
     return this.skips.isUsedUp && !this.closed;
   }
 
+  /** Whether messages have expired, and the loop needs another turn or a read to find out if more have. */
+  get isExpiring(): boolean {
+    return this.group.expired > this.expiredAtRest && !this.closed && (this.hasYielded || this.reader.isWaiting);
+  }
+
   run(): void {
     if (this.running || this.closed) return;
     try {
@@ -81,8 +88,10 @@ export class DeliveryLoop {
     this.running = true;
     // A loop that has yielded still delivers, up to the next message that it has to skip.
     this.hasSkipped = false;
+    this.reader.beginRound();
     while (this.step()) if (this.hasSkipped && this.skips.isUsedUp) break;
     this.running = false;
+    if (!this.hasYielded && !this.reader.isWaiting) this.expiredAtRest = this.group.expired;
     this.reader.rest();
     this.group.readyMessages.check();
     if (this.group.members.length < 2 || this.group.rules.deal !== 'share' || this.closed) return;

@@ -21,6 +21,8 @@ export class GroupReader extends ReadWindow {
   private readAheadAfter = 0;
   /** The read position at the end of the previous delivery round. */
   private restedAt = 0;
+  /** The message that the current or last delivery round could not find in memory, or 0. */
+  private missing = 0;
   private returned: ScatteredReader | undefined = undefined;
   private readonly loader: ChunkLoader;
 
@@ -33,8 +35,9 @@ export class GroupReader extends ReadWindow {
     this.loader = new ChunkLoader(group.queue, resume);
   }
 
-  get isLoading(): boolean {
-    return this.loader.loading;
+  /** Whether the message that was asked for last is still needed, and has yet to arrive from the store. */
+  get isWaiting(): boolean {
+    return this.missing > 0 && !this.group.isDone(this.missing) && !this.loader.retrying;
   }
 
   /** Returns the chunk that holds a message, if this reader has it. */
@@ -54,6 +57,7 @@ export class GroupReader extends ReadWindow {
     const isUnread = sequence >= this.group.next;
     const resident = this.queue.chunks.cache.find(sequence);
     if (resident === undefined) {
+      this.missing = sequence;
       if (this.loader.loading) return undefined;
       if (isUnread) this.fetchUnread(sequence);
       else this.fetchReturned(sequence);
@@ -129,6 +133,10 @@ export class GroupReader extends ReadWindow {
       // `fetchUnread` repeats the read and handles the error when the group reaches these messages.
       failed: () => true,
     });
+  }
+
+  beginRound(): void {
+    this.missing = 0;
   }
 
   /**

@@ -105,17 +105,15 @@ export class Group implements TimerOwner {
     return this.letterer?.size ?? 0;
   }
 
-  /** Whether the group is in the middle of expiring or skipping many messages. */
-  get isSkipping(): boolean {
-    return this.loop?.hasYielded === true;
+  /** Whether the group is in the middle of expiring many messages. */
+  get isExpiring(): boolean {
+    return this.loop?.isExpiring === true;
   }
 
   /** Whether dead letters are about to be sent, or the group has yet to find out if more messages have expired. */
   get isDeadLettering(): boolean {
     if (this.isStopped || !this.queue.hasDeadLetters) return false;
-    return (
-      this.isSkipping || this.letterer?.isBusy === true || (this.readyCount > 0 && this.loop?.reader.isLoading === true)
-    );
+    return this.isExpiring || this.letterer?.isBusy === true || this.loop?.reader.isWaiting === true;
   }
 
   /** Sequence number of the first message that the group has not read. */
@@ -572,7 +570,7 @@ export class Group implements TimerOwner {
     this.countDeadLetters(1);
     this.reportDeadLetter(sequence);
     this.settle(sequence, sequence);
-    if (!this.isSkipping) this.pump();
+    if (this.loop?.hasYielded !== true) this.pump();
   }
 
   /** A consumer without a group tracks its own position, and needs to know that no redelivery will follow. */

@@ -63,7 +63,7 @@ export class PriorityLevel {
   }
 
   get isExpiring(): boolean {
-    return this.group?.isSkipping === true;
+    return this.group?.isExpiring === true;
   }
 
   get isDeadLettering(): boolean {

@@ -295,8 +295,10 @@ async function inMassExpiry(args = {}) {
   for (let count = 0; count < 10_000; count++) one.send('', 'q', 'old', { expiration: '5' });
   one.channel.flush();
   await world.advance(100);
-  const { groups } = [...world.queues.queues.all()].find(({ declaration }) => declaration.name === 'q')!.queue;
-  world.queues.disk.behaviour.flush = [20, 20];
+  const { groups, chunks } = [...world.queues.queues.all()].find(({ declaration }) => declaration.name === 'q')!.queue;
+  // Only the oldest messages stay in memory.
+  chunks.cache.free({ first: 3000, last: 10_001 });
+  Object.assign(world.queues.disk.behaviour, { flush: [20, 20], read: [8, 8] });
   groups.get('amqp')!.dropReady(1, 'purged');
   return { world, one };
 }
