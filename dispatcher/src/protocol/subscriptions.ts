@@ -10,6 +10,7 @@ import { StreamMember } from '../streams/delivery/member.js';
 import { noteMirror } from '../streams/delivery/new-keys.js';
 import { memberClass } from '../streams/delivery/tracked-lane.js';
 import { checkMemoryFor } from '../streams/memory-shortage.js';
+import { callerTimedOut } from '../streams/outcomes/overload.js';
 import { firstStage, requestTimedOut } from '../streams/outcomes/request-progress.js';
 import type { Registry } from '../streams/registry.js';
 import type { Service } from '../streams/services.js';
@@ -105,7 +106,9 @@ export class Subscriptions {
   detach(peer: Peer, batch: Uint8Array, at: number): void {
     const request = readU32(batch, at + OFFSET.line);
     const member = peer.requests.get(request);
-    if (member instanceof StreamMember) member.advance(request, requestTimedOut);
+    if (!(member instanceof StreamMember)) return;
+    member.advance(request, requestTimedOut);
+    callerTimedOut(member.lane.stream);
     callOutlasted(peer, request);
   }
 

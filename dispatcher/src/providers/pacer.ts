@@ -1,5 +1,6 @@
 import { Fifo, Timer, type TimerOwner } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
+import { OverloadQueue, type QueueTraits } from '../core/overload-queue.js';
 import { NOT_PENDING, type Upstream } from './upstream.js';
 
 /** Minimum number of cancelled requests that triggers their removal from the send queue. */
@@ -26,9 +27,15 @@ const SERVICE_MINIMUM = 8;
 /** Number of requests by which all such services together may exceed the provider's limit. */
 const RESERVE = 64;
 
+const traits: QueueTraits<Upstream> = {
+  isCall: (upstream) => upstream.events.isCall(upstream),
+  since: ({ stream }) => stream.since,
+  isWaiting: ({ state }) => state === 'queued',
+};
+
 /** One service's part of a provider's requests. */
 export class ServiceShare {
-  readonly waiting = new Fifo<Upstream>();
+  readonly waiting = new OverloadQueue(traits);
   inWindow = 0;
 }
 
@@ -176,6 +183,7 @@ export class Pacer {
   /** Stops counting a request toward the provider's limit after it was answered, refused or closed. */
   leave(upstream: Upstream): void {
     upstream.askedAt = NOT_PENDING;
+    upstream.share.waiting.answered(upstream);
     if (!this.hanging.delete(upstream)) this.release(upstream);
     this.advance();
   }
@@ -196,10 +204,10 @@ export class Pacer {
   /** Sends one request of each service in turn. The loop visits a service again after it has been rescheduled. */
   private serve(turns: ReadonlySet<ServiceShare>, limit: number): void {
     for (const share of turns) {
-      const next = share.waiting.peek()!;
+      const next = share.waiting.peek(this.core.roughNow())!;
       const isDue = next.state === 'queued';
       if (isDue && !this.hasRoom(next, limit)) return;
-      share.waiting.shift();
+      share.waiting.take(next);
       this.size--;
       next.queued = false;
       this.unschedule(share);

@@ -46,6 +46,9 @@ export interface UpstreamOwner {
   readonly params: string;
   readonly isTable: boolean;
   readonly isDetached: boolean;
+  /** Time of the last status change, in ms. For a pending stream, that is the time of its first request. */
+  readonly since: number;
+  readonly members: number;
   readonly service: {
     readonly definition: ServiceDefinition;
     readonly probeListener: ProbeListener | undefined;
@@ -59,6 +62,8 @@ export interface UpstreamOwner {
 
 /** Handles the events of upstream subscriptions. One object serves all streams, which keeps them small. */
 export interface UpstreamEvents {
+  /** Whether only callers wait for the stream. */
+  isCall(upstream: Upstream): boolean;
   /** The request has left the provider's queue. */
   requested(upstream: Upstream): void;
   /**
@@ -488,6 +493,10 @@ export class Upstream extends Timer {
       const sequence = mayHang && session?.peerFeatures.includes('detach') ? 1 : 0;
       session?.send({ type: Type.CANCEL, code: stream.code, line: stream.line, generation, sequence });
     }
+    const { waiting } = this.share;
+    if (cancel && this.askedAt !== NOT_PENDING && this.stream.members === 0)
+      waiting.abandoned(this, this.core.roughNow());
     this.leaveWindow();
+    waiting.forget(this);
   }
 }

@@ -1,6 +1,7 @@
 // How a stream reacts to the events of its upstream subscriptions: status, failover, retry and completion.
 import { type Ending, isSuccess, type Upstream, type UpstreamEvents } from '../../providers/upstream.js';
-import { hasCall } from '../answers/calls.js';
+import { hasCall, hasOnlyCalls } from '../answers/calls.js';
+import { noteOverload } from '../outcomes/overload.js';
 import type { Stream } from '../stream.js';
 import { beginRun, breakAnswer, reportUnknownGap } from './continuity.js';
 import { missedDeadline } from './deadline.js';
@@ -16,7 +17,14 @@ export const streamOf = ({ stream }: Upstream): Stream => stream as Stream;
 const joinsProviders = (stream: Stream): boolean => stream.service.sendHandler.joins === true;
 
 export const upstreamEvents: UpstreamEvents = {
+  isCall(upstream) {
+    const stream = streamOf(upstream);
+    // A detached stream without subscribers is kept for the callers of later calls.
+    return !stream.pinned && (stream.members > 0 || stream.isDetached) && hasOnlyCalls(stream);
+  },
+
   requested(upstream) {
+    if (upstream.share.waiting.isOverloaded) noteOverload(streamOf(upstream), upstream.provider);
     watchOutage(streamOf(upstream));
   },
 

@@ -1,0 +1,144 @@
+import { Fifo } from '@trunkline/proto';
+
+/** The order changes once this many of the last `OUTCOMES` calls have timed out. One would reorder patient batches. */
+const TIMEOUTS = 8;
+const OUTCOMES = 32;
+/** Equal timeouts arrive with some jitter, so a call outwaits them only by this factor plus this many ms. */
+const JITTER_FACTOR = 1.02;
+const JITTER = 20;
+
+/** What an `OverloadQueue` needs to know about its items. */
+export interface QueueTraits<Item> {
+  /** Whether only callers wait for the item. Other items, such as subscriptions, keep their order. */
+  isCall(item: Item): boolean;
+  /** Time since which the item's requester has waited, in ms. */
+  since(item: Item): number;
+  /** False for an item that was cancelled while queued. */
+  isWaiting(item: Item): boolean;
+}
+
+/** The state of a queue that serves the newest calls first. */
+interface Overload<Item> {
+  /** The wait after which a call has outwaited the callers that timed out, in ms. */
+  patience: number;
+  /** The items that are not calls. */
+  readonly ordered: Fifo<Item>;
+}
+
+/**
+ * A FIFO queue for work whose callers can time out. Under overload, that order would give every place to a caller that
+ * is about to leave. So once many queued calls have timed out after starting, and until the queue is empty, it serves:
+ *
+ * 1. the oldest item, if a call has outwaited those callers;
+ * 2. the items that are not calls, oldest first;
+ * 3. the newest call.
+ */
+export class OverloadQueue<Item> {
+  /** In order of arrival. Under overload, only the calls. */
+  private readonly items = new Fifo<Item>();
+  private overload: Overload<Item> | undefined = undefined;
+  /** The running calls that have started since the queue was last empty, each with the time at which its wait began. */
+  private readonly running = new Map<Item, number>();
+  private outcomes = 0;
+  /** The timeouts among the last outcomes. */
+  private timeouts: { readonly outcome: number; readonly waited: number }[] = [];
+  private lastAbandonedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(private readonly traits: QueueTraits<Item>) {}
+
+  /** Includes the cancelled items that have not been removed yet. */
+  get size(): number {
+    return this.items.size + (this.overload?.ordered.size ?? 0);
+  }
+
+  get isOverloaded(): boolean {
+    return this.overload !== undefined;
+  }
+
+  push(item: Item): void {
+    if (this.overload === undefined || this.traits.isCall(item)) this.items.push(item);
+    else this.overload.ordered.push(item);
+  }
+
+  /** Returns the item whose turn it is. That can be a cancelled one, which the caller must `take` and discard. */
+  peek(now: number): Item | undefined {
+    const { items, overload, traits } = this;
+    const oldest = items.peek();
+    if (overload === undefined) return oldest;
+    const other = overload.ordered.peek();
+    if (oldest === undefined) return other;
+    if (!traits.isWaiting(oldest)) return oldest;
+    const since = traits.since(oldest);
+    if (now - since <= overload.patience) return other ?? items.at(items.size - 1);
+    return other !== undefined && traits.since(other) <= since ? other : oldest;
+  }
+
+  /** Removes the item that `peek` has returned. A call counts as running until `timedOut`, `abandoned` or `forget`. */
+  take(item: Item): void {
+    const { items, overload, traits } = this;
+    if (item === items.peek()) items.shift();
+    else if (item === overload!.ordered.peek()) overload!.ordered.shift();
+    else items.remove(items.size - 1, 1);
+    if (this.size === 0) this.reset();
+    else if (traits.isWaiting(item) && traits.isCall(item)) this.running.set(item, traits.since(item));
+  }
+
+  /** Removes the items for which `wanted` returns false. */
+  retain(wanted: (item: Item) => boolean): void {
+    this.items.retain(wanted);
+    this.overload?.ordered.retain(wanted);
+    if (this.size === 0) this.reset();
+  }
+
+  /** Records the first reply to an item. A call that goes on after it can still time out. */
+  answered(item: Item): void {
+    if (this.isRunning(item)) this.outcomes++;
+  }
+
+  /** Records that a caller has reported a timeout. */
+  timedOut(item: Item, now: number): void {
+    if (!this.isRunning(item)) return;
+    this.timeouts.push({ outcome: ++this.outcomes, waited: now - this.running.get(item)! });
+    this.running.delete(item);
+    this.timeouts = this.timeouts.filter(({ outcome }) => outcome > this.outcomes - OUTCOMES);
+    if (this.timeouts.length === TIMEOUTS) this.serveNewestFirst();
+  }
+
+  /**
+   * Records that the last caller has left without a reason, which is how an HTTP client times out. Calls that are
+   * abandoned together count once, so that a cancelled batch does not reorder the others.
+   */
+  abandoned(item: Item, now: number): void {
+    if (!this.isRunning(item)) return;
+    if (now === this.lastAbandonedAt) this.forget(item);
+    else this.timedOut(item, now);
+    this.lastAbandonedAt = now;
+  }
+
+  /** Records that an item has ended. */
+  forget(item: Item): void {
+    if (this.running.size > 0) this.running.delete(item);
+  }
+
+  private isRunning(item: Item): boolean {
+    return this.running.size > 0 && this.running.has(item);
+  }
+
+  /** If the calls that have outwaited the others are too many as well, their timeouts raise the required wait. */
+  private serveNewestFirst(): void {
+    // The median ignores a few hung calls of patient callers.
+    const median = this.timeouts.map(({ waited }) => waited).sort((a, b) => a - b)[TIMEOUTS / 2]!;
+    this.timeouts = [];
+    if (this.overload === undefined) {
+      this.overload = { patience: 0, ordered: new Fifo() };
+      for (const item of this.items.take()) this.push(item);
+    }
+    this.overload.patience = Math.max(this.overload.patience, median * JITTER_FACTOR + JITTER);
+  }
+
+  private reset(): void {
+    this.overload = undefined;
+    if (this.running.size > 0) this.running.clear();
+    this.timeouts.length = 0;
+  }
+}

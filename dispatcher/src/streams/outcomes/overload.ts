@@ -1,0 +1,33 @@
+// Reports timeouts to the request queues of providers, and their overload to the operator.
+import type { Provider } from '../../providers/provider.js';
+import type { Service } from '../services.js';
+import type { Stream } from '../stream.js';
+
+/** Time for which an overload is remembered, in ms. Its timeouts keep the service in the problem list for as long. */
+const REMEMBERED_FOR = 60_000;
+
+export const OVERLOAD_REMEDIES =
+  'Add providers with a load-balancing "sendHandler", or call subscription.live() first in a handler that can run more calls at once. If the handler waits for a pool of its own, set "requestWindow" to the size of the pool.';
+
+/** Only a stream's first timeout counts, because the callers that joined later have not waited since it opened. */
+export function callerTimedOut({ isDetached, upstreams, core }: Stream): void {
+  if (isDetached) return;
+  for (const upstream of upstreams) upstream.share.waiting.timedOut(upstream, core.roughNow());
+}
+
+/** Returns the label of a provider whose queue for the service is overloaded, or was recently. */
+export function overloadedProvider({ totals: { lastOverload } }: Service, now: number): string | undefined {
+  return lastOverload !== undefined && now - lastOverload.at < REMEMBERED_FOR ? lastOverload.provider : undefined;
+}
+
+/** Called for each request that leaves an overloaded queue. Logs one warning per overload. */
+export function noteOverload({ core, service, code }: Stream, { label }: Provider): void {
+  const now = core.roughNow();
+  if (overloadedProvider(service, now) === undefined) {
+    core.log.warn(
+      { provider: label, code, advice: OVERLOAD_REMEDIES },
+      "calls time out after waiting in a provider's request queue, so the newest are served first",
+    );
+  }
+  service.totals.lastOverload = { provider: label, at: now };
+}
