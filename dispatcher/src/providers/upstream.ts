@@ -188,6 +188,11 @@ export class Upstream extends Timer {
     return notice === '' ? this.state === 'waiting' : notice !== 'TIMEOUT';
   }
 
+  /** Whether the request is queued because the provider has too many unanswered ones. */
+  get awaitsWindow(): boolean {
+    return this.state === 'queued' && !this.provider.pacer.paused;
+  }
+
   /** Records that the provider serves a declared table (PROTOCOL.md §38). */
   declareTable(): void {
     this.isDeclared = true;

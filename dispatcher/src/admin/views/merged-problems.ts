@@ -72,7 +72,8 @@ function addServices(found: readonly NodeFindings[], list: ProblemList): void {
     }
   }
   for (const { value, nodes } of causes.byKey.values()) {
-    const problem = serviceProblem(value!);
+    const overload = causes.byKey.get(keyOfFinding({ ...value!, condition: 'overloaded' }));
+    const problem = serviceProblem({ ...value!, queuedFor: overload?.value?.queuedFor });
     if (problem !== undefined) list.add(atNodes(problem, nodes));
   }
 }

@@ -1,5 +1,6 @@
 import { dateOf, type Moment, paramsText } from '../../core/columns.js';
 import type { Faults } from '../../streams/outcomes/outcomes.js';
+import { OVERLOAD_REMEDIES, overloadedProvider } from '../../streams/outcomes/overload.js';
 import type { Service } from '../../streams/services.js';
 import type { Stream } from '../../streams/stream.js';
 import type { AdminContext } from '../context.js';
@@ -16,7 +17,8 @@ type TableCondition = 'loading' | 'partial';
 
 /** A lasting condition of a service at one node. Nodes exchange this as JSON, with `since` as Unix time in ms or 0. */
 export interface ServiceFinding extends CodeRange, Faults {
-  readonly condition: 'failing' | TableCondition;
+  /** An overload only explains a failing service. It is a separate finding, because the callers may use other nodes. */
+  readonly condition: 'failing' | 'overloaded' | TableCondition;
   /** Number of affected tables that the node owns, and the params of one of them. */
   tables: number;
   params: string;
@@ -25,6 +27,8 @@ export interface ServiceFinding extends CodeRange, Faults {
   hasSource?: boolean | undefined;
   /** A provider whose handler has thrown recently. */
   thrownBy?: string | undefined;
+  /** A provider whose request queue is overloaded. */
+  queuedFor?: string | undefined;
 }
 
 const summed = ['requests', 'thrown', 'overdue', 'tables', 'subscribers'] as const;
@@ -58,6 +62,8 @@ export async function findServiceProblems(
   await core.background.each(registry.allServices(), (service) => {
     const { definition, totals, streams } = service;
     hasTables ||= streams > 0 && definition.keep.mode === 'lastPerKey';
+    const queuedFor = overloadedProvider(service, at.now);
+    if (queuedFor !== undefined) add({ ...findingOf(service, 'overloaded'), queuedFor: shortName(queuedFor) });
     // A pushed service has no provider that could fail.
     const faults = definition.push ? undefined : totals.outcomes.failing(at.now);
     if (faults === undefined) return undefined;
@@ -94,13 +100,13 @@ function conditionOf(stream: Stream, now: number): TableCondition | undefined {
   return stream.history!.isIncomplete ? 'partial' : undefined;
 }
 
-/** Returns undefined for copies of tables that their owner does not report. */
+/** Returns undefined for an overload, and for copies of tables that their owner does not report. */
 export function serviceProblem(finding: ServiceFinding): Trouble | undefined {
   const { condition, name, from, to, since, subscribers, tables, params } = finding;
   const title = `${name} (${from === to ? from : `${from}-${to}`})`;
   const common = { since, subscribers, messages: 0, code: from, lastCode: to };
   if (condition === 'failing') return { ...common, ...failingProblem(title, finding) };
-  if (tables === 0) return undefined;
+  if (condition === 'overloaded' || tables === 0) return undefined;
   const subject = tables === 1 ? `the table ${title} ${params}`.trimEnd() : `${counted(tables, 'table')} of ${title}`;
   const [state, advice] = tableWords[condition];
   const where = from === to ? `code == ${from}` : `code >= ${from} && code <= ${to}`;
@@ -120,24 +126,26 @@ const tableWords: Record<TableCondition, readonly [state: string, advice: string
 };
 
 function failingProblem(title: string, finding: ServiceFinding): Pick<Trouble, 'kind' | 'text' | 'advice' | 'command'> {
-  const { requests, thrown, overdue } = finding;
+  const { requests, thrown, overdue, queuedFor } = finding;
+  const cause = queuedFor === undefined ? '' : `; the request queue for ${queuedFor} is overloaded`;
   const faults = [
     thrown > 0 && `${exactText(thrown)} ended in HANDLER_FAILED`,
     overdue > 0 && `${exactText(overdue)} got no answer in time`,
   ];
   return {
     kind: 'calls',
-    text: `${title} is failing: of ${counted(requests, 'recent request')}, ${faults.filter(Boolean).join(' and ')}`,
+    text: `${title} is failing: of ${counted(requests, 'recent request')}, ${faults.filter(Boolean).join(' and ')}${cause}`,
     advice: failingAdvice(finding),
     command: 'trunkline services --sort -errorPercent',
   };
 }
 
-function failingAdvice({ from, thrown, overdue, hasSource, thrownBy }: ServiceFinding): string {
+function failingAdvice({ from, thrown, overdue, hasSource, thrownBy, queuedFor }: ServiceFinding): string {
   if (hasSource)
     return `Check the source's last error and budget, and the system behind it. Test it with trunkline sources --try ${from}.`;
+  if (thrown < overdue && queuedFor !== undefined) return OVERLOAD_REMEDIES;
   if (thrown < overdue)
-    return 'Check that the provider is running, and look in its log for what the handler waits for. Set "deadline" to cancel calls that hang.';
+    return 'Check that the provider is running, and look in its log for what the handler waits for. Set "deadline" to cancel calls that hang. If the handler waits for a small pool, lower "requestWindow".';
   const where = thrownBy === undefined ? '' : `, recently at ${thrownBy}`;
   return `The handler throws${where}. Read the error in the provider's log, because clients do not receive it.`;
 }

@@ -1,5 +1,6 @@
 import { dateOf, type Moment, paramsText } from '../../core/columns.js';
 import { hasOnlyCalls } from '../../streams/answers/calls.js';
+import { OVERLOAD_REMEDIES } from '../../streams/outcomes/overload.js';
 import { UNANSWERED_AFTER } from '../../streams/outcomes/request-progress.js';
 import type { Service } from '../../streams/services.js';
 import { SLOW_LINK } from '../../streams/status/source-health.js';
@@ -41,6 +42,8 @@ export interface AffectedStreams {
   readonly counts: Record<StreamProblemKind, number>;
   /** Number of unanswered streams that are calls of a service that answers others. Older nodes omit it. */
   slowCalls?: number;
+  /** Number of unanswered streams that wait in the request queue of a responsive provider. Older nodes omit it. */
+  queued?: number;
   /** Only streams of one provider can belong to several services. */
   readonly services: CodeRange[];
   /** Of each kind, the stream that has had the problem longest. */
@@ -71,6 +74,7 @@ export function noStreams(provider: string, isRelayed: boolean): AffectedStreams
 export function addStreams(sum: AffectedStreams, more: AffectedStreams): void {
   sum.subscribers += more.subscribers;
   sum.slowCalls = (sum.slowCalls ?? 0) + (more.slowCalls ?? 0);
+  sum.queued = (sum.queued ?? 0) + (more.queued ?? 0);
   const known = new Set(sum.services.map(({ from }) => from));
   for (const range of more.services) if (!known.has(range.from)) sum.services.push(range);
   for (const kind of kinds) {
@@ -120,11 +124,13 @@ function describe(
   if (kind === 'unanswered') {
     const advice =
       'The dispatcher keeps retrying the request. Check whether the provider is overloaded, and set "deadline" if its handler can hang.';
+    const { queued = 0 } = affected;
+    const cause = queued === 0 ? '' : `; ${counted(queued, 'request waits', 'requests wait')} in its request queue`;
     // Long calls may be normal. If their callers give up, the service is listed as failing.
     const isSlow = affected.slowCalls === affected.counts.unanswered + affected.counts.unserved;
     return {
-      text: `${what}: no response${provider === '' ? '' : ` from ${provider}`}`,
-      advice,
+      text: `${what}: no response${provider === '' ? '' : ` from ${provider}`}${cause}`,
+      advice: queued === 0 ? advice : OVERLOAD_REMEDIES,
       ...(isSlow && { severity: 'info' }),
     };
   }
@@ -172,6 +178,8 @@ class StreamGroup {
   add(kind: StreamProblemKind, stream: Stream): void {
     this.affected.counts[kind]++;
     if (kind === 'unanswered' && isSlowCall(stream)) this.affected.slowCalls = (this.affected.slowCalls ?? 0) + 1;
+    if (kind === 'unanswered' && stream.upstreams[0]?.awaitsWindow)
+      this.affected.queued = (this.affected.queued ?? 0) + 1;
     this.affected.subscribers += stream.subscribers;
     this.services.add(stream.service);
     if (stream.since < (this.first.get(kind)?.since ?? Infinity)) this.first.set(kind, stream);

@@ -63,7 +63,7 @@ export abstract class SingleAnswer implements SessionListener {
     if (this.status === 'live' && stream?.service.definition.push)
       return `nothing has been posted to this stream of service ${this.request.code}, or it has expired`;
     const upstreams = this.status === 'pending' ? (stream?.upstreams ?? []) : [];
-    if (!upstreams.some(({ state, provider }) => state === 'queued' && !provider.pacer.paused)) return undefined;
+    if (!upstreams.some(({ awaitsWindow }) => awaitsWindow)) return undefined;
     return `the request is queued, because the provider of service ${this.request.code} has too many unanswered requests`;
   }
 

@@ -7,7 +7,7 @@ import type { Stream } from '../stream.js';
 const REMEMBERED_FOR = 60_000;
 
 export const OVERLOAD_REMEDIES =
-  'Add providers with a load-balancing "sendHandler", or call subscription.live() first in a handler that can run more calls at once. If the handler waits for a pool of its own, set "requestWindow" to the size of the pool.';
+  'Add providers with "sendHandler": "roundRobin", or call subscription.live() first in a handler that can run more calls at once. Lower "requestWindow" if the handler waits for a small pool, and set "deadline" if it can hang.';
 
 /** Only a stream's first timeout counts, because the callers that joined later have not waited since it opened. */
 export function callerTimedOut({ isDetached, upstreams, core }: Stream): void {
