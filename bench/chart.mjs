@@ -1,4 +1,4 @@
-// Draws a benchmark result as an SVG bar chart: `node bench/chart.mjs RESULT.json CHART.svg`.
+// Draws a benchmark result as an SVG chart: `node bench/chart.mjs RESULT.json CHART.svg`.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { amount } from './lib/report.mjs';
 
@@ -9,6 +9,7 @@ const BAR = 14;
 const GAP = 3;
 const GROUP_GAP = 16;
 const TITLE = 22;
+const PLOT_HEIGHT = 200;
 
 const colors = {
   trunkline: '#0b6e4f',
@@ -62,6 +63,8 @@ export function chart({ rows, machine, date }) {
     for (const row of chosen) y = drawRow(put, row, y + GROUP_GAP, section.logarithmic === true);
     y += GROUP_GAP;
   }
+  const loads = rows.filter(({ offered }) => offered !== undefined);
+  if (loads.length > 0) y = drawLoads(put, loads, y + TITLE);
   y += TITLE;
   put(text(0, y, `${machine.cpu}, ${machine.cores} cores, Node ${machine.node}, ${date.slice(0, 10)}`, 'fill="#667"'));
   return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="-10 0 ${WIDTH + 20} ${y + 14}" font-family="sans-serif" font-size="12"><title>Trunkline and its peers: throughput and latency</title>
@@ -88,6 +91,28 @@ function drawRow(put, { title, unit, medians }, top, logarithmic) {
     y += BAR + GAP;
   }
   return y;
+}
+
+/** Draws the answered calls against the offered load, as one line per system. */
+function drawLoads(put, rows, top) {
+  put(text(0, top, 'Answered calls per second (higher is better)', 'font-weight="bold" font-size="15"'));
+  const { capacity, offered: most, medians: last } = rows.at(-1);
+  const xOf = (rate) => Math.round(VALUE_WIDTH + (rate / most) * (WIDTH - 2 * VALUE_WIDTH));
+  const yOf = (rate) => Math.round(top + 1.5 * TITLE + (1 - rate / capacity) * PLOT_HEIGHT);
+  for (const rate of [0, capacity / 2, capacity]) {
+    put(`<path d="M${xOf(0)} ${yOf(rate)}H${xOf(most)}" stroke="#d5dae0"/>`);
+    put(text(xOf(0) - 8, yOf(rate) + 4, rate === capacity ? `capacity ${rate}` : `${rate}`, 'text-anchor="end"'));
+  }
+  for (const { offered } of rows) put(text(xOf(offered), yOf(0) + TITLE, `${offered}`, 'text-anchor="middle"'));
+  put(text(WIDTH / 2, yOf(0) + 2 * TITLE, 'Offered calls per second, not counting retries', 'text-anchor="middle"'));
+  for (const system of Object.keys(last)) {
+    const color = colors[system] ?? OTHER;
+    const points = rows.map(({ offered, medians }) => [xOf(offered), yOf(medians[system])]);
+    put(`<polyline points="${points.join(' ')}" fill="none" stroke="${color}" stroke-width="2"/>`);
+    for (const [x, y] of points) put(`<circle cx="${x}" cy="${y}" r="4" fill="${color}"/>`);
+    put(text(xOf(most) + 10, yOf(last[system]) + 4, system, `fill="${color}" font-weight="bold"`));
+  }
+  return yOf(0) + 2 * TITLE;
 }
 
 function text(x, y, content, attributes = '') {

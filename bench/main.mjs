@@ -12,6 +12,7 @@ import { loadSystem, systemNames } from './lib/system.mjs';
 const live = ['throughput', 'latency', 'filters', 'storm', 'idle', 'slow', 'recovery', 'access', 'watched', 'sse'];
 const files = [
   'calls',
+  'overload',
   'http',
   'http-work',
   'feed',

@@ -16,8 +16,9 @@
  *                                         `onMessage(bytes, at)` receives a buffer and the offset of the body.
  *     subscribe(first, count, batchSize)  Creates `count` idle subscriptions in batches, and resolves when all are
  *                                         active. Only the idle and storm scenarios use this method.
- *     answer(handler), requester()        Serves requests, and returns a function that makes one. Both take JSON
- *                                         values. Only the `request` scenario uses these methods.
+ *     answer(handler), requester(ms)      Serves requests, and returns a function that makes one, with an optional
+ *                                         timeout. Both take JSON values. Only `request` and `overload` use them.
+ *     answerLater(handler)                Like `answer`, for an asynchronous handler.
  *   worker(role)           Replaces `connect` for a client that is not written for Node.js. Returns a `sender` or
  *                          `receiver` process with the interface of `Worker`. Such a system has no latency rows.
  *   pages                  Only for the `sse`, `pages` and `documents` scenarios, which use none of `start`, `connect` and `worker`:

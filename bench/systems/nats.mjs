@@ -49,7 +49,13 @@ export function clientFor(connection) {
       connection.subscribe('call', { callback });
       await connection.flush();
     },
-    requester: async () => async (params) => (await connection.request('call', JSON.stringify(params))).json(),
+    async answerLater(handler) {
+      const callback = async (_error, message) => message.respond(JSON.stringify(await handler(message.json())));
+      connection.subscribe('call', { callback });
+      await connection.flush();
+    },
+    requester: async (timeout) => async (params) =>
+      (await connection.request('call', JSON.stringify(params), timeout && { timeout })).json(),
     async subscribe(first, count, batchSize) {
       for (let id = first; id < first + count; id++) {
         connection.subscribe(`idle.${id}`, { callback: () => {} });

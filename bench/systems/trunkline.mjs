@@ -76,7 +76,8 @@ const trunkline = {
       receive: (channel, onMessage) => link.receive(channel, onMessage),
       subscribe: (first, count, batchSize) => link.subscribe(IDLE, first, count, batchSize),
       answer: (handler) => link.answer(handler),
-      requester: () => link.requester(),
+      answerLater: (handler) => link.answerLater(handler),
+      requester: (timeoutMs) => link.requester(timeoutMs),
     };
   },
 
@@ -124,9 +125,13 @@ class Link {
     (await this.provider()).provide(STORM, (call) => void call.respond(handler(call.params), { final: true }));
   }
 
-  async requester() {
+  async answerLater(handler) {
+    (await this.provider()).provide(STORM, ({ params }) => handler(params));
+  }
+
+  async requester(timeoutMs) {
     const client = await this.client();
-    return async (params) => (await client.request(STORM, { params })).json();
+    return async (params) => (await client.request(STORM, { params, timeoutMs })).json();
   }
 
   async client() {

@@ -6,3 +6,8 @@ test('measures calls over the SDK and HTTP, and compares two checkouts in turns'
   const measured = await compareWithItself(t, 'request,http-jwt');
   assert.deepEqual(measured, ['request-1 trunkline,base', 'request-64 trunkline,base', 'http-jwt trunkline,base']);
 });
+
+test('measures answered calls during and after an overload', async (t) => {
+  const measured = await compareWithItself(t, 'overload');
+  assert.deepEqual(measured, ['overload-300 trunkline,base', 'overload-after trunkline,base']);
+});
