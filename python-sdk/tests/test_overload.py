@@ -16,8 +16,8 @@ async def test_new_calls_are_answered_while_older_ones_wait(start_dispatcher, le
     dispatcher = start_dispatcher(services=[{"code": PLAIN, "requestWindow": 4}])
     unstarted, overtakers = set(), []
 
-    async def answer(request):
-        unstarted.discard(request.params)
+    async def answer(number):
+        unstarted.discard(number)
         await asyncio.sleep(0.2)
         return "answer"
 
@@ -25,7 +25,7 @@ async def test_new_calls_are_answered_while_older_ones_wait(start_dispatcher, le
         unstarted.add(number)
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(1 if leaves_by == "cancellation" else None):
-                await client.request(PLAIN, number, timeout=1 if leaves_by == "timeout" else None)
+                await client.request(PLAIN, {"number": number}, timeout=1 if leaves_by == "timeout" else None)
             if min(unstarted, default=number) < number - 10:
                 overtakers.append(number)
         unstarted.discard(number)
