@@ -95,6 +95,8 @@ export interface Link {
    * then reconnects, because a new connection may work where the old one is silent.
    */
   abandon?(): void;
+  /** @internal Gives the handshake of a new outgoing link at least this many milliseconds. */
+  extendHandshake?(ms: number): void;
 }
 
 /**
@@ -102,6 +104,12 @@ export interface Link {
  * @internal
  */
 export const HANDSHAKE_REFUSED = 'handshake refused';
+
+/**
+ * The `trouble` of a link whose peer is reachable but silent: busy, stopped, or a server of another protocol.
+ * @internal
+ */
+export const UNANSWERED = 'handshake timed out';
 
 /**
  * Callbacks for link events. They are called synchronously and must not throw.

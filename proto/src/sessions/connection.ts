@@ -1,5 +1,13 @@
 import { TrunklineError } from '../errors.js';
-import { HANDSHAKE_REFUSED, type Link, type LinkEvents, type Log, silentLog, type Transport } from '../ports.js';
+import {
+  HANDSHAKE_REFUSED,
+  type Link,
+  type LinkEvents,
+  type Log,
+  silentLog,
+  type Transport,
+  UNANSWERED,
+} from '../ports.js';
 import { Timer, type TimerOwner } from '../timers.js';
 import { Waiters } from '../waiters.js';
 import { OFFSET, readU32, readU53, Type } from '../wire/header.js';
@@ -266,6 +274,8 @@ export class Connection implements TimerOwner {
   private dial(): void {
     this.linkUp = false;
     this.link = this.options.transport.dial(this.address, this.linkEvents);
+    // A new link knows nothing of the earlier timeouts at its address, and would give up before the attempt ends.
+    if (!this.single && (this.attemptFactors[this.index] ?? 1) > 1) this.link.extendHandshake?.(this.attempt);
     this.startAttempt();
     if (this.fastFailovers === 0) return;
     this.fastFailovers--;
@@ -290,13 +300,13 @@ export class Connection implements TimerOwner {
   }
 
   /**
-   * Called when an attempt has timed out. A silent address may be behind a slow link, so it gets more time in the next
-   * round. One that has failed does not, because waiting for it would only delay the others.
+   * Called when an attempt has timed out. A silent address may be busy or behind a slow link, so it gets more time in
+   * the next round. One that has failed does not, because waiting for it would only delay the others.
    */
   private adjustAttempt(): void {
     const attemptFactors = this.attemptFactors;
     const index = this.index;
-    const hasFailed = !this.linkUp && this.link?.trouble;
+    const hasFailed = !this.linkUp && this.link?.trouble && this.link.trouble !== UNANSWERED;
     attemptFactors[index] = hasFailed ? 1 : Math.min(MAX_ATTEMPT_FACTOR, 2 * (attemptFactors[index] ?? 1));
   }
 

@@ -1,11 +1,37 @@
 import type { Settings } from './settings.js';
 
-/**
- * Reasons for a failed connection attempt. An unanswered handshake suggests a stopped process or a server of another
- * protocol.
- */
+/** Reason for a connection attempt that did not reach the peer. */
 export const NO_CONNECTION = 'no connection';
-export const UNANSWERED = 'handshake timed out';
+
+/**
+ * Limit for the growth of a handshake timeout, in milliseconds. It is also the longest time that a client loses on a
+ * connection that will never be answered.
+ */
+const MAX_HANDSHAKE_MS = 20_000;
+
+/**
+ * The handshake timeout of an outgoing link. It doubles each time it expires, because a busy peer accepts connections
+ * in order, and a client that gives up early starts again at the end of the backlog.
+ */
+export class HandshakeTimeout {
+  ms: number;
+
+  constructor(private readonly initialMs: number) {
+    this.ms = initialMs;
+  }
+
+  expired(): void {
+    this.extend(2 * this.ms);
+  }
+
+  extend(ms: number): void {
+    this.ms = Math.max(this.ms, Math.min(ms, MAX_HANDSHAKE_MS));
+  }
+
+  reset(): void {
+    this.ms = this.initialMs;
+  }
+}
 
 type ReconnectPauses = Pick<Settings, 'reconnectMs' | 'reconnectMaxMs'>;
 

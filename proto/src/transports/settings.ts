@@ -26,8 +26,8 @@ export interface TransportOptions {
   /** Timeout for one connection attempt, in milliseconds. Default: 5,000. */
   readonly connectTimeoutMs?: number;
   /**
-   * Timeout for the handshake after connecting, in milliseconds. A timeout counts as a refused handshake. Default:
-   * 2,000.
+   * Initial timeout for the handshake after connecting, in milliseconds. Each timeout counts as a refused handshake,
+   * and doubles the next one, up to 20 seconds. Default: 2,000.
    */
   readonly handshakeTimeoutMs?: number;
   /**

@@ -1,5 +1,6 @@
 import type { LinkEvents } from '../ports.js';
 import { type Address, formatAddress } from './address.js';
+import type { HandshakeTimeout } from './reconnect.js';
 import type { Settings } from './settings.js';
 import type { Dialled } from './socket-transport.js';
 import { SocketStep, type StepOwner } from './step.js';
@@ -9,6 +10,7 @@ export abstract class SocketLink implements Dialled, StepOwner {
   readonly label: string;
   trouble = '';
   protected readonly step: SocketStep;
+  protected abstract readonly handshake: HandshakeTimeout;
   protected closed = false;
   protected refusalNotified = false;
   protected timer: NodeJS.Timeout | undefined = undefined;
@@ -33,6 +35,10 @@ export abstract class SocketLink implements Dialled, StepOwner {
   protected abstract dial(): Promise<void>;
   abstract send(batch: Uint8Array): void;
 
+  extendHandshake(ms: number): void {
+    this.handshake.extend(ms);
+  }
+
   close(): void {
     if (this.closed) return;
     this.closed = true;
@@ -54,6 +60,7 @@ export abstract class SocketLink implements Dialled, StepOwner {
 
   protected up(): void {
     this.attempts = 0;
+    this.handshake.reset();
     this.trouble = '';
     this.refusalNotified = false;
     this.settings.log.info({ link: this.label }, 'link up');

@@ -402,3 +402,20 @@ test('reports each outage once after a second, with every address that was tried
   assert.deepEqual(lines, []);
   await connection.close();
 });
+
+test('gives the handshake at a busy address the whole of each longer attempt', async () => {
+  const made = new ConnectionWorld();
+  const extended: string[] = [];
+  const dial = (label: string) => ({
+    label,
+    trouble: label === A ? 'handshake timed out' : 'ECONNREFUSED',
+    send() {},
+    close() {},
+    extendHandshake: (ms: number) => void extended.push(`${label} ${ms}`),
+  });
+  const connection = made.connect([A, B], { transport: { dial, listen: () => assert.fail() } });
+  await made.world.advance(2000);
+  assert.equal(connection.address, B);
+  await made.world.advance(31_000);
+  assert.deepEqual(extended, [`${A} 4000`, `${A} 8000`, `${A} 10000`, `${A} 10000`]);
+});

@@ -1,12 +1,15 @@
 import { TrunklineError } from '../../errors.js';
-import { HANDSHAKE_REFUSED } from '../../ports.js';
-import { NO_CONNECTION, reconnectPause, spread } from '../reconnect.js';
+import { HANDSHAKE_REFUSED, UNANSWERED } from '../../ports.js';
+import { HandshakeTimeout, NO_CONNECTION, reconnectPause, spread } from '../reconnect.js';
 import { SocketLink } from '../socket-link.js';
 import { WsPeer, type WsPeerOwner } from './peer.js';
 import { SUBPROTOCOL } from './subprotocol.js';
 
 /** Outgoing link to a `ws://` or `wss://` address. It reconnects after a lost or refused connection. */
 export class WsOutgoingLink extends SocketLink implements WsPeerOwner {
+  protected readonly handshake = new HandshakeTimeout(
+    this.settings.connectTimeoutMs + this.settings.handshakeTimeoutMs,
+  );
   private peer: WsPeer | undefined = undefined;
   /** Cancels the pending connection attempt. */
   private cancelAttempt: (() => void) | undefined = undefined;
@@ -47,10 +50,20 @@ export class WsOutgoingLink extends SocketLink implements WsPeerOwner {
     const { WebSocket } = await import('ws').catch(explainLoadFailure);
     if (this.closed) return;
     const { connectTimeoutMs, handshakeTimeoutMs, maxBatchBytes } = this.settings;
+    let isUnanswered = false;
     const socket = new WebSocket(this.label, SUBPROTOCOL, {
       perMessageDeflate: false,
       maxPayload: maxBatchBytes,
       handshakeTimeout: connectTimeoutMs + handshakeTimeoutMs,
+      finishRequest: (request) => {
+        // Node.js applies this timeout once TCP has connected, so an unreachable host keeps the initial one.
+        request.setTimeout(this.handshake.ms);
+        request.prependOnceListener('timeout', () => {
+          isUnanswered = request.socket?.connecting === false;
+          if (isUnanswered) this.handshake.expired();
+        });
+        request.end();
+      },
     });
     this.ended = new Promise((resolve) => socket.once('close', () => resolve()));
     let refusal: string | undefined;
@@ -65,7 +78,7 @@ export class WsOutgoingLink extends SocketLink implements WsPeerOwner {
     socket.on('error', (error: NodeJS.ErrnoException) => {
       if (this.peer !== undefined || refusal !== undefined) return;
       if (isCertificateFault(error)) refusal = error.message;
-      else this.trouble = error.code ?? error.message;
+      else this.trouble = isUnanswered ? UNANSWERED : (error.code ?? error.message);
     });
     const failed = () => this.failed(refusal);
     socket.once('close', failed);

@@ -1,8 +1,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Dealer, Event, SocketOptions } from 'zeromq';
-import { HANDSHAKE_REFUSED, type LinkEvents } from '../../ports.js';
+import { HANDSHAKE_REFUSED, type LinkEvents, UNANSWERED } from '../../ports.js';
 import { type Address, formatAddress, hostText, isIPv6 } from '../address.js';
-import { NO_CONNECTION, reconnectPause, spread, UNANSWERED } from '../reconnect.js';
+import { HandshakeTimeout, NO_CONNECTION, reconnectPause, spread } from '../reconnect.js';
 import { numericHost } from '../resolve.js';
 import type { Dialled } from '../socket-transport.js';
 import { zeromq } from './library.js';
@@ -31,6 +31,7 @@ export class ZmqOutgoingLink implements Dialled {
   readonly #events: LinkEvents;
   readonly #settings: ZmqSettings;
   readonly #more: DialledOptions;
+  readonly #handshake: HandshakeTimeout;
   readonly #ending = new Set<Promise<unknown>>();
   #socket: Dealer | undefined;
   #receiver: Receiver | undefined;
@@ -50,6 +51,7 @@ export class ZmqOutgoingLink implements Dialled {
     this.#events = events;
     this.#settings = settings;
     this.#more = more;
+    this.#handshake = new HandshakeTimeout(settings.handshakeTimeoutMs);
     // Connect in a microtask, so that no event fires before the caller has the link.
     queueMicrotask(() => void this.#dial());
   }
@@ -65,6 +67,10 @@ export class ZmqOutgoingLink implements Dialled {
       this.#settings.counters.droppedSends++;
       this.#lost(socket, 'connection lost');
     });
+  }
+
+  extendHandshake(ms: number): void {
+    this.#handshake.extend(ms);
   }
 
   close(): void {
@@ -164,7 +170,7 @@ export class ZmqOutgoingLink implements Dialled {
 
   #monitored(socket: Dealer, event: Event): void {
     if (this.#socket !== socket) return;
-    if (event.type === 'connect') this.#limit(socket, this.#settings.handshakeTimeoutMs, UNANSWERED);
+    if (event.type === 'connect') this.#limit(socket, this.#handshake.ms, UNANSWERED);
     else if (event.type === 'handshake') this.#connected(socket);
     else if (event.type === 'close') this.#lost(socket, NO_CONNECTION);
     else if (event.type === 'disconnect') this.#lost(socket, this.#up ? 'connection lost' : NO_CONNECTION);
@@ -189,6 +195,7 @@ export class ZmqOutgoingLink implements Dialled {
     this.#up = true;
     this.trouble = '';
     this.#attempts = 0;
+    this.#handshake.reset();
     this.#refusalNotified = false;
     this.#settings.log.info({ link: this.label }, 'link up');
     this.#events.onUp?.(this);
@@ -222,6 +229,7 @@ export class ZmqOutgoingLink implements Dialled {
     // Discard unsent batches, which were meant for the lost connection.
     socket.linger = 0;
     socket.close();
+    if (reason === UNANSWERED) this.#handshake.expired();
     const refused = reason === HANDSHAKE_REFUSED || reason === UNANSWERED;
     if (refused) this.#settings.counters.refusedHandshakes++;
     const notify = wasUp || (refused && !this.#refusalNotified);

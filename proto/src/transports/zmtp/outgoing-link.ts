@@ -1,7 +1,7 @@
 import { connect, type NetConnectOpts } from 'node:net';
-import { HANDSHAKE_REFUSED, type LinkEvents } from '../../ports.js';
+import { HANDSHAKE_REFUSED, type LinkEvents, UNANSWERED } from '../../ports.js';
 import type { Address } from '../address.js';
-import { NO_CONNECTION, reconnectPause, spread, UNANSWERED } from '../reconnect.js';
+import { HandshakeTimeout, NO_CONNECTION, reconnectPause, spread } from '../reconnect.js';
 import { numericHost } from '../resolve.js';
 import type { Settings } from '../settings.js';
 import { SocketLink } from '../socket-link.js';
@@ -13,6 +13,7 @@ const keepAliveMs = 60_000;
 
 /** Outgoing ZMTP link. It reconnects after a lost or refused connection. */
 export class ZmtpOutgoingLink extends SocketLink implements PeerOwner {
+  protected readonly handshake = new HandshakeTimeout(this.settings.handshakeTimeoutMs);
   private peer: ZmtpPeer | undefined = undefined;
 
   constructor(
@@ -67,6 +68,7 @@ export class ZmtpOutgoingLink extends SocketLink implements PeerOwner {
     clearTimeout(this.timer);
     this.peer = undefined;
     if (fault !== undefined) this.trouble = fault;
+    if (fault === UNANSWERED) this.handshake.expired();
     this.scheduleReconnect(!peer.ready && fault?.startsWith(REFUSES));
     const refused = !peer.ready && fault !== undefined && fault !== NO_CONNECTION;
     if (refused) this.settings.counters.refusedHandshakes++;
@@ -93,16 +95,15 @@ export class ZmtpOutgoingLink extends SocketLink implements PeerOwner {
   }
 
   private connect(where: NetConnectOpts): void {
-    const { connectTimeoutMs, handshakeTimeoutMs } = this.settings;
     const peer = new ZmtpPeer((onread) => connect({ ...where, onread }), 'DEALER', this, this.step, this.settings);
     const { socket } = peer;
     this.peer = peer;
     socket.once('error', ({ code, message }: NodeJS.ErrnoException) => {
       this.trouble = code ?? message;
     });
-    this.limit(peer, connectTimeoutMs, NO_CONNECTION);
+    this.limit(peer, this.settings.connectTimeoutMs, NO_CONNECTION);
     socket.once('connect', () => {
-      if (this.peer === peer) this.limit(peer, handshakeTimeoutMs, UNANSWERED);
+      if (this.peer === peer) this.limit(peer, this.handshake.ms, UNANSWERED);
     });
   }
 
