@@ -15,6 +15,7 @@ import type { Connection, ConnectionOptions } from './sessions/connection.js';
 import { Flusher } from './sessions/flusher.js';
 import type { Identity, SessionContext } from './sessions/session-types.js';
 import { Turns } from './sessions/turns.js';
+import { acceptSlices } from './transports/accept-slices.js';
 import { curveKeyBytes, proveKey } from './transports/keys.js';
 import { openTransport } from './transports/open.js';
 import { curveKeyPair } from './transports/zmq/transport.js';
@@ -68,7 +69,7 @@ export function nodeContext(
     // A promise saves the `AsyncResource` of `queueMicrotask`, but would turn an uncaught exception into a rejection.
     flusher: new Flusher(onFault ? (run) => void Promise.resolve().then(run) : queueMicrotask, onFault),
     turns: new Turns(systemClock, timers),
-    afterInput: (run) => setImmediate(run),
+    afterInput: (run) => acceptSlices.defer(run),
     identity: processIdentity(options.name),
     limits: sessionLimits(options.limits),
     allocate,

@@ -5,6 +5,7 @@ import { performance } from 'node:perf_hooks';
 import { type FaultListener, reportFault } from './fault.js';
 import type { Clock, Random, Uptime } from './ports.js';
 import { type Alarm, MAX_DELAY, Timers } from './timers.js';
+import { acceptSlices } from './transports/accept-slices.js';
 import { collectYoung } from './transports/collect-young.js';
 
 /**
@@ -102,7 +103,14 @@ export class NodeAlarm implements Alarm {
   }
 
   readonly #onTimeout = (): void => {
-    this.#timeout = undefined;
+    // Timers drive most long work, so they wait for the listeners' time slice as for any other.
+    if (acceptSlices.isActive) acceptSlices.defer(this.#fire);
+    else this.#fire();
+  };
+
+  readonly #fire = (): void => {
+    if (this.#timeout === undefined) return;
+    this.clear();
     try {
       this.#advance();
     } catch (error) {

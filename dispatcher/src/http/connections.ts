@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
+import { acceptSlices } from '@trunkline/proto/internal/accept-slices';
 import { takeDescriptor } from '@trunkline/proto/transport';
 import type { HttpLimits } from './responses.js';
 
@@ -65,7 +66,7 @@ export class HttpConnections {
   /** @param processLimit Maximum number of connections on all listeners of the process. */
   constructor(
     private readonly limits: HttpLimits,
-    private readonly processLimit: number | undefined,
+    readonly processLimit: number | undefined,
     private readonly handle: (request: IncomingMessage, response: ServerResponse) => void,
     /** Called when a limit closes a connection whose request has not been answered. */
     private readonly onEvicted: () => void,
@@ -136,13 +137,25 @@ export class HttpConnections {
       connection.lastResponse = response;
     }
     if (hasBody(request)) lingerOnClose(request);
-    response.on('close', () => this.finished(connection));
+    const { socket } = request;
+    response.on('close', () => {
+      this.finished(connection);
+      // Whether a slice follows is decided at the end of this iteration.
+      if (acceptSlices.isBurst) setImmediate(() => this.pauseForSlice(connection, socket));
+    });
     const handle = () => {
       if (response.socket?.destroyed === false) this.handle(request, response);
     };
     // A response still waits for the socket if Node.js has answered an earlier request itself, as it does with 417.
     if (response.socket === null) response.once('socket', () => process.nextTick(handle));
     else handle();
+  }
+
+  /** Leaves a connection's next request unread during the listeners' time slice. */
+  private pauseForSlice(connection: Connection, socket: Socket): void {
+    if (!acceptSlices.isActive || !this.idle.has(connection)) return;
+    socket.pause();
+    acceptSlices.defer(() => socket.resume());
   }
 
   /** Counts a connection toward the limit on keep-alive connections. Returns false if there is no room for it. */
@@ -158,7 +171,7 @@ export class HttpConnections {
     if (!this.busy.has(connection)) return;
     if (connection.pipelined.length > 0 && ++this.pipelinedRun >= MAX_PIPELINED_RUN) {
       this.pipelinedRun = 0;
-      setImmediate(() => this.next(connection));
+      acceptSlices.defer(() => this.next(connection));
     } else this.next(connection);
   }
 

@@ -4,6 +4,8 @@ import { createServer as createSecureServer, type Server as SecureServer } from 
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type Log, TrunklineError } from '@trunkline/proto';
+import { acceptSlices } from '@trunkline/proto/internal/accept-slices';
+import { queueHandshakes } from '@trunkline/proto/internal/tls-queue';
 import { connectionLimit } from '@trunkline/proto/transport';
 import { RateLimitedWarnings } from '@trunkline/proto/ws';
 import type { HttpDefinition, TlsDefinition } from '../table/configuration.js';
@@ -67,6 +69,8 @@ export class HttpPort {
       tls === undefined
         ? createServer(options)
         : createSecureServer({ ...options, handshakeTimeout: requestMs, cert: tls.certificate, key: tls.key });
+    if (tls !== undefined) queueHandshakes(this.server, connections.processLimit, this.warnings);
+    this.server.on('connection', acceptSlices.accepted);
     this.server.on('connection', (socket: Socket) => connections.accept(socket));
     this.server.on('request', (request, response) => connections.enqueue(request, response));
     this.server.on('tlsClientError', ({ code, message }: NodeJS.ErrnoException) => {

@@ -1,4 +1,5 @@
 import { LONGEST_TURN } from '../sessions/turns.js';
+import { acceptSlices } from './accept-slices.js';
 import { guarded } from './guarded.js';
 import type { Settings } from './settings.js';
 
@@ -34,8 +35,10 @@ export class SocketStep {
     if (this.resume.length === 0) return;
     // The connection that paused first used most of the previous time slice, so resume it last.
     const [first, ...others] = this.resume.splice(0);
-    for (const resume of others) resume();
-    first?.();
+    for (const resume of [...others, first!]) {
+      if (acceptSlices.isActive) acceptSlices.defer(resume);
+      else resume();
+    }
   };
 
   constructor(
@@ -60,15 +63,16 @@ export class SocketStep {
   }
 
   /**
-   * Whether reading has exceeded its time slice. If so, stop reading and resume through `later`, so that timers can
-   * run.
+   * Whether reading has exceeded its time slice, or the listeners have theirs. If so, stop reading and resume through
+   * `later`, so that timers can run.
    */
   get overdue(): boolean {
+    if (acceptSlices.isActive) return true;
     const slice = this.iterationBytes >= this.settings.stepBytes ? BULK_TURN : LONGEST_TURN;
     return this.scheduled && performance.now() - this.begun > slice;
   }
 
-  /** Calls `resume` in the next event-loop iteration, after timers and other connections have run. */
+  /** Calls `resume` in a later event-loop iteration, after timers and other connections have run. */
   later(resume: () => void): void {
     this.resume.push(resume);
     this.schedule();

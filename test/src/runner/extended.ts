@@ -12,6 +12,7 @@ export const SLOW_FILES = [
   'dispatcher/amqp/broker/fairness',
   'dispatcher/amqp/broker/idle-queues',
   'dispatcher/amqp/broker/topic-index',
+  'dispatcher/busy-listeners',
   'dispatcher/config/files',
   'dispatcher/config/option-tables',
   'dispatcher/http/clients/access',

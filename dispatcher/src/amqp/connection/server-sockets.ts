@@ -2,6 +2,8 @@ import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createSecureServer, type Server as SecureServer, type TLSSocket } from 'node:tls';
 import { type Log, TrunklineError } from '@trunkline/proto';
+import { acceptSlices } from '@trunkline/proto/internal/accept-slices';
+import { queueHandshakes } from '@trunkline/proto/internal/tls-queue';
 import { admit, connectionLimit } from '@trunkline/proto/transport';
 import { RateLimitedWarnings } from '@trunkline/proto/ws';
 import type { AmqpDefinition, AmqpTlsDefinition } from '../../table/configuration.js';
@@ -54,6 +56,7 @@ export class AmqpPorts {
     const options = { ...SOCKET, ...secrets(tls), handshakeTimeout: TLS_MS };
     const clients = { requestCert: tls.clientCertificates !== undefined, rejectUnauthorized: false };
     const server = createSecureServer({ ...options, ...clients }, (socket) => this.accept(socket, nameOf(socket)));
+    queueHandshakes(server, this.maxConnections, this.warnings);
     // Count the connection before the handshake, because the connection already uses a file descriptor.
     server.on('connection', (socket: Socket) => this.admit(socket));
     server.on('tlsClientError', (error) => {
@@ -103,6 +106,7 @@ export class AmqpPorts {
 
   private opened(server: Server): void {
     this.servers.push(server);
+    server.on('connection', acceptSlices.accepted);
     server.on('error', (error) => this.log.warn({ failure: 'internal', error: error.message }, 'AMQP listener failed'));
   }
 

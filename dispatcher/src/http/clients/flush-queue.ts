@@ -1,4 +1,5 @@
 import { type FaultListener, Fifo, type Flushable, reportFault } from '@trunkline/proto';
+import { acceptSlices } from '@trunkline/proto/internal/accept-slices';
 
 /** Time for which items are flushed before the event loop gets a turn, in ms. */
 const SLICE_MS = 5;
@@ -28,13 +29,13 @@ export class FlushQueue {
   private schedule(): void {
     if (this.scheduled) return;
     this.scheduled = true;
-    setImmediate(() => this.run());
+    acceptSlices.defer(() => this.run());
   }
 
   private run(): void {
     if (this.expectsMore) {
       this.expectsMore = false;
-      setImmediate(() => this.run());
+      acceptSlices.defer(() => this.run());
       return;
     }
     this.gatherUntil = undefined;

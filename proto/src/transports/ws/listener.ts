@@ -4,9 +4,11 @@ import type { Server as SecureServer } from 'node:https';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { LinkEvents } from '../../ports.js';
+import { acceptSlices } from '../accept-slices.js';
 import type { WebAddress } from '../address.js';
 import { admit, connectionLimit } from '../open-files.js';
 import { SocketListener } from '../socket-listener.js';
+import { queueHandshakes } from '../tls-queue.js';
 import { refuseUpgrade, WsAcceptor } from './acceptor.js';
 import { Origins, ownHosts } from './origins.js';
 import { TrustedProxies } from './proxies.js';
@@ -42,6 +44,8 @@ export class WsListener extends SocketListener<WsSettings> {
     this.assertOpen();
     this.server = server;
     this.acceptor = acceptor;
+    if (this.place.scheme === 'wss') queueHandshakes(server, maxConnections, this.warnings);
+    server.on('connection', acceptSlices.accepted);
     server.on('connection', (socket: Socket) => {
       if (!admit(socket, maxConnections)) this.acceptFailed(`the limit of ${maxConnections} connections is reached`);
     });

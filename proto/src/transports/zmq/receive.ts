@@ -1,6 +1,7 @@
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import type { Dealer, Event, Router } from 'zeromq';
 import { LONGEST_TURN } from '../../sessions/turns.js';
+import { acceptSlices } from '../accept-slices.js';
 import { guarded, receiverFailed } from '../guarded.js';
 import type { ZmqSettings } from './settings.js';
 
@@ -58,7 +59,7 @@ export async function receiveLoop(socket: Router | Dealer, receiver: Receiver, s
     const full = step.full || failed;
     // Flush pending output even if the receiver was closed while it handled these batches.
     step.end();
-    if (full && !receiver.ended) await nextTurn();
+    if (full && !receiver.ended) await new Promise<void>((resolve) => acceptSlices.defer(resolve));
   }
 }
 
@@ -75,7 +76,7 @@ class Step {
 
   get full(): boolean {
     const { stepBatches, stepBytes } = this.settings;
-    if (this.batches >= stepBatches || this.bytes >= stepBytes) return true;
+    if (this.batches >= stepBatches || this.bytes >= stepBytes || acceptSlices.isActive) return true;
     return this.batches > 0 && performance.now() - this.begun > LONGEST_TURN;
   }
 

@@ -5,6 +5,7 @@ import { rename } from 'node:fs/promises';
 import { createServer, type ListenOptions, type Server, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
 import type { Link, LinkEvents } from '../../ports.js';
+import { acceptSlices } from '../accept-slices.js';
 import { maxIpcPathBytes } from '../address.js';
 import { SEVERAL_FRAMES } from '../listening.js';
 import { connectionLimit, hasDescriptor, takeDescriptor } from '../open-files.js';
@@ -158,6 +159,7 @@ export class ZmtpListener extends SocketListener<Settings> implements StepOwner 
       keepAliveInitialDelay: keepAliveMs,
       noDelay: true,
     });
+    this.server.on('connection', acceptSlices.accepted);
     this.server.on('connection', (socket) => this.accept(socket));
   }
 
