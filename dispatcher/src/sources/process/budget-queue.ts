@@ -1,6 +1,8 @@
 import { BAN_PAUSE, type Budget } from './budget.js';
 import type { Verdict } from './error-rules.js';
-import { type SourceContext, SourceError, Timeout } from './source.js';
+import type { Outlet } from './outlet.js';
+import { SourceError, type SourceSetting, Timeout } from './source.js';
+import { Triage } from './triage.js';
 
 /** Maximum number of requests that wait for the budget, apart from polls. */
 const MAX_WAITING = 10_000;
@@ -13,29 +15,48 @@ export interface Spender {
   spend(): void;
 }
 
+/** The first connection of an event stream. */
+export interface Opening {
+  readonly outlets: readonly Outlet[];
+  /** Called with each further stream. */
+  onJoin: ((outlet: Outlet) => void) | undefined;
+}
+
 /** The requests that wait for a budget. Polls, feeds and a module's requests share one queue, so that none starves. */
 export class BudgetQueue {
   /** Called when the source begins a pause because of an error. */
   onPause = () => {};
   private readonly waiting = new Set<Spender>();
+  private readonly triage: Triage<Spender>;
+  /** Whether the last turn went to the first connection of an event stream. */
+  private wasOpening = false;
   private isAdmitting = false;
   private readonly nextTurn: Timeout;
 
   constructor(
     readonly budget: Budget,
-    { timers }: SourceContext,
+    parts: Pick<SourceSetting, 'context' | 'statistics'>,
   ) {
-    this.nextTurn = new Timeout(timers, () => this.admit());
+    this.nextTurn = new Timeout(parts.context.timers, () => this.admit());
+    this.triage = new Triage<Spender>(this.waiting, parts, '"budget"');
   }
 
   /** Resolves when the budget has paid for one request. */
-  turn(signal: AbortSignal): Promise<void> {
+  turn(signal: AbortSignal, opening?: Opening): Promise<void> {
     return new Promise((resolve, reject) => {
       signal.throwIfAborted();
       if (this.waiting.size >= MAX_WAITING) throw new SourceError('too many requests wait for the budget');
-      const abort = () => this.waiting.delete(spender) && reject(signal.reason);
+      const abort = () => {
+        this.waiting.delete(spender);
+        this.triage.delete(spender);
+        reject(signal.reason);
+      };
       const spender = { isReady: () => true, spend: () => resolve(signal.removeEventListener('abort', abort)) };
       signal.addEventListener('abort', abort);
+      if (opening !== undefined) {
+        this.triage.add(spender, opening.outlets);
+        opening.onJoin = (outlet) => this.triage.join(spender, outlet);
+      }
       this.enqueue(spender);
     });
   }
@@ -62,10 +83,18 @@ export class BudgetQueue {
     this.nextTurn.stop();
   }
 
+  /** All polls together have one place in the queue, so an overload of event streams gets only every other turn. */
+  private next(): Spender | undefined {
+    const { waiting, triage } = this;
+    triage.review();
+    if (triage.isOverloaded && this.wasOpening) for (const spender of waiting) if (!triage.has(spender)) return spender;
+    return waiting.values().next().value ?? triage.spare;
+  }
+
   private admit(): void {
     this.isAdmitting = true;
     try {
-      for (const spender of this.waiting) {
+      for (let spender = this.next(); spender !== undefined; spender = this.next()) {
         const isReady = spender.isReady();
         const wait = isReady ? this.budget.take() : 0;
         if (wait > 0) {
@@ -73,7 +102,10 @@ export class BudgetQueue {
           return;
         }
         this.waiting.delete(spender);
-        if (isReady) spender.spend();
+        if (!isReady) continue;
+        this.wasOpening = this.triage.has(spender);
+        this.triage.start(spender);
+        spender.spend();
       }
     } finally {
       this.isAdmitting = false;

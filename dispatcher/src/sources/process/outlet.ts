@@ -33,6 +33,7 @@ export class Outlet {
   /** The responses that wait for credit, by key. Undefined stands for a removal. */
   private readonly waiting = new Map<string, string | undefined>();
   private readonly maxWaiting: number;
+  private readonly isOnce: boolean;
   private readonly isUnrepeatable: boolean;
   isBlocked = false;
   private readonly onSent: (() => void)[] = [];
@@ -53,6 +54,10 @@ export class Outlet {
   hasDelivered = false;
   /** Called when the subscribers of the stream have changed. */
   onDemand = () => {};
+  /** Called with true when the stream has ended or only lingers, and with false when it has clients. */
+  onDeserted: ((isDeserted: boolean) => void) | undefined = undefined;
+  /** Whether a client has opened the stream. One that the dispatcher records is needed without any. */
+  private isForClients: boolean | undefined = undefined;
   /** The subscribers, as pairs of a user and one of its sessions. A dispatcher of an older release names none. */
   waiters: readonly number[] = NOBODY;
   /** Whether the stream has had data from an earlier request, as after a takeover. */
@@ -66,7 +71,8 @@ export class Outlet {
   ) {
     // A table that is replaced needs room for the tombstones of its old keys and for its new keys.
     this.maxWaiting = Math.max(MAX_WAITING_EVENTS, 2 * maxKeysOf(service));
-    this.isUnrepeatable = 'once' in service && service.once === true && service.retry === false;
+    this.isOnce = 'once' in service && service.once === true;
+    this.isUnrepeatable = this.isOnce && service.retry === false;
     this.load = new LoadReporter(subscription, () => this.isBlocked);
   }
 
@@ -84,6 +90,11 @@ export class Outlet {
     return this.subscription.over && this.subscription.signal?.reason?.code === 'ABORTED';
   }
 
+  /** Whether the source has ended the stream, or has delivered data to one that is not meant to end. */
+  get isAnswered(): boolean {
+    return (this.hasDelivered && !this.isOnce) || (this.subscription.over && !this.isCancelled);
+  }
+
   /** The keys that subscribers have. Undefined if another runner has sent them. */
   get keys(): readonly string[] | undefined {
     if (this.hasBegun && !this.hasDelivered) return undefined;
@@ -98,6 +109,8 @@ export class Outlet {
     this.waiters = users.length > 0 && users.length % 2 === 0 ? users : NOBODY;
     this.hasBegun ||= begun;
     this.isInherited ||= begun && (repeated || !this.hasDelivered);
+    this.isForClients ??= users.length > 0;
+    if (this.isForClients) this.onDeserted?.(users.length === 0);
     this.onDemand();
   }
 

@@ -127,6 +127,7 @@ export class SourceStatistics {
   successes = 0;
   private lastError = '';
   private readonly warnings: Throttle;
+  private readonly overloads: Throttle;
   private owesRecovery = false;
   private readonly statuses = new Set<number>();
   private readonly advised = new Set<string>();
@@ -136,6 +137,7 @@ export class SourceStatistics {
     private readonly context: SourceContext,
   ) {
     this.warnings = new Throttle(context.clock, WARN_EVERY);
+    this.overloads = new Throttle(context.clock, WARN_EVERY);
   }
 
   /**
@@ -160,6 +162,12 @@ export class SourceStatistics {
     if (this.warnings.allows())
       this.context.log.warn({ source: this.name, problem, advice }, 'source has spent its budget');
     return problem;
+  }
+
+  /** Logs that clients give up because their requests wait for the given options. */
+  overloaded(limits: string): void {
+    const advice = `clients give up while their requests wait for ${limits}; allow more if the upstream can take it, or send fewer distinct requests`;
+    if (this.overloads.allows()) this.context.log.warn({ source: this.name, advice }, 'source is overloaded');
   }
 
   /** Logs once which option decides a case that only the user can judge. The text must not vary with the data. */

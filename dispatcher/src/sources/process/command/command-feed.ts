@@ -83,7 +83,7 @@ export class CommandFeed implements FeedReader {
     if (run === undefined) {
       await queue.turn(signal);
       try {
-        run = await commands.startWithinLimit(this.outlet.subscription.params);
+        run = await commands.startWithinLimit(this.outlet, signal);
       } catch (error) {
         return { action: 'retry', problem: commands.problemOf(error) };
       }

@@ -41,11 +41,12 @@ export class CommandSource implements Source<CommandServiceDefinition, Leave | P
     this.limits = limitsOf(service);
     const commands = new Commands(service, setting);
     this.commands = commands;
-    this.queue = new BudgetQueue(new Budget(context.clock, NO_BUDGET, permit), context);
+    this.queue = new BudgetQueue(new Budget(context.clock, NO_BUDGET, permit), setting);
     const fetcher: Fetcher<CommandServiceDefinition> = {
       context,
       statistics,
       queue: this.queue,
+      limitedBy: '"maxProcesses"',
       limits: this.limits,
       identify: ({ params }) => {
         this.checkParams(params);
@@ -71,7 +72,8 @@ export class CommandSource implements Source<CommandServiceDefinition, Leave | P
       return () => feed.close();
     };
     if (outlet.wasMoved) return run();
-    return commands.startWithinLimit(params).then(run, (error) => {
+    return commands.startWithinLimit(outlet, outlet.subscription.signal).then(run, (error) => {
+      if (outlet.subscription.over) return () => {};
       if (outlet.hasWorked) return run();
       throw this.refusalOf(error);
     });

@@ -2,8 +2,10 @@ import { encodeParams, TrunklineError } from '@trunkline/proto';
 import { Throttle } from '../../../access/throttle.js';
 import type { CommandServiceDefinition } from '../../kinds/command.js';
 import type { Exited, RunningCommand } from '../io.js';
+import type { Outlet } from '../outlet.js';
 import { SourceError, type SourceSetting } from '../source.js';
 import { fillText } from '../templates.js';
+import { Triage } from '../triage.js';
 import { fillArguments } from './arguments.js';
 import { Launcher, requestVariables } from './launcher.js';
 
@@ -20,6 +22,9 @@ export interface Run extends RunningCommand {
   readonly hasErrors: Promise<boolean>;
 }
 
+/** Starts a command that has waited for `maxProcesses`, or with an error, rejects it. */
+type Turn = (error?: unknown) => void;
+
 export const describeExit = ({ exit, message }: Exited): string => `the command ${message || `exited with ${exit}`}`;
 
 export const paramsText = (params: unknown): string | undefined =>
@@ -29,6 +34,8 @@ export const paramsText = (params: unknown): string | undefined =>
 export class Commands {
   readonly launcher: Launcher;
   private readonly logged: Throttle;
+  private readonly waiting = new Set<Turn>();
+  private readonly triage: Triage<Turn>;
   private starting = 0;
 
   constructor(
@@ -36,6 +43,8 @@ export class Commands {
     private readonly setting: SourceSetting,
   ) {
     this.launcher = new Launcher(KILL_AFTER, 'pipe', setting.context.io);
+    this.launcher.onExit = () => this.admit();
+    this.triage = new Triage<Turn>(this.waiting, setting, '"maxProcesses"');
     this.logged = new Throttle(setting.context.clock, REPEAT_AFTER, MAX_LINES);
   }
 
@@ -46,16 +55,45 @@ export class Commands {
 
   /**
    * Waits until one more command may run, and starts it.
-   * @throws TrunklineError LIMIT_EXCEEDED or REFUSED.
+   * @throws TrunklineError LIMIT_EXCEEDED or REFUSED, or the reason of the signal.
    */
-  async startWithinLimit(params: unknown): Promise<Run> {
+  startWithinLimit(outlet: Outlet, signal?: AbortSignal): Promise<Run> {
+    return new Promise((resolve, reject) => {
+      signal?.throwIfAborted();
+      const abort = () => turn(signal!.reason);
+      const turn: Turn = (error) => {
+        signal?.removeEventListener('abort', abort);
+        this.waiting.delete(turn);
+        if (error === undefined) {
+          this.triage.start(turn);
+          resolve(this.startCounted(outlet.subscription.params));
+        } else {
+          this.triage.delete(turn);
+          reject(error);
+        }
+      };
+      signal?.addEventListener('abort', abort);
+      this.waiting.add(turn);
+      this.triage.add(turn, [outlet]);
+      this.admit();
+    });
+  }
+
+  private admit(): void {
+    const { launcher, waiting, triage } = this;
     const { maxProcesses } = this.service;
-    while (this.launcher.processes + this.starting >= maxProcesses) {
+    for (;;) {
+      triage.review();
+      const turn = waiting.values().next().value ?? triage.spare;
+      if (turn === undefined) return;
+      if (launcher.processes + this.starting < maxProcesses) turn();
       // A command whose subscribers have left must not cause a refusal while it exits.
-      const exit = this.launcher.nextExit();
-      if (exit === undefined) throw new TrunklineError('LIMIT_EXCEEDED', `already running ${maxProcesses} commands`);
-      await exit;
+      else if (launcher.isStopping) return;
+      else turn(new TrunklineError('LIMIT_EXCEEDED', `already running ${maxProcesses} commands`));
     }
+  }
+
+  private startCounted(params: unknown): Promise<Run> {
     this.starting++;
     return this.start(params).finally(() => this.starting--);
   }

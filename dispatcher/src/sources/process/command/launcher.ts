@@ -12,6 +12,7 @@ export const requestVariables = (code: number, params: string | undefined) => ({
 
 /** Starts commands, and keeps track of them until they have exited. */
 export class Launcher {
+  onExit = () => {};
   private readonly running = new Set<RunningCommand>();
   /** The running commands that have been signaled to exit. */
   private readonly stopping = new Set<RunningCommand>();
@@ -32,9 +33,9 @@ export class Launcher {
     return this.running.size;
   }
 
-  /** Resolves when the next of the commands that are being stopped has exited. Undefined if there is none. */
-  nextExit(): Promise<unknown> | undefined {
-    return this.stopping.size === 0 ? undefined : Promise.race([...this.stopping].map(({ gone }) => gone));
+  /** Whether a command that has been stopped has not exited yet. */
+  get isStopping(): boolean {
+    return this.stopping.size > 0;
   }
 
   /** @throws TrunklineError REFUSED if the command cannot be started. */
@@ -45,6 +46,7 @@ export class Launcher {
     void gone.then(() => {
       this.running.delete(command);
       this.stopping.delete(command);
+      this.onExit();
     });
     const stop = () => {
       command.stop();

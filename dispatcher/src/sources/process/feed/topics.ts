@@ -21,6 +21,7 @@ export class Topics implements FeedOutput {
   /** Whether the connection has had an item of any topic. */
   private hasItems = false;
   problem: string | undefined = undefined;
+  onJoin: ((outlet: Outlet) => void) | undefined = undefined;
   /** Number of messages that have arrived, until one of them is selected. */
   private unmatched: number | undefined = 0;
 
@@ -53,6 +54,7 @@ export class Topics implements FeedOutput {
     const state = this.requested.get(name) ?? this.unrequested.take(name) ?? this.create();
     this.requested.set(name, state);
     state.add(outlet);
+    this.onJoin?.(outlet);
   }
 
   remove(name: string, outlet: Outlet): void {

@@ -111,7 +111,7 @@ export class EventStream implements FeedReader {
     const accept = service.stream === 'sse' ? 'text/event-stream' : 'application/x-ndjson, application/json';
     let address = addressOf(client.definition, this.target, { $now: Date.now() });
     for (let count = 0; ; count++) {
-      await this.awaitBudget(signal);
+      await this.awaitBudget(signal, count === 0 && !feed.hasWorked);
       if (this.origin === 'unread') this.restore();
       // Compression would let the server hold events back.
       const headers = {
@@ -144,7 +144,7 @@ export class EventStream implements FeedReader {
   }
 
   /** A small budget can delay a connection for hours, during which no stream may look healthy. */
-  private async awaitBudget(signal: AbortSignal): Promise<void> {
+  private async awaitBudget(signal: AbortSignal, isOpening: boolean): Promise<void> {
     const { topics } = this;
     const { budget, statistics, definition, queue, context } = this.client;
     if (budget.pause > 0) topics.setProblem(topics.problem ?? statistics.reason('rate limited'));
@@ -154,7 +154,7 @@ export class EventStream implements FeedReader {
       topics.setProblem(topics.problem === undefined ? statistics.reason(wait) : `${topics.problem}; ${wait}`);
     });
     late.start(budget.pause + definition.timeout);
-    await queue.turn(signal).finally(() => late.stop());
+    await queue.turn(signal, isOpening ? topics : undefined).finally(() => late.stop());
   }
 
   /** The next runner continues from the saved ID, so an event that is handled without a permit is lost or repeated. */

@@ -13,6 +13,7 @@ const scopes = new WeakMap<HttpSourceDefinition, string>();
 
 /** Fetches the results of polls from an HTTP API. All polls share one instance of the module. */
 export class HttpFetcher implements Fetcher<HttpServiceDefinition> {
+  readonly limitedBy = '"budget" and "concurrency"';
   readonly context;
   readonly statistics;
   readonly queue;

@@ -102,7 +102,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     this.agents = new Agents(definition);
     this.transport = transport ?? nodeTransport((url) => this.agents.optionsFor(url));
     this.simulated = transport;
-    this.queue = new BudgetQueue(budget, context);
+    this.queue = new BudgetQueue(budget, { context, statistics });
     this.saved = saved;
     this.permit = permit;
     setMaxListeners(0, this.closing.signal);

@@ -48,6 +48,8 @@ export interface Fetcher<Service extends PolledService = PolledService> {
   readonly context: SourceContext;
   readonly statistics: SourceStatistics;
   readonly queue: BudgetQueue;
+  /** The options that limit the rate of requests, as the log names them. */
+  readonly limitedBy: string;
   readonly limits: {
     readonly concurrency: number;
     readonly maxUrls: number;

@@ -3,6 +3,7 @@ import type { Verdict } from '../error-rules.js';
 import { reactionTo } from '../failures.js';
 import type { Outlet } from '../outlet.js';
 import { backoff, type Leave, MAX_RETAINED_BYTES, Timeout } from '../source.js';
+import { Triage } from '../triage.js';
 import { FairQueue } from './fair-queue.js';
 import { type Fetcher, isProvisional, type Page, type Pass, type PolledService } from './fetcher.js';
 import { ListCheck } from './list-check.js';
@@ -44,6 +45,7 @@ export class Poller<Service extends PolledService> implements Spender {
   private readonly table: PollTable<Service>;
   /** The polls that are due, each user's longest overdue first. New and running polls take turns, so that neither starves. */
   private readonly queues = { new: new FairQueue<Poll>(), running: new FairQueue<Poll>() };
+  private readonly triage: Triage<Poll>;
   private isTurnOfNew = true;
   /** The passes that wait for their next request. They take turns with the queues. */
   private readonly continuing = new Set<Job>();
@@ -71,6 +73,16 @@ export class Poller<Service extends PolledService> implements Spender {
     this.nextRequest = new Timeout(timers, () => this.sendDueRequests());
     this.pauseEnd = new Timeout(timers, () => this.resume());
     this.results = new Results(fetcher);
+    const newPolls = {
+      add: (poll: Poll) => this.enqueue(this.queues.new, poll),
+      delete: (poll: Poll) => {
+        this.queues.new.delete(poll);
+        poll.batched?.batch.due.delete(poll);
+        // It can still fill a free place in the request of another key.
+        poll.batched?.batch.waiting.add(poll);
+      },
+    };
+    this.triage = new Triage(newPolls, fetcher, fetcher.limitedBy);
     this.table = new PollTable(fetcher, {
       onDue: (poll) =>
         this.isQueued(poll) || this.restorer.isAwaited(poll) || poll.pass !== undefined
@@ -121,6 +133,7 @@ export class Poller<Service extends PolledService> implements Spender {
       if (outlet.hasWorked && !outlet.hasDelivered && !outlet.isStale)
         outlet.setProblem(this.fetcher.statistics.reason('waiting for the first response since the takeover'));
     };
+    this.triage.join(poll, outlet);
     this.regroup(poll);
     this.schedule(poll);
     return () => this.leave(poll, reader);
@@ -208,7 +221,17 @@ export class Poller<Service extends PolledService> implements Spender {
   }
 
   private isQueued(poll: Poll): boolean {
-    return this.queues.new.has(poll) || this.queues.running.has(poll);
+    return this.triage.has(poll) || this.queues.running.has(poll);
+  }
+
+  private get hasQueued(): boolean {
+    return this.queues.new.size + this.queues.running.size > 0 || this.triage.spare !== undefined;
+  }
+
+  private enqueue(queue: FairQueue<Poll>, poll: Poll): void {
+    poll.batched?.batch.waiting.delete(poll);
+    poll.batched?.batch.due.add(poll);
+    queue.set(poll, poll.waiters);
   }
 
   /** Gives a queued poll the turns of its current subscribers. */
@@ -221,6 +244,7 @@ export class Poller<Service extends PolledService> implements Spender {
     poll.batched?.batch.remove(poll);
     this.queues.new.delete(poll);
     this.queues.running.delete(poll);
+    this.triage.delete(poll);
   }
 
   private schedule(poll: Poll): void {
@@ -234,16 +258,16 @@ export class Poller<Service extends PolledService> implements Spender {
       poll.due.start(wait);
       return;
     }
-    batch?.waiting.delete(poll);
-    batch?.due.add(poll);
     const isNew = poll.succeededAt === undefined && poll.failures === 0;
-    (isNew ? this.queues.new : this.queues.running).set(poll, poll.waiters);
+    const outlets = [...poll.readers].map(({ state }) => state.outlet);
+    this.enqueue(isNew ? this.queues.new : this.queues.running, poll);
+    if (isNew) this.triage.add(poll, outlets);
     const isOutdated = poll.isInvalidated || poll.hasOutdatedReader || (isNew && poll.origin?.isRestored);
     const intervals = poll.interval * (isNew ? LATE_INTERVALS : LATE_INTERVALS - 1);
     // A stream without a value must not look healthy for several long intervals.
     const late = isNew && poll.pages === undefined ? Math.min(intervals, this.fetcher.limits.timeout) : intervals;
     // A poll that a frozen process has missed is late already.
-    const isShown = [...poll.readers].some(({ state }) => state.outlet.hasDelivered);
+    const isShown = outlets.some(({ hasDelivered }) => hasDelivered);
     const overdue = isShown ? this.overdueBy(poll) : 0;
     if (poll.problem !== undefined) poll.due.start(isOutdated ? OUTDATED_LATE : this.fetcher.limits.timeout);
     else if (overdue >= late) this.markLate(poll);
@@ -284,9 +308,9 @@ export class Poller<Service extends PolledService> implements Spender {
   }
 
   isReady(): boolean {
-    const { queues, continuing, fetcher } = this;
+    const { continuing, fetcher } = this;
     for (const job of continuing) if (job.polls.every(({ readers }) => readers.size === 0)) this.abandon(job);
-    return this.running < fetcher.limits.concurrency && queues.new.size + queues.running.size + continuing.size > 0;
+    return this.running < fetcher.limits.concurrency && (this.hasQueued || continuing.size > 0);
   }
 
   spend(): void {
@@ -298,7 +322,7 @@ export class Poller<Service extends PolledService> implements Spender {
   private nextJob(): Job {
     const { queues, continuing, fetcher } = this;
     // Few passes run at a time, so that the pages of one list are close together.
-    const mayBegin = queues.new.size + queues.running.size > 0 && continuing.size <= fetcher.limits.concurrency;
+    const mayBegin = this.hasQueued && continuing.size <= fetcher.limits.concurrency;
     const begins = continuing.size === 0 || (mayBegin && this.isTurnOfQueues);
     this.isTurnOfQueues = !begins;
     if (!begins) {
@@ -306,9 +330,11 @@ export class Poller<Service extends PolledService> implements Spender {
       continuing.delete(job!);
       return job!;
     }
+    this.triage.review();
     const takesNew = queues.running.size === 0 || (this.isTurnOfNew && queues.new.size > 0);
     this.isTurnOfNew = !takesNew;
-    const first = (takesNew ? queues.new : queues.running).take();
+    const queue = takesNew ? queues.new : queues.running;
+    const first = queue.size > 0 ? queue.take() : this.triage.spare!;
     const { batched } = first;
     const polls = batched?.batch.gather(first) ?? this.table.sharing(first);
     const { target, pages, origin } = batched === undefined ? polls[0]! : first;
@@ -320,6 +346,7 @@ export class Poller<Service extends PolledService> implements Spender {
       isInvalidated || origin?.scope !== fetcher.scope ? known.map((page) => ({ ...page, validators: {} })) : known;
     const pass = fetcher.begin(target as Target<Service>, previous, keys);
     for (const poll of polls) {
+      this.triage.start(poll);
       this.dequeue(poll);
       poll.pass = pass;
       poll.isInvalidated = false;

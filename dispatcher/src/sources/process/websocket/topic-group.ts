@@ -1,7 +1,8 @@
 import { exponentialDelay } from '../../../core/backoff.js';
 import type { WebSocketServiceDefinition } from '../../kinds/websocket.js';
 import type { TopicState } from '../feed/topic-state.js';
-import { backoff, type Timeout } from '../source.js';
+import { backoff, type SourceSetting, type Timeout } from '../source.js';
+import { Triage } from '../triage.js';
 import type { FeedConnection } from './feed-connection.js';
 
 /** Time within which a feed is expected to reject a subscribe message, in ms. */
@@ -110,14 +111,24 @@ export class TopicGroup {
   /** Number of subscribe messages that have been rejected since a topic last had its first data. */
   private rejections = 0;
   private notBefore = 0;
+  private lastVerb: Change['verb'] = 'subscribe';
+  private wasOverloaded = false;
+  /** Watches the topics that wait for their first subscribe message. */
+  readonly triage: Triage<Topic> | undefined;
 
   /** @param problem The reason why there is no connection. */
-  constructor(public problem: string | undefined) {}
+  constructor(
+    public problem: string | undefined,
+    parts?: Pick<SourceSetting, 'context' | 'statistics'>,
+  ) {
+    this.triage = parts && new Triage<Topic>(this.toSubscribe, parts, '"sendEvery"');
+  }
 
   add(topic: Topic): void {
     this.topics.add(topic);
     topic.problem = this.problem;
     this.toSubscribe.add(topic);
+    this.triage?.add(topic, []);
     this.connection?.wake();
   }
 
@@ -125,6 +136,7 @@ export class TopicGroup {
   remove(topic: Topic): void {
     this.topics.delete(topic);
     this.toSubscribe.delete(topic);
+    this.triage?.delete(topic);
     if (topic.isSubscribed) this.toUnsubscribe.add(topic);
     topic.isSubscribed = false;
     this.connection?.wake();
@@ -156,7 +168,7 @@ export class TopicGroup {
       topic.owesGap ||= topic.isSubscribed || !topic.isOutdated;
       topic.isOutdated = true;
       topic.isSubscribed = false;
-      this.toSubscribe.add(topic);
+      if (!this.triage?.has(topic)) this.toSubscribe.add(topic);
       topic.setProblem(problem);
     }
   }
@@ -201,20 +213,25 @@ export class TopicGroup {
 
   /** Time until a topic that is backing off may be subscribed, in ms. Undefined if there is none. */
   nextAttempt(now: number): number | undefined {
+    if (this.triage?.spare !== undefined) return this.notBefore - now;
     if (this.toSubscribe.size === 0) return undefined;
     const earliest = [...this.toSubscribe].reduce((time, { notBefore }) => Math.min(time, notBefore), Infinity);
     return Math.max(earliest, this.notBefore) - now;
   }
 
   /** Returns the next change for up to `limit` topics. Unsubscribing goes first, to make room on the connection. */
-  nextChange(limit: number, now: number): Change | undefined {
+  nextChange(limit: number, now: number, maxTopics = 0): Change | undefined {
     this.problem = undefined;
-    const verb = this.toUnsubscribe.size > 0 ? 'unsubscribe' : 'subscribe';
-    if (verb === 'subscribe' && now < this.notBefore) return undefined;
-    const topics =
-      verb === 'subscribe' ? takeBatch(this.toSubscribe, limit, now) : takeBatch(this.toUnsubscribe, limit);
+    this.triage?.review();
+    this.wasOverloaded ||= this.triage?.isOverloaded === true;
+    const maySubscribe = now >= this.notBefore && (this.toUnsubscribe.size === 0 || this.mayOvertake(maxTopics));
+    const added = maySubscribe ? this.takeAdded(limit, now) : [];
+    const verb = added.length > 0 ? 'subscribe' : 'unsubscribe';
+    const topics = added.length > 0 ? added : takeBatch(this.toUnsubscribe, limit);
     if (topics.length === 0) return undefined;
-    for (const topic of verb === 'subscribe' ? topics : []) {
+    this.lastVerb = verb;
+    for (const topic of added) {
+      this.triage?.start(topic);
       topic.batchSize = topics.length;
       // A feed that sends its topics unasked has one snapshot per connection, which may have arrived already.
       const hasArrived = !this.isAskedFor(topic) && !topic.isOutdated;
@@ -222,6 +239,24 @@ export class TopicGroup {
       this.subscribed(topic, now, hasArrived && topic.problem === undefined);
     }
     return { verb, topics };
+  }
+
+  /**
+   * From an overload on, the two verbs take turns where that is safe. Its topics expire one `grace` later, and would
+   * then take every message.
+   */
+  private mayOvertake(maxTopics: number): boolean {
+    if (!this.wasOverloaded || this.lastVerb === 'subscribe') return false;
+    const subscribed = [...this.topics].filter(({ isSubscribed }) => isSubscribed).length + this.toUnsubscribe.size;
+    if (subscribed + this.toSubscribe.size > maxTopics) return false;
+    const leaving = new Set([...this.toUnsubscribe].map(({ name }) => name));
+    return ![...this.toSubscribe].some(({ name }) => leaving.has(name));
+  }
+
+  private takeAdded(limit: number, now: number): Topic[] {
+    const topics = takeBatch(this.toSubscribe, limit, now);
+    if (topics.length > 0 || this.toUnsubscribe.size > 0 || this.triage?.spare === undefined) return topics;
+    return takeBatch(new Set([this.triage.spare, ...this.triage.waiting]), limit);
   }
 
   /** @param isFlowing Whether the current connection has been delivering the topic unasked. */

@@ -117,6 +117,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     route.expiry.stop();
     this.unused.delete(route);
     route.state.add(outlet);
+    route.topic.group.triage?.join(route.topic, outlet);
     // A stream that a reload has moved here may have missed messages in between.
     if (outlet.wasMoved) outlet.load.gap();
     return () => this.leave(service, route, outlet);
@@ -219,7 +220,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     for (;;) {
       for (const group of this.groups) if (group.topics.size < topicsPerConnection) return group;
       const [removeOldest] = this.unused.values();
-      if (this.groups.size < maxConnections) this.groups.add(new TopicGroup(this.parts.dialing.outage));
+      if (this.groups.size < maxConnections) this.groups.add(new TopicGroup(this.parts.dialing.outage, this.parts));
       else if (removeOldest !== undefined) removeOldest();
       else {
         const problem = `already subscribed to ${topicsPerConnection * maxConnections} topics`;
@@ -325,8 +326,9 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
   /** Returns the messages for the next change of a connection's topics. */
   private nextMessages(group: TopicGroup, hooks: Hooks, nextId: () => number): readonly unknown[] {
     const now = this.parts.context.clock.now();
+    const { topicsPerMessage, topicsPerConnection } = this.definition;
     for (;;) {
-      const { verb, topics } = group.nextChange(this.definition.topicsPerMessage, now) ?? {};
+      const { verb, topics } = group.nextChange(topicsPerMessage, now, topicsPerConnection) ?? {};
       if (verb === undefined || topics === undefined) break;
       const names = topics.map(({ name }) => name);
       const [{ service, params }] = topics as [Topic];

@@ -1,0 +1,168 @@
+import type { Clock } from '@trunkline/proto';
+import type { Outlet } from './outlet.js';
+import type { SourceStatistics } from './source.js';
+
+/** A queue is overloaded once this many starts have been in vain within `STARTS` starts. */
+const LOSSES = 8;
+const STARTS = 32;
+/** The queue is not to blame for a loss if the client has spent less than this share of its time in it. */
+const MIN_QUEUED_SHARE = 1 / 8;
+/** Clients that leave within this time count once, so that a cancelled batch is no overload, in ms. */
+const TOGETHER = 5;
+/** Equal timeouts are reported with some jitter, so a request outwaits them only by this many ms. */
+const JITTER = 150;
+
+/** The wait of one item. Times are clock values in ms. */
+interface Wait {
+  /** The item's streams that have clients. */
+  readonly outlets: Set<Outlet>;
+  since: number;
+  leftAt: number;
+  started: { readonly at: number; readonly backlog: number } | undefined;
+}
+
+const median = (values: number[]): number => values.sort((a, b) => a - b)[values.length >> 1]!;
+
+/**
+ * Keeps an overloaded queue from giving every turn to a client that is about to give up.
+ *
+ * Once many clients have left between the start of their request and its answer, the items that have waited half as long
+ * as those are taken out of the queue. They return when they have outwaited those clients, and meanwhile get only spare
+ * turns. That lasts until no item waits. Serving the newest item first instead would end the turns of users.
+ */
+export class Triage<Item> {
+  private readonly waits = new Map<Item, Wait>();
+  /** The queued items that have not been set aside before, oldest first. */
+  private readonly recent = new Set<Item>();
+  private readonly setAside = new Set<Item>();
+  /** The items without clients, which `linger` or `grace` keeps. Under overload, they are out of the queue too. */
+  private readonly deserted = new Set<Item>();
+  /** The range of waits for which an item is set aside, in ms. */
+  private overload: { readonly from: number; readonly to: number } | undefined = undefined;
+  private losses: { readonly start: number; readonly queued: number; readonly stayed: number }[] = [];
+  private lostAt = Number.NEGATIVE_INFINITY;
+  private starts = 0;
+  /** Number of times that the queue has emptied. */
+  private backlog = 0;
+
+  /** @param limits The options that limit the queue's rate, for the log. */
+  constructor(
+    private readonly queue: { add(item: Item): unknown; delete(item: Item): unknown },
+    private readonly parts: { readonly context: { readonly clock: Clock }; readonly statistics: SourceStatistics },
+    private readonly limits: string,
+  ) {}
+
+  get isOverloaded(): boolean {
+    return this.overload !== undefined;
+  }
+
+  /** The item for a turn that the queue has no use for. */
+  get spare(): Item | undefined {
+    if (this.overload === undefined) return undefined;
+    return (this.setAside.size > 0 ? this.setAside : this.deserted).values().next().value;
+  }
+
+  get waiting(): Iterable<Item> {
+    return this.waits.keys();
+  }
+
+  /** Whether an item waits, in the queue or beside it. */
+  has(item: Item): boolean {
+    return this.waits.has(item);
+  }
+
+  /** Notes an item that has entered the queue. */
+  add(item: Item, outlets: readonly Outlet[]): void {
+    this.waits.set(item, { outlets: new Set(), since: this.now, leftAt: 0, started: undefined });
+    this.recent.add(item);
+    for (const outlet of outlets) this.join(item, outlet);
+  }
+
+  /** Notes a further stream of an item, if that is waiting. */
+  join(item: Item, outlet: Outlet): void {
+    const wait = this.waits.get(item);
+    if (wait === undefined) return;
+    outlet.onDeserted = (isDeserted) => (isDeserted ? this.left(item, wait, outlet) : this.join(item, outlet));
+    wait.outlets.add(outlet);
+    if (!this.deserted.delete(item)) return;
+    wait.since = this.now;
+    this.recent.add(item);
+    if (this.overload !== undefined) this.queue.add(item);
+  }
+
+  /** Moves items out of the queue and back. Call it before choosing one. */
+  review(): void {
+    const { overload, recent, setAside, queue } = this;
+    if (overload === undefined) return;
+    const { now } = this;
+    for (const item of setAside) {
+      if (now - this.waits.get(item)!.since < overload.to) break;
+      setAside.delete(item);
+      queue.add(item);
+    }
+    for (const item of recent) {
+      const waited = now - this.waits.get(item)!.since;
+      if (waited < overload.from) break;
+      recent.delete(item);
+      if (waited >= overload.to) continue;
+      setAside.add(item);
+      queue.delete(item);
+    }
+  }
+
+  /** Notes that an item has left the queue with its turn. */
+  start(item: Item): void {
+    const wait = this.waits.get(item);
+    if (wait === undefined) return;
+    // A spare turn is expected to be in vain.
+    const isSpare = this.overload !== undefined && (this.setAside.has(item) || this.deserted.has(item));
+    this.delete(item);
+    if (isSpare || this.waits.size === 0) return;
+    this.starts++;
+    wait.started = { at: this.now, backlog: this.backlog };
+    if (wait.outlets.size === 0) this.lose(wait);
+  }
+
+  delete(item: Item): void {
+    if (!this.waits.delete(item)) return;
+    for (const items of [this.recent, this.setAside, this.deserted]) items.delete(item);
+    if (this.waits.size > 0) return;
+    this.overload = undefined;
+    this.losses = [];
+    this.backlog++;
+  }
+
+  private get now(): number {
+    return this.parts.context.clock.now();
+  }
+
+  private left(item: Item, wait: Wait, outlet: Outlet): void {
+    if (!wait.outlets.delete(outlet) || wait.outlets.size > 0) return;
+    wait.leftAt = this.now;
+    if (this.waits.get(item) === wait) {
+      this.recent.delete(item);
+      this.setAside.delete(item);
+      this.deserted.add(item);
+      if (this.overload !== undefined) this.queue.delete(item);
+    } else if (wait.started?.backlog === this.backlog && !outlet.isAnswered) this.lose(wait);
+  }
+
+  private lose({ since, leftAt, started }: Wait): void {
+    const stayed = leftAt - since;
+    const queued = Math.min(stayed, started!.at - since);
+    if (queued <= stayed * MIN_QUEUED_SHARE || Math.abs(leftAt - this.lostAt) < TOGETHER) return;
+    this.lostAt = leftAt;
+    const { from = Number.POSITIVE_INFINITY, to = 0 } = this.overload ?? {};
+    // A start from before the last adjustment says nothing about the current range.
+    if (queued >= from && queued < to) return;
+    this.losses = this.losses.filter(({ start }) => start > this.starts - STARTS);
+    if (this.losses.push({ start: this.starts, queued, stayed }) < LOSSES) return;
+    const losses = this.losses.splice(0);
+    this.overload = {
+      from: Math.min(from, median(losses.map((loss) => loss.queued)) / 2),
+      to: Math.max(to, median(losses.map((loss) => loss.stayed)) + JITTER),
+    };
+    for (const item of this.deserted) this.queue.delete(item);
+    this.parts.statistics.overloaded(this.limits);
+  }
+}

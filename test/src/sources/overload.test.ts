@@ -1,0 +1,77 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { observe } from './harness.js';
+import { checkOverload, PLACES, start } from './overload-places.js';
+import { type OverloadScenario, type Place, POLLED } from './overload-scenario.js';
+
+for (const [name, place] of Object.entries(PLACES)) {
+  // The topics of a feed are unsubscribed only after 30 seconds.
+  const seconds = name.startsWith('sendEvery') || place.capacity < 2 ? 60 : 10;
+  test(`${name}: an overload leaves useful work, and ends`, (t) => checkOverload(t, place, 1, seconds));
+}
+
+async function overloaded(place: Place): Promise<OverloadScenario> {
+  const scenario = await start(place);
+  scenario.offer(3, 40, 1);
+  await scenario.run(10);
+  return scenario;
+}
+
+for (const name of [
+  'the budget of calls',
+  'the budget of calls with a session each',
+  'the budget of event streams',
+  'sendEvery',
+]) {
+  const place = PLACES[name]!;
+
+  test(`${name} serves patient callers amid an overload, which it logs`, async () => {
+    const scenario = await overloaded(place);
+    const patient = scenario.offer(0.2, 10, 1, 7000);
+    await scenario.run(18);
+    assert.equal(patient.answered, patient.offered);
+    assert.ok(scenario.warnings.includes('source is overloaded'));
+  });
+
+  test(`${name} keeps the order of a patient batch beside an impatient caller`, async () => {
+    const scenario = await start(place);
+    const client = scenario.connect();
+    const ids = Array.from({ length: 50 }, (_, at) => `batch${at}`);
+    const answers = ids.map((id) => scenario.ask(id, 40_000, client));
+    scenario.offer(0.4, 20, 1, 500);
+    await scenario.run(41);
+    assert.ok((await Promise.all(answers)).every(Boolean));
+    assert.deepEqual(
+      scenario.requested.filter((id) => id.startsWith('batch')),
+      ids,
+    );
+  });
+
+  if (name === 'sendEvery') continue;
+  test(`${name} leaves subscriptions their polls under overload`, async () => {
+    const scenario = await start(place);
+    const client = scenario.connect();
+    const streams = Array.from({ length: 15 }, (_, at) => observe(client, POLLED, { id: `stream${at}` }));
+    await scenario.run(5);
+    scenario.offer(3, 35, 1);
+    await scenario.run(35);
+    const fewest = Math.min(...streams.map(({ texts }) => texts.length));
+    assert.ok(fewest >= 3, `a stream had ${fewest} values`);
+  });
+}
+
+test('a session keeps its turns while another overloads the budget', async () => {
+  const scenario = await overloaded(PLACES['the budget of calls']!);
+  const modest = scenario.offer(0.4, 10, 1, 3000, scenario.connect());
+  await scenario.run(14);
+  assert.equal(modest.answered, modest.offered);
+});
+
+test('an overloaded feed never has more than topicsPerConnection topics', async () => {
+  const place = PLACES.sendEvery!;
+  const scenario = await start({ ...place, source: { ...place.source, topicsPerConnection: 40, maxConnections: 1 } });
+  scenario.offer(3, 60, 1);
+  await scenario.run(60);
+  assert.ok(scenario.warnings.includes('source is overloaded'));
+  assert.ok(scenario.mostTopics <= 40, `${scenario.mostTopics} topics`);
+});
