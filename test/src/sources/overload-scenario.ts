@@ -1,5 +1,6 @@
 import { EventEmitter } from 'node:events';
-import { Dispatcher } from '@trunkline/dispatcher';
+import { readFileSync } from 'node:fs';
+import { type Configuration, Dispatcher, parseConfiguration } from '@trunkline/dispatcher';
 import { SourceRunner } from '@trunkline/dispatcher/internal/sources';
 import { Connection, silentLog } from '@trunkline/proto';
 import { Provider } from '@trunkline/publisher/core';
@@ -7,7 +8,7 @@ import { Client } from '@trunkline/subscriber/core';
 import type { SourceIo } from '../../../dispatcher/dist/sources/process/io.js';
 import { DATE } from '../sim/access.js';
 import { Network } from '../sim/network.js';
-import { ADDRESS, configure, noHandlers } from '../support/memory-dispatcher.js';
+import { ADDRESS, noHandlers } from '../support/memory-dispatcher.js';
 import { SimProcess, SimulatedRuntime } from '../support/simulated-runtime.js';
 import { Pipe } from './contract/upstream/pipe.js';
 import { stringParams } from './harness.js';
@@ -31,6 +32,12 @@ export interface Place {
   readonly linger?: string;
   /** Time that a command runs on after its output, whether or not it is stopped, in ms. */
   readonly exitDelay?: number;
+}
+
+function configure(services: object[], more?: object): Configuration {
+  const bytes = Buffer.from(JSON.stringify({ listen: [ADDRESS], ...more, services }));
+  const readKeyFile = (path: string) => readFileSync(path, 'utf8');
+  return parseConfiguration(bytes, { baseDirectory: '/', readKeyFile }).configuration;
 }
 
 /** A dispatcher, a runner and clients on the virtual clock, in front of an upstream that answers in about a second. */
