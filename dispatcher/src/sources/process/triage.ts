@@ -150,7 +150,12 @@ export class Triage<Item> {
   private lose({ since, leftAt, started }: Wait): void {
     const stayed = leftAt - since;
     const queued = Math.min(stayed, started!.at - since);
-    if (queued <= stayed * MIN_QUEUED_SHARE || Math.abs(leftAt - this.lostAt) < TOGETHER) return;
+    if (queued <= stayed * MIN_QUEUED_SHARE) return;
+    if (Math.abs(leftAt - this.lostAt) < TOGETHER) {
+      // Departures are reported in rounds, so at a high rate, their starts must count once too.
+      this.starts--;
+      return;
+    }
     this.lostAt = leftAt;
     const { from = Number.POSITIVE_INFINITY, to = 0 } = this.overload ?? {};
     // A start from before the last adjustment says nothing about the current range.
