@@ -275,7 +275,7 @@ export class Connection implements TimerOwner {
     this.linkUp = false;
     this.link = this.options.transport.dial(this.address, this.linkEvents);
     // A new link knows nothing of the earlier timeouts at its address, and would give up before the attempt ends.
-    if (!this.single && (this.attemptFactors[this.index] ?? 1) > 1) this.link.extendHandshake?.(this.attempt);
+    if ((this.attemptFactors[this.index] ?? 1) > 1) this.link.extendHandshake?.(this.attempt);
     this.startAttempt();
     if (this.fastFailovers === 0) return;
     this.fastFailovers--;

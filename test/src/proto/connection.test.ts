@@ -419,3 +419,15 @@ test('gives the handshake at a busy address the whole of each longer attempt', a
   await made.world.advance(31_000);
   assert.deepEqual(extended, [`${A} 4000`, `${A} 8000`, `${A} 10000`, `${A} 10000`]);
 });
+
+test('extends the next handshake at a single address that has not answered HELLO', async () => {
+  const made = new ConnectionWorld();
+  await made.network.listen(A, { onBatch: () => {} });
+  const extended: number[] = [];
+  const extendHandshake = (ms: number) => void extended.push(ms);
+  const dial: MemoryNetwork['dial'] = (...given) => Object.assign(made.network.dial(...given), { extendHandshake });
+  made.connect([A], { transport: { dial, listen: () => assert.fail() } });
+  await made.world.settle();
+  await made.world.advance(11_000);
+  assert.deepEqual(extended, [10_000]);
+});
