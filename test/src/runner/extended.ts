@@ -41,6 +41,8 @@ export const SLOW_FILES = [
   'dispatcher/stores/deleted-files',
   'dispatcher/stores/full-disk',
   'dispatcher/stores/library',
+  'dispatcher/waiting/slow-disk',
+  'dispatcher/waiting/slow-links',
   'dispatcher/stores/migration',
   'dispatcher/stores/migration-kill',
   'dispatcher/stores/process',

@@ -71,7 +71,7 @@ export class MemoryCluster extends MemoryDispatcher {
   static readonly created: MemoryCluster[] = [];
   private ownerNode!: Dispatcher;
   /** The network between the nodes. Static providers are not on it, so only the owner reaches them. */
-  private nodeNetwork: MemoryNetwork | undefined = undefined;
+  nodeNetwork: MemoryNetwork | undefined = undefined;
   /** Whether the edge has passed a request or a publish to the owner. */
   hasForwarded = false;
 

@@ -1,8 +1,9 @@
 import { joinBytes, keyBytes, knownCode, paramsKey, readU32, Timer, TrunklineError, writeU32 } from '@trunkline/proto';
-import { sleep, withDeadline } from '../../core/waiting.js';
+import { sleep } from '../../core/waiting.js';
 import { notPushed, type PushedEvent, type PushOutcome, type PushRouter, type Receipt } from '../../protocol/pushes.js';
 import type { ClusterHost } from '../cluster-node.js';
 import type { NodeCalls } from '../rpc/node-calls.js';
+import { PushLink, type PushTerms, unanswered } from './push-link.js';
 import type { StreamRouter } from './stream-router.js';
 
 /** Interval at which events are offered again while their stream has no owner, in ms. */
@@ -17,6 +18,7 @@ const decoder = new TextDecoder();
 export class RemotePushes implements PushRouter {
   /** The end of the last post that waits for each stream, so that an older value never replaces a newer one. */
   private readonly held = new Map<string, Promise<void>>();
+  private readonly links = new Map<string, PushLink>();
 
   constructor(
     private readonly host: Pick<ClusterHost, 'core' | 'registry' | 'pushes'>,
@@ -26,13 +28,18 @@ export class RemotePushes implements PushRouter {
     calls.serve('push', async (request) => encoder.encode(JSON.stringify(this.receive(request))));
   }
 
-  async push(code: number, events: readonly PushedEvent[], timeout: number): Promise<PushOutcome[]> {
+  async push(
+    code: number,
+    events: readonly PushedEvent[],
+    timeout: number,
+    signal?: AbortSignal,
+  ): Promise<PushOutcome[]> {
     const { core } = this.host;
     const deadline = core.now() + timeout;
     const outcomes = events.map((): PushOutcome => 'unowned');
     const sendTo = async ([node, indexes]: [string, number[]]) => {
       const own = indexes.map((index) => events[index]!);
-      const results = await this.send(node, code, own, deadline);
+      const results = await this.send(node, own, { code, deadline, signal });
       for (const [at, index] of indexes.entries()) outcomes[index] = results[at]!;
     };
     const keyOf = ({ params }: PushedEvent) => `${code} ${params}`;
@@ -78,11 +85,19 @@ export class RemotePushes implements PushRouter {
     });
   }
 
-  private async send(node: string, code: number, events: PushedEvent[], deadline: number): Promise<PushOutcome[]> {
+  private async send(node: string, events: PushedEvent[], terms: PushTerms): Promise<PushOutcome[]> {
+    const { code, deadline } = terms;
     if (node === this.router.self) return this.accept(code, events);
     if (this.router.routeTo(node) === undefined || this.host.core.now() >= deadline) return events.map(() => 'unowned');
+    if (!this.links.has(node)) this.links.set(node, new PushLink(this.host.core, node, this.forward.bind(this, node)));
+    return this.links.get(node)!.send(events, terms);
+  }
+
+  private async forward(node: string, code: number, events: readonly PushedEvent[]): Promise<PushOutcome[]> {
     try {
-      const answers: Answer[] = JSON.parse(decoder.decode(await this.call(node, encodeEvents(code, events), deadline)));
+      const answers: Answer[] = JSON.parse(
+        decoder.decode(await this.calls.call(node, 'push', encodeEvents(code, events))),
+      );
       return answers.map((answer) =>
         answer !== 'unowned' && 'code' in answer
           ? new TrunklineError(knownCode(answer.code, 'REFUSED'), answer.message, { retryable: answer.retryable })
@@ -99,16 +114,6 @@ export class RemotePushes implements PushRouter {
   private accept(code: number, events: readonly PushedEvent[]): PushOutcome[] {
     const { isUnheard } = this.router.membership;
     return events.map((event) => (isUnheard ? 'unowned' : this.host.pushes.accept(code, event)));
-  }
-
-  private call(node: string, request: Uint8Array, deadline: number): Promise<Uint8Array> {
-    const { core } = this.host;
-    return withDeadline(
-      core.context.timers,
-      Math.max(0, deadline - core.now()),
-      () => this.calls.call(node, 'push', request),
-      () => new TrunklineError('TIMEOUT'),
-    );
   }
 
   private receive(request: Uint8Array): Answer[] {
@@ -148,7 +153,5 @@ function explained(error: TrunklineError, node: string): TrunklineError {
   const owner = `node ${node}, which owns the stream,`;
   if (error.code === 'UNKNOWN_SERVICE')
     return new TrunklineError('NOT_PROVIDED', `${owner} does not support "push": upgrade it`, { retryable: true });
-  if (error.code !== 'TIMEOUT' && error.code !== 'DISCONNECTED') return error;
-  const message = `${owner} has not answered; the event may have been delivered`;
-  return new TrunklineError(error.code, message, { retryable: true });
+  return error.code === 'DISCONNECTED' ? unanswered(error.code, node) : error;
 }
