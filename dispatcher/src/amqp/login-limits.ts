@@ -1,3 +1,4 @@
+import { TrunklineError } from '@trunkline/proto';
 import type { Principal } from '../access/access.js';
 import type { AuditSubject } from '../access/audit.js';
 import type { Core } from '../core/core.js';
@@ -21,7 +22,11 @@ export async function limitLogin(
     if (refused !== undefined) throw new AmqpError('CONNECTION_FORCED', `${refused.message}: retry later`);
   };
   count(addressOf(peer), { session: 0, name: '', role: '', address: peer });
-  const user = await logIn();
+  const user = await logIn().catch((error) => {
+    if (!(error instanceof TrunklineError && error.code === 'LIMIT_EXCEEDED')) throw error;
+    limits.exceeded('sessions', { session: 0, name: '', role: '', address: peer }, error.message);
+    throw new AmqpError('CONNECTION_FORCED', error.message);
+  });
   if (user !== undefined) {
     const { name, role } = user.principal;
     count('', { session: 0, name, role: role.name, address: peer });

@@ -8,6 +8,7 @@ const GUEST = 'guest';
 /**
  * Authenticates an AMQP client. The login is a configured user's name and password, or has a token as its password.
  * Otherwise `guest`/`guest` is anonymous. Resolves with undefined if authentication fails.
+ * @throws TrunklineError LIMIT_EXCEEDED if the password was not checked. Clients do not retry a wrong password.
  */
 export async function logIn(authenticator: Authenticator, login: AmqpLogin): Promise<AmqpUser | undefined> {
   const { mechanism, user, password, peer } = login;
@@ -16,6 +17,8 @@ export async function logIn(authenticator: Authenticator, login: AmqpLogin): Pro
     return principal instanceof TrunklineError ? undefined : { name: user, principal };
   }
   const known = await authenticator.identifyUser(user, password, login.address ?? peer.replace(/:\d*$/, ''));
+  if (known instanceof TrunklineError && known.retryable)
+    throw new TrunklineError('LIMIT_EXCEEDED', known.message, { retryable: true });
   if (known !== undefined) return known instanceof TrunklineError ? undefined : { name: user, principal: known };
   const isGuest = user === GUEST && password === GUEST;
   const principal = await authenticator.identify(isGuest ? '' : password, user, peer);
