@@ -11,6 +11,7 @@ import type { Action, View } from './operation.js';
 import { Lists, subjectOf } from './query/list.js';
 import { type LiveRates, SharedRates } from './query/rates.js';
 import { ResultSetCache } from './query/result-set.js';
+import { RepeatedQueries } from './repeated-queries.js';
 import { views } from './views/index.js';
 import { followCaller } from './watching-caller.js';
 import { shortName } from './words.js';
@@ -50,6 +51,7 @@ export class Admin {
   private readonly lists: Lists;
   private readonly live: LiveViews;
   private readonly rates = new SharedRates();
+  private readonly repeated = new RepeatedQueries();
   private cluster: ClusterAdmin | undefined = undefined;
   /** Counter that gives each caller-specific live view a unique key, so that the view is not shared. */
   private personal = 0;
@@ -91,7 +93,10 @@ export class Admin {
     const open = find(views, given.show);
     if (open?.restrict !== undefined && caller.via === 'session' && !may(caller, open.right, dispatcher.tokens))
       return open.restrict(await this.show(caller, open, given), operatorOf(caller, open.right).role);
-    return this.show(caller, this.viewFor(caller, given), given);
+    const view = this.viewFor(caller, given);
+    const show = () => this.show(caller, view, given);
+    if (view.personal === true || view.byRole === true) return show();
+    return this.repeated.answer(writeJson([given.show, readInputs(view.inputs, given), this.nodeOf(given)])!, show);
   }
 
   private show(caller: Caller, view: View, given: Fields, live?: LiveRates): Promise<string> {
