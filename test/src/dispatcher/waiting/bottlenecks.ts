@@ -12,8 +12,8 @@ import type { SimulatedDisk } from '../../support/simulated-store.js';
 import { pause } from './load.js';
 
 /** Size of a message in bytes, and the number of them that a slow disk or link carries per second. */
-export const SIZE = 100_000;
-export const CAPACITY = 10;
+export const SIZE = 250_000;
+export const CAPACITY = 4;
 
 export const numbered = (number: number): string => String(number).padEnd(SIZE);
 

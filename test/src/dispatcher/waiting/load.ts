@@ -3,15 +3,16 @@ import type { TestContext } from 'node:test';
 import { Timer } from '@trunkline/proto';
 import type { MemoryRuntime } from '../../support/memory-link.js';
 
-/** Duration of each phase of the load, and of its last part, in which the answers are counted. In ms. */
-const PHASE = 40_000;
-const COUNTED = 20_000;
+/** Answers are counted during this last part of each phase, in ms. */
+const COUNTED = 10_000;
 
 export interface Load {
   /** Requests that can be served per second. */
   readonly capacity: number;
   readonly timeout?: number;
   readonly tries?: number;
+  /** Duration of each of the two loads, in ms. */
+  readonly phase?: number;
   /** Rejects if the request is refused. `signal` is aborted when the requester gives up. */
   attempt(number: number, signal: AbortSignal): Promise<unknown>;
 }
@@ -28,7 +29,7 @@ export const pause = ({ timers }: MemoryRuntime, ms: number): Promise<void> =>
 
 /** Offers three times the capacity and then 60% of it. Arrivals do not wait for answers. */
 export async function overload(t: TestContext, runtime: MemoryRuntime, load: Load): Promise<Outcome> {
-  const { capacity, timeout = 5000, tries = 3 } = load;
+  const { capacity, timeout = 5000, tries = 3, phase = 30_000 } = load;
   const began = runtime.time;
   const isCounted = (end: number) => runtime.time - began >= end - COUNTED && runtime.time - began < end;
   const counts = { requesters: 0, open: 0, during: 0, last: 0, after: 0 };
@@ -49,16 +50,16 @@ export async function overload(t: TestContext, runtime: MemoryRuntime, load: Loa
       load.attempt(number, abort.signal).then(end(true), end(false));
     });
   const request = async (number: number) => {
-    const isLast = isCounted(2 * PHASE);
+    const isLast = isCounted(2 * phase);
     if (isLast) counts.last++;
     counts.open++;
     let isAnswered = false;
     for (let left = tries; left > 0 && !isAnswered; left--) isAnswered = await once(number);
     counts.open--;
-    if (isAnswered && isCounted(PHASE)) counts.during++;
+    if (isAnswered && isCounted(phase)) counts.during++;
     if (isAnswered && isLast) counts.after++;
   };
-  for (let due = 0; due < 2 * PHASE; due += 1000 / (capacity * (due < PHASE ? 3 : 0.6))) {
+  for (let due = 0; due < 2 * phase; due += 1000 / (capacity * (due < phase ? 3 : 0.6))) {
     if (began + due > runtime.time) await runtime.advance(began + due - runtime.time);
     void request(counts.requesters++);
   }

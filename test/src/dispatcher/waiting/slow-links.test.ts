@@ -28,7 +28,7 @@ for (const streams of [1, 1000]) {
       const reply = await post(`/services/1/publish?params.n=${number % streams}`, numbered(number), signal);
       own[index] = JSON.parse(reply).sequence;
     };
-    assertHolds(await overload(t, runtime, { capacity: CAPACITY, attempt }));
+    assertHolds(await overload(t, runtime, { capacity: CAPACITY, phase: 40_000, attempt }));
     for (const own of sequences) {
       const accepted = own.filter((sequence) => sequence > 0);
       assert.deepEqual(
