@@ -15,6 +15,7 @@ import { filterWarnings } from './filter-warnings.js';
 import { guarded } from './guarded.js';
 import { Limits } from './limits.js';
 import { LineTable } from './lines.js';
+import { ScanScheduler } from './scan-scheduler.js';
 import { StallWatch } from './stall-watch.js';
 import { Timeline } from './timeline.js';
 import { Users } from './users.js';
@@ -77,6 +78,7 @@ export class Core implements Flushable {
   readonly claimWarnings: ClaimWarnings;
   readonly bulkTasks: BulkTaskQueue;
   readonly background: Background;
+  readonly scans: ScanScheduler;
   readonly memory: MemoryBudget;
   readonly deltas: DeltaStore;
   readonly stalls: StallWatch;
@@ -119,6 +121,7 @@ export class Core implements Flushable {
     this.handlerFailures = new Throttle(context.clock, HANDLER_LOG_PAUSE);
     this.bulkTasks = new BulkTaskQueue(context);
     this.background = new Background(context);
+    this.scans = new ScanScheduler(context, log);
     this.stalls = new StallWatch(context);
     this.limits = new Limits(context.clock, log, audit, failures);
     this.refusedOrigins = new RefusedOrigins(context.clock, log, audit);

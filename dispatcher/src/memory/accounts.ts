@@ -32,6 +32,8 @@ export class MemoryAccount {
 export class RetainedAccount extends MemoryAccount {
   /** The size at which the total has stopped growing, in bytes. */
   private ceiling: number | undefined = undefined;
+  /** The tables that have an index. */
+  readonly indexed = new Set<{ dropIndex(): void }>();
 
   constructor(
     budget: MemoryBudget,
@@ -55,6 +57,15 @@ export class RetainedAccount extends MemoryAccount {
     return this.room < this.budget.limit * MIN_ROOM;
   }
 
+  /** Whether tables may keep indexes, which must not take the place of keys. */
+  get allowsIndexes(): boolean {
+    return !this.budget.underPressure;
+  }
+
+  dropIndexes(): void {
+    for (const table of this.indexed) table.dropIndex();
+  }
+
   private get floor(): number {
     return this.budget.limit * FAIR_SHARE;
   }
@@ -63,6 +74,7 @@ export class RetainedAccount extends MemoryAccount {
   review(load: number): void {
     const threshold = this.ceiling === undefined ? FREEZE_RETAINED_AT : THAW_RETAINED_AT;
     this.ceiling = load > this.budget.limit * threshold ? Math.max(this.floor, this.ceiling ?? this.bytes) : undefined;
+    if (!this.allowsIndexes) this.dropIndexes();
     this.offsetGrowth();
   }
 

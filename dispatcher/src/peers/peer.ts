@@ -488,6 +488,7 @@ export class Peer implements TimerOwner {
     this.calls?.delete(request);
     this.recount();
     if (subscriber.removeRequest(request)) {
+      this.outboxOf(subscriber).requestLeft(subscriber);
       this.slow?.requestLeft(subscriber, request);
       return;
     }

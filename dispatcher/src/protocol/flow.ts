@@ -69,6 +69,7 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
     else if (hold === undefined) dedicated.sendDirect(copy, 0, copy.length, count);
     else dedicated.queueHeld(copy, count, hold);
   }
+  peer.outboxOf(member).requestLeft(member);
   peer.slow?.requestLeft(member, request);
 }
 

@@ -22,6 +22,7 @@ export function checkMemoryFor({ core, definition, leftovers }: Service): void {
 export function releaseStreams({ memory, log }: Core, registry: Registry, bytes: number): void {
   const target = memory.retained.bytes - bytes;
   const isEnough = () => memory.retained.bytes <= target;
+  memory.retained.dropIndexes();
   for (const { leftovers } of registry.allServices()) leftovers.closeStreams(isEnough);
   let streams = 0;
   for (const stream of largestFirst(registry, ({ history }) => history!.memoryBytes)) {

@@ -49,6 +49,7 @@ export const SLOW_FILES = [
   'dispatcher/stores/shared-tables',
   'dispatcher/stores/size',
   'dispatcher/streams/heap-growth',
+  'dispatcher/streams/snapshot-overload',
   'proto/transports/curve',
   'proto/transports/heap-growth',
   'proto/transports/malformed-input',

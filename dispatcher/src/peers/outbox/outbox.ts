@@ -222,6 +222,11 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     if (!entry.discarded) snapshot.hold();
   }
 
+  /** Called when one of a subscriber's identical requests has been cancelled or moved. */
+  requestLeft(member: Recipient): void {
+    this.snapshots.requestLeft(member);
+  }
+
   /** Switches a subscriber between the policies `block` and `dropOldest`. Its buffered responses stay in place. */
   changePolicy(member: Recipient, overflow: 'block' | 'dropOldest'): void {
     for (let entry = member.newestEntry; entry !== undefined; entry = entry.older) this.account(entry, -entry.bytes);

@@ -1,9 +1,10 @@
 import { Fifo, type Resumable } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
+import { Scan } from '../../core/scan-scheduler.js';
 import { NOTHING, OutboxEntry } from './outbox-entry.js';
 import type { OutboxPort } from './outbox-port.js';
 import type { Recipient } from './recipient.js';
-import { EMPTY_SNAPSHOT, type Snapshot } from './snapshot-source.js';
+import { EMPTY_SNAPSHOT, type Snapshot, STEP_ROWS } from './snapshot-source.js';
 
 /** Bytes sent from one snapshot before moving on to the next snapshot. */
 const TURN_BYTES = 64 * 1024;
@@ -11,11 +12,19 @@ const TURN_BYTES = 64 * 1024;
 const CLOCK_EVERY = 64;
 /** Maximum time for sending snapshots synchronously, in ms. The rest is sent in later time slices. */
 const MAX_SLICE_MS = 5;
+/** Filtering this many responses costs about as much as their request, so it is not scheduled. */
+const FEW_ROWS = 16;
 
 /** Marks the position of a snapshot in an outbox. Later entries for the same subscriber are sent after the snapshot. */
 export class SnapshotEntry extends OutboxEntry {
   /** True once the whole snapshot has been sent. */
   isRead = false;
+  /** Whether the entry is in its session's round-robin. */
+  isListed = false;
+  /** Set once the snapshot needs the time that all sessions share. */
+  scan: Scan | undefined = undefined;
+  /** Why the latest step of the snapshot has ended. */
+  pause: 'notStarted' | 'credit' | 'stepLimit' = 'notStarted';
 
   constructor(
     member: Recipient,
@@ -41,6 +50,7 @@ export class SnapshotEntry extends OutboxEntry {
 
   override discard(): void {
     super.discard();
+    if (!this.isRead) this.scan?.abandon();
     this.snapshot.close();
   }
 }
@@ -56,7 +66,8 @@ export interface SnapshotOutbox {
 
 /**
  * Sends a session's snapshots round-robin, so that a large snapshot does not delay small ones. Snapshots are read
- * directly from the stream's retained responses, so unsent responses use no extra memory.
+ * directly from the stream's retained responses, so unsent responses use no extra memory. A snapshot leaves
+ * the round-robin while it waits for time in `ScanScheduler`.
  */
 export class SnapshotQueue implements Resumable {
   private readonly waiting = new Fifo<SnapshotEntry>();
@@ -64,7 +75,7 @@ export class SnapshotQueue implements Resumable {
    * Subscribers with a snapshot in progress. `SnapshotQueue` sends not only their snapshots but also their other
    * buffered messages.
    */
-  private readers: Set<Recipient> | undefined = undefined;
+  private readers: Map<Recipient, SnapshotEntry> | undefined = undefined;
   private untilClock = CLOCK_EVERY;
 
   constructor(
@@ -86,8 +97,14 @@ export class SnapshotQueue implements Resumable {
    * have been sent.
    */
   begin(entry: SnapshotEntry): void {
-    this.readers ??= new Set();
-    this.readers.add(entry.member);
+    this.readers ??= new Map();
+    this.readers.set(entry.member, entry);
+    this.list(entry);
+  }
+
+  private list(entry: SnapshotEntry): void {
+    if (entry.isListed || entry.discarded) return;
+    entry.isListed = true;
     this.waiting.push(entry);
   }
 
@@ -100,7 +117,16 @@ export class SnapshotQueue implements Resumable {
     // Try to send even without flow-control credit, because a snapshot needs none if the filter rejects all its
     // responses.
     const until = this.core.now() + MAX_SLICE_MS;
-    while (this.send(entry, Number.POSITIVE_INFINITY) && !entry.discarded) if (this.core.now() >= until) return;
+    while (this.mayStep(entry) && this.send(entry, Number.POSITIVE_INFINITY)) if (this.core.now() >= until) return;
+  }
+
+  /** Ends a scheduled snapshot whose request has left, so that the subscriber's other requests do not wait for it. */
+  requestLeft(member: Recipient): void {
+    const entry = this.readers?.get(member);
+    if (entry?.scan?.isScheduled !== true || !entry.snapshot.isOver) return;
+    entry.scan.abandon();
+    this.list(entry);
+    this.core.context.turns.add(this);
   }
 
   forget(member: Recipient): void {
@@ -120,22 +146,45 @@ export class SnapshotQueue implements Resumable {
   }
 
   resume(until: number): boolean {
-    return this.work(0, until);
+    return this.work(0, until, true);
   }
 
   /** Sends snapshots until the deadline. Returns true if time ran out while there was still work and credit. */
-  private work(minCredit: number, until: number): boolean {
+  private work(minCredit: number, until: number, isDeferred = false): boolean {
     if (this.session.state !== 'open') return false;
     for (let entry = this.waiting.peek(); entry !== undefined; entry = this.waiting.peek()) {
-      if (!entry.discarded) {
-        const hasCredit = this.send(entry, minCredit);
-        if (!hasCredit) return false;
-      }
+      const mayStep = this.mayStep(entry, isDeferred);
+      if (mayStep && !this.send(entry, minCredit)) return false;
       // Move an unfinished snapshot to the back of the queue.
       this.waiting.shift();
-      if (!entry.discarded) this.waiting.push(entry);
+      entry.isListed = false;
+      if (mayStep) this.list(entry);
       if (this.isLate(until)) return this.waiting.size > 0;
     }
+    return false;
+  }
+
+  /**
+   * Returns whether the next part of a snapshot may be sent now. If it has to wait for time, it is scheduled.
+   * @param isDeferred Whether the session has used up its own `MAX_SLICE_MS`, which is for unfiltered snapshots.
+   */
+  private mayStep(entry: SnapshotEntry, isDeferred = false): boolean {
+    if (entry.discarded || entry.scan?.isScheduled) return false;
+    const { code, rows, isFiltered, isOver } = entry.snapshot;
+    if (isOver || !(isFiltered || isDeferred)) return true;
+    if (rows <= FEW_ROWS && entry.pause !== 'stepLimit') return true;
+    entry.scan ??= new Scan(code, rows, () => this.stepScheduled(entry));
+    // New credit is urgent because live responses may use it up before the next time slice.
+    const isUrgent = entry.pause === 'notStarted' ? rows < STEP_ROWS : entry.pause === 'credit';
+    return this.core.scans.admit(entry.scan, isUrgent);
+  }
+
+  private stepScheduled(entry: SnapshotEntry): boolean {
+    if (this.session.state !== 'open') return false;
+    if (this.send(entry, 0) && !entry.discarded) return true;
+    // Either this snapshot waits for credit, or the subscriber's next one may have begun.
+    this.list(entry);
+    if (entry.discarded && this.waiting.size > 0) this.core.context.turns.add(this);
     return false;
   }
 
@@ -151,6 +200,7 @@ export class SnapshotQueue implements Resumable {
     const { member } = first;
     if (!first.isRead) {
       const hasCredit = this.read(first, minCredit);
+      first.pause = hasCredit ? 'stepLimit' : 'credit';
       if (!first.isRead) return hasCredit;
     }
     // Send the messages that were queued behind the snapshot. The snapshot's entry stays in the list until they have
@@ -158,7 +208,7 @@ export class SnapshotQueue implements Resumable {
     for (let entry = first.newer; entry !== undefined; entry = first.newer) {
       if (entry instanceof SnapshotEntry) {
         this.outbox.discard(first);
-        this.waiting.push(entry);
+        this.begin(entry);
         return true;
       }
       if (entry.count > 0 && session.credit <= minCredit) return false;

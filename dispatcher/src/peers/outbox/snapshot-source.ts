@@ -1,10 +1,17 @@
+/** Number of responses that a filtered snapshot examines in one step. */
+export const STEP_ROWS = 256;
+
 /** The retained responses for a new subscriber. The outbox reads them oldest first, as the session's credit allows. */
 export interface Snapshot {
-  /** True once all responses have been read. */
+  /** True once all responses have been read, or the request has been cancelled. */
   readonly isOver: boolean;
+  readonly code: number;
+  readonly isFiltered: boolean;
+  /** Estimated number of responses to examine. */
+  readonly rows: number;
   /**
    * Returns the next response without consuming it. Undefined if the snapshot is finished, or if many responses were
-   * filtered out and the caller should retry in a later time slice.
+   * examined and the caller should retry in a later time slice.
    */
   peek(): Uint8Array | undefined;
   /** Completes the header of a copy of the current response, which begins at offset `at`. */
@@ -25,6 +32,9 @@ export interface Snapshot {
 /** Placeholder for a snapshot that was moved to another outbox entry. */
 export const EMPTY_SNAPSHOT: Snapshot = {
   isOver: true,
+  code: 0,
+  isFiltered: false,
+  rows: 0,
   peek: () => undefined,
   address: () => {},
   advance: () => {},

@@ -125,6 +125,10 @@ class AnswerReader implements ResponseReader {
     log.retain();
   }
 
+  get rows(): number {
+    return this.log.count;
+  }
+
   peek(wanted: (message: Uint8Array) => boolean): Uint8Array | undefined {
     for (let skipped = 0; this.index < this.runCount; skipped++) {
       if (skipped === MAX_SKIPPED) return undefined;

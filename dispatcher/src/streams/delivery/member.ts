@@ -98,6 +98,10 @@ export class StreamMember extends TrackedRequests implements LaneMember, Subscri
     return this.first !== 0 || this.others !== undefined;
   }
 
+  hasRequest(request: number): boolean {
+    return this.first === request || this.others?.has(request) === true;
+  }
+
   get requestCount(): number {
     return (this.first === 0 ? 0 : 1) + (this.others?.size ?? 0);
   }

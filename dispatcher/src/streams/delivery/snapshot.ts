@@ -159,9 +159,12 @@ function snapshotOf(
   const isAhead = isResuming(resumption) && lane.replaces && (start.count ?? 0) > 0;
   const only = isAhead && repeatsKeys ? newestOf(lane, source, after) : undefined;
   const hasResponses = after > 0 || isAhead;
-  // Subscribers resume at any node, so another node needs the tombstones from the start.
-  const reader = source.read(after, hasResponses || isNode(member), lane.options.filter?.keys);
   const removalsAfter = kind === 'continuedTable' ? start.base : hasResponses ? base : undefined;
+  const { keys, index } = lane.options.filter ?? {};
+  // A subscriber that holds rows also needs those that have lost its tag.
+  const tag = index?.field === 'tag' && removalsAfter === undefined && !repeatsKeys ? index.value : undefined;
+  // Subscribers resume at any node, so another node needs the tombstones from the start.
+  const reader = source.read(after, hasResponses || isNode(member), keys, tag);
   return new StreamSnapshot(member, reader, { request, after: removalsAfter, late: isLate(member), repeatsKeys, only });
 }
 

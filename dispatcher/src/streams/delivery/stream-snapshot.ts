@@ -1,6 +1,6 @@
 import { Flag, messageKey, OFFSET, payload, readU53, singleMessage, Type, writeU32, writeU53 } from '@trunkline/proto';
 import type { Missed } from '../../peers/outbox/recipient.js';
-import type { Snapshot } from '../../peers/outbox/snapshot-source.js';
+import { type Snapshot, STEP_ROWS } from '../../peers/outbox/snapshot-source.js';
 import type { AnswerLog } from '../answers/answer-log.js';
 import type { ResponseReader } from '../retained/response-source.js';
 import { isTombstone, tombstoneFor } from '../retained/tombstones.js';
@@ -8,6 +8,9 @@ import { NOWHERE } from './announcements.js';
 import type { Lane } from './lane.js';
 import type { StreamMember } from './member.js';
 import { passes } from './visible-keys.js';
+
+/** A filter that parses bodies examines this many bytes in about the time of another small response. */
+const BYTES_PER_ROW = 256;
 
 /** Sends earlier responses to one subscription, as its filter shows them. */
 abstract class FilteredResponses implements Snapshot {
@@ -19,7 +22,16 @@ abstract class FilteredResponses implements Snapshot {
   /** Whether the subscriber may hold a key whose removal the lane cannot report. */
   private isUnsure = false;
   private reportedLosses = 0;
+  /** Number of responses that the filter has examined in the current step, whether they matched or not. */
+  private examined = 0;
   private readonly wanted = (message: Uint8Array): boolean => {
+    if (this.examined >= STEP_ROWS) {
+      // Stop the reader at this response without selecting it.
+      this.selected = undefined;
+      return true;
+    }
+    const { filter } = this.member.lane.options;
+    if (filter !== undefined) this.examined += filter.usesBody ? Math.ceil(message.length / BYTES_PER_ROW) : 1;
     this.selected = this.isSkipped(message) ? undefined : this.select(message);
     return this.selected !== undefined;
   };
@@ -73,11 +85,31 @@ abstract class FilteredResponses implements Snapshot {
   protected abstract get repeatsKeys(): boolean;
 
   get isOver(): boolean {
-    return this.reader.isOver;
+    return this.reader.isOver || this.isCancelled;
+  }
+
+  /** An identical request can keep the subscription open, as when a table reloads. */
+  private get isCancelled(): boolean {
+    return this.request !== 0 && !this.member.hasRequest(this.request);
+  }
+
+  get code(): number {
+    return this.member.code;
+  }
+
+  get isFiltered(): boolean {
+    return this.member.lane.options.filter !== undefined;
+  }
+
+  get rows(): number {
+    return this.reader.rows;
   }
 
   peek(): Uint8Array | undefined {
-    return this.reader.peek(this.wanted) && this.selected;
+    if (this.isCancelled) return undefined;
+    const message = this.reader.peek(this.wanted) && this.selected;
+    if (message === undefined) this.examined = 0;
+    return message;
   }
 
   advance(bytes: number): void {

@@ -30,13 +30,17 @@ export class HistoryReader implements ResponseReader {
     private readonly readsRemovals: boolean,
   ) {}
 
+  get rows(): number {
+    return Math.max(0, Math.min(this.history.size, this.until - this.after));
+  }
+
   peek(wanted: (message: Uint8Array) => boolean): Uint8Array | undefined {
     const { last, until } = this;
     // Continue from the last response read only if that response is still in the linked list. Otherwise search by
     // sequence number.
     const isLinked = last !== undefined && (last.isRetained || last.lastReader >= this.number);
-    let next = isLinked ? last.newer : this.history.firstAbove(this.after);
-    for (let count = 0; next !== undefined && next.sequence <= until; next = next.newer) {
+    let next = isLinked ? this.following(last) : this.firstAbove(this.after);
+    for (let count = 0; next !== undefined && next.sequence <= until; next = this.following(next)) {
       if (!this.has(next)) continue;
       this.found = next;
       if (wanted(next.message)) return next.message;
@@ -45,6 +49,14 @@ export class HistoryReader implements ResponseReader {
     }
     this.isOver = true;
     return undefined;
+  }
+
+  protected firstAbove(sequence: number): RetainedResponse | undefined {
+    return this.history.firstAbove(sequence);
+  }
+
+  protected following(response: RetainedResponse): RetainedResponse | undefined {
+    return response.newer;
   }
 
   private has(response: RetainedResponse): boolean {

@@ -24,7 +24,8 @@ export abstract class History implements ResponseSource {
   protected newest: RetainedResponse | undefined = undefined;
   /** Starting point of the search for the oldest retained response. All earlier responses have been evicted. */
   private firstRetained: RetainedResponse | undefined = undefined;
-  protected size = 0;
+  /** Number of retained responses. */
+  size = 0;
   protected bytes = 0;
   private reported = 0;
   private totals: { retainedBytes: number } | undefined = undefined;
@@ -153,7 +154,7 @@ export abstract class History implements ResponseSource {
     if (this.incompleteAt <= after) this.incompleteAt = 0;
   }
 
-  read(after: number, resumes: boolean, _keys?: readonly string[]): ResponseReader {
+  read(after: number, resumes: boolean, _keys?: readonly string[], _tag?: string): ResponseReader {
     return new HistoryReader(this, after, this.newest?.sequence ?? 0, resumes || this.showsRemovals);
   }
 

@@ -12,6 +12,10 @@ export class ListReader implements ResponseReader {
 
   constructor(private responses: readonly RetainedResponse[]) {}
 
+  get rows(): number {
+    return this.responses.length;
+  }
+
   peek(wanted: (message: Uint8Array) => boolean): Uint8Array | undefined {
     for (; this.index < this.responses.length; this.index++) {
       const { message } = this.responses[this.index]!;

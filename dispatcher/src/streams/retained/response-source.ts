@@ -9,8 +9,9 @@ export interface ResponseSource {
    * Returns a reader for the current responses with a sequence number above `after`.
    * @param resumes True if the subscriber may already know keys, and so needs the tombstones too.
    * @param keys The only keys that the subscriber can receive, if they are known. Others may then be left out.
+   * @param tag The same for the only tag.
    */
-  read(after: number, resumes: boolean, keys?: readonly string[]): ResponseReader;
+  read(after: number, resumes: boolean, keys?: readonly string[], tag?: string): ResponseReader;
   /** Calls `each` for every response with a sequence number above `after`. */
   visit(after: number, each: (message: Uint8Array) => void): void;
 }
@@ -19,6 +20,8 @@ export interface ResponseSource {
 export interface ResponseReader {
   /** True once all responses have been read. */
   readonly isOver: boolean;
+  /** Estimated number of responses that the reader examines. */
+  readonly rows: number;
   /** Number of times that unread responses were evicted to stay within a memory limit. */
   readonly losses: number;
   /**

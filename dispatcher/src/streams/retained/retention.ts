@@ -1,16 +1,23 @@
 // The implementations of the service option `keep`.
 import { Fifo, Flag, messageKey, OFFSET, readU32 } from '@trunkline/proto';
 import type { Filter } from '../../filters/index.js';
+import type { RetainedAccount } from '../../memory/accounts.js';
 import type { Keep } from '../../table/service.js';
 import { passes } from '../delivery/visible-keys.js';
 import { History, type Replaced } from './history.js';
+import type { HistoryReader } from './history-reader.js';
 import { ListReader } from './list-reader.js';
 import type { ResponseReader } from './response-source.js';
 import type { RetainedResponse } from './retained-response.js';
 import { RingHistory } from './ring.js';
+import { TagIndex, TagReader } from './tag-index.js';
 
 /** Maximum number of keys that are looked up in one step. More keys need the time slices of a scan. */
 const MAX_LOOKED_UP = 1024;
+/** A smaller table is scanned in one step, so it needs no tag index. */
+const MIN_INDEXED = 256;
+/** The tag index is dropped after this many updates per row without a reader, when rebuilding it is cheaper. */
+const MAX_UNUSED_UPDATES = 4;
 
 /**
  * Creates the buffer of retained responses for a `keep` option, or returns undefined for mode `none`.
@@ -58,6 +65,12 @@ class LastPerKeyHistory extends History {
   private values = 0;
   /** Tombstones, retained for resuming subscribers. Tombstones are evicted before any live key. */
   private removals: Fifo<RetainedResponse> | undefined = undefined;
+  /** Created by the first snapshot that asks for a tag. */
+  private tags: TagIndex | undefined = undefined;
+  /** Whether a snapshot has asked for a tag while the table was too small for an index, as before its first load. */
+  private awaitsIndex = false;
+  /** Undefined while the table does not count against the budget, as after its stream has closed. */
+  private account: RetainedAccount | undefined = undefined;
 
   constructor(
     keep: Keep,
@@ -66,6 +79,17 @@ class LastPerKeyHistory extends History {
     since: number,
   ) {
     super(keep, maxBytes, since);
+  }
+
+  override add(buffer: Uint8Array, start: number, end: number, account: RetainedAccount, replaced?: Replaced): number {
+    this.reviewIndex();
+    const evicted = super.add(buffer, start, end, account, replaced);
+    if (this.awaitsIndex) {
+      // A table that has just become large enough holds little more than this batch.
+      const tags = this.ensureIndex();
+      while (tags?.buildUpTo(Number.POSITIVE_INFINITY) === false);
+    }
+    return evicted;
   }
 
   protected override retain(
@@ -89,6 +113,7 @@ class LastPerKeyHistory extends History {
     replaced?.push(before?.message);
     const response = this.append(message);
     this.byKey.set(key, response);
+    this.tags?.add(response);
     if (!response.isRemoval) this.values++;
     if (before?.isRemoval === false) this.values--;
     if (before !== undefined) this.drop(before);
@@ -152,11 +177,62 @@ class LastPerKeyHistory extends History {
     return newest?.message;
   }
 
-  override read(after: number, resumes: boolean, keys?: readonly string[]): ResponseReader {
-    if (keys === undefined || keys.length > Math.min(this.size, MAX_LOOKED_UP)) return super.read(after, resumes);
+  override read(after: number, resumes: boolean, keys?: readonly string[], tag?: string): ResponseReader {
+    if (keys === undefined || keys.length > Math.min(this.size, MAX_LOOKED_UP))
+      return this.readTag(after, resumes, tag) ?? super.read(after, resumes);
     const found = keys.flatMap((key) => this.byKey.get(key) ?? []);
     const wanted = found.filter(({ sequence, isRemoval }) => sequence > after && (resumes || !isRemoval));
     return new ListReader(wanted.sort((one, other) => one.sequence - other.sequence));
+  }
+
+  private readTag(after: number, readsRemovals: boolean, tag: string | undefined): ResponseReader | undefined {
+    if (tag === undefined) return undefined;
+    const tags = this.ensureIndex();
+    return tags && new TagReader(this, tags, tag, { after, until: this.newest!.sequence, readsRemovals });
+  }
+
+  private ensureIndex(): TagIndex | undefined {
+    this.awaitsIndex = this.size < MIN_INDEXED;
+    if (this.awaitsIndex || this.account?.allowsIndexes !== true) return undefined;
+    this.tags ??= new TagIndex(this.firstAbove(0), () => this.reviewIndex());
+    this.account.indexed.add(this);
+    return this.tags;
+  }
+
+  /** Reports the size of the tag index, or drops it if it is unused. */
+  private reviewIndex(): void {
+    const { tags, account } = this;
+    if (tags === undefined || account === undefined) return;
+    if (tags.unusedFor > MAX_UNUSED_UPDATES * this.size) this.dropIndex();
+    else this.report(account, this.footprint);
+  }
+
+  dropIndex(): void {
+    if (this.tags === undefined) return;
+    this.tags.close();
+    this.tags = undefined;
+    this.account!.indexed.delete(this);
+    super.report(this.account!, this.footprint);
+  }
+
+  protected override get footprint(): number {
+    return super.footprint + (this.tags?.bytes ?? 0);
+  }
+
+  override report(account: RetainedAccount, bytes: number): void {
+    if (bytes === 0) this.dropIndex();
+    super.report(account, bytes);
+    this.account = bytes > 0 ? account : undefined;
+  }
+
+  override unlink(response: RetainedResponse): void {
+    this.tags?.remove(response);
+    super.unlink(response);
+  }
+
+  override release(reader: HistoryReader): void {
+    super.release(reader);
+    this.reviewIndex();
   }
 
   override find(key: string): RetainedResponse | undefined {
