@@ -22,10 +22,12 @@ export class Flow extends Checker {
     const { outboxBytes, receiveWindow } = dispatcher.configuration.session;
     // With `block`, an outbox can hold all the data that providers have credit for. STATUS and END are always queued.
     const most = 2 * outboxBytes + receiveWindow * this.sim.members.length + 70_000;
+    // A snapshot may wait for the next time slice despite its credit.
+    const hasSlice = dispatcher.core.context.turns.size > 0;
     for (const { outbox, name, session, requests, slow } of dispatcher.peers.values()) {
       this.check(outbox.bytes >= 0 && outbox.bytes <= most, () => `outbox of ${name}: ${outbox.bytes} bytes`);
       this.check(outbox.waiting || outbox.bytes === 0, () => `outbox of ${name}: empty with ${outbox.bytes} bytes`);
-      const stuck = outbox.waiting && session.credit > 0 && session.state === 'open';
+      const stuck = (hasSlice ? outbox.congested : outbox.waiting) && session.credit > 0 && session.state === 'open';
       if ([...requests.values()].some(({ overflow }) => overflow === 'block')) this.blocking.add(outbox);
       // The outbox counts as blocking until it is empty, because it can still hold responses of an ended stream.
       else if (!outbox.waiting) this.blocking.delete(outbox);
@@ -39,18 +41,18 @@ export class Flow extends Checker {
       const bounded = blocking || live <= outboxBytes;
       this.check(bounded, () => `outbox of ${name}: ${live} bytes of responses, at most ${outboxBytes}`);
       this.check(!stuck, () => `outbox of ${name}: not drained despite a credit of ${session.credit}`);
-      if (slow !== undefined) this.checkSlowSubscribers(name, slow, outboxBytes);
+      if (slow !== undefined) this.checkSlowSubscribers(name, slow, outboxBytes, hasSlice);
     }
   }
 
   /** Checks the separate outboxes of subscriptions whose handlers are slow. */
-  private checkSlowSubscribers(name: string, slow: SlowSubscribers, outboxBytes: number): void {
+  private checkSlowSubscribers(name: string, slow: SlowSubscribers, outboxBytes: number, hasSlice: boolean): void {
     for (const [{ code, overflow }, { port, outbox }] of slow.entries()) {
       const { bytes, controlBytes, reservedBytes } = outbox;
       const what = () =>
         `slow subscription ${code} of ${name}: ${bytes} bytes queued, limit ${slow.outboxBytes}, credit ${port.credit}`;
       this.check(bytes >= 0 && (outbox.waiting || bytes === 0), what);
-      this.check(!outbox.waiting || port.credit <= 0 || port.state !== 'open', what);
+      this.check(!(hasSlice ? outbox.congested : outbox.waiting) || port.credit <= 0 || port.state !== 'open', what);
       this.check(reservedBytes <= ANSWER_FACTOR * outboxBytes, what);
       // The limit shrinks when another subscription becomes slow, but data that is already queued must not end the
       // session.
