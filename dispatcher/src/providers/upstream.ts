@@ -499,8 +499,9 @@ export class Upstream extends Timer {
       session?.send({ type: Type.CANCEL, code: stream.code, line: stream.line, generation, sequence });
     }
     const { waiting } = this.share;
-    if (cancel && this.askedAt !== NOT_PENDING && this.stream.members === 0)
-      waiting.abandoned(this, this.core.roughNow());
+    // A reader of a value also leaves after the first reply, but only the departure of a caller detaches the stream.
+    const isUnfinished = cancel && (this.askedAt !== NOT_PENDING || mayHang);
+    if (isUnfinished && this.stream.members === 0) waiting.abandoned(this, this.core.roughNow());
     this.leaveWindow();
     waiting.forget(this);
   }

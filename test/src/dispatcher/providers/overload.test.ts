@@ -119,6 +119,15 @@ test('callers that wait less than a call takes cost only the time for which they
   assertNearCapacity(await service.offer(10, ...groups), CAPACITY / 1.2);
 });
 
+for (const isSilent of [false, true]) {
+  test(`calls count whose callers ${isSilent ? 'leave' : 'time out'} after a first response`, async () => {
+    const service = await SlowService.start(await standalone({}), { streamsFor: 2500 });
+    await service.offer(1.5, { ...OVERLOAD, isSilent });
+    await service.offer(10, { rate: CAPACITY, isSilent });
+    assertNearCapacity(await service.offer(10, { rate: CAPACITY, isSilent }));
+  });
+}
+
 test('a reload does not interrupt the answers of an overloaded service', async () => {
   const topology = await standalone({});
   const service = await SlowService.start(topology);
@@ -129,7 +138,7 @@ test('a reload does not interrupt the answers of an overloaded service', async (
 
 test('a handler with a small pool needs a requestWindow of that size', async () => {
   const overloaded = async (options: object) => {
-    const service = await SlowService.start(await standalone(options), 8);
+    const service = await SlowService.start(await standalone(options), { pool: 8 });
     await service.offer(12, { rate: 24, attempts: 3 });
     return service.offer(20, { rate: 24, attempts: 3 });
   };

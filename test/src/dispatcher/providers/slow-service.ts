@@ -31,8 +31,11 @@ export class SlowService {
     this.client = topology.client();
   }
 
-  /** @param pool Number of connections that the handlers share. A query cannot be cancelled. */
-  static async start(topology: Topology, pool = Number.POSITIVE_INFINITY): Promise<SlowService> {
+  /**
+   * @param pool Number of connections that the handlers share. A query cannot be cancelled.
+   * @param streamsFor Time for which a handler continues after a first response, in ms.
+   */
+  static async start(topology: Topology, { pool = Number.POSITIVE_INFINITY, streamsFor = 0 } = {}): Promise<SlowService> {
     const service = new SlowService(topology);
     const waiting: (() => void)[] = [];
     let queries = 0;
@@ -44,6 +47,10 @@ export class SlowService {
       await service.sleep(800 + ((id * 7) % 9) * TICK);
       queries--;
       waiting.shift()?.();
+      if (streamsFor > 0) {
+        request.respond('progress');
+        await service.sleep(streamsFor);
+      }
       return { id };
     });
     return service;
