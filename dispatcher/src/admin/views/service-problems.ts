@@ -127,7 +127,7 @@ const tableWords: Record<TableCondition, readonly [state: string, advice: string
 
 function failingProblem(title: string, finding: ServiceFinding): Pick<Trouble, 'kind' | 'text' | 'advice' | 'command'> {
   const { requests, thrown, overdue, queuedFor } = finding;
-  const cause = queuedFor === undefined ? '' : `; the request queue for ${queuedFor} is overloaded`;
+  const cause = queuedFor === undefined ? '' : `; the request queue for ${queuedFor} has been overloaded`;
   const faults = [
     thrown > 0 && `${exactText(thrown)} ended in HANDLER_FAILED`,
     overdue > 0 && `${exactText(overdue)} got no answer in time`,

@@ -35,7 +35,10 @@ export class SlowService {
    * @param pool Number of connections that the handlers share. A query cannot be cancelled.
    * @param streamsFor Time for which a handler continues after a first response, in ms.
    */
-  static async start(topology: Topology, { pool = Number.POSITIVE_INFINITY, streamsFor = 0 } = {}): Promise<SlowService> {
+  static async start(
+    topology: Topology,
+    { pool = Number.POSITIVE_INFINITY, streamsFor = 0 } = {},
+  ): Promise<SlowService> {
     const service = new SlowService(topology);
     const waiting: (() => void)[] = [];
     let queries = 0;
