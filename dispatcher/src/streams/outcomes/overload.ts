@@ -21,7 +21,9 @@ export function overloadedProvider({ totals: { lastOverload } }: Service, now: n
 }
 
 /** Called for each request that leaves an overloaded queue. Logs one warning per overload. */
-export function noteOverload({ core, service, code }: Stream, { label }: Provider): void {
+export function noteOverload({ core, service, code }: Stream, { label, relay }: Provider): void {
+  // Requests for another dispatcher wait only for its link, which has its own problem and other remedies.
+  if (relay !== undefined) return;
   const now = core.roughNow();
   if (overloadedProvider(service, now) === undefined) {
     core.log.warn(
