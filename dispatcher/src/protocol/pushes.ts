@@ -28,11 +28,8 @@ export type PushOutcome = Receipt | TrunklineError | 'unowned';
 
 /** Takes events to the cluster nodes that own their streams. */
 export interface PushRouter {
-  /**
-   * Resolves with the outcome of each event after at most `timeout` ms. The events of one stream keep their order.
-   * @param signal Drops the events that wait for an overloaded node.
-   */
-  push(code: number, events: readonly PushedEvent[], timeout: number, signal?: AbortSignal): Promise<PushOutcome[]>;
+  /** Resolves with the outcome of each event after at most `timeout` ms. The events of one stream keep their order. */
+  push(code: number, events: readonly PushedEvent[], timeout: number): Promise<PushOutcome[]>;
 }
 
 export const notPushed = (code: number, where = ''): TrunklineError =>

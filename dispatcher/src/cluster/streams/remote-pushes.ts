@@ -1,13 +1,15 @@
 import { joinBytes, keyBytes, knownCode, paramsKey, readU32, Timer, TrunklineError, writeU32 } from '@trunkline/proto';
-import { sleep } from '../../core/waiting.js';
+import { sleep, withDeadline } from '../../core/waiting.js';
 import { notPushed, type PushedEvent, type PushOutcome, type PushRouter, type Receipt } from '../../protocol/pushes.js';
 import type { ClusterHost } from '../cluster-node.js';
 import type { NodeCalls } from '../rpc/node-calls.js';
-import { PushLink, type PushTerms, unanswered } from './push-link.js';
 import type { StreamRouter } from './stream-router.js';
 
 /** Interval at which events are offered again while their stream has no owner, in ms. */
 const RETRY_MS = 50;
+/** Heap size of an unanswered call without its events, in bytes. */
+const CALL_BYTES = 2048;
+const BACKLOG_FULL = 'pushed events that wait for slow nodes or links have reached memory.limit';
 
 type Answer = Receipt | 'unowned' | { readonly code: string; readonly message: string; readonly retryable: boolean };
 
@@ -18,7 +20,8 @@ const decoder = new TextDecoder();
 export class RemotePushes implements PushRouter {
   /** The end of the last post that waits for each stream, so that an older value never replaces a newer one. */
   private readonly held = new Map<string, Promise<void>>();
-  private readonly links = new Map<string, PushLink>();
+  /** Size of the unanswered calls to all nodes. A call outlives its post, so the limits on HTTP requests miss it. */
+  private backlogBytes = 0;
 
   constructor(
     private readonly host: Pick<ClusterHost, 'core' | 'registry' | 'pushes'>,
@@ -28,18 +31,13 @@ export class RemotePushes implements PushRouter {
     calls.serve('push', async (request) => encoder.encode(JSON.stringify(this.receive(request))));
   }
 
-  async push(
-    code: number,
-    events: readonly PushedEvent[],
-    timeout: number,
-    signal?: AbortSignal,
-  ): Promise<PushOutcome[]> {
+  async push(code: number, events: readonly PushedEvent[], timeout: number): Promise<PushOutcome[]> {
     const { core } = this.host;
     const deadline = core.now() + timeout;
     const outcomes = events.map((): PushOutcome => 'unowned');
     const sendTo = async ([node, indexes]: [string, number[]]) => {
       const own = indexes.map((index) => events[index]!);
-      const results = await this.send(node, own, { code, deadline, signal });
+      const results = await this.send(node, code, own, deadline);
       for (const [at, index] of indexes.entries()) outcomes[index] = results[at]!;
     };
     const keyOf = ({ params }: PushedEvent) => `${code} ${params}`;
@@ -85,19 +83,12 @@ export class RemotePushes implements PushRouter {
     });
   }
 
-  private async send(node: string, events: PushedEvent[], terms: PushTerms): Promise<PushOutcome[]> {
-    const { code, deadline } = terms;
+  private async send(node: string, code: number, events: PushedEvent[], deadline: number): Promise<PushOutcome[]> {
     if (node === this.router.self) return this.accept(code, events);
     if (this.router.routeTo(node) === undefined || this.host.core.now() >= deadline) return events.map(() => 'unowned');
-    if (!this.links.has(node)) this.links.set(node, new PushLink(this.host.core, node, this.forward.bind(this, node)));
-    return this.links.get(node)!.send(events, terms);
-  }
-
-  private async forward(node: string, code: number, events: readonly PushedEvent[]): Promise<PushOutcome[]> {
     try {
-      const answers: Answer[] = JSON.parse(
-        decoder.decode(await this.calls.call(node, 'push', encodeEvents(code, events))),
-      );
+      this.checkBacklog(code, events.length);
+      const answers: Answer[] = JSON.parse(decoder.decode(await this.call(node, encodeEvents(code, events), deadline)));
       return answers.map((answer) =>
         answer !== 'unowned' && 'code' in answer
           ? new TrunklineError(knownCode(answer.code, 'REFUSED'), answer.message, { retryable: answer.retryable })
@@ -114,6 +105,34 @@ export class RemotePushes implements PushRouter {
   private accept(code: number, events: readonly PushedEvent[]): PushOutcome[] {
     const { isUnheard } = this.router.membership;
     return events.map((event) => (isUnheard ? 'unowned' : this.host.pushes.accept(code, event)));
+  }
+
+  private call(node: string, request: Uint8Array, deadline: number): Promise<Uint8Array> {
+    const { core } = this.host;
+    // No closure may refer to `request`, or the backlog would hold each event twice.
+    const bytes = request.length + CALL_BYTES;
+    const answer = this.calls.call(node, 'push', request);
+    const release = () => {
+      this.backlogBytes -= bytes;
+    };
+    this.backlogBytes += bytes;
+    answer.then(release, release);
+    return withDeadline(
+      core.context.timers,
+      Math.max(0, deadline - core.now()),
+      () => answer,
+      () => new TrunklineError('TIMEOUT'),
+    );
+  }
+
+  /** The backlog may take the whole limit, because a client that does not wait for its answer misses the refusal. */
+  private checkBacklog(code: number, count: number): void {
+    const { memory, failures } = this.host.core;
+    if (this.backlogBytes < memory.share(1)) return;
+    failures.note('limit', BACKLOG_FULL, code, count);
+    throw new TrunklineError('LIMIT_EXCEEDED', `${BACKLOG_FULL}; the event was not delivered: retry later`, {
+      retryable: true,
+    });
   }
 
   private receive(request: Uint8Array): Answer[] {
@@ -153,5 +172,7 @@ function explained(error: TrunklineError, node: string): TrunklineError {
   const owner = `node ${node}, which owns the stream,`;
   if (error.code === 'UNKNOWN_SERVICE')
     return new TrunklineError('NOT_PROVIDED', `${owner} does not support "push": upgrade it`, { retryable: true });
-  return error.code === 'DISCONNECTED' ? unanswered(error.code, node) : error;
+  if (error.code !== 'TIMEOUT' && error.code !== 'DISCONNECTED') return error;
+  const message = `${owner} has not answered; the event may have been delivered`;
+  return new TrunklineError(error.code, message, { retryable: true });
 }

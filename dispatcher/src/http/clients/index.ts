@@ -3,7 +3,6 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type Meta, paramsKey, payload, TrunklineError, Type } from '@trunkline/proto';
 import type { Principal } from '../../access/access.js';
 import type { AdminContext } from '../../admin/context.js';
-import { PostWindow } from '../../core/post-window.js';
 import type { MemoryAccount } from '../../memory/accounts.js';
 import type { Peer } from '../../peers/peer.js';
 import { ClientAdmission, overflowOfPage, unknownService } from '../../protocol/admission.js';
@@ -111,8 +110,6 @@ export class HttpClients implements StreamServices {
   private readonly direct: DirectCalls;
   private readonly answers: AnswerResponses;
   private readonly bodies: RequestBodies;
-  /** The windows of the queues that have posts in progress, by code. */
-  private readonly windows = new Map<number, PostWindow>();
 
   constructor(
     private readonly dispatcher: AdminContext,
@@ -429,27 +426,12 @@ export class HttpClients implements StreamServices {
     const publication = new Publication(session, code, target.amqpName);
     if (isLines) await publication.parseLines(body, meta);
     else publication.parseMessage(body, type === 'application/json', meta);
-    const error = await this.storeInTurn(publication, code, target.timeout);
+    const error = await publication.store(target.timeout);
     session.close(CALL_OVER);
     const { sequences } = publication;
     if (error?.code === 'TIMEOUT') this.dispatcher.core.failures.note('publish', error.message, code);
     if (error !== undefined) this.refuse(response, error, undefined, isLines ? { sequences } : {});
     else this.responder.json(response, JSON.stringify(isLines ? { sequences } : { sequence: sequences[0] }), 201);
-  }
-
-  private async storeInTurn(
-    publication: Publication,
-    code: number,
-    timeout: number,
-  ): Promise<TrunklineError | undefined> {
-    const { windows } = this;
-    const window = windows.get(code) ?? new PostWindow(this.dispatcher.core.context.clock);
-    windows.set(code, window);
-    try {
-      return await publication.store(timeout, window);
-    } finally {
-      if (windows.get(code)?.isIdle) windows.delete(code);
-    }
   }
 
   /** Answers a post to a pushed service, which needs no session. */
@@ -470,7 +452,7 @@ export class HttpClients implements StreamServices {
     const isLines = type === 'application/x-ndjson';
     if (isLines) await post.parseLines(body);
     else post.parseEvent(body, type === 'application/json');
-    await post.deliver(timeout, response);
+    await post.deliver(timeout);
     const reply = post.reply(isLines);
     if (post.error !== undefined) this.refuse(response, post.error, undefined, reply);
     else this.responder.json(response, JSON.stringify(reply));

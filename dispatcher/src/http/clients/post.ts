@@ -1,4 +1,3 @@
-import type { ServerResponse } from 'node:http';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Flag, HEADER_BYTES, type Meta, paramsKey, TrunklineError, Type } from '@trunkline/proto';
 import type { AdminContext } from '../../admin/context.js';
@@ -115,19 +114,17 @@ export class Post {
   }
 
   /** Delivers the events in order, in slices between which other work can run. */
-  async deliver(timeout: number, response: ServerResponse): Promise<void> {
+  async deliver(timeout: number): Promise<void> {
     const { code, events, sequences } = this;
     const { core, pushes } = this.dispatcher;
     const deadline = core.now() + timeout;
-    const signal = pushes.router && departureOf(response);
     while (sequences.length < events.length) {
       if (sequences.length > 0) await nextTurn();
       // A reload may not have reached the streams yet.
       if (core.bulkTasks.behind) await core.bulkTasks.settled();
       const slice = this.nextSlice();
       if (pushes.router === undefined) for (const event of slice) this.count(pushes.accept(code, event));
-      else
-        for (const outcome of await pushes.router.push(code, slice, deadline - core.now(), signal)) this.count(outcome);
+      else for (const outcome of await pushes.router.push(code, slice, deadline - core.now())) this.count(outcome);
     }
   }
 
@@ -155,14 +152,6 @@ export class Post {
     const { accepted, subscribed, sequences } = this;
     return isLines ? { accepted, subscribed, sequences } : { accepted, subscribed, sequence: sequences[0] };
   }
-}
-
-/** Returns a signal that is aborted if the client disconnects before it is answered. */
-function departureOf(response: ServerResponse): AbortSignal {
-  const departure = new AbortController();
-  if (response.destroyed) departure.abort();
-  else response.on('close', () => response.writableEnded || departure.abort());
-  return departure.signal;
 }
 
 const noOwner = (): TrunklineError =>

@@ -16,11 +16,9 @@ import {
   Type,
   writeU32,
 } from '@trunkline/proto';
-import { type PostWindow, WindowedPost } from '../../core/post-window.js';
 import { UNTRACKED_PUBLISHER } from '../../protocol/queue-messages.js';
 import { type PublishedLine, publishedLine } from '../json-lines/index.js';
 import { withoutByteOrderMark } from '../query.js';
-import { CALL_OVER } from './errors.js';
 import type { LocalSession, SessionListener } from './local-session.js';
 import { invalidOption, type Options } from './options.js';
 import { pooledMessage } from './pooled-bytes.js';
@@ -29,10 +27,6 @@ import { pooledMessage } from './pooled-bytes.js';
 const MAX_LINES = 10_000;
 /** Size at which a batch of messages is closed, and after which parsing yields to the event loop, in bytes. */
 export const BATCH_BYTES = 64 * 1024;
-/** Minimum size that a message takes in a window, in bytes, because a commit also holds a limited number of them. */
-const MIN_MESSAGE_BYTES = 512;
-const NOT_SENT =
-  "posts arrive faster than the queue's disk, memory or home node takes them; the message was not stored: retry later";
 const LINE_FEED = 0x0a;
 
 export const BODY_TYPES = ['application/json', 'application/x-ndjson', 'application/octet-stream'] as const;
@@ -116,7 +110,6 @@ export class Publication implements SessionListener {
   /** Describes the absent home, if the request has had to wait for one. */
   private absence: string | undefined = undefined;
   private refusal: TrunklineError | undefined = undefined;
-  private post: WindowedPost | undefined = undefined;
   /** Set while the request waits for its outcome. */
   private done: ((error: TrunklineError | undefined) => void) | undefined = undefined;
 
@@ -171,33 +164,23 @@ export class Publication implements SessionListener {
   }
 
   /** Publishes the messages. Resolves with the first error, or with undefined once all messages are stored. */
-  async store(timeoutMs: number, window: PostWindow): Promise<TrunklineError | undefined> {
+  async store(timeoutMs: number): Promise<TrunklineError | undefined> {
     if (this.messages.length === 0) return undefined;
     this.session.listen(this);
-    const bytes = this.messages.reduce((sum, { length }) => sum + Math.max(length, MIN_MESSAGE_BYTES), 0);
-    const post = new WindowedPost(bytes, () => this.sendAllowed());
-    this.post = post;
     const timeout = () => {
-      if (post.state === 'waiting') this.notSent();
-      else if (this.absence !== undefined) this.unconfirmed('DISCONNECTED', this.absence);
+      if (this.absence !== undefined) this.unconfirmed('DISCONNECTED', this.absence);
       else this.unconfirmed('TIMEOUT', `no confirmation within ${timeoutMs} ms`);
     };
     const timer = setTimeout(timeout, timeoutMs).unref();
     const outcome = await new Promise<TrunklineError | undefined>((resolve) => {
-      this.done = (error) => {
-        const isAnswered = this.answered.size >= this.messages.length;
-        if (!isAnswered) window.abandon(post);
-        window.release(post, isAnswered);
-        resolve(error);
-      };
-      window.add(post);
+      this.done = resolve;
+      this.sendAllowed();
     });
     clearTimeout(timer);
     return outcome;
   }
 
   private sendAllowed(): void {
-    if (this.post?.state !== 'sent') return;
     const { messages, session } = this;
     const count = this.answered.size < this.leading ? this.leading : messages.length;
     while (this.sent < count && this.sentBytes < session.creditLimit) {
@@ -252,13 +235,8 @@ export class Publication implements SessionListener {
     else this.sendAllowed();
   }
 
-  closed(reason: TrunklineError): void {
-    if (reason === CALL_OVER && this.post?.state === 'waiting') this.notSent();
-    else this.unconfirmed(reason.code, reason.message, reason.retryable);
-  }
-
-  private notSent(): void {
-    this.finish(new TrunklineError('TIMEOUT', NOT_SENT, { retryable: true }));
+  closed({ code, message, retryable }: TrunklineError): void {
+    this.unconfirmed(code, message, retryable);
   }
 
   private unconfirmed(code: TrunklineError['code'], cause: string, retryable = true): void {

@@ -2,10 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MemoryAmqpBroker } from '../../support/memory-amqp-broker.js';
 import { QUEUE, startQueueSystem } from '../../support/memory-queue-system.js';
-import { CAPACITY, numbered, poster, slowDisk } from './bottlenecks.js';
+import { CAPACITY, numbered, slowDisk } from './bottlenecks.js';
 import { assertHolds, overload, pause } from './load.js';
-
-const PATH = `/queues/${QUEUE}?timeout=5m`;
 
 async function start() {
   const system = await startQueueSystem();
@@ -15,47 +13,8 @@ async function start() {
   system.client().consume(QUEUE, { group: 'all' }, (message) => void stored.push(Number.parseInt(message.text(), 10)));
   await system.advance(100);
   slowDisk(server);
-  return { system, stored, runtime: server.runtime, post: poster(server.dispatcher) };
+  return { system, stored, runtime: server.runtime };
 }
-
-for (const hasIds of [false, true]) {
-  test(`HTTP posts ${hasIds ? 'with' : 'without'} IDs are confirmed during and after an overload of the disk`, async (t) => {
-    const { runtime, stored, post } = await start();
-    const confirmed = new Map<number, number>();
-    const attempt = async (number: number, signal: AbortSignal) => {
-      const reply = await post(hasIds ? `${PATH}&id=${number}` : PATH, numbered(number), signal);
-      confirmed.set(JSON.parse(reply).sequence, number);
-    };
-    assertHolds(await overload(t, runtime, { capacity: CAPACITY, attempt }));
-    await runtime.advance(1000);
-    for (const [sequence, number] of confirmed) assert.equal(stored[sequence - 1], number);
-    if (hasIds) assert.equal(new Set(stored).size, stored.length);
-  });
-}
-
-test('patient posts to a slow disk are all stored, in order', async () => {
-  const { runtime, stored, post } = await start();
-  const replies: Promise<string>[] = [];
-  for (let number = 0; number < 60; number++) {
-    replies.push(post(PATH, numbered(number)));
-    await runtime.advance(75);
-  }
-  await runtime.advance(12_000);
-  assert.deepEqual(stored, [...replies.keys()]);
-  await Promise.all(replies);
-});
-
-test('a post that times out before its turn says so, and is never stored', async () => {
-  const { runtime, stored, post } = await start();
-  const replies = Array.from({ length: 24 }, (_, number) => post(PATH, numbered(number)));
-  await runtime.advance(2500);
-  const alive = setInterval(() => {}, 1000);
-  const late = post(`/queues/${QUEUE}?timeout=10ms`, numbered(24)).finally(() => clearInterval(alive));
-  await assert.rejects(late, /TIMEOUT.*faster than the queue's disk.*was not stored/);
-  await runtime.advance(6000);
-  await Promise.all(replies);
-  assert.equal(stored.length, 24);
-});
 
 test('an SDK publisher with the default timeout is confirmed in order during and after an overload', async (t) => {
   const { system, runtime, stored } = await start();
