@@ -23,6 +23,11 @@ const MAX_YOUNG = 5.5 * MiB;
 const MAX_OLD = { outside: 0.1, heap: 0.1 };
 const SMALL_HEAP = 24 * MiB;
 /**
+ * Least time between two full collections for growth of the heap alone, in milliseconds. One that runs between two calls
+ * discards their optimized code, and compiling it again leaves enough garbage to trigger the next.
+ */
+const HEAP_INTERVAL = 60_000;
+/**
  * Length of the period over which the lowest memory use is measured, in milliseconds. Using the lowest value keeps
  * short-lived data from being mistaken for old garbage.
  */
@@ -54,6 +59,7 @@ const UNKNOWN: Memory = { outside: Number.POSITIVE_INFINITY, heap: Number.POSITI
 let leftNow = UNKNOWN;
 let leftAtFirst = UNKNOWN;
 let periodBegan = 0;
+let collectedAt = 0;
 
 let checks = 0;
 let rest: NodeJS.Timeout | undefined;
@@ -115,8 +121,9 @@ function checkMemory(): void {
   const now = performance.now();
   if (now - periodBegan < PERIOD) return;
   periodBegan = now;
-  if (leftNow.heap <= SMALL_HEAP && isMore(leftNow, leftAtFirst)) {
+  if (leftNow.heap <= SMALL_HEAP && needsFullCollection(leftNow, leftAtFirst, now - collectedAt)) {
     collectNow();
+    collectedAt = now;
     leftAtFirst = UNKNOWN;
   } else leftAtFirst = lesser(leftAtFirst, leftNow);
   leftNow = UNKNOWN;
@@ -126,8 +133,10 @@ function lesser(one: Memory, other: Memory): Memory {
   return { outside: Math.min(one.outside, other.outside), heap: Math.min(one.heap, other.heap) };
 }
 
-function isMore({ outside, heap }: Memory, first: Memory): boolean {
-  return outside - first.outside > first.heap * MAX_OLD.outside || heap - first.heap > first.heap * MAX_OLD.heap;
+/** @internal Decides from the growth since `first`, and the milliseconds since the last such collection. */
+export function needsFullCollection({ outside, heap }: Memory, first: Memory, elapsed: number): boolean {
+  if (outside - first.outside > first.heap * MAX_OLD.outside) return true;
+  return heap - first.heap > first.heap * MAX_OLD.heap && elapsed >= HEAP_INTERVAL;
 }
 
 /** Runs a garbage collection and returns the memory use afterwards. */
