@@ -29,13 +29,14 @@ test('an SDK publisher with the default timeout is confirmed in order during and
   );
 });
 
-test('an SDK publisher that retries with IDs is confirmed during and after an overload', async (t) => {
+test('an SDK publisher that retries with IDs has distinct messages stored at capacity, and recovers', async (t) => {
   const { system, runtime, stored } = await start();
   const publisher = system.provider();
   const attempt = (number: number) => publisher.publish(QUEUE, numbered(number), { id: `${number}`, timeoutMs: 5000 });
-  const { during, after } = await overload(t, runtime, { capacity: CAPACITY, attempt });
-  // A message that is first sent in its last attempt is stored, but confirmed too late.
-  assert.ok(during >= 0.7, `${during} of the capacity was confirmed`);
+  // How many are confirmed within the short timeout depends on the buffers between the publisher and the disk.
+  const storedRate = pause(runtime, 20_000).then(() => stored.length / 20);
+  const { after } = await overload(t, runtime, { capacity: CAPACITY, attempt });
+  assert.ok((await storedRate) >= 0.8 * CAPACITY, `${await storedRate} messages per second were stored`);
   assert.equal(after, 1);
   assert.equal(new Set(stored).size, stored.length);
 });

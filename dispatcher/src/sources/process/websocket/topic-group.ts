@@ -114,7 +114,7 @@ export class TopicGroup {
   private lastVerb: Change['verb'] = 'subscribe';
   private wasOverloaded = false;
   /** Watches the topics that wait for their first subscribe message. */
-  readonly triage: Triage<Topic> | undefined;
+  readonly triage: Triage<Topic> | undefined = undefined;
 
   /** @param problem The reason why there is no connection. */
   constructor(
