@@ -60,6 +60,25 @@ for (const name of [
   });
 }
 
+for (const name of [
+  'the budget of calls',
+  'the budget of calls with a session each',
+  'the concurrency of calls',
+  'the concurrency of batches',
+  'the budget of event streams',
+  'sendEvery',
+]) {
+  test(`${name} serves a caller first that has outwaited the others`, async () => {
+    const scenario = await start(PLACES[name]!);
+    scenario.offer(3, 65, 1, 10_000);
+    await scenario.run(30);
+    const patient = scenario.offer(0.15, 20, 1, 13_000);
+    await scenario.run(34);
+    assert.ok(scenario.warnings.includes('source is overloaded'));
+    assert.equal(patient.answered, patient.offered);
+  });
+}
+
 test('a session keeps its turns while another overloads the budget', async () => {
   const scenario = await overloaded(PLACES['the budget of calls']!);
   const modest = scenario.offer(0.4, 10, 1, 3000, scenario.connect());

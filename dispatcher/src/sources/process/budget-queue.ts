@@ -1,5 +1,6 @@
 import { BAN_PAUSE, type Budget } from './budget.js';
 import type { Verdict } from './error-rules.js';
+import { Line } from './line.js';
 import type { Outlet } from './outlet.js';
 import { SourceError, type SourceSetting, Timeout } from './source.js';
 import { Triage } from './triage.js';
@@ -26,7 +27,7 @@ export interface Opening {
 export class BudgetQueue {
   /** Called when the source begins a pause because of an error. */
   onPause = () => {};
-  private readonly waiting = new Set<Spender>();
+  private readonly waiting = new Line<Spender>();
   private readonly triage: Triage<Spender>;
   /** Whether the last turn went to the first connection of an event stream. */
   private wasOpening = false;
@@ -88,7 +89,7 @@ export class BudgetQueue {
     const { waiting, triage } = this;
     triage.review();
     if (triage.isOverloaded && this.wasOpening) for (const spender of waiting) if (!triage.has(spender)) return spender;
-    return waiting.values().next().value ?? triage.spare;
+    return waiting.first ?? triage.spare;
   }
 
   private admit(): void {

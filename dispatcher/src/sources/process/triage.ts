@@ -1,4 +1,5 @@
 import type { Clock } from '@trunkline/proto';
+import { drawTicket } from './line.js';
 import type { Outlet } from './outlet.js';
 import type { SourceStatistics } from './source.js';
 
@@ -17,6 +18,8 @@ interface Wait {
   /** The item's streams that have clients. */
   readonly outlets: Set<Outlet>;
   since: number;
+  /** The item's place in the queue. */
+  ticket: number;
   leftAt: number;
   started: { readonly at: number; readonly backlog: number } | undefined;
 }
@@ -27,8 +30,8 @@ const median = (values: number[]): number => values.sort((a, b) => a - b)[values
  * Keeps an overloaded queue from giving every turn to a client that is about to give up.
  *
  * Once many clients have left between the start of their request and its answer, the items that have waited half as long
- * as those are taken out of the queue. They return when they have outwaited those clients, and meanwhile get only spare
- * turns. That lasts until no item waits. Serving the newest item first instead would end the turns of users.
+ * as those are taken out of the queue. They return to their places when they have outwaited those clients, and meanwhile
+ * get only spare turns. That lasts until no item waits. Serving the newest item first instead would end the turns of users.
  */
 export class Triage<Item> {
   private readonly waits = new Map<Item, Wait>();
@@ -47,7 +50,7 @@ export class Triage<Item> {
 
   /** @param limits The options that limit the queue's rate, for the log. */
   constructor(
-    private readonly queue: { add(item: Item): unknown; delete(item: Item): unknown },
+    private readonly queue: { add(item: Item, ticket?: number): unknown; delete(item: Item): unknown },
     private readonly parts: { readonly context: { readonly clock: Clock }; readonly statistics: SourceStatistics },
     private readonly limits: string,
   ) {}
@@ -73,7 +76,7 @@ export class Triage<Item> {
 
   /** Notes an item that has entered the queue. */
   add(item: Item, outlets: readonly Outlet[]): void {
-    this.waits.set(item, { outlets: new Set(), since: this.now, leftAt: 0, started: undefined });
+    this.waits.set(item, { outlets: new Set(), since: this.now, ticket: drawTicket(), leftAt: 0, started: undefined });
     this.recent.add(item);
     for (const outlet of outlets) this.join(item, outlet);
   }
@@ -86,6 +89,7 @@ export class Triage<Item> {
     wait.outlets.add(outlet);
     if (!this.deserted.delete(item)) return;
     wait.since = this.now;
+    wait.ticket = drawTicket();
     this.recent.add(item);
     if (this.overload !== undefined) this.queue.add(item);
   }
@@ -96,9 +100,10 @@ export class Triage<Item> {
     if (overload === undefined) return;
     const { now } = this;
     for (const item of setAside) {
-      if (now - this.waits.get(item)!.since < overload.to) break;
+      const { since, ticket } = this.waits.get(item)!;
+      if (now - since < overload.to) break;
       setAside.delete(item);
-      queue.add(item);
+      queue.add(item, ticket);
     }
     for (const item of recent) {
       const waited = now - this.waits.get(item)!.since;

@@ -2,6 +2,7 @@ import { encodeParams, TrunklineError } from '@trunkline/proto';
 import { Throttle } from '../../../access/throttle.js';
 import type { CommandServiceDefinition } from '../../kinds/command.js';
 import type { Exited, RunningCommand } from '../io.js';
+import { Line } from '../line.js';
 import type { Outlet } from '../outlet.js';
 import { SourceError, type SourceSetting } from '../source.js';
 import { fillText } from '../templates.js';
@@ -34,7 +35,7 @@ export const paramsText = (params: unknown): string | undefined =>
 export class Commands {
   readonly launcher: Launcher;
   private readonly logged: Throttle;
-  private readonly waiting = new Set<Turn>();
+  private readonly waiting = new Line<Turn>();
   private readonly triage: Triage<Turn>;
   private starting = 0;
 
@@ -84,7 +85,7 @@ export class Commands {
     const { maxProcesses } = this.service;
     for (;;) {
       triage.review();
-      const turn = waiting.values().next().value ?? triage.spare;
+      const turn = waiting.first ?? triage.spare;
       if (turn === undefined) return;
       if (launcher.processes + this.starting < maxProcesses) turn();
       // A command whose subscribers have left must not cause a refusal while it exits.

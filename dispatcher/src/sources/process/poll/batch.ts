@@ -1,5 +1,6 @@
 import type { Clock } from '@trunkline/proto';
 import type { Verdict } from '../error-rules.js';
+import { Line } from '../line.js';
 import { ListCheck } from './list-check.js';
 import type { Poll } from './poll.js';
 
@@ -28,7 +29,7 @@ interface Search {
  */
 export class Batch {
   /** The polls that are due. */
-  readonly due = new Set<Poll>();
+  readonly due = new Line<Poll>();
   /** The other polls with readers, by the time of their last response. */
   readonly waiting = new Set<Poll>();
   readonly listCheck = new ListCheck();

@@ -1,3 +1,5 @@
+import { Line } from '../line.js';
+
 /** Who waits for an item: pairs of a user and one of its sessions. */
 export type Waiters = readonly number[];
 
@@ -6,7 +8,7 @@ export type Waiters = readonly number[];
  * several sessions wait for leaves with the first of their turns.
  */
 export class FairQueue<Item> {
-  private readonly users = new Map<number, Map<number, Set<Item>>>();
+  private readonly users = new Rotation<Rotation<Line<Item>>>();
   private readonly waiters = new Map<Item, Waiters>();
 
   get size(): number {
@@ -17,12 +19,15 @@ export class FairQueue<Item> {
     return this.waiters.has(item);
   }
 
-  /** Adds an item or changes its waiters. It keeps its place with those that still wait. */
-  set(item: Item, waiters: Waiters): void {
+  /**
+   * Adds an item or changes its waiters. It keeps its place with those that still wait.
+   * @param ticket The former place of an item that returns. A user or session without other items returns there too.
+   */
+  set(item: Item, waiters: Waiters, ticket?: number): void {
     for (let at = 0; at < waiters.length; at += 2) {
-      const sessions = this.users.get(waiters[at]!) ?? new Map<number, Set<Item>>();
-      this.users.set(waiters[at]!, sessions);
-      sessions.set(waiters[at + 1]!, (sessions.get(waiters[at + 1]!) ?? new Set<Item>()).add(item));
+      const sessions = this.users.get(waiters[at]!) ?? this.users.add(waiters[at]!, new Rotation(), ticket);
+      const items = sessions.get(waiters[at + 1]!) ?? sessions.add(waiters[at + 1]!, new Line(), ticket);
+      items.add(item, ticket);
     }
     this.remove(item, waiters);
     this.waiters.set(item, waiters);
@@ -35,7 +40,7 @@ export class FairQueue<Item> {
 
   /** Removes and returns the item whose turn it is. The queue must not be empty. */
   take(): Item {
-    const [item] = rotate(rotate(this.users));
+    const [item] = this.users.next().next();
     this.delete(item!);
     return item!;
   }
@@ -53,10 +58,35 @@ export class FairQueue<Item> {
   }
 }
 
-/** Moves the first entry to the end, and returns its value. */
-function rotate<Value>(map: Map<number, Value>): Value {
-  const [key, value] = map.entries().next().value!;
-  map.delete(key);
-  map.set(key, value);
-  return value;
+/** The users or sessions that take turns, by ID. */
+class Rotation<Value> {
+  private readonly values = new Map<number, Value>();
+  private readonly order = new Line<number>();
+
+  get size(): number {
+    return this.values.size;
+  }
+
+  get(id: number): Value | undefined {
+    return this.values.get(id);
+  }
+
+  add(id: number, value: Value, ticket?: number): Value {
+    this.values.set(id, value);
+    this.order.add(id, ticket);
+    return value;
+  }
+
+  delete(id: number): void {
+    this.values.delete(id);
+    this.order.delete(id);
+  }
+
+  /** Moves the first entry to the end, and returns its value. */
+  next(): Value {
+    const id = this.order.first!;
+    this.order.delete(id);
+    this.order.add(id);
+    return this.values.get(id)!;
+  }
 }

@@ -74,7 +74,7 @@ export class Poller<Service extends PolledService> implements Spender {
     this.pauseEnd = new Timeout(timers, () => this.resume());
     this.results = new Results(fetcher);
     const newPolls = {
-      add: (poll: Poll) => this.enqueue(this.queues.new, poll),
+      add: (poll: Poll, ticket?: number) => this.enqueue(this.queues.new, poll, ticket),
       delete: (poll: Poll) => {
         this.queues.new.delete(poll);
         poll.batched?.batch.due.delete(poll);
@@ -228,10 +228,10 @@ export class Poller<Service extends PolledService> implements Spender {
     return this.queues.new.size + this.queues.running.size > 0 || this.triage.spare !== undefined;
   }
 
-  private enqueue(queue: FairQueue<Poll>, poll: Poll): void {
+  private enqueue(queue: FairQueue<Poll>, poll: Poll, ticket?: number): void {
     poll.batched?.batch.waiting.delete(poll);
-    poll.batched?.batch.due.add(poll);
-    queue.set(poll, poll.waiters);
+    poll.batched?.batch.due.add(poll, ticket);
+    queue.set(poll, poll.waiters, ticket);
   }
 
   /** Gives a queued poll the turns of its current subscribers. */

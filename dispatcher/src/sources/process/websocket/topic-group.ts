@@ -1,6 +1,7 @@
 import { exponentialDelay } from '../../../core/backoff.js';
 import type { WebSocketServiceDefinition } from '../../kinds/websocket.js';
 import type { TopicState } from '../feed/topic-state.js';
+import { Line } from '../line.js';
 import { backoff, type SourceSetting, type Timeout } from '../source.js';
 import { Triage } from '../triage.js';
 import type { FeedConnection } from './feed-connection.js';
@@ -106,7 +107,7 @@ export class TopicGroup {
   hasSnapshot = new WeakSet<object>();
   /** Time of the last gap for a message that could not be read. */
   gapAt = Number.NEGATIVE_INFINITY;
-  private readonly toSubscribe = new Set<Topic>();
+  private readonly toSubscribe = new Line<Topic>();
   private readonly toUnsubscribe = new Set<Topic>();
   /** Number of subscribe messages that have been rejected since a topic last had its first data. */
   private rejections = 0;
@@ -275,7 +276,7 @@ export class TopicGroup {
 }
 
 /** Removes and returns the first topic of a set together with further topics of its channel. */
-function takeBatch(topics: Set<Topic>, limit: number, now = Number.POSITIVE_INFINITY): Topic[] {
+function takeBatch(topics: Set<Topic> | Line<Topic>, limit: number, now = Number.POSITIVE_INFINITY): Topic[] {
   const batch: Topic[] = [];
   for (const topic of topics) {
     const [first = topic] = batch;
