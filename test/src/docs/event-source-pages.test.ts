@@ -94,7 +94,8 @@ test('the page warns while its link is late, and recovers', async () => {
   for (; page.delay < 20_000; page.delay += 1000) await page.advance(5000);
   assert.equal(page.isWarned, true);
   page.delay = 0;
-  await page.advance(20_000);
+  // A late attempt may have just begun. It fails after 15 seconds, and the random pause is at most 30.
+  await page.advance(50_000);
   assert.equal(page.isWarned, false);
 });
 
