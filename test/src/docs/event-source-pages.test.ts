@@ -47,7 +47,7 @@ function load(script = scriptOf(blocksOf('docs/http.md')('html'))) {
       super();
       world.opened++;
       world.send = (name, fields) => this.send(name, fields);
-      if (world.outage === 'dispatcher') schedule(() => this.onerror(), 0);
+      if (world.outage === 'dispatcher') schedule(() => timers.has(this.timer) && this.onerror(), 0);
       else if (world.outage === 'service') this.send('end', { retryable: true });
       else this.send('status', { state: 'live' });
     }
