@@ -33,7 +33,11 @@ export function queueHandshakes(
   const queue = new TlsQueue(
     Math.min(MAX_WAITING, (maxConnections ?? Number.POSITIVE_INFINITY) * CONNECTION_SHARE),
     (socket) => start.call(secure, socket),
-    (waiting) => warnings.warn('a client left while its TLS handshake was queued', { failure: 'connection', waiting }),
+    (waiting) =>
+      warnings.warn(
+        'TLS handshakes are overloaded, and a client left the queue; use an ECDSA key, add nodes, or end TLS at a proxy',
+        { failure: 'connection', listener: secure.address(), waiting },
+      ),
   );
   secure.removeAllListeners('connection').on('connection', (socket) => queue.add(socket));
 }

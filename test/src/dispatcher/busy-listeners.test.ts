@@ -104,6 +104,6 @@ for (const scheme of ['wss', 'https', 'amqps']) {
     t.mock.reset();
     assert.ok(served.indexOf(90) < served.indexOf(30), `${served}`);
     assert.ok(served.indexOf(1) < served.indexOf(30), 'the oldest does not wait for all others');
-    assert.ok(logged.some(({ msg }) => msg === 'a client left while its TLS handshake was queued'));
+    assert.ok(logged.some(({ msg }) => String(msg).startsWith('TLS handshakes are overloaded')));
   });
 }
