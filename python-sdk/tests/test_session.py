@@ -36,6 +36,14 @@ def test_a_welcome_for_another_hello_is_ignored():
     assert host.welcome().is_open
 
 
+def test_a_mark_is_answered_with_its_sequence():
+    host = Host()
+    session = host.welcome()
+    session.receive(encode_message(Type.MARK, Route(sequence=7, generation=1), Content(0, b"", b"")))
+    session.flush()
+    assert [(each.type, each.route) for each in host.batches[-1]] == [(Type.MARKED, Route(sequence=7))]
+
+
 def test_a_bye_of_another_version_is_final():
     session = Host().session
     bye = bytearray(control(Type.BYE, payloads.Bye(retryable=True)))

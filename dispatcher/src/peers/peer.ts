@@ -22,6 +22,7 @@ import type { Filter } from '../filters/index.js';
 import type { Provider } from '../providers/provider.js';
 import type { CreditHold } from './outbox/credit-hold.js';
 import { DeltaSender } from './outbox/delta-sender.js';
+import { LateAnswers } from './outbox/late-answers.js';
 import { Outbox } from './outbox/outbox.js';
 import type { OutboxPort } from './outbox/outbox-port.js';
 import { PacedPort } from './outbox/paced-port.js';
@@ -102,6 +103,9 @@ export class Peer implements TimerOwner {
   /** Set for a WebSocket or HTTP client that reports what it has received. */
   readonly paced: PacedPort | undefined = undefined;
   /** Keeps the current values of a paced session from waiting behind a backlog. Created on first use. */
+  /** Created when an answer is first buffered or late. */
+  lateAnswers: LateAnswers | undefined = undefined;
+  private areAnswersFirst = false;
   private stateOutbox: StateOutbox | undefined = undefined;
   /** Whether `stateOutbox` is the first to be served. The two outboxes take turns. */
   private isStateFirst = true;
@@ -186,6 +190,11 @@ export class Peer implements TimerOwner {
     return this.paced !== undefined && this.session.link.http === undefined ? this.paced : this.session;
   }
 
+  ensureLateAnswers(): LateAnswers {
+    this.lateAnswers ??= new LateAnswers(this, this.currentHold);
+    return this.lateAnswers;
+  }
+
   ensureDeltas(): DeltaSender {
     this.deltas ??= new DeltaSender(this.session, this.core);
     return this.deltas;
@@ -205,7 +214,8 @@ export class Peer implements TimerOwner {
 
   /** Disconnects an unresponsive peer early if its overflow policy `block` is stalling providers. */
   onTimer(): void {
-    if (this.outbox.heldBytes > 0) this.session.giveUp('the peer is unresponsive and is blocking providers');
+    if (this.outbox.heldBytes > 0 || this.lateAnswers?.outbox?.heldBytes)
+      this.session.giveUp('the peer is unresponsive and is blocking providers');
     else this.core.context.timers.start(this.busyTimer!, POLL_MS);
   }
 
@@ -370,6 +380,7 @@ export class Peer implements TimerOwner {
   }
 
   private usualOutboxOf(subscriber: Subscriber): Outbox {
+    if (this.lateAnswers?.outbox?.has(subscriber)) return this.lateAnswers.outbox;
     if (this.paced === undefined || subscriber.overflow !== 'latest') return this.outbox;
     this.stateOutbox ??= new StateOutbox(this.paced, this.core, this.currentHold);
     return this.stateOutbox;
@@ -378,6 +389,7 @@ export class Peer implements TimerOwner {
   /** Yields all outboxes of the session. */
   *outboxes(): Generator<Outbox> {
     yield this.outbox;
+    if (this.lateAnswers?.outbox !== undefined) yield this.lateAnswers.outbox;
     if (this.stateOutbox !== undefined) yield this.stateOutbox;
     for (const [, { outbox }] of this.slow?.entries() ?? []) yield outbox;
   }
@@ -391,7 +403,8 @@ export class Peer implements TimerOwner {
 
   /** Bytes buffered in all outboxes of the session. */
   get waitingBytes(): number {
-    return this.outbox.bytes + (this.stateOutbox?.bytes ?? 0) + (this.slow?.bytes ?? 0);
+    const answers = this.lateAnswers?.outbox?.bytes ?? 0;
+    return this.outbox.bytes + answers + (this.stateOutbox?.bytes ?? 0) + (this.slow?.bytes ?? 0);
   }
 
   /** Time at which the session's current backlog started, in ms. Undefined if there is no backlog. */
@@ -405,6 +418,7 @@ export class Peer implements TimerOwner {
 
   /** Whether the session has buffered messages or unfinished snapshots. Snapshots do not count in `waitingBytes`. */
   get waiting(): boolean {
+    if (this.lateAnswers?.outbox?.waiting) return true;
     return this.outbox.waiting || this.stateOutbox?.waiting === true || this.slow?.waiting === true;
   }
 
@@ -414,6 +428,15 @@ export class Peer implements TimerOwner {
    */
   drain(): void {
     this.slow?.drain();
+    const { lateAnswers, session } = this;
+    const { credit } = session;
+    if (this.areAnswersFirst) lateAnswers?.drain();
+    this.drainStreams();
+    if (!this.areAnswersFirst) lateAnswers?.drain();
+    if (session.credit < credit) this.areAnswersFirst = !this.areAnswersFirst;
+  }
+
+  private drainStreams(): void {
     const { outbox, stateOutbox, paced, isStateFirst } = this;
     if (stateOutbox === undefined) {
       outbox.drain();
@@ -483,7 +506,11 @@ export class Peer implements TimerOwner {
   cancel(request: number): void {
     this.consumers.get(request)?.leave(false);
     const subscriber = this.requests.get(request);
-    if (subscriber === undefined) return;
+    if (subscriber === undefined) {
+      const ended = this.lateAnswers?.cancel(request);
+      if (ended?.removeRequest(request) === false) this.discardBacklog(ended);
+      return;
+    }
     this.requests.delete(request);
     this.calls?.delete(request);
     this.recount();
@@ -495,6 +522,10 @@ export class Peer implements TimerOwner {
     subscriber.left = true;
     this.losses?.delete(subscriber);
     subscriber.leave();
+    this.discardBacklog(subscriber);
+  }
+
+  private discardBacklog(subscriber: Subscriber): void {
     this.slow?.forget(subscriber);
     this.usualOutboxOf(subscriber).forget(subscriber);
   }
@@ -503,7 +534,8 @@ export class Peer implements TimerOwner {
   detach(subscriber: Subscriber): void {
     for (const request of subscriber.requests()) {
       this.requests.delete(request);
-      this.calls?.delete(request);
+      if (this.calls?.delete(request) && subscriber.newestEntry !== undefined)
+        this.ensureLateAnswers().ended(subscriber, request);
     }
     this.recount();
     this.losses?.delete(subscriber);
@@ -525,6 +557,7 @@ export class Peer implements TimerOwner {
     this.setQuotas(NO_QUOTAS);
     this.outbox.close();
     this.stateOutbox?.close();
+    this.lateAnswers?.close();
     this.paced?.stop();
     this.deltas?.forgetAll();
     if (this.busyTimer !== undefined) this.core.context.timers.stop(this.busyTimer);

@@ -106,6 +106,7 @@ export class Subscriptions {
   detach(peer: Peer, batch: Uint8Array, at: number): void {
     const request = readU32(batch, at + OFFSET.line);
     const member = peer.requests.get(request);
+    if (member === undefined) peer.ensureLateAnswers().note();
     if (!(member instanceof StreamMember)) return;
     member.advance(request, requestTimedOut);
     callerTimedOut(member.lane.stream);
@@ -175,6 +176,7 @@ export class Subscriptions {
     let member = lane.find(peer);
     if (member === undefined) {
       member = new (memberClass(lane, admission.Member))(peer, lane, overflow, request, pending);
+      if (fields.call) peer.lateAnswers?.begin(member, request);
       this.join(member);
     } else {
       member.addRequest(request, pending);

@@ -55,8 +55,6 @@ export class Pacer {
    * each of its own providers.
    */
   unlimited = false;
-  /** The limit that applies to such a dispatcher while its answers overload the link. */
-  linkLimit = Number.POSITIVE_INFINITY;
   /** Number of queued requests, including withdrawn requests. */
   size = 0;
   private readonly shares = new WeakMap<object, ServiceShare>();
@@ -220,8 +218,7 @@ export class Pacer {
 
   private hasRoom({ stream }: Upstream, limit: number): boolean {
     if (this.paused) return false;
-    if (this.unlimited) return this.inWindow < this.linkLimit;
-    return this.inWindow < Math.min(stream.service.definition.requestWindow, limit);
+    return this.unlimited || this.inWindow < Math.min(stream.service.definition.requestWindow, limit);
   }
 
   private send(upstream: Upstream): void {

@@ -37,6 +37,7 @@ export const FEATURES = [
   'saved',
   'delta',
   'marks',
+  'echo',
   'parts',
   'pause',
   'move',
@@ -46,7 +47,7 @@ export const FEATURES = [
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 /** The features in the released type of `Session.peerFeatures`, which must not widen. Test others with `peerHas`. */
-export type ReleasedFeature = Exclude<Feature, 'callers' | 'move' | 'leave' | 'post' | 'retract'>;
+export type ReleasedFeature = Exclude<Feature, 'callers' | 'move' | 'leave' | 'post' | 'retract' | 'echo'>;
 
 /** The session that sends a HELLO or WELCOME. */
 interface Greeter {
@@ -83,6 +84,7 @@ function isListed(feature: Feature, context: SessionContext, { link, isInitiator
   if (feature === 'post') return context.forwardsPost === true;
   if (feature === 'retract') return !isInitiator;
   if (feature === 'parts') return link.needsParts === true;
+  if (feature === 'echo') return context.isRelay === true;
   if (feature === 'marks') return context.isRelay !== true;
   if (feature === 'delta') return isInitiator && !withoutDeltas.has(context);
   return true;

@@ -312,6 +312,8 @@ export class Session extends SendingEnd implements TimerOwner {
   }
 
   private measureTransit(sentAt: number): void {
+    // A relay measures its link with marks of its own, whose answers it could not tell from those of a probe.
+    if (this.context.isRelay === true) return;
     const now = this.context.clock.now();
     const wasLate = this.isLate;
     this.transit ??= new Transit(sentAt, now);

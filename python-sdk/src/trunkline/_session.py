@@ -197,6 +197,8 @@ class Session:
                 self.credit += credit.limit - self._limit
                 self._limit = credit.limit
                 self._host.on_credit()
+        elif item.type == Type.MARK:
+            self.send(Type.MARKED, None, Route(sequence=item.route.sequence))
         elif item.type == Type.RESET:
             self.end(session_lost("the dispatcher has reset the session"))
         elif item.type == Type.BYE:

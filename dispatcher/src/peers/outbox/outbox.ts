@@ -206,6 +206,11 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     this.session.sendWritten(header, written);
   }
 
+  /** Whether a new snapshot waits for its turn among the buffered messages, instead of sharing the credit with them. */
+  protected get queuesSnapshots(): boolean {
+    return false;
+  }
+
   /** Sends a snapshot as credit allows. Live responses for the subscriber are queued until the snapshot is complete. */
   sendSnapshot(member: Recipient, snapshot: Snapshot): void {
     if (this.ending || this.session.state !== 'open') {
@@ -213,7 +218,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
       return;
     }
     const entry = new SnapshotEntry(member, snapshot);
-    const isFirst = entry.older === undefined;
+    const isFirst = entry.older === undefined && !this.queuesSnapshots;
     const isNext = isFirst && !this.congested;
     this.push(entry);
     if (isFirst) this.snapshots.begin(entry);

@@ -55,7 +55,7 @@ export class PacedPort extends SessionPort implements Flushable, TimerOwner {
   /** The most that the link has carried within the horizon, and when. */
   private capacity = FIRST_WINDOW;
   private capacityAt = 0;
-  /** The position up to which responses are sent without confirmation, because an upload holds up the answers. */
+  /** The position up to which responses are sent without confirmation, as while an upload holds up the answers. */
   private granted = 0;
   /** The unanswered marks, oldest first. Undefined if there is none. */
   private marks: Mark[] | undefined = undefined;
@@ -110,6 +110,11 @@ export class PacedPort extends SessionPort implements Flushable, TimerOwner {
   /** The credit that pacing leaves unused. */
   get spare(): number {
     return Math.max(0, Math.min(MAX_SPARE, this.session.credit));
+  }
+
+  /** Lets this many bytes pass without confirmation, for up to a second. */
+  grant(bytes: number): void {
+    this.granted = Math.max(this.granted, this.sent + bytes);
   }
 
   override reserveData(length: number): number {

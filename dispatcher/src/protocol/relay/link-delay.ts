@@ -11,17 +11,11 @@ export class LinkDelay {
   isLate = false;
   private markedAt = Number.NEGATIVE_INFINITY;
   private isWaiting = false;
-  private last = 0;
 
   constructor(
     private readonly session: Session,
     private readonly changed: () => void,
   ) {}
-
-  /** The latest measured delay, or the wait for the next result if that is longer, in ms. */
-  get current(): number {
-    return this.isWaiting ? Math.max(this.last, this.session.lastReceived - this.markedAt) : this.last;
-  }
 
   /** Called when responses have arrived, and when an idle stream is probed. */
   measure(now: number): void {
@@ -34,8 +28,7 @@ export class LinkDelay {
   /** Called when MARKED has arrived. */
   answered(): void {
     this.isWaiting = false;
-    this.last = this.session.lastReceived - this.markedAt;
-    if (this.last < CAUGHT_UP) this.set(false);
+    if (this.session.lastReceived - this.markedAt < CAUGHT_UP) this.set(false);
     // No further response may come that would start the next measurement.
     else if (this.isLate) this.mark(this.session.lastReceived);
   }

@@ -22,7 +22,6 @@ import { noteSource, reportSource, reviewSource } from '../../streams/status/sou
 import { BOUNDARY, forwardLiveReport, markBoundary, updateStatus } from '../../streams/status/stream-status.js';
 import { streamOf } from '../../streams/status/upstream-events.js';
 import type { ProviderMessages } from '../provider-messages.js';
-import { AnswerCongestion } from './answer-congestion.js';
 import { joinUpstream, rejoinUpstream } from './joining.js';
 import { LinkDelay } from './link-delay.js';
 import { beginLoad, followLoad, snapshotLoaded } from './loading.js';
@@ -68,7 +67,6 @@ export class Relay implements RelayPort {
   private readonly resyncs: Resyncs;
   /** Undefined without a session, and if the upstream dispatcher does not answer marks. */
   private delay: LinkDelay | undefined = undefined;
-  private congestion: AnswerCongestion | undefined = undefined;
 
   constructor(
     protected readonly core: Core,
@@ -103,8 +101,6 @@ export class Relay implements RelayPort {
   lost(): void {
     this.peer = undefined;
     this.delay = undefined;
-    this.congestion?.close();
-    this.congestion = undefined;
     for (const request of this.requests.values()) {
       this.savePosition(request);
       this.resyncs.stop(request);
@@ -136,7 +132,6 @@ export class Relay implements RelayPort {
   request(upstream: Upstream): void {
     const { session } = this.peer ?? {};
     if (session === undefined || this.requests.has(upstream.generation)) return;
-    this.congestion ??= this.delay && new AnswerCongestion(this.core, upstream.provider.pacer, this.delay, this.label);
     const request = this.newRequest(upstream);
     const start = request.startFrom(this.takePosition(upstream), streamOf(upstream).status === 'pending');
     this.requests.set(request.id, request);
@@ -462,15 +457,14 @@ export class Relay implements RelayPort {
 
   data(session: Session, batch: Uint8Array, start: number, end: number, count: number): void {
     const request = this.lines.get(readU32(batch, start + OFFSET.line));
-    const flags = batch[start + OFFSET.flags]!;
-    this.delay?.measure(session.lastReceived);
-    this.congestion?.received(end - start, (flags & Flag.FINAL) !== 0, request !== undefined);
     if (request === undefined || this.peer?.session !== session || batch[start + OFFSET.type] !== Type.RESPONSE) {
       this.core.counters.outdated += count;
       session.consume(end - start);
       return;
     }
+    this.delay?.measure(session.lastReceived);
     const { upstream } = request;
+    const flags = batch[start + OFFSET.flags]!;
     if ((flags & Flag.SNAPSHOT_END) !== 0) {
       session.consume(end - start);
       this.snapshotEnded(session, request, readU53(batch, start + OFFSET.sequence));

@@ -1,5 +1,5 @@
 // Reports timeouts to the request queues of providers, and their overload to the operator.
-import type { Provider } from '../../providers/provider.js';
+import type { Upstream } from '../../providers/upstream.js';
 import type { Service } from '../services.js';
 import type { Stream } from '../stream.js';
 
@@ -21,9 +21,9 @@ export function overloadedProvider({ totals: { lastOverload } }: Service, now: n
 }
 
 /** Called for each request that leaves an overloaded queue. Logs one warning per overload. */
-export function noteOverload({ core, service, code }: Stream, { label, relay }: Provider): void {
-  // Requests for another dispatcher wait only for its link, which has its own problem and other remedies.
-  if (relay !== undefined) return;
+export function noteOverload({ core, service, code }: Stream, { provider: { label }, servedBy }: Upstream): void {
+  // A source has other limits and remedies, and reports them itself.
+  if (servedBy === 'runner') return;
   const now = core.roughNow();
   if (overloadedProvider(service, now) === undefined) {
     core.log.warn(

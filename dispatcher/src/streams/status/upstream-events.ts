@@ -24,7 +24,7 @@ export const upstreamEvents: UpstreamEvents = {
   },
 
   requested(upstream) {
-    if (upstream.share.waiting.isOverloaded) noteOverload(streamOf(upstream), upstream.provider);
+    if (upstream.share.waiting.isOverloaded) noteOverload(streamOf(upstream), upstream);
     watchOutage(streamOf(upstream));
   },
 
