@@ -19,7 +19,7 @@ test('TLS handshakes complete near capacity during an overload, and all of them 
     // A client needs some time to finish its side.
     if (now + 50 < (clients.get(socket)?.leavesAt ?? 0) && clients.delete(socket)) completed++;
   });
-  queueHandshakes(server, undefined, { warn() {} });
+  queueHandshakes(Object.assign(server, { address: () => null }), undefined, { warn() {} });
   const arrive = (retries: number) => {
     const socket = new PassThrough();
     socket.write('hello');
