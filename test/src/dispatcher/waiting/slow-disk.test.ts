@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MemoryAmqpBroker } from '../../support/memory-amqp-broker.js';
+import { MemoryCluster } from '../../support/memory-cluster.js';
 import { QUEUE, startQueueSystem } from '../../support/memory-queue-system.js';
 import { CAPACITY, numbered, slowDisk } from './bottlenecks.js';
 import { assertHolds, overload, pause } from './load.js';
@@ -33,10 +34,11 @@ test('an SDK publisher that retries with IDs has distinct messages stored at cap
   const { system, runtime, stored } = await start();
   const publisher = system.provider();
   const attempt = (number: number) => publisher.publish(QUEUE, numbered(number), { id: `${number}`, timeoutMs: 5000 });
-  // How many are confirmed within the short timeout depends on the buffers between the publisher and the disk.
   const storedRate = pause(runtime, 20_000).then(() => stored.length / 20);
-  const { after } = await overload(t, runtime, { capacity: CAPACITY, attempt });
+  const { during, after } = await overload(t, runtime, { capacity: CAPACITY, attempt });
   assert.ok((await storedRate) >= 0.8 * CAPACITY, `${await storedRate} messages per second were stored`);
+  // Through another node, confirmations come too late for this timeout until the overload ends.
+  if (!(system.server instanceof MemoryCluster)) assert.ok(during >= 0.7, `${during} of the capacity was confirmed`);
   assert.equal(after, 1);
   assert.equal(new Set(stored).size, stored.length);
 });
