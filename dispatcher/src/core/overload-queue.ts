@@ -90,7 +90,7 @@ export class OverloadQueue<Item> {
     if (this.size === 0) this.reset();
   }
 
-  /** Records the first reply to an item. A call that goes on after it can still time out. */
+  /** Records the first reply to an item. A call that continues after it can still time out. */
   answered(item: Item): void {
     if (this.isRunning(item)) this.outcomes++;
   }

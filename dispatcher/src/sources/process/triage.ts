@@ -3,7 +3,7 @@ import { drawTicket } from './line.js';
 import type { Outlet } from './outlet.js';
 import type { SourceStatistics } from './source.js';
 
-/** A queue is overloaded once this many starts have been in vain within `STARTS` starts. */
+/** A queue is overloaded once clients have abandoned this many of the last `STARTS` started requests. */
 const LOSSES = 8;
 const STARTS = 32;
 /** The queue is not to blame for a loss if the client has spent less than this share of its time in it. */
@@ -119,7 +119,7 @@ export class Triage<Item> {
   start(item: Item): void {
     const wait = this.waits.get(item);
     if (wait === undefined) return;
-    // A spare turn is expected to be in vain.
+    // A request that gets a spare turn is expected to time out.
     const isSpare = this.overload !== undefined && (this.setAside.has(item) || this.deserted.has(item));
     this.delete(item);
     if (isSpare || this.waits.size === 0) return;
