@@ -466,6 +466,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     }
     upstream.sibling = undefined;
     this.service.totals.reviewOrigin(this);
+    this.failover?.left(upstream);
     upstream.close(cancel);
     this.source?.report(upstream, undefined);
     this.completeness?.left(upstream);

@@ -385,7 +385,7 @@ export class Relay implements RelayPort {
     const joined = readU53(batch, at + OFFSET.sequence);
     if (request.notice !== '') request.notice = 'TIMEOUT';
     // Exchanging one outage for another could replace the retained responses with older ones.
-    const isAlsoDown = answer.status === 'stale' && joined > 0 && stream.failover?.kept?.state === 'live';
+    const isAlsoDown = answer.status === 'stale' && joined > 0 && stream.failover?.keepsOutage === true;
     if ((isAlsoDown || request.isUnrelatedAndStale(answer)) && stream.failover?.skip(upstream)) return;
     stream.failover?.choose(upstream);
     const isNew = stream.status === 'pending';

@@ -18,6 +18,7 @@ import { type Ending, isSuccess, requestBackoff, type Upstream } from '../../pro
 import { hasCall } from '../answers/calls.js';
 import { askSendHandler, warnOnce } from '../provider-choice.js';
 import type { Stream } from '../stream.js';
+import { type FailoverEvent, fallbackOf, nextFailoverState, SEARCHING } from './failover-state.js';
 
 const REJECTED = 'a standby has rejected a request, which keeps waiting for its first provider';
 /** Maximum length of a rejection in a notice or log line, in characters. */
@@ -26,41 +27,73 @@ const MAX_REJECTION = 200;
 /** Number of times that the backoff doubles. It stays short, because a relay does not report a new provider. */
 const MAX_DOUBLINGS = 2;
 
+/**
+ * Why the stream searches. The cause only advances.
+ * - `provider`: a provider is unresponsive, or has no handler or provider.
+ * - `outage`: `failoverAfter` has expired, so the search may cancel a subscription that would recover.
+ * - `leftOutage`: the stream has moved since then, and so misses the changes made during the outage.
+ */
+type Cause = 'provider' | 'outage' | 'leftOutage';
+
 /** A stream's search for a provider. It exists from the first failure until the stream has been served for a while. */
 export class Failover implements TimerOwner {
+  private state = SEARCHING;
+  private cause: Cause = 'provider';
   /** The providers that have failed in this round. */
   private readonly tried = new Map<Provider, 'unserved' | 'skipped' | 'rejected'>();
   /** The last error that has not ended the stream. */
   rejection: string | undefined = undefined;
-  private waitsAt: Provider | undefined = undefined;
-  private lastKept: Upstream | undefined = undefined;
   private rounds = 0;
-  /** `outage` once `failoverAfter` has expired, so that the search may have cancelled a subscription that would recover. */
-  cause: 'provider' | 'outage' = 'provider';
-  /** Whether the stream has moved since `failoverAfter` expired. It then misses the changes made during the outage. */
-  hasLeftOutage = false;
+  /** Begins the next round, or ends the search if the stream is served. */
   private readonly timer = new Timer(this);
 
   constructor(private readonly stream: Stream) {}
 
-  /** The stale subscription, or the request at the primary, that the stream keeps while it asks one other provider at a time. */
-  get kept(): Upstream | undefined {
-    return this.lastKept?.state === 'closed' ? undefined : this.lastKept;
+  private apply(event: FailoverEvent): void {
+    this.state = nextFailoverState(this.state, event);
+  }
+
+  private get fallback(): Upstream | undefined {
+    return fallbackOf(this.state);
+  }
+
+  /** Whether an upstream subscription only stays open while the stream asks other providers. */
+  isFallback(upstream: Upstream): boolean {
+    return upstream === this.fallback;
+  }
+
+  get hasFallback(): boolean {
+    return this.fallback !== undefined;
+  }
+
+  /** Whether the stream keeps its subscription at a relay that has a provider, but reports an outage. */
+  get keepsOutage(): boolean {
+    return this.state.name === 'keeping' && this.state.subscription.state === 'live';
+  }
+
+  get isCausedByOutage(): boolean {
+    return this.cause !== 'provider';
+  }
+
+  get hasLeftOutage(): boolean {
+    return this.cause === 'leftOutage';
   }
 
   /** The first provider that had no handler, until another one responds. `failoverAfter` has its own rules for that. */
   private get primary(): Provider | undefined {
-    return this.waitsAt?.up && this.stream.service.definition.failoverAfter === undefined ? this.waitsAt : undefined;
+    const { waitsAt } = this.state;
+    return waitsAt?.up && this.stream.service.definition.failoverAfter === undefined ? waitsAt : undefined;
   }
 
   /** @param isWaiting Whether the request is pending at the provider, as opposed to a subscription that is stale. */
   unserved(upstream: Upstream, isWaiting: boolean): void {
     const { provider } = upstream;
     const isOnly = this.stream.upstreams.length === 1;
-    if (upstream === this.kept && !isOnly) return;
-    if (isOnly && upstream.servedBy === 'dispatcher' && upstream.state === 'stale') this.lastKept = upstream;
-    else if (isOnly && isWaiting) this.lastKept = undefined;
-    if (isWaiting && !this.waitsAt?.up) this.waitsAt = provider;
+    if (upstream === this.fallback && !isOnly) return;
+    if (isOnly && upstream.servedBy === 'dispatcher' && upstream.state === 'stale')
+      this.apply({ kind: 'keep', subscription: upstream });
+    else if (isOnly && isWaiting) this.apply({ kind: 'release' });
+    if (isWaiting) this.apply({ kind: 'wait', provider });
     this.tried.set(provider, 'unserved');
     this.advance(upstream, provider);
   }
@@ -68,14 +101,15 @@ export class Failover implements TimerOwner {
   /** @param failed The providers not to try in this round. */
   outlasted(upstream: Upstream, failed: readonly Provider[]): void {
     const { stream } = this;
-    this.cause = 'outage';
+    if (!this.isCausedByOutage) this.cause = 'outage';
     if (stream.upstreams.length === 1) {
       // Cancelling would interrupt the upstream dispatcher's own failover. Only a relay is certain to accept the request,
       // and so to end the kept subscription, before it responds.
       const hasOnlyRelays = stream.service.candidates(stream.code).every(({ relay }) => relay !== undefined);
-      this.lastKept = hasOnlyRelays && upstream.state === 'live' ? upstream : undefined;
+      if (hasOnlyRelays && upstream.state === 'live') this.apply({ kind: 'keep', subscription: upstream });
+      else this.apply({ kind: 'release' });
     }
-    if (this.waitsAt === upstream.provider) this.waitsAt = undefined;
+    if (this.state.waitsAt === upstream.provider) this.apply({ kind: 'stopWaiting' });
     for (const provider of failed) if (!this.tried.has(provider)) this.tried.set(provider, 'unserved');
     this.advance(upstream, upstream.provider);
   }
@@ -84,7 +118,7 @@ export class Failover implements TimerOwner {
   skipsRejection(upstream: Upstream, ending: Ending): boolean {
     const { stream } = this;
     const { provider, state } = upstream;
-    const place = this.kept?.provider ?? this.waitsAt;
+    const place = this.fallback?.provider ?? this.state.waitsAt;
     if (state !== 'requested' && this.primary === undefined) return false;
     if (isSuccess(ending) || !place?.up || place === provider) return false;
     if (!this.skip(upstream, 'rejected')) return false;
@@ -95,26 +129,26 @@ export class Failover implements TimerOwner {
 
   /** Leaves a provider at which the stream cannot wait. Returns false if there is no other. */
   skip(upstream: Upstream, outcome: 'skipped' | 'rejected' = 'skipped'): boolean {
-    const { stream, tried, kept } = this;
-    if (upstream === kept || !mayMove(stream, upstream)) return false;
+    const { stream, tried, fallback } = this;
+    if (upstream === fallback || !mayMove(stream, upstream)) return false;
     tried.set(upstream.provider, outcome);
     const other =
-      kept?.provider ??
+      fallback?.provider ??
       responsiveProviders(stream).find((provider) => (tried.get(provider) ?? 'unserved') === 'unserved');
     if (other !== undefined) this.advance(upstream, other);
     return other !== undefined;
   }
 
-  /** @param fallback Where to wait between rounds if `waitsAt` is unavailable. */
-  private advance(upstream: Upstream, fallback: Provider): void {
-    const { stream, tried, kept, primary } = this;
-    if (kept !== undefined) tried.set(kept.provider, 'unserved');
+  /** @param lastResort Where to wait between rounds if `waitsAt` is unavailable. */
+  private advance(upstream: Upstream, lastResort: Provider): void {
+    const { stream, tried, fallback, primary } = this;
+    if (fallback !== undefined) tried.set(fallback.provider, 'unserved');
     const responsive = responsiveProviders(stream);
     const open = responsive.filter((provider) => !tried.has(provider));
     const untried = primary !== undefined && open.includes(primary) ? [primary] : open;
-    const waitsAt = responsive.find((each) => each === this.waitsAt && tried.get(each) === 'unserved');
+    const waitsAt = responsive.find((each) => each === this.state.waitsAt && tried.get(each) === 'unserved');
     // A send handler may decline the others, and the request then keeps waiting.
-    const canWait = (waitsAt !== undefined && kept === undefined) || (this.cause === 'outage' && !fallback.busy);
+    const canWait = (waitsAt !== undefined && fallback === undefined) || (this.isCausedByOutage && !lastResort.busy);
     const mayDecline = canWait && untried.length > 0;
     const next = mayDecline ? askSendHandler(stream.service, stream, untried) : untried;
     if (next.length > 0) {
@@ -123,7 +157,7 @@ export class Failover implements TimerOwner {
       return;
     }
     this.scheduleRound();
-    const place = kept?.provider ?? waitsAt ?? fallback;
+    const place = fallback?.provider ?? waitsAt ?? lastResort;
     if (place !== upstream.provider) this.move(upstream, [place]);
   }
 
@@ -150,13 +184,14 @@ export class Failover implements TimerOwner {
       this.choose(standby);
       return;
     }
-    if (this.kept !== undefined || (hasCall(stream) && !isDown)) return;
+    if (this.fallback !== undefined || (hasCall(stream) && !isDown)) return;
     if (!mayMove(stream, standby) || !responsiveProviders(stream).includes(primary)) return;
     if (stream.isDetached || stream.linger?.isUnused) return;
     if (primary.relay !== undefined) {
       // A relay does not report a new provider, so the request has to wait there as well.
       stream.assign(stream.service.candidates(stream.code, [primary]));
-      this.lastKept = stream.upstreamOf(primary);
+      const request = stream.upstreamOf(primary);
+      if (request !== undefined) this.apply({ kind: 'return', request });
     } else if (!this.tried.has(primary)) {
       if (standby.state === 'live') standby.markStale('returning to the first provider');
       else this.move(standby, [primary]);
@@ -168,20 +203,25 @@ export class Failover implements TimerOwner {
   private move(upstream: Upstream, eligible: readonly Provider[]): void {
     const { stream } = this;
     // A provider may have started the call since the relay's notice, so the move waits for the relay's refusal.
-    if (upstream !== this.kept && hasCall(stream) && upstream.provider.relay?.retract(upstream)) {
+    if (upstream !== this.fallback && hasCall(stream) && upstream.provider.relay?.retract(upstream)) {
       this.scheduleRound();
       return;
     }
-    this.hasLeftOutage = this.cause === 'outage';
-    if (upstream !== this.kept) stream.leaveUpstream(upstream, true);
+    if (this.isCausedByOutage) this.cause = 'leftOutage';
+    if (upstream !== this.fallback) stream.leaveUpstream(upstream, true);
     stream.assign(stream.service.candidates(stream.code, eligible));
   }
 
-  /** Decides between the kept subscription and the other one, and cancels the loser. */
+  /** Decides between the fallback and the other upstream subscription, and cancels the loser. */
   choose(upstream: Upstream): void {
-    if (this.kept === undefined) return;
-    this.lastKept = undefined;
+    if (this.fallback === undefined) return;
+    this.apply({ kind: 'release' });
     for (const other of this.stream.upstreams) if (other !== upstream) this.stream.leaveUpstream(other, true);
+  }
+
+  /** Called when one of the stream's upstream subscriptions closes. */
+  left(upstream: Upstream): void {
+    if (this.isFallback(upstream)) this.apply({ kind: 'release' });
   }
 
   /** Makes a provider eligible again in this round. */
@@ -191,19 +231,20 @@ export class Failover implements TimerOwner {
   }
 
   accepted(upstream: Upstream): void {
-    if (upstream === this.kept || upstream.provider === this.primary || !this.awaitsStandby) this.served(upstream);
+    if (upstream === this.fallback || upstream.provider === this.primary || !this.awaitsStandby) this.served(upstream);
     else this.choose(upstream);
   }
 
   responded(upstream: Upstream): void {
-    if (this.waitsAt !== undefined && upstream !== this.kept && upstream.state !== 'stale') this.served(upstream);
+    if (this.state.waitsAt !== undefined && upstream !== this.fallback && upstream.state !== 'stale')
+      this.served(upstream);
   }
 
   /** The round continues for a while, because providers that answer and then fail at once would cause a busy loop. */
   served(upstream: Upstream): void {
     const { core, service } = this.stream;
     this.choose(upstream);
-    this.waitsAt = undefined;
+    this.apply({ kind: 'stopWaiting' });
     core.context.timers.start(this.timer, service.definition.resendAfter);
   }
 
@@ -227,7 +268,7 @@ export class Failover implements TimerOwner {
         if (outcome !== 'rejected' || !hasCall(stream)) this.tried.delete(provider);
       if (stream.hasLiveUpstream && !stream.outage?.isOngoing) {
         // A reload that adds `failoverAfter` ends the wait at the primary.
-        if (this.kept !== undefined && this.kept.state !== 'live') stream.leaveUpstream(this.kept, true);
+        if (this.fallback !== undefined && this.fallback.state !== 'live') stream.leaveUpstream(this.fallback, true);
         this.close();
       }
       reviewFailover(stream);
@@ -247,7 +288,7 @@ export const responsiveProviders = (stream: Stream): Provider[] =>
 
 /** Returns a stream's upstream subscriptions, without the one that it keeps while it asks another provider. */
 export const attemptsOf = ({ upstreams, failover }: Stream): Upstream[] =>
-  upstreams.length > 1 ? upstreams.filter((upstream) => upstream !== failover?.kept) : upstreams;
+  upstreams.length > 1 ? upstreams.filter((upstream) => !failover?.isFallback(upstream)) : upstreams;
 
 /** In a cluster, only the stream's owner fails over. With the send handler `all`, every provider is asked already. */
 function mayMove({ core, service, code }: Stream, { provider }: Upstream): boolean {

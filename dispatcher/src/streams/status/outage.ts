@@ -70,7 +70,7 @@ export class OutageWatch implements TimerOwner {
     this.visited = [...this.visited.filter((other) => other.up && other !== provider), provider];
     const live = stream.upstreams.find((each) => each.state === 'live');
     if (live === undefined) return;
-    const isKept = live === stream.failover?.kept;
+    const isKept = stream.failover?.isFallback(live) === true;
     if (before === 'unanswered' && !isKept) this.answeredAt = this.since;
     if (state === 'none') stream.failover?.served(live);
     else if (!isKept) stream.failover?.continueRound();

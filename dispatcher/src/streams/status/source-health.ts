@@ -251,7 +251,7 @@ export function isRetried(stream: Stream, upstream: Upstream, { code, retryable 
   const { service, completeness, failover } = stream;
   if (retryable === true && (service.definition.retry !== undefined || upstream.servedBy === 'table')) return true;
   // A handler that starts during an outage is likely to fail, whereas the one that it replaces would have recovered.
-  if (failover?.cause === 'outage' && !(hasCall(stream) && hasOnlyCalls(stream)))
+  if (failover?.isCausedByOutage && !(hasCall(stream) && hasOnlyCalls(stream)))
     return retryable === true || FAILURES.includes(code);
   // A refetch follows a gap closely, when the source is likely to be still down. It must not end a stream that worked.
   return completeness?.isRefetching === true && upstream.servedBy === 'handler' && FAILURES.includes(code);

@@ -58,7 +58,7 @@ export const upstreamEvents: UpstreamEvents = {
   lost(upstream, reason) {
     const stream = streamOf(upstream);
     const { provider } = upstream;
-    const isSearching = stream.failover?.kept !== undefined;
+    const isSearching = stream.failover?.hasFallback === true;
     // Send CANCEL, because a provider that withdrew the code may still be running the handler.
     stream.leaveUpstream(upstream, true);
     if (joinsProviders(stream) && provider.relay === undefined) breakAnswer(stream);
