@@ -9,6 +9,7 @@ import {
   type TrunklineError,
   Type,
 } from '@trunkline/proto';
+import { NO_LINE, NO_SERVICE } from '@trunkline/proto/internal/header-values';
 import { NODE } from './access/access.js';
 import { answerAdmin } from './admin/code-zero.js';
 import type { Modules } from './modules.js';
@@ -130,15 +131,15 @@ export class MessageRouter {
         subscriptions.detach(peer, batch, at);
         return;
       case Type.SYNC:
-        if (readU32(batch, at + OFFSET.line) === 0) providers.control(peer, type, batch, at);
+        if (readU32(batch, at + OFFSET.line) === NO_LINE) providers.control(peer, type, batch, at);
         else subscriptions.sync(peer, batch, at);
         return;
       case Type.STATUS:
-        if (readU32(batch, at + OFFSET.code) === 0) sourceRunners.report(peer, batch, at);
+        if (readU32(batch, at + OFFSET.code) === NO_SERVICE) sourceRunners.report(peer, batch, at);
         else if (!sourceRunners.demand.receive(peer, batch, at)) providers.control(peer, type, batch, at);
         return;
       case Type.AGAIN:
-        if (readU32(batch, at + OFFSET.code) === 0) this.modules.departures?.foundRefuge(peer);
+        if (readU32(batch, at + OFFSET.code) === NO_SERVICE) this.modules.departures?.foundRefuge(peer);
         else clustering.control(peer, type, batch, at);
         return;
       case Type.SHARE:

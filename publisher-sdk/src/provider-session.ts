@@ -21,6 +21,7 @@ import {
   type WaitingEvent,
   writeHeader,
 } from '@trunkline/proto';
+import { NO_LINE, NO_SERVICE, UpstreamCancel, UpstreamRequest } from '@trunkline/proto/internal/header-values';
 import { type Backlog, Backlogs } from './backlogs.js';
 import type { Cleanups } from './cleanups.js';
 import { ProviderSubscription } from './provider-subscription.js';
@@ -282,8 +283,8 @@ export class ProviderSession {
         return true;
       case Type.SYNC:
         // With a request ID, it is meant for a client that shares the connection.
-        if (readU32(batch, at + OFFSET.line) !== 0) return false;
-        this.session.send({ type, sequence: readU53(batch, at + OFFSET.sequence) });
+        if (readU32(batch, at + OFFSET.line) !== NO_LINE) return false;
+        this.session.send({ type, line: NO_LINE, sequence: readU53(batch, at + OFFSET.sequence) });
         return true;
       case Type.PROBE_REPLY:
         this.known(batch, at)?.probed();
@@ -331,7 +332,7 @@ export class ProviderSession {
       this.notProvided({ code, line, generation });
       return;
     }
-    const isTable = readU53(batch, at + OFFSET.sequence) === 1;
+    const isTable = readU53(batch, at + OFFSET.sequence) === UpstreamRequest.TABLE;
     const subscription = new ProviderSubscription(this, registration, code, line, generation, request.key, isTable);
     this.subscriptions.set(line, subscription);
     this.side.counted(code, 1);
@@ -351,7 +352,7 @@ export class ProviderSession {
     const current = subscription ?? this.backlogs.of(line);
     if (current === undefined || isNewerGeneration(current.generation, readU32(batch, at + OFFSET.generation))) return;
     this.discardBacklog(line);
-    if (readU53(batch, at + OFFSET.sequence) === 1) subscription?.abandon(UNSUBSCRIBED);
+    if (readU53(batch, at + OFFSET.sequence) === UpstreamCancel.DETACHED) subscription?.abandon(UNSUBSCRIBED);
     else subscription?.finish(UNSUBSCRIBED);
   }
 
@@ -372,7 +373,7 @@ export class ProviderSession {
    * the header contains a service code, because such a NOTICE is for the subscriber client.
    */
   private receiveNotice(batch: Uint8Array, at: number): boolean {
-    if (readU32(batch, at + OFFSET.code) !== 0) return false;
+    if (readU32(batch, at + OFFSET.code) !== NO_SERVICE) return false;
     const notice = this.session.decode(payload.notice, batch, at);
     if (notice === undefined) return true;
     const { code, message } = notice;

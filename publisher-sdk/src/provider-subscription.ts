@@ -16,6 +16,7 @@ import {
   text,
   warnOnce,
 } from '@trunkline/proto';
+import { StaleKind } from '@trunkline/proto/internal/header-values';
 import { bindOnUse } from './bound-methods.js';
 import { type Deferred, deferred } from './deferred.js';
 import { handlerFailure, isReason } from './handler-failure.js';
@@ -66,8 +67,6 @@ const Fact = {
 /** Maximum number of codes of a range for which a handler's end-of-keys markers are remembered. */
 const MAX_MARKED_CODES = 10_000;
 const MAX_REASON = 256;
-/** The `sequence` of a STATUS that leaves the request subject to the service's deadline (PROTOCOL.md §26). */
-const NOT_ACCEPTED = 1;
 const WAITING = 'waiting for the previous handler to stop and the new one to start';
 /** The usual end of a request. Capturing a stack trace for each would take a third of the time of a call. */
 const COMPLETED = new TrunklineError('COMPLETED');
@@ -177,7 +176,7 @@ export class ProviderSubscription implements Subscription {
     if (this.has(Fact.DELAYED) || !this.peer.takes('source')) return;
     this.flags |= Fact.DELAYED;
     this.sendControl(
-      { type: Type.STATUS, sequence: NOT_ACCEPTED },
+      { type: Type.STATUS, sequence: StaleKind.NOT_ACCEPTED },
       payload.status.encode({ state: 'stale', reason: WAITING }),
     );
     this.announceLoad();

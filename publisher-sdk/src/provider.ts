@@ -18,6 +18,7 @@ import {
   Type,
   type WaitingEvent,
 } from '@trunkline/proto';
+import { NO_SERVICE } from '@trunkline/proto/internal/header-values';
 import { guardedLog } from '@trunkline/proto/internal/thrown';
 import { Cleanups } from './cleanups.js';
 import type { TableHandler } from './provided-table.js';
@@ -231,7 +232,7 @@ export class Provider implements AsyncDisposable {
     const bytes = payload.sourceReport.encode({ sources: sources.slice(0, payload.MAX_REPORTED_SOURCES) });
     for (const session of this.sessions.keys()) {
       if (session.peerFeatures.includes('source') && bytes.length < session.peerMaxMessage / 2)
-        session.send({ type: Type.STATUS }, bytes);
+        session.send({ type: Type.STATUS, code: NO_SERVICE }, bytes);
     }
   }
 

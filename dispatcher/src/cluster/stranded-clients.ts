@@ -1,4 +1,5 @@
 import { Timer, type TimerOwner, Type } from '@trunkline/proto';
+import { LeaveCause, NO_SERVICE } from '@trunkline/proto/internal/header-values';
 import type { Peer } from '../peers/peer.js';
 import { Consumer } from '../protocol/consumer.js';
 import { StreamMember } from '../streams/delivery/member.js';
@@ -67,7 +68,7 @@ export class StrandedClients implements TimerOwner {
       const interval = Math.min(MAX_INTERVAL_MS, Math.max(MIN_INTERVAL_MS, (now - first) / 4));
       this.asked.set(peer, { first, next: now + interval });
       peer.mayMoveUntil = now + MOVE_MS;
-      session.send({ type: Type.AGAIN });
+      session.send({ type: Type.AGAIN, code: NO_SERVICE, sequence: LeaveCause.CUT_OFF });
     } else if (uses.size === 1 && uses.has('waiting') && now - peer.since > this.lease / 2) {
       // An older client moves only when its session ends, so it must have nothing to lose.
       peer.isInterrupted = true;

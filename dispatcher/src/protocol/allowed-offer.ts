@@ -1,4 +1,5 @@
 import { payload, Type } from '@trunkline/proto';
+import { NO_SERVICE } from '@trunkline/proto/internal/header-values';
 import type { Peer } from '../peers/peer.js';
 import type { OfferedRange } from '../providers/offers.js';
 
@@ -25,7 +26,7 @@ export function allowedOffer(peer: Peer, offer: OfferedCodes): OfferedCodes {
   const more = refused.length > 1 ? ` and ${refused.length - 1} more of the offered codes` : '';
   if (peer.session.peerFeatures.includes('notice')) {
     const fields = { ranges: refused.flatMap(({ from, to }) => [from, to]), code, message: message + more };
-    peer.session.send({ type: Type.NOTICE }, payload.notice.encode(fields));
+    peer.session.send({ type: Type.NOTICE, code: NO_SERVICE }, payload.notice.encode(fields));
   }
   return { codes: offer.codes.filter((each) => role.allows('provide', each)), ranges };
 }

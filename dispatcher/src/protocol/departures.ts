@@ -1,4 +1,5 @@
 import { paramsKey, type payload, Timer, type TimerOwner, TrunklineError, Type } from '@trunkline/proto';
+import { LeaveCause, NO_SERVICE } from '@trunkline/proto/internal/header-values';
 import { NODE, type Principal } from '../access/access.js';
 import type { Core } from '../core/core.js';
 import { DataInFlight } from '../peers/data-in-flight.js';
@@ -13,8 +14,6 @@ import type { Stream } from '../streams/stream.js';
 const TICK_MS = 100;
 /** A client is asked again after as much time as has passed since it was first asked, but at least this, in ms. */
 const MIN_INTERVAL_MS = 1000;
-/** The `sequence` of an AGAIN that announces a shutdown. */
-const STOPPING = 1;
 
 export interface DepartureHost {
   readonly core: Core;
@@ -127,7 +126,7 @@ export class Departures implements TimerOwner {
     const { first = now, next = peer.since + TICK_MS } = this.asked.get(peer) ?? {};
     if (now < next || !peer.session.peerHas('leave')) return;
     this.asked.set(peer, { first, next: now + Math.max(MIN_INTERVAL_MS, now - first) });
-    peer.session.send({ type: Type.AGAIN, sequence: STOPPING });
+    peer.session.send({ type: Type.AGAIN, code: NO_SERVICE, sequence: LeaveCause.STOPPING });
   }
 
   close(): void {

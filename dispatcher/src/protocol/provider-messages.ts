@@ -9,6 +9,7 @@ import {
   readU53,
   Type,
 } from '@trunkline/proto';
+import { StaleKind } from '@trunkline/proto/internal/header-values';
 import type { Core } from '../core/core.js';
 import { CreditHold, type CreditTaker } from '../peers/outbox/credit-hold.js';
 import type { Peer } from '../peers/peer.js';
@@ -159,7 +160,8 @@ export class ProviderMessages {
     const fields = upstream && peer.session.decode(payload.status, batch, at);
     if (upstream === undefined || fields === undefined) return;
     const { lastReceived } = peer.session;
-    upstream.awaitsHandler = fields.state === 'stale' && readU53(batch, at + OFFSET.sequence) === 1;
+    upstream.awaitsHandler =
+      fields.state === 'stale' && readU53(batch, at + OFFSET.sequence) === StaleKind.NOT_ACCEPTED;
     if (fields.state === 'stale') reportSource(streamOf(upstream), upstream, fields.reason);
     else streamOf(upstream).source?.heard(lastReceived, upstream);
     upstream.answerReceived(lastReceived);

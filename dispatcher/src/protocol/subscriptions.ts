@@ -1,4 +1,5 @@
 import { OFFSET, payload, readU32, readU53, type Session, sameBytes, TrunklineError, Type } from '@trunkline/proto';
+import { RelayCancel, StreamUse } from '@trunkline/proto/internal/header-values';
 import { NODE } from '../access/access.js';
 import type { Core } from '../core/core.js';
 import type { FormerPeers } from '../peers/former-peers.js';
@@ -81,7 +82,7 @@ export class Subscriptions {
   cancel(peer: Peer, session: Session, batch: Uint8Array, at: number): void {
     const fields = session.decode(payload.cancel, batch, at);
     if (fields === undefined) return;
-    if (peer.isDownstream && readU53(batch, at + OFFSET.sequence) === 1) {
+    if (peer.isDownstream && readU53(batch, at + OFFSET.sequence) === RelayCancel.IF_UNSERVED) {
       this.retract(peer, readU32(batch, at + OFFSET.code), fields.request);
       return;
     }
@@ -127,7 +128,7 @@ export class Subscriptions {
   idle(peer: Peer, batch: Uint8Array, at: number): void {
     const member = peer.requests.get(readU32(batch, at + OFFSET.line));
     if (!(member instanceof StreamMember) || member.requestCount > 1) return;
-    member.lane.stream.ensureLinger().setIdle(member, readU53(batch, at + OFFSET.sequence) !== 0);
+    member.lane.stream.ensureLinger().setIdle(member, readU53(batch, at + OFFSET.sequence) !== StreamUse.IN_USE);
   }
 
   private subscribe(peer: Peer, code: number, fields: payload.KeyedRequest, admission: Admission): void {

@@ -1,4 +1,5 @@
 import { type ErrorCode, payload, Type } from '@trunkline/proto';
+import { NO_SERVICE } from '@trunkline/proto/internal/header-values';
 import type { Peer } from '../peers/peer.js';
 import type { OfferedRange } from '../providers/offers.js';
 import type { Provider } from '../providers/provider.js';
@@ -96,7 +97,7 @@ function notify(session: Peer['session'], found: ReadonlyMap<Reason, readonly Of
   for (const [{ code, text }, list] of found) {
     if (list.length === 0) continue;
     const fields = { ranges: list.flatMap(({ from, to }) => [from, to]), code, message: `${text} ${namesOf(list)}` };
-    session.send({ type: Type.NOTICE }, payload.notice.encode(fields));
+    session.send({ type: Type.NOTICE, code: NO_SERVICE }, payload.notice.encode(fields));
   }
 }
 

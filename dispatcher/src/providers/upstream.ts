@@ -9,6 +9,7 @@ import {
   TrunklineError,
   Type,
 } from '@trunkline/proto';
+import { UpstreamCancel, UpstreamRequest } from '@trunkline/proto/internal/header-values';
 import { exponentialDelay } from '../core/backoff.js';
 import type { Core } from '../core/core.js';
 import type { ProbeListener } from '../handlers/handlers.js';
@@ -297,7 +298,7 @@ export class Upstream extends Timer {
       return;
     }
     const { session } = this.provider;
-    const sequence = stream.isTable && session?.peerFeatures.includes('load') ? 1 : 0;
+    const sequence = stream.isTable && session?.peerFeatures.includes('load') ? UpstreamRequest.TABLE : UpstreamRequest.PLAIN;
     session?.sendWritten(
       { type, code: stream.code, line: stream.line, generation, sequence },
       payload.writeUpstream(stream.params),
@@ -495,7 +496,8 @@ export class Upstream extends Timer {
       const { stream, generation } = this;
       this.provider.cancels++;
       const { session } = this.provider;
-      const sequence = mayHang && session?.peerFeatures.includes('detach') ? 1 : 0;
+      const sequence =
+        mayHang && session?.peerFeatures.includes('detach') ? UpstreamCancel.DETACHED : UpstreamCancel.PLAIN;
       session?.send({ type: Type.CANCEL, code: stream.code, line: stream.line, generation, sequence });
     }
     const { waiting } = this.share;

@@ -11,6 +11,7 @@ import {
 import { Timer, type TimerOwner } from '../timers.js';
 import { Waiters } from '../waiters.js';
 import { OFFSET, readU32, readU53, Type } from '../wire/header.js';
+import { LeaveCause, NO_SERVICE } from '../wire/header-values.js';
 import * as payload from '../wire/payload.js';
 import type { ShownCredentials } from './greeting.js';
 import { Session } from './session.js';
@@ -472,8 +473,8 @@ export class Connection implements TimerOwner {
       this.expires(session, session.decode(payload.expiry, batch, at));
       return;
     }
-    if (type === Type.AGAIN && readU32(batch, at + OFFSET.code) === 0) {
-      const isStopping = readU53(batch, at + OFFSET.sequence) !== 0;
+    if (type === Type.AGAIN && readU32(batch, at + OFFSET.code) === NO_SERVICE) {
+      const isStopping = readU53(batch, at + OFFSET.sequence) !== LeaveCause.CUT_OFF;
       for (const index of this.options.addresses.keys()) void this.scout(session, index, isStopping);
       return;
     }
@@ -497,7 +498,7 @@ export class Connection implements TimerOwner {
     if (!isRefuge || session.state !== 'open') return;
     this.refuge ??= index;
     // A stopping dispatcher ends the session itself, once no work is in progress.
-    if (isStopping) session.send({ type: Type.AGAIN });
+    if (isStopping) session.send({ type: Type.AGAIN, code: NO_SERVICE });
     else session.close('SESSION_LOST', 'the node is cut off from its cluster', true);
   }
 

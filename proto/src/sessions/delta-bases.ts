@@ -1,5 +1,6 @@
 import { applyDelta } from '../wire/fossil-delta.js';
 import { bodyStart, OFFSET, readU32, readU53, writeU32 } from '../wire/header.js';
+import { ALL_SLOTS } from '../wire/header-values.js';
 
 /**
  * What a DELTA message asks for in its `generation` field (PROTOCOL.md §35).
@@ -48,7 +49,7 @@ export class DeltaBases {
     this.step = 0;
     const slots = this.lines.get(this.line);
     if (slots === undefined) return;
-    for (const slot of this.slot === 0 ? slots.keys() : [this.slot]) this.drop(slots, slot);
+    for (const slot of this.slot === ALL_SLOTS ? slots.keys() : [this.slot]) this.drop(slots, slot);
     if (slots.size === 0) this.lines.delete(this.line);
   }
 

@@ -23,7 +23,7 @@ from ._session import Session, decode
 from ._subscribing import Call, Stream, SubscribeOptions, Subscription
 from ._table_state import TableOptions, TableState
 from ._tables import Table
-from ._wire import Frame, Run, Type
+from ._wire import NO_SERVICE, Frame, Run, Type
 
 Function = TypeVar("Function", bound=Callable[..., object])
 V = TypeVar("V")
@@ -104,7 +104,7 @@ class Router:
                 self.publisher.on_again(item.route)
             else:
                 self.requests.on_again(again.request)
-        elif item.type == Type.NOTICE and item.route.code == 0 and (notice := decode(payloads.Notice, item)):
+        elif item.type == Type.NOTICE and item.route.code == NO_SERVICE and (notice := decode(payloads.Notice, item)):
             if notice.code:
                 log.warning("%s: %s", notice.code, notice.message)
             else:

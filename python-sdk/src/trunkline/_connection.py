@@ -25,7 +25,7 @@ from ._errors import (
 from ._links import LINGER, Address, Link, parse_address
 from ._session import Session, decode, session_lost
 from ._tokens import TokenFunction, TokenRenewal, fetch_token
-from ._wire import MAX_BATCH, Frame, Run, Type
+from ._wire import CUT_OFF, MAX_BATCH, NO_SERVICE, Frame, Route, Run, Type
 from ._zmtp import open_zmtp
 
 FEATURES = (
@@ -151,8 +151,8 @@ class Attempt:
         self.session.tick()
 
     def on_message(self, item: Frame | Run) -> None:
-        if isinstance(item, Frame) and item.type == Type.AGAIN and item.route.code == 0:
-            self.is_peer_stopping = item.route.sequence != 0
+        if isinstance(item, Frame) and item.type == Type.AGAIN and item.route.code == NO_SERVICE:
+            self.is_peer_stopping = item.route.sequence != CUT_OFF
             self.on_cut_off(self)
         elif isinstance(item, Run) or item.type != Type.EXPIRY:
             self._roles.on_message(item)
@@ -330,7 +330,7 @@ class Connection:
         if current.is_peer_stopping and (scout.session.supports("leave") or scout.session.supports("move")):
             # A stopping dispatcher ends the session itself, once no work is in progress.
             current.refuge = index
-            current.session.send(Type.AGAIN)
+            current.session.send(Type.AGAIN, None, Route(NO_SERVICE))
         elif scout.session.supports("move"):
             current.refuge = index
             current.session.close(session_lost("the node is cut off from its cluster"))

@@ -35,6 +35,11 @@ class LoadPhase(IntEnum):
     DECLARED = 4
 
 
+# The `code` of an AGAIN or NOTICE about the whole session (PROTOCOL.md §18.1, §23.3).
+NO_SERVICE = 0
+# The `sequence` of such an AGAIN from a node that is cut off, and not stopping (§23.4).
+CUT_OFF = 0
+
 FIRST_APPLICATION_TYPE = 128
 _KNOWN_TYPES = frozenset([*Type, *range(FIRST_APPLICATION_TYPE, 256)])
 _RESPONSE_V1 = Type.RESPONSE << 8 | VERSION

@@ -17,6 +17,7 @@ import {
   Type,
   type WaitingEvent,
 } from '@trunkline/proto';
+import { NO_LINE, NO_SERVICE } from '@trunkline/proto/internal/header-values';
 import * as payload from '@trunkline/proto/internal/payload';
 import { charge, Message, separate, settle } from '../message.js';
 import type { RequestFields } from '../options.js';
@@ -298,7 +299,7 @@ export class SubscriptionTable implements EntryOwner {
       case Type.SYNC: {
         const request = readU32(batch, at + OFFSET.line);
         this.entries.get(request)?.input.confirmed?.(readU53(batch, at + OFFSET.sequence));
-        return request !== 0;
+        return request !== NO_LINE;
       }
       case Type.NOTICE:
         return this.notice(session, batch, at);
@@ -322,7 +323,7 @@ export class SubscriptionTable implements EntryOwner {
     const notice = session.decode(payload.notice, batch, at);
     // Leave a NOTICE whose header has no service code to the provider that shares this connection. Such a NOTICE is not
     // about a subscription.
-    if (notice === undefined || readU32(batch, at + OFFSET.code) === 0) return notice === undefined;
+    if (notice === undefined || readU32(batch, at + OFFSET.code) === NO_SERVICE) return notice === undefined;
     const waiting = { code: knownCode(notice.code, 'NOT_PROVIDED'), message: `waiting: ${notice.message}` };
     if (this.missing.size >= MAX_MISSING) this.missing.delete(this.missing.keys().next().value!);
     this.missing.set(readU32(batch, at + OFFSET.code), notice.message);

@@ -1,4 +1,5 @@
 import { OFFSET, payload, readU32, Type } from '@trunkline/proto';
+import { NO_SERVICE } from '@trunkline/proto/internal/header-values';
 import type { Peer } from '../../peers/peer.js';
 import { describeNode } from '../../table/queue-homes.js';
 import type { NodeSession } from '../rpc/node-session.js';
@@ -69,7 +70,7 @@ export class RemotePublishers {
 
   private notify({ code }: RemotePublisher, cause: 'DISCONNECTED' | 'SHUTTING_DOWN'): void {
     const notice = { ranges: [code, code], code: cause, message: unavailableMessage(this.home.node, code) };
-    this.peer.session.send({ type: Type.NOTICE }, payload.notice.encode(notice));
+    this.peer.session.send({ type: Type.NOTICE, code: NO_SERVICE }, payload.notice.encode(notice));
   }
 
   /** Tells an HTTP post that its messages wait for the end of a planned handover. */

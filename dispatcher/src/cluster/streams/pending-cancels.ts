@@ -1,4 +1,5 @@
 import { type Session, Timer, type TimerOwner, Type } from '@trunkline/proto';
+import { NO_LINE } from '@trunkline/proto/internal/header-values';
 import type { Core } from '../../core/core.js';
 import type { Provider } from '../../providers/provider.js';
 
@@ -37,7 +38,7 @@ export class PendingCancels implements TimerOwner {
       const { session, cancels, cancelsRead } = provider;
       if (session === undefined || cancelsRead >= cancels) continue;
       const answers = session.peerFeatures.includes('sync');
-      if (answers) session.send({ type: Type.SYNC, sequence: cancels });
+      if (answers) session.send({ type: Type.SYNC, line: NO_LINE, sequence: cancels });
       this.awaited.push({
         provider,
         session,

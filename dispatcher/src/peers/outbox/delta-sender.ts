@@ -13,6 +13,7 @@ import {
   writeHeader,
   writeU32,
 } from '@trunkline/proto';
+import { ALL_SLOTS } from '@trunkline/proto/internal/header-values';
 import type { Core } from '../../core/core.js';
 import type { Base } from '../../core/delta-store.js';
 import { MIB } from '../../options/units.js';
@@ -124,7 +125,7 @@ export class DeltaSender {
     if (slots === undefined) return;
     for (const slot of slots.values()) this.release(slot);
     this.lines.delete(line);
-    this.session.send({ type: Type.DELTA, line, generation: DeltaStep.DROP });
+    this.session.send({ type: Type.DELTA, line, sequence: ALL_SLOTS, generation: DeltaStep.DROP });
   }
 
   forgetAll(): void {

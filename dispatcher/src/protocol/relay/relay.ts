@@ -11,6 +11,7 @@ import {
   Type,
   writeU32,
 } from '@trunkline/proto';
+import { RelayCancel, StreamUse } from '@trunkline/proto/internal/header-values';
 import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import type { RelayPort } from '../../providers/provider.js';
@@ -173,7 +174,8 @@ export class Relay implements RelayPort {
   sendIdle({ generation, stream }: Upstream, isIdle: boolean): void {
     const { session } = this.peer ?? {};
     if (!session?.peerFeatures.includes('idle') || !this.requests.has(generation)) return;
-    session.send({ type: Type.IDLE, code: stream.code, line: generation, sequence: isIdle ? 1 : 0 });
+    const sequence = isIdle ? StreamUse.IDLE : StreamUse.IN_USE;
+    session.send({ type: Type.IDLE, code: stream.code, line: generation, sequence });
   }
 
   sendDetach({ generation, stream }: Upstream): void {
@@ -234,7 +236,8 @@ export class Relay implements RelayPort {
 
   private cancel({ id, upstream }: RelayRequest, ifUnserved = false): void {
     const bytes = payload.cancel.encode({ request: id });
-    this.peer?.session.send({ type: Type.CANCEL, code: upstream.stream.code, sequence: ifUnserved ? 1 : 0 }, bytes);
+    const sequence = ifUnserved ? RelayCancel.IF_UNSERVED : RelayCancel.PLAIN;
+    this.peer?.session.send({ type: Type.CANCEL, code: upstream.stream.code, sequence }, bytes);
   }
 
   refusalOf(code: number): Ending | undefined {

@@ -1,4 +1,5 @@
 import { payload, Type } from '@trunkline/proto';
+import { NO_SERVICE } from '@trunkline/proto/internal/header-values';
 import type { Peer } from '../../peers/peer.js';
 import { type Claim, Rank, UNUSED } from '../../sources/election.js';
 
@@ -126,7 +127,7 @@ export class Runner {
     }));
     const validMs = Math.floor(Math.min(maxGrant, GRANT_FRACTION * session.liveness.allowed));
     session.send(
-      { type: Type.STATUS },
+      { type: Type.STATUS, code: NO_SERVICE },
       payload.sourceGrants.encode({ time: this.report.time, validMs, grants, keepsResults: true, ...standing }),
     );
   }

@@ -1,4 +1,5 @@
 import { payload, Timer, type TimerOwner, Type } from '@trunkline/proto';
+import { NO_LINE } from '@trunkline/proto/internal/header-values';
 import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import type { Provider } from '../../providers/provider.js';
@@ -232,7 +233,7 @@ export class SourceRunners implements TimerOwner {
       const candidacy = [...runner.candidacies.values()].find(({ codes }) => codes.includes(code));
       if (candidacy === undefined || runner.closedAt !== undefined || !runner.savesState) continue;
       // A runner whose grant has lapsed still remembers results.
-      runner.peer.session.send({ type: Type.STATUS, code }, bytes);
+      runner.peer.session.send({ type: Type.STATUS, code, line: NO_LINE }, bytes);
       if (candidacy.state !== 'granted') continue;
       active++;
       const savesResults = candidacy.reported.results?.some(({ id }) => id === resultsIdOf(code));

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { OFFSET, payload, readU32, type Session, Type } from '@trunkline/proto';
+import { NO_LINE, NO_SERVICE } from '@trunkline/proto/internal/header-values';
 import type { Subscription } from '@trunkline/publisher';
 import type { Grants } from './permit.js';
 import type { ResultRecord } from './result-record.js';
@@ -92,8 +93,8 @@ export class Dispatchers implements Sharing {
 
   status(session: Session, batch: Uint8Array, at: number, subscription: Subscription | undefined): void {
     const code = readU32(batch, at + OFFSET.code);
-    if (code === 0) this.answered(session, batch, at);
-    else if (readU32(batch, at + OFFSET.line) === 0) {
+    if (code === NO_SERVICE) this.answered(session, batch, at);
+    else if (readU32(batch, at + OFFSET.line) === NO_LINE) {
       const invalidation = session.decode(payload.invalidation, batch, at);
       if (invalidation !== undefined) this.reporter.invalidate(code, invalidation);
     } else if (subscription !== undefined) {
@@ -135,7 +136,10 @@ export class Dispatchers implements Sharing {
       const election = session.peerFeatures.includes('runners') && { runner, claims, time, answers, closing };
       const bytes = payload.sourceReport.encode({ ...election, sources });
       const fits = bytes.length < session.peerMaxMessage / 2;
-      session.send({ type: Type.STATUS }, fits ? bytes : payload.sourceReport.encode({ ...election }));
+      session.send(
+        { type: Type.STATUS, code: NO_SERVICE },
+        fits ? bytes : payload.sourceReport.encode({ ...election }),
+      );
     }
     this.nextReport.start(this.interval);
   }
