@@ -298,7 +298,8 @@ export class Upstream extends Timer {
       return;
     }
     const { session } = this.provider;
-    const sequence = stream.isTable && session?.peerFeatures.includes('load') ? UpstreamRequest.TABLE : UpstreamRequest.PLAIN;
+    const sequence =
+      stream.isTable && session?.peerFeatures.includes('load') ? UpstreamRequest.TABLE : UpstreamRequest.PLAIN;
     session?.sendWritten(
       { type, code: stream.code, line: stream.line, generation, sequence },
       payload.writeUpstream(stream.params),
