@@ -9,7 +9,7 @@ const FREQUENT = ['Cancel', 'Accepted', 'Status', 'Gap', 'Published', 'Settle'];
 /** Fields of protocol extensions, which a decoded payload has only if they are set. */
 const OPTIONAL = {
   Share: ['unresponsive'],
-  Accepted: ['answer', 'partial', 'table', 'loading', 'position', 'copy'],
+  Accepted: ['answer', 'partial', 'table', 'loading', 'position', 'copy', 'events'],
   Status: ['restart', 'report'],
   End: ['hidden'],
 };
@@ -39,6 +39,8 @@ function fieldsOf(message, table) {
       return { name, type: `${field.type}[]`, empty: '[]', tag: (index + 1) * 8 + 2, write: 'emptyList', ...packed };
     }
     if (rule === 'always') return { name, type: `${field.type} | undefined`, empty: 'undefined' };
+    // From field 16 on, a tag takes two bytes, which only protobufjs handles.
+    if (index >= 15) return { ...field, tag: 0, write: 'unset', read: undefined };
     return { ...field, tag: (index + 1) * 8 + field.wire };
   });
 }

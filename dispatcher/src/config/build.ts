@@ -50,7 +50,7 @@ function defaultsOf(service: ServiceInput, input: ConfigurationInput): ServiceOp
 
 function buildService(service: ServiceInput, defaults: ServiceOptionsInput): ServiceDefinition {
   const inherited = { ...defaults, ...service, limits: { ...defaults.limits, ...service.limits } };
-  const { code, name, kind, source, providers, record, push, ...options } = liveEntry.read(
+  const { code, name, kind, source, providers, record, push, serves, ...options } = liveEntry.read(
     inherited as In<typeof liveEntry>,
   );
   return {
@@ -62,6 +62,7 @@ function buildService(service: ServiceInput, defaults: ServiceOptionsInput): Ser
         : providers.map(({ address, kind }) => (kind === 'dispatcher' ? relayName(address) : address)),
     ...options,
     ...(push && { push, providers: [] }),
+    ...(serves && { serves }),
     ...(record && { record: buildRecord(record, options.params) }),
   };
 }

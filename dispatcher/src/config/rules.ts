@@ -18,6 +18,7 @@ import type { Path } from './problems.js';
 import type { ReferencedFiles } from './referenced-files.js';
 import { RelayTokenCheck } from './relays.js';
 import { configurationFile, kindOptions } from './schema.js';
+import { checkServes } from './serves-rules.js';
 
 /** @internal */
 export interface RuleOptions {
@@ -69,8 +70,11 @@ export function checkRules(document: JsonDocument, options: RuleOptions, files: 
   checkSources(document, root, files);
   checkQueues(document, root, owners);
   for (const owner of owners) checkPush(document, owner, defaults);
-  for (const owner of owners)
-    if (!isQueue(owner)) checkCombinations(document, owner, defaults, asDictionary(root.session));
+  for (const owner of owners) {
+    if (isQueue(owner)) continue;
+    checkServes(document, owner.at, owner.options, defaults.options);
+    checkCombinations(document, owner, defaults, asDictionary(root.session));
+  }
 }
 
 /** A configuration object that can contain service options: a service entry or `defaults`. */

@@ -215,6 +215,10 @@ export const ownServiceOptions = {
   push: flag(
     'Whether backends [post the responses over HTTP](push.md), in place of a provider. The defaults of `keep` and `linger` are then `{"ring": 1000}` and `"1m"`.',
   ).having({ defaultText: '`false`' }),
+  serves: choice(
+    ['events'],
+    '`"events"` declares that providers [send events](providers.md#events), so that each restart or failover of a handler is reported as a gap.',
+  ),
   record: shorthand(
     'the service code of a queue, or {"queue": CODE, "params": [PARAMS, …]}, or the same with "exchange": NAME and "vhost": NAME',
     'The queue or exchange in which the responses are also [recorded](configuration.md#recording).',

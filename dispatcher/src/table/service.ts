@@ -26,6 +26,8 @@ export interface ServiceDefinition extends Omit<Options, 'providers'> {
   readonly params?: object | undefined;
   /** Set if the responses are posted over HTTP. `providers` is then empty. */
   readonly push?: true;
+  /** What the providers are declared to send. */
+  readonly serves?: 'events';
   /** The queue or exchange into which responses are recorded, if any. */
   readonly record?: RecordDefinition;
 }

@@ -197,6 +197,12 @@ export class FieldWriter {
     return this.number(tag, value ? 1 : 0);
   }
 
+  /** Leaves the payload to the general encoder if a field with a long tag is set. */
+  unset(_tag: number, value: boolean | number | string): this {
+    if (value) this.odd = true;
+    return this;
+  }
+
   /** Writes a bytes field, unless the value is empty. */
   block(tag: number, value: Uint8Array): this {
     const { length } = value;

@@ -117,6 +117,7 @@ class Accepted(Payload):
     loading: bool = False
     position: int = 0
     copy: bytes = b""
+    events: bool = False
 
 
 @dataclass

@@ -212,5 +212,18 @@ export class ClusteredStream implements StreamClusterState {
     const { stream } = this;
     this.reach(last - (last % TERM));
     if (last > stream.sequence && stream.status !== 'pending') reportLoss(stream, 0, 'history', last);
+    else this.noteMissing(last);
+  }
+
+  snapshotEnded(sequence: number): void {
+    this.noteMissing(sequence);
+    this.reach(sequence);
+  }
+
+  /** Records a loss within or after the part of a ring that has been copied, so that its snapshots report a gap. */
+  private noteMissing(last: number): void {
+    const { history, sequence } = this.stream;
+    if (last > sequence && history?.isState === false && history.hasValues)
+      this.stream.ensureContinuity().lostUpTo = last;
   }
 }

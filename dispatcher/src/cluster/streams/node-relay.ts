@@ -2,6 +2,7 @@ import { Flag, OFFSET, payload, readU32, readU53, type Session, Type } from '@tr
 import { Relay } from '../../protocol/relay/relay.js';
 import { type Continuation, RelayRequest } from '../../protocol/relay/relay-request.js';
 import type { Upstream } from '../../providers/upstream.js';
+import { NEW_RUN } from '../../streams/delivery/announcements.js';
 import { discardKeys } from '../../streams/retained/outdated-keys.js';
 import { reportLoss, reportUnknownGap } from '../../streams/status/continuity.js';
 import type { Stream } from '../../streams/stream.js';
@@ -182,7 +183,7 @@ class NodeRequest extends RelayRequest {
     }
     if (last <= stream.sequence) return false;
     const isSameOwner = !isOtherTerm(stream.sequence, last);
-    if (reason === 'source') {
+    if (reason === 'source' || reason === NEW_RUN) {
       if (!isSameOwner) state.reach(last - 1);
       reportLoss(stream, 0, reason, last);
     } else if (isSameOwner && (count > 0 || !this.reading)) reportLoss(stream, count, 'history', last);
@@ -201,6 +202,6 @@ class NodeRequest extends RelayRequest {
 
   override complete(sequence: number): void {
     this.reading = false;
-    this.state.reach(sequence);
+    this.state.snapshotEnded(sequence);
   }
 }

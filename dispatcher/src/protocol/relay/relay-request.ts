@@ -1,8 +1,9 @@
 import { keyBytes, payload } from '@trunkline/proto';
 import type { Missing, Upstream } from '../../providers/upstream.js';
+import { NEW_RUN } from '../../streams/delivery/announcements.js';
 import { ResumePosition } from '../../streams/delivery/resume-position.js';
 import { ROLE_HASH_BYTES } from '../../streams/delivery/snapshot.js';
-import { reportLoss, reportUnknownGap } from '../../streams/status/continuity.js';
+import { reportLoss, reportUnknownGap, servesEvents } from '../../streams/status/continuity.js';
 import { streamOf } from '../../streams/status/upstream-events.js';
 import type { Resync } from './resync.js';
 
@@ -54,6 +55,7 @@ export class RelayRequest {
   noticeText = '';
   /** True after a failover from another provider, when an unknown number of responses may have been missed. */
   private mayHaveMissed = false;
+  private hasSnapshotGap = false;
 
   /** ID of the local upstream subscription that received the responses up to the saved position. */
   generation: number;
@@ -123,8 +125,9 @@ export class RelayRequest {
     const stream = streamOf(this.upstream);
     this.position.advance(last);
     this.position.countMissed(gap);
-    reportLoss(stream, count, reason === 'source' ? reason : undefined);
-    if (!this.reading || last > 0 || stream.status !== 'pending') return reason !== 'source';
+    reportLoss(stream, count, reason === 'source' || reason === NEW_RUN ? reason : undefined);
+    this.hasSnapshotGap ||= this.reading;
+    if (!this.reading || last > 0 || stream.status !== 'pending') return reason !== 'source' && reason !== NEW_RUN;
     // The first snapshot is incomplete, and a second one would be too.
     if (stream.isTable) stream.history!.markIncomplete(stream.sequence);
     else stream.history?.markShortened();
@@ -135,5 +138,8 @@ export class RelayRequest {
   complete(sequence: number): void {
     this.reading = false;
     this.position.advance(sequence);
+    // The GAP precedes the snapshot, but the events may be missing anywhere in it.
+    const stream = streamOf(this.upstream);
+    if (this.hasSnapshotGap && servesEvents(stream)) stream.ensureContinuity().lostUpTo = stream.sequence;
   }
 }

@@ -392,6 +392,8 @@ export class Relay implements RelayPort {
     if ((isAlsoDown || request.isUnrelatedAndStale(answer)) && stream.failover?.skip(upstream)) return;
     stream.failover?.choose(upstream);
     const isNew = stream.status === 'pending';
+    const hasEvents = answer.events === true;
+    if (hasEvents !== stream.continuity.hasRelayedEvents) stream.ensureContinuity().hasRelayedEvents = hasEvents;
     request.line = line;
     this.lines.set(line, request);
     const continuation = request.begin(answer, joined);

@@ -2,6 +2,7 @@
 // responses, so that the message arrives in order.
 import { type Header, payload, singleMessage, Type } from '@trunkline/proto';
 import { type Ending, isSuccess } from '../../providers/upstream.js';
+import { isCaller } from '../answers/calls.js';
 import { hidesResult } from '../answers/results.js';
 import type { Stream } from '../stream.js';
 import type { Lane } from './lane.js';
@@ -9,6 +10,9 @@ import type { StreamMember } from './member.js';
 
 /** GAP fields for a loss whose size and position are both unknown, such as evicted keys. */
 export const NOWHERE = { count: 0, first: 0, last: 0 };
+
+/** The reason of a GAP for a new run of a handler of events. Only other dispatchers receive it (PROTOCOL.md §39). */
+export const NEW_RUN = 'restart';
 
 const COMPLETED = payload.end.encode({ code: 'COMPLETED', message: '' });
 
@@ -20,9 +24,13 @@ export function announceLaneGap(lane: Lane, missed: Omit<payload.Gap, 'request'>
   lane.flush();
   // For subscribers with a filter, report the count as unknown (0), because the lost responses might not have matched.
   const message = gapMessage(lane, { ...missed, count: lane.consecutive ? missed.count : 0 });
+  const isNewRun = missed.reason === NEW_RUN;
+  const forClients = isNewRun ? gapMessage(lane, { ...missed, reason: 'history' }) : message;
   for (const member of lane.members) {
+    // The new run answers a call from its beginning.
+    if (isNewRun && isCaller(member)) continue;
     if (member.counter?.disconnected) member.counter.count++;
-    else if (member.answered) member.sendControl(message);
+    else if (member.answered) member.sendControl(member.peer.isDownstream ? message : forClients);
   }
 }
 

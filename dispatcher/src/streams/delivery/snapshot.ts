@@ -1,8 +1,10 @@
 import { LoadPhase, messageKey, OFFSET, payload, readU53, Type, writeU32 } from '@trunkline/proto';
 import { hashOf } from '../../core/hash.js';
+import { isCaller } from '../answers/calls.js';
 import { lacksRemovals } from '../retained/outdated-keys.js';
 import type { ResponseSource } from '../retained/response-source.js';
 import { isTombstone } from '../retained/tombstones.js';
+import { servesEvents } from '../status/continuity.js';
 import { acceptedStatus } from '../status/stream-status.js';
 import type { Stream } from '../stream.js';
 import { NOWHERE } from './announcements.js';
@@ -50,7 +52,7 @@ export function sendSnapshot(member: StreamMember, request: number, start: paylo
   const joining = { member, request, start, resumption, source, isPartial: isPartial(member, resumption, source) };
   sendAccepted(joining, epoch, copy);
   if (resumption.kind === 'lost' && resumption.loss !== undefined) sendLoss(member, request, resumption.loss);
-  if (hasUnknownGap(joining) || mayHaveMissedPosts(joining)) sendHistoryGap(member, request, NOWHERE);
+  if (hasUnknownGap(joining) || mayHaveMissedEvents(joining)) sendHistoryGap(member, request, NOWHERE);
   if (source !== undefined) member.sendSnapshot(snapshotOf(joining, source, base));
 }
 
@@ -101,6 +103,7 @@ function sendAccepted(joining: Joining, epoch: Uint8Array, copy: Uint8Array = NO
     loading: startsLoading(member) && kind !== 'duplicate',
     position: positionOf(joining),
     copy,
+    events: member.peer.isDownstream && servesEvents(stream),
   });
   const { code, generation, sequence } = stream;
   member.sendAnswer({ type: Type.ACCEPTED, code, line: lane.line, generation, sequence }, accepted);
@@ -137,13 +140,13 @@ function hasUnknownGap({ member, resumption, source, isPartial }: Joining): bool
 }
 
 /**
- * A subscriber takes another epoch for a gap only if it knows of a response in either. A pushed stream may have had
- * events in its absence, of which nothing remains.
+ * A subscriber takes another epoch for a gap only if it knows of a response in either. A stream of posts or declared
+ * events may have had some in its absence, of which nothing remains.
  */
-function mayHaveMissedPosts({ member, start, resumption }: Joining): boolean {
-  const { service, sequence } = member.lane.stream;
-  if (!service.definition.push || resumption.kind !== 'fresh') return false;
-  return start.epoch.length > 0 && start.sequence + sequence === 0;
+function mayHaveMissedEvents({ member, start, resumption }: Joining): boolean {
+  const { stream } = member.lane;
+  if (resumption.kind !== 'fresh' || start.epoch.length === 0 || start.sequence + stream.sequence > 0) return false;
+  return stream.service.definition.push === true || (servesEvents(stream) && !isCaller(member));
 }
 
 function snapshotOf(
@@ -324,6 +327,7 @@ function isIncomplete(member: StreamMember, resuming: boolean): boolean {
   if (resuming) return false;
   // A ring may span responses that never reached the dispatcher, or a move to another cluster node.
   const oldest = history.firstAbove(0)?.sequence ?? Number.POSITIVE_INFINITY;
+  if (servesEvents(stream) && oldest <= interruptedAt(stream)) return true;
   return oldest <= Math.max(stream.continuity.lostUpTo, stream.cluster?.continuousSince ?? 0);
 }
 

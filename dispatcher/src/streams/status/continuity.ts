@@ -21,9 +21,15 @@ export class Continuity {
   hasJoinedLate = false;
   /** Whether subscribers may hold keys of an earlier run that the current one has yet to confirm. */
   hasUnconfirmedKeys = false;
+  /** Whether the upstream dispatcher's service is declared to serve events. */
+  hasRelayedEvents = false;
 }
 
 export const CONTINUOUS: Readonly<Continuity> = new Continuity();
+
+/** Whether the service has `"serves": "events"`, here or at an upstream dispatcher. */
+export const servesEvents = ({ service, continuity }: Stream): boolean =>
+  service.definition.serves === 'events' || continuity.hasRelayedEvents;
 
 /** Sends GAP to all subscribers. An answer with a gap is never replayed or cached. */
 export function reportGap(stream: Stream, missed: Omit<payload.Gap, 'request'>, isCertain = false): void {
@@ -83,10 +89,12 @@ export function outdateKeys(stream: Stream): void {
  * send again become outdated. Returns true if the stream has had responses.
  */
 export function beginRun(stream: Stream): boolean {
-  const { answerLog, hasBegun } = stream;
+  const { answerLog, hasBegun, sequence, continuity } = stream;
   outdateKeys(stream);
   if (hasBegun) for (const lane of stream.specialLanes?.all() ?? []) lane.restart();
-  if (stream.status !== 'pending') stream.ensureContinuity().runBeganAt = stream.sequence;
+  // A subscriber that has received the upstream dispatcher's gap for this run needs no second one when it resumes.
+  const followsGap = servesEvents(stream) && sequence > 0 && continuity.uncountedUpTo === sequence;
+  if (stream.status !== 'pending') stream.ensureContinuity().runBeganAt = followsGap ? sequence - 1 : sequence;
   if (hasBegun && stream.needsRemovals) stream.ensureContinuity().restartedAt = stream.sequence;
   if (answerLog !== undefined && (answerLog.count > 0 || !answerLog.isWhole)) {
     breakAnswer(stream);

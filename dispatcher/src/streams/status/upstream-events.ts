@@ -5,6 +5,7 @@ import { noteOverload } from '../outcomes/overload.js';
 import type { Stream } from '../stream.js';
 import { beginRun, breakAnswer, reportUnknownGap } from './continuity.js';
 import { missedDeadline } from './deadline.js';
+import { reportNewRun } from './event-runs.js';
 import { failOver, reviewFailover } from './failover.js';
 import { watchOutage } from './outage.js';
 import { ensureSource, isRetried, mayRetry, watchSource } from './source-health.js';
@@ -34,6 +35,7 @@ export const upstreamEvents: UpstreamEvents = {
     if (isNewRun) stream.completeness?.begin(upstream);
     stream.failover?.accepted(upstream);
     const isRestart = isNewRun && !isAdded && beginRun(stream);
+    if (isNewRun) reportNewRun(stream, upstream);
     const event = isRestart ? RESTART : stream.generation === upstream.generation ? ANSWERED : BOUNDARY;
     stream.generation = upstream.generation;
     watchSource(stream);

@@ -1,0 +1,46 @@
+// The rules of the service option `serves`.
+import { asDictionary, asList, type Dictionary, own } from '../options/json.js';
+import { parseDuration } from '../options/units.js';
+import type { JsonDocument } from './document.js';
+import type { Path } from './problems.js';
+
+const isPositive = (duration: unknown): boolean => (parseDuration(duration) ?? 0) > 0;
+
+const keepsState = (keep: unknown): boolean =>
+  keep === 'last' || keep === 'lastPerKey' || own(asDictionary(keep), 'lastPerKey') !== undefined;
+
+function hasOnlyRelays(providers: unknown): boolean {
+  const list = asList(providers);
+  return list.length > 0 && list.every((entry) => own(asDictionary(entry), 'kind') === 'dispatcher');
+}
+
+/** Returns why a service cannot be declared to serve events, or undefined if it can. */
+function conflictOf(options: Dictionary): string | undefined {
+  if (own(options, 'push') === true) return 'a pushed service has no provider; remove "serves" or "push"';
+  if (own(options, 'source') !== undefined) return 'a source reports its own gaps; remove "serves" or "source"';
+  if (keepsState(own(options, 'keep')))
+    return 'the service keeps a state, not events; remove "serves", or set "keep" to "none" or {"ring": N}';
+  if (isPositive(own(options, 'cache'))) return 'events cannot be cached; remove "serves", or set "cache" to "0s"';
+  return undefined;
+}
+
+export function checkServes(document: JsonDocument, at: Path, service: Dictionary, defaults: Dictionary): void {
+  const options = { ...defaults, ...service };
+  const conflict = conflictOf(options);
+  const isRelayed = hasOnlyRelays(own(options, 'providers'));
+  if (own(service, 'serves') === 'events') {
+    if (conflict !== undefined) document.report([...at, 'serves'], conflict);
+    else if (isRelayed)
+      document.warn(
+        [...at, 'serves'],
+        'this service has only relays, so set "serves" at the dispatcher to which the providers connect',
+      );
+    return;
+  }
+  const isRing = own(asDictionary(own(options, 'keep')), 'ring') !== undefined;
+  if (isRing && isPositive(own(options, 'failoverAfter')) && conflict === undefined && !isRelayed)
+    document.warn(
+      at,
+      'a move by "failoverAfter" loses events without a gap; set "serves": "events", unless the next provider sends them again',
+    );
+}
