@@ -49,6 +49,13 @@ const serviceMetrics: readonly Metric<Service>[] = [
   ['responses_lost_total', 'counter', label('reason', 'history'), lostHelp, ({ totals }) => totals.forgotten],
   ['stale_total', 'counter', '', 'Number of times a stream became stale.', ({ totals }) => totals.becameStale],
   [
+    'failovers_total',
+    'counter',
+    '',
+    'Moves of streams to another provider by failoverAfter.',
+    ({ totals }) => totals.failovers,
+  ],
+  [
     'probes_unanswered_total',
     'counter',
     '',

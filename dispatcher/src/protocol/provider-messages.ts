@@ -48,7 +48,7 @@ export class ProviderMessages {
     }
     // Reuse the time at which the batch was received, to avoid a clock read for every stream in the batch.
     const isMarker = batch[start + OFFSET.flags]! & Flag.SNAPSHOT_END && session.peerFeatures.includes('keys');
-    if (!isMarker) streamOf(upstream).source?.heard(session.lastReceived, upstream);
+    if (!isMarker) streamOf(upstream).source?.heard(session.lastReceived, upstream, count);
     upstream.answerReceived(session.lastReceived);
     if (isMarker) {
       keysMarked(streamOf(upstream), upstream);

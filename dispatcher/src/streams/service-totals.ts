@@ -44,6 +44,8 @@ export class ServiceTotals {
   unansweredProbes = 0;
   /** Number of times a stream became stale. */
   becameStale = 0;
+  /** Number of times a stream left a provider after `failoverAfter` had expired. */
+  failovers = 0;
   readonly streams: Record<StreamStatus, number> = { pending: 0, live: 0, stale: 0 };
   readonly upstreams = noUpstreams();
   /**

@@ -320,7 +320,7 @@ export class Relay implements RelayPort {
     if (type === Type.STATUS) {
       const status = session.decode(payload.status, batch, at);
       if (status?.report) {
-        streamOf(upstream).source?.heard(session.lastReceived);
+        streamOf(upstream).source?.heard(session.lastReceived, upstream);
         forwardLiveReport(streamOf(upstream));
       } else if (status !== undefined) this.status(session, request, status);
     } else if (type === Type.GAP) {
@@ -489,7 +489,7 @@ export class Relay implements RelayPort {
       return;
     }
     request.received(readU53(batch, last + OFFSET.sequence), count);
-    streamOf(upstream).source?.heard(session.lastReceived);
+    streamOf(upstream).source?.heard(session.lastReceived, upstream, count);
     if (!request.reading) upstream.answerReceived(session.lastReceived);
     else if (request.owesStatus) {
       request.owesStatus = false;

@@ -15,6 +15,9 @@ import { initialStateLoaded, lastStateLoaded } from './outdated-keys.js';
 const REFETCH_AFTER = 1000;
 const MAX_REFETCH_AFTER = 30_000;
 
+const ROWS_NOT_KEPT =
+  '"loadWait": "0s" does not apply to provideTable, so a move by "failoverAfter" deletes the rows that the next replace() omits: if the feed sends only changes, use provide instead';
+
 const NO_LOADS: readonly Load[] = [];
 
 const isAsking = ({ state }: Upstream): boolean => state === 'queued' || state === 'requested';
@@ -112,7 +115,7 @@ export class Completeness implements InferenceEvents {
 
   /** Handles a LOAD message. */
   report(upstream: Upstream, phase: number, obstacle = ''): void {
-    if (phase === LoadPhase.DECLARED) upstream.declareTable();
+    if (phase === LoadPhase.DECLARED) this.declare(upstream);
     if (phase === LoadPhase.LOADING || phase === LoadPhase.DECLARED) {
       const load = this.ensure(upstream, upstream.servedBy !== 'handler');
       if (load instanceof InferredLoad) load.announced();
@@ -126,6 +129,13 @@ export class Completeness implements InferenceEvents {
     if (phase === LoadPhase.COMPLETE) this.finish(load);
     else if (phase === LoadPhase.ASSUMED) this.assume(load);
     else if (phase === LoadPhase.RETURNED && load instanceof InferredLoad) load.returned();
+  }
+
+  private declare(upstream: Upstream): void {
+    const { service } = this.stream;
+    upstream.declareTable();
+    if (service.definition.failoverAfter !== undefined && service.definition.loadWait === 0)
+      service.markings.advise(this.stream, ROWS_NOT_KEPT);
   }
 
   /** Handles the end-of-keys marker. */
@@ -205,6 +215,7 @@ export class Completeness implements InferenceEvents {
   assume(load: Load): void {
     load.assume();
     this.settle();
+    if (this.stream.isTable) this.stream.source?.tableLoaded(load.upstream);
   }
 
   /** Whether keys were evicted from a table, and there is room for them now. */
@@ -235,6 +246,13 @@ export class Completeness implements InferenceEvents {
     if (this.stream.isTable) load.upstream.stopDeadline();
     this.remove(load);
     this.settle();
+    if (this.stream.isTable) this.stream.source?.tableLoaded(load.upstream);
+  }
+
+  /** Called when a provider reports that the retained value is current. The keys of a table need a load. */
+  confirmValue(upstream: Upstream): void {
+    const load = this.find(upstream);
+    if (!this.stream.isTable && load?.phase === 'loading' && !load.isRelayed) this.finish(load);
   }
 
   /** Completes the state unless a provider still owes a part of it. */

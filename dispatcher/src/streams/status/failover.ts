@@ -19,8 +19,11 @@ import { hasCall } from '../answers/calls.js';
 import { askSendHandler, warnOnce } from '../provider-choice.js';
 import type { Stream } from '../stream.js';
 import { type FailoverEvent, fallbackOf, nextFailoverState, SEARCHING } from './failover-state.js';
+import { ensureSource } from './source-health.js';
 
 const REJECTED = 'a standby has rejected a request, which keeps waiting for its first provider';
+const QUIET =
+  'a standby has accepted a relayed stream but has not responded, and the stream stays there: if the standby is passive, let it offer the code only while it leads, or let it call stale() and set "failoverAfter" here';
 /** Maximum length of a rejection in a notice or log line, in characters. */
 const MAX_REJECTION = 200;
 
@@ -43,6 +46,8 @@ export class Failover implements TimerOwner {
   private readonly tried = new Map<Provider, 'unserved' | 'skipped' | 'rejected'>();
   /** The last error that has not ended the stream. */
   rejection: string | undefined = undefined;
+  /** The subscription that has replaced one at a relay, until it responds. */
+  private quietStandby: Upstream | undefined = undefined;
   private rounds = 0;
   /** Begins the next round, or ends the search if the stream is served. */
   private readonly timer = new Timer(this);
@@ -182,6 +187,7 @@ export class Failover implements TimerOwner {
     if (primary.relay !== undefined && standby.state === 'live' && !isDown) {
       // The stream may merely be quiet, and a waiting request would make that dispatcher report a missing provider.
       this.choose(standby);
+      warnOfStandby(stream, standby);
       return;
     }
     if (this.fallback !== undefined || (hasCall(stream) && !isDown)) return;
@@ -208,15 +214,22 @@ export class Failover implements TimerOwner {
       return;
     }
     if (this.isCausedByOutage) this.cause = 'leftOutage';
+    // With a fallback, the stream has not moved before another provider is chosen.
+    if (this.isCausedByOutage && !this.hasFallback) ensureSource(stream).leave(upstream);
     if (upstream !== this.fallback) stream.leaveUpstream(upstream, true);
     stream.assign(stream.service.candidates(stream.code, eligible));
   }
 
   /** Decides between the fallback and the other upstream subscription, and cancels the loser. */
   choose(upstream: Upstream): void {
-    if (this.fallback === undefined) return;
+    const { state, stream } = this;
+    if (!this.hasFallback) return;
+    if (state.name === 'keeping' && state.subscription !== upstream) {
+      if (this.isCausedByOutage) ensureSource(stream).leave(state.subscription);
+      this.quietStandby = upstream;
+    }
     this.apply({ kind: 'release' });
-    for (const other of this.stream.upstreams) if (other !== upstream) this.stream.leaveUpstream(other, true);
+    for (const other of stream.upstreams) if (other !== upstream) stream.leaveUpstream(other, true);
   }
 
   /** Called when one of the stream's upstream subscriptions closes. */
@@ -236,6 +249,7 @@ export class Failover implements TimerOwner {
   }
 
   responded(upstream: Upstream): void {
+    this.quietStandby = undefined;
     if (this.state.waitsAt !== undefined && upstream !== this.fallback && upstream.state !== 'stale')
       this.served(upstream);
   }
@@ -269,6 +283,7 @@ export class Failover implements TimerOwner {
       if (stream.hasLiveUpstream && !stream.outage?.isOngoing) {
         // A reload that adds `failoverAfter` ends the wait at the primary.
         if (this.fallback !== undefined && this.fallback.state !== 'live') stream.leaveUpstream(this.fallback, true);
+        if (this.quietStandby?.state === 'live') warnOfStandby(stream, this.quietStandby);
         this.close();
       }
       reviewFailover(stream);
@@ -280,6 +295,9 @@ export class Failover implements TimerOwner {
     this.stream.failover = undefined;
   }
 }
+
+const warnOfStandby = (stream: Stream, { provider }: Upstream): void =>
+  warnOnce(stream.service, stream, QUIET, { provider: provider.label });
 
 const isWorking = ({ state, isUnserved }: Upstream): boolean => state !== 'stale' && !isUnserved;
 

@@ -27,6 +27,8 @@ function stateOf(stream: Stream): State {
   // Nothing distinguishes a hung handler from a slow call, so only `deadline` limits the first attempt.
   if (stream.status === 'pending' && stream.failover === undefined) return 'none';
   if (attemptsOf(stream).some((each) => each.state === 'requested' && !each.isUnserved)) return 'unanswered';
+  // The next provider may merely be quiet, which only `staleAfter` limits.
+  if (attemptsOf(stream).some((each) => stream.source?.onlyAwaitsState(each))) return 'none';
   return stream.hasLiveUpstream ? 'stale' : 'none';
 }
 
@@ -84,8 +86,10 @@ export class OutageWatch implements TimerOwner {
         since + failoverAfter + (deadline ?? exponentialDelay(ANSWER_WITHIN, MAX_ANSWER_WITHIN, this.missedAnswers))
       );
     if (stream.source?.isDown(this.upstream!)) return since + failoverAfter;
-    // A silent stream stays stale at the next provider, which still gets the whole `staleAfter` for its first response.
-    return Math.max(since, this.answeredAt + staleAfter) + failoverAfter;
+    // A silent stream stays stale at the next provider, which still gets the whole `staleAfter` after its answer
+    // and after its initial state.
+    const heardAt = Math.max(this.answeredAt, stream.source?.silentSince(this.upstream!) ?? this.answeredAt);
+    return Math.max(since, heardAt + staleAfter) + failoverAfter;
   }
 
   /**

@@ -1,11 +1,13 @@
 import { Timer, type TimerOwner } from '@trunkline/proto';
 import type { Provider } from '../../providers/provider.js';
-import type { Ending, Upstream } from '../../providers/upstream.js';
+import { type Ending, isSuccess, type Upstream } from '../../providers/upstream.js';
 import { backoffDelay } from '../../queues/index.js';
 import { hasCall, hasOnlyCalls } from '../answers/calls.js';
 import { retryBackoff } from '../options.js';
 import type { Stream } from '../stream.js';
 import { reportLoss } from './continuity.js';
+import { reportMove } from './moves.js';
+import { Recovery } from './recovery.js';
 import { providerLost, SOURCE_CHANGED, updateStatus } from './stream-status.js';
 
 /** Maximum length of a reason that comes from a provider, in characters. */
@@ -16,9 +18,11 @@ const DEFAULT_RETRY = retryBackoff.read({});
 /** The codes of exceptions with which a handler has not refused its request. */
 const FAILURES: readonly Ending['code'][] = ['HANDLER_FAILED', 'TIMEOUT', 'DISCONNECTED'];
 
+const AWAITS_STATE = 'waiting for the current state from the next provider';
 export const SLOW_LINK = 'the link between two dispatchers is more than 5 seconds behind';
 
 const isLate = ({ provider }: Upstream): boolean => provider.relay?.isLate === true;
+const isCall = (stream: Stream): boolean => hasCall(stream) && hasOnlyCalls(stream);
 const shortened = (reason: string): string => reason.slice(0, MAX_REASON).toWellFormed();
 
 /**
@@ -45,6 +49,7 @@ export class SourceHealth implements TimerOwner {
   private sequenceAtRetry = 0;
   private gapSequence = -1;
   private gapTime = 0;
+  private recovery: Recovery | undefined = undefined;
 
   constructor(private readonly stream: Stream) {}
 
@@ -54,12 +59,32 @@ export class SourceHealth implements TimerOwner {
     let reported: string | undefined;
     for (const upstream of this.stream.upstreams) {
       if (upstream.state !== 'live') continue;
-      const reason = this.reports?.get(upstream) ?? (isLate(upstream) ? SLOW_LINK : undefined);
+      const outage = this.outageOf(upstream);
+      if (outage !== undefined) reported ??= outage;
       // With several providers, one working source keeps the stream live.
-      if (reason === undefined) return this.isSilent ? this.silenceReason : undefined;
-      reported ??= reason;
+      else if (this.isSilentAt(upstream)) return this.silenceReason;
+      else return this.recovery?.awaitsState ? AWAITS_STATE : undefined;
     }
     return reported;
+  }
+
+  private outageOf(upstream: Upstream): string | undefined {
+    return this.reports?.get(upstream) ?? (isLate(upstream) ? SLOW_LINK : undefined);
+  }
+
+  private isSilentAt(upstream: Upstream): boolean {
+    return this.isSilent || (this.recovery?.isSilent(upstream) === true && this.staleAfter > 0);
+  }
+
+  /** Returns when a provider that counts as silent last sent anything, including its initial state, in ms. */
+  silentSince(upstream: Upstream): number {
+    return this.isSilentAt(upstream) ? this.lastHeard : Number.NEGATIVE_INFINITY;
+  }
+
+  /** Whether a provider has accepted the stream and has no outage, but has yet to replace or confirm its state. */
+  onlyAwaitsState(upstream: Upstream): boolean {
+    if (upstream.state !== 'live' || this.recovery?.awaitsState !== true) return false;
+    return this.outageOf(upstream) === undefined && !this.isSilentAt(upstream);
   }
 
   /** Whether the provider of an upstream subscription reports its source as unavailable. */
@@ -89,15 +114,21 @@ export class SourceHealth implements TimerOwner {
   /**
    * Records that a response or a `live()` report arrived at time `at`, in ms. The method is on the hot path, so it
    * neither reads the clock nor restarts a running timer.
-   * @param upstream The subscription that is no longer stale, if any.
+   * @param upstream The subscription at which it arrived, unless it was posted.
+   * @param responses The number of responses, which is 0 for a report.
    */
-  heard(at: number, upstream?: Upstream): void {
-    const { isSilent } = this;
+  heard(at: number, upstream?: Upstream, responses = 0): void {
+    const { isSilent, recovery } = this;
     this.lastHeard = at;
     this.isSilent = false;
     if (isSilent) this.watchSilence();
-    const wasReported = upstream !== undefined && this.reports?.delete(upstream) === true;
-    if (isSilent || wasReported) updateStatus(this.stream, SOURCE_CHANGED);
+    // An upstream dispatcher ends its outages with STATUS.
+    const wasReported = upstream !== undefined && !upstream.provider.relay && this.reports?.delete(upstream) === true;
+    if (recovery !== undefined && upstream !== undefined) {
+      if (responses > 0) recovery.responded(upstream, responses);
+      else recovery.reportedLive(upstream);
+      this.reviewRecovery();
+    } else if (isSilent || wasReported) updateStatus(this.stream, SOURCE_CHANGED);
   }
 
   /** Reports a provider's gap to the subscribers. A provider may report every single response that it drops. */
@@ -107,6 +138,41 @@ export class SourceHealth implements TimerOwner {
     reportLoss(stream, 0, 'source');
     this.gapSequence = stream.sequence;
     this.gapTime = at;
+  }
+
+  // ---- failoverAfter ----
+
+  /** Called before the stream cancels an upstream subscription to leave an outage. */
+  leave(upstream: Upstream): void {
+    const { stream } = this;
+    if (upstream.state !== 'live') {
+      reportMove(stream, upstream, upstream.isUnserved ? 'no handler or provider' : 'no answer');
+      return;
+    }
+    const outage = this.outageOf(upstream);
+    reportMove(stream, upstream, outage ?? this.silenceReason);
+    this.recovery ??= new Recovery(stream);
+    this.recovery.left(upstream, outage === undefined);
+  }
+
+  /** Called when a provider's rows are complete, or are assumed to be. */
+  tableLoaded(upstream: Upstream): void {
+    if (this.recovery === undefined) return;
+    this.recovery.tableLoaded(upstream);
+    this.reviewRecovery();
+  }
+
+  private reviewRecovery(): void {
+    if (this.recovery?.isOver) this.recovery = undefined;
+    updateStatus(this.stream, SOURCE_CHANGED);
+  }
+
+  /** Returns whether the stream can return to a provider whose outage it has left, after another one's error. */
+  returnsAfter(upstream: Upstream, ending: Ending): boolean {
+    const hasRun = isSuccess(ending) || ending.code === 'EXITED';
+    if (hasRun || this.recovery?.survivesRefusal(upstream) !== true) return false;
+    reportMove(this.stream, upstream, shortened(`${ending.code}: ${ending.message}`));
+    return true;
   }
 
   // ---- staleAfter ----
@@ -119,6 +185,7 @@ export class SourceHealth implements TimerOwner {
 
   /** Starts, adjusts or stops the `staleAfter` timeout after a provider has answered or the option has changed. */
   watch(): void {
+    if (this.stream.isNumberedElsewhere) this.recovery = undefined;
     if (this.staleAfter === 0) {
       this.isSilent = false;
       this.stop(this.silenceTimer);
@@ -247,12 +314,13 @@ export function reportRefetch(stream: Stream, reason: string): void {
 }
 
 /** Whether the end of an upstream subscription calls for a new request. */
-export function isRetried(stream: Stream, upstream: Upstream, { code, retryable }: Ending): boolean {
-  const { service, completeness, failover } = stream;
-  if (retryable === true && (service.definition.retry !== undefined || upstream.servedBy === 'table')) return true;
+export function isRetried(stream: Stream, upstream: Upstream, ending: Ending): boolean {
+  const { service, completeness, failover, source } = stream;
+  const { code, retryable } = ending;
   // A handler that starts during an outage is likely to fail, whereas the one that it replaces would have recovered.
-  if (failover?.isCausedByOutage && !(hasCall(stream) && hasOnlyCalls(stream)))
-    return retryable === true || FAILURES.includes(code);
+  if (source !== undefined && !isCall(stream) && source.returnsAfter(upstream, ending)) return true;
+  if (retryable === true && (service.definition.retry !== undefined || upstream.servedBy === 'table')) return true;
+  if (failover?.isCausedByOutage && !isCall(stream)) return retryable === true || FAILURES.includes(code);
   // A refetch follows a gap closely, when the source is likely to be still down. It must not end a stream that worked.
   return completeness?.isRefetching === true && upstream.servedBy === 'handler' && FAILURES.includes(code);
 }

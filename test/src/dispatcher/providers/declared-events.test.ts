@@ -160,3 +160,22 @@ test('with the send handler all, only a handler that starts later is a gap', asy
   await topology.advance(500);
   assert.deepEqual([seen(), late()], ['a gap b', 'gap a b']);
 });
+
+for (const [what, options, isCall, count] of [
+  ['a ring', RING, false, 1],
+  ['declared events', EVENTS, false, 0],
+  ['a call on a ring', RING, true, 0],
+  ['a cached ring', { ...RING, cache: '1m' }, false, 0],
+  ['a value', { keep: 'last' }, false, 0],
+] as const) {
+  test(`restarts of ${what} cause ${count} warnings about the option`, async () => {
+    const topology = await standalone({ ...options, retry: true });
+    const requests = await topology.provide();
+    if (isCall) void topology.client().request(CODE);
+    else read(topology.client());
+    await topology.advance(500);
+    await restart(topology, requests);
+    await restart(topology, requests);
+    assert.equal(topology.system.warnings.filter((line) => line.includes('"serves"')).length, count);
+  });
+}

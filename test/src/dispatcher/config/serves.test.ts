@@ -1,0 +1,45 @@
+import { test } from 'node:test';
+import { parseConfiguration } from '@trunkline/dispatcher';
+import { relayTo } from '../../support/memory-relays.js';
+import { expectLines, linesOf, linesOfServices, minimal } from './helpers.js';
+
+const EVENTS = { code: 1, serves: 'events' };
+const relay = relayTo('tcp://127.0.0.1:7500');
+
+function warningsOf(service: object, defaults: object = {}): string[] {
+  const bytes = new TextEncoder().encode(JSON.stringify({ ...minimal, defaults, services: [service] }));
+  return parseConfiguration(bytes, { baseDirectory: '/etc/trunkline' }).warnings.map(({ message }) => message);
+}
+
+test('events exclude a retained state and a cache, also from the defaults', () => {
+  for (const options of [{ keep: 'last' }, { keep: 'lastPerKey' }, { keep: { lastPerKey: 5 } }, { cache: '1s' }]) {
+    const expected = [new RegExp(`serves: .*remove "serves", or set "${Object.keys(options)[0]}"`)];
+    expectLines(linesOfServices({ ...EVENTS, ...options }), expected);
+    expectLines(linesOf({ ...minimal, defaults: options, services: [EVENTS] }), expected);
+    expectLines(linesOf({ ...minimal, defaults: options, services: [{ ...EVENTS, keep: 'none', cache: '0s' }] }), []);
+  }
+});
+
+test('events need a live service with providers', () => {
+  expectLines(linesOfServices({ ...EVENTS, push: true }), [/remove "serves" or "push"/]);
+  expectLines(linesOfServices({ ...EVENTS, kind: 'queue', storage: 'memory' }), [/only to live services/]);
+  expectLines(linesOfServices({ ...EVENTS, serves: 'event' }), [/"events"/]);
+  const withSource = linesOfServices({ ...EVENTS, source: { name: 'feed' } });
+  expectLines(
+    withSource.filter((line) => line.includes('serves')),
+    [/remove "serves" or "source"/],
+  );
+});
+
+test('the option causes a warning on a service that has only relays', () => {
+  expectLines(warningsOf({ ...EVENTS, providers: [relay] }), [/only relays/]);
+  expectLines(warningsOf(EVENTS, { providers: [relay] }), [/only relays/]);
+  expectLines(warningsOf({ ...EVENTS, providers: [relay, 'tcp://127.0.0.1:7501'] }), []);
+});
+
+test('a ring with failoverAfter causes a warning where the option is missing and would help', () => {
+  const [ring, defaults] = [{ code: 1, keep: { ring: 5 } }, { failoverAfter: '1s' }];
+  expectLines(warningsOf(ring, defaults), [/set "serves": "events"/]);
+  for (const options of [EVENTS, { cache: '1s' }, { push: true }, { providers: [relay] }, { failoverAfter: '0s' }])
+    expectLines(warningsOf({ ...ring, ...options }, defaults), []);
+});
