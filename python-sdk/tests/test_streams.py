@@ -330,6 +330,22 @@ async def test_a_request_ignores_an_empty_tombstone_after_a_response(address, n)
 
 
 @in_loop
+async def test_a_cached_answer_resumes_after_a_position(start_dispatcher):
+    async with trunkline.connect(start_dispatcher(services=[{"code": 1, "cache": "1m"}]).address) as client:
+
+        @client.provide(1)
+        async def answer():
+            for text in "abcd":
+                yield text
+
+        async with client.subscribe(1) as first:
+            positions = [After(message.sequence, first.epoch) async for message in first]
+        async with client.subscribe(1, start=positions[1]) as resumed:
+            events = [each async for each in resumed.events() if not isinstance(each, Status)]
+    assert [each.text() if isinstance(each, Message) else each for each in events] == [SnapshotEnd(0, 2), "c", "d"]
+
+
+@in_loop
 async def test_an_answer_without_its_beginning_has_a_gap_before_its_error(start_dispatcher):
     service = {"code": 1, "keep": "last", "cache": "1m", "limits": {"maxKept": 1024}}
     async with trunkline.connect(start_dispatcher(services=[service]).address) as client:

@@ -168,7 +168,7 @@ export class Subscriptions {
     const other = stream.findLane(options)?.find(peer);
     const variant = other === undefined ? '' : this.variantBeside(other, overflow, request);
     if (fields.removals) stream.askForRemovals();
-    noteResumption(stream, start);
+    noteResumption(stream, peer, start);
     countRequest(stream, service);
     const lane = this.lane(stream, variant === '' ? options : { ...options, variant });
     if (options.filter !== undefined && (fields.call || peer.isDownstream)) stream.specialLanes!.tracksResult = true;
@@ -316,7 +316,8 @@ function executionOf({ definition }: Service, { execution }: payload.Request): s
 }
 
 /** Tells the cluster if the subscriber resumes at a position that this node has not reached. */
-function noteResumption(stream: Stream, { sequence, epoch }: payload.Start): void {
+function noteResumption(stream: Stream, peer: Peer, { sequence: position, epoch, base = 0 }: payload.Start): void {
+  const sequence = peer.principal === NODE ? Math.max(position, base) : position;
   const { placement } = stream.service;
   if (placement === undefined || sequence <= stream.sequence) return;
   // The epoch of a subscriber with a role filter has a suffix.

@@ -44,6 +44,8 @@ export interface StreamClusterState {
   readonly continuousSince: number;
   /** Called after a subscriber's request has been accepted and its snapshot has been queued. */
   accepted(member: StreamMember, start: payload.Start): void;
+  /** @internal Called after a pending stream has gone back to the start of the run that it repeats. */
+  rewound(): void;
   /** Notifies the other nodes that the retained keys up to a sequence number are outdated. */
   keysForgotten(upTo: number): void;
   /** Returns the keys that other nodes have contributed during this run, and that the provider has not sent since. */

@@ -9,6 +9,7 @@ import type { Upstream } from '../providers/upstream.js';
 import { changedFields } from '../table/configuration-diff.js';
 import type { ServiceDefinition } from '../table/service.js';
 import { AnswerCache } from './answers/answer-cache.js';
+import { RelayedRuns } from './answers/numbering.js';
 import type { ParallelCalls } from './answers/parallel-calls.js';
 import { Leftovers } from './linger.js';
 import type { Placement } from './placement.js';
@@ -70,6 +71,8 @@ export class Service {
   readonly leftovers = new Leftovers();
   /** The cached answers. Undefined unless the service has the option `cache`. */
   answers: AnswerCache | undefined = undefined;
+  /** @internal */
+  readonly relayedRuns = new RelayedRuns();
   /** The compiled `params` option, if the service has one. */
   paramsSchema: ParamsSchema | undefined = undefined;
   demand: DemandListener | undefined = undefined;

@@ -80,7 +80,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
   completeness: Completeness | undefined = undefined;
   /** Head of the linked list of upstream subscriptions. Most streams have exactly one. */
   private upstream: Upstream | undefined = undefined;
-  private readonly serial: number;
+  /** @internal Determines `localEpoch`. A stream that repeats a run takes that of the run's first stream. */
+  serial: number;
   /**
    * The subscribers that have no filter and receive every response. They share the provider's messages without a copy.
    */
@@ -619,6 +620,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.history?.report(this.core.memory.retained, 0);
     this.extras?.special?.close();
     while (this.upstream !== undefined) this.leaveUpstream(this.upstream, true);
+    this.service.relayedRuns.closed(this);
     this.answerLog?.close();
     this.source?.close();
     this.failover?.close();

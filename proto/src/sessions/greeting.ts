@@ -44,10 +44,11 @@ export const FEATURES = [
   'leave',
   'post',
   'retract',
+  'runs',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 /** The features in the released type of `Session.peerFeatures`, which must not widen. Test others with `peerHas`. */
-export type ReleasedFeature = Exclude<Feature, 'callers' | 'move' | 'leave' | 'post' | 'retract' | 'echo'>;
+export type ReleasedFeature = Exclude<Feature, 'callers' | 'move' | 'leave' | 'post' | 'retract' | 'echo' | 'runs'>;
 
 /** The session that sends a HELLO or WELCOME. */
 interface Greeter {
@@ -83,6 +84,7 @@ function isListed(feature: Feature, context: SessionContext, { link, isInitiator
   if (feature === 'leave') return isInitiator || context.isRefuge?.() === true;
   if (feature === 'post') return context.forwardsPost === true;
   if (feature === 'retract') return !isInitiator;
+  if (feature === 'runs') return context.isRelay === true || context.isNodeLink === true;
   if (feature === 'parts') return link.needsParts === true;
   if (feature === 'echo') return context.isRelay === true;
   if (feature === 'marks') return context.isRelay !== true;

@@ -76,6 +76,8 @@ export interface SessionContext {
   readonly isRefuge?: () => boolean;
   /** Whether the session is a relay's, which measures the delay of its link instead of being paced. */
   readonly isRelay?: boolean;
+  /** @internal Whether the session is the link of one cluster node to another. */
+  readonly isNodeLink?: boolean;
   /** Whether timers may run only when data arrives, as in a hidden browser tab. */
   readonly mayDelayTimers?: boolean;
   readonly onFault?: FaultListener;

@@ -222,7 +222,8 @@ class Stream(Reader):
         if is_history_replaced or not (self.table.session and self.table.session.supports("position")):
             self._report_due_gap()
         if not accepted.snapshot:
-            self._emit(SnapshotEnd(0, route.sequence))
+            # A repeated answer begins before the position of a subscription that resumes it.
+            self._emit(SnapshotEnd(0, self.joined if accepted.answer and accepted.resumed else route.sequence))
 
     def on_run(self, run: Run) -> None:
         if not run.flags & (SNAPSHOT | SNAPSHOT_END):

@@ -399,13 +399,15 @@ export class SubscriptionTable implements EntryOwner {
     const generation = readU32(batch, at + OFFSET.generation);
     const { snapshot, resumed, status } = answer;
     if (answer.loading) entry.input.load(LoadPhase.LOADING);
+    // A repeated answer begins before the position of a subscription that resumes it.
+    const position = answer.answer && resumed ? entry.joined : sequence;
     entry.input.accepted(
-      { sequence, epoch, generation, snapshot, resumed },
+      { sequence: position, epoch, generation, snapshot, resumed },
       status === 'stale' ? 'stale' : 'live',
       answer.reason ?? '',
     );
     if ((entry.line as Line | undefined)?.isBehind) entry.input.behind?.(true);
-    if (!snapshot && !entry.over) entry.input.kept(0, sequence);
+    if (!snapshot && !entry.over) entry.input.kept(0, position);
   }
 
   /**

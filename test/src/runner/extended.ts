@@ -50,6 +50,7 @@ export const SLOW_FILES = [
   'dispatcher/stores/shared-tables',
   'dispatcher/stores/size',
   'dispatcher/streams/heap-growth',
+  'dispatcher/streams/resumed-answers',
   'dispatcher/streams/snapshot-overload',
   'proto/transports/curve',
   'proto/transports/heap-growth',

@@ -160,6 +160,11 @@ export class ClusteredStream implements StreamClusterState {
     if (this.stream.history !== undefined) this.stream.history.dropped = sequence;
   }
 
+  rewound(): void {
+    this.skipped = this.stream.sequence;
+    this.continuousSince = this.stream.sequence;
+  }
+
   /** Skips to `sequence`, and reports that an unknown number of responses was missed before it. */
   private interrupt(sequence: number): void {
     const { stream } = this;

@@ -45,6 +45,7 @@ export class NodeLink {
     // Close the session as soon as the node stops responding, without the extra time that a busy client gets.
     this.context = {
       ...core.context,
+      isNodeLink: true,
       identity: { ...identity, name: `node ${self}` },
       limits: { ...limits, patience: 0 },
     };

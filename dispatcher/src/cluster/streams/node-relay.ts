@@ -154,14 +154,20 @@ class NodeRequest extends RelayRequest {
   override startFrom(): payload.Start {
     const { sequence, epoch } = this.stream;
     this.requestedAfter = sequence;
-    return { from: payload.StartFrom.AFTER, sequence, epoch, count: 0 };
+    // The owner sends a cached answer before it reads the POSITION that follows this request.
+    const base = this.stream.service.placement?.history.furthest(this.stream) ?? 0;
+    return { from: payload.StartFrom.AFTER, sequence, epoch, count: 0, base };
   }
 
   override begin(
-    { snapshot, status, source, late, position = 0 }: payload.KeyedAccepted,
+    { snapshot, status, source, late, answer, position = 0 }: payload.KeyedAccepted,
     joined: number,
   ): Continuation {
     if (!late && position > 0) this.stream.ensureContinuity().runBeganAt = position;
+    // A subscriber that resumes from before the current run of an answer holds responses of another one.
+    if (answer && position > this.stream.continuity.unknownGapAt)
+      this.stream.ensureContinuity().unknownGapAt = position;
+    this.floor = answer && this.requestedAfter > joined ? this.requestedAfter : 0;
     this.reading = snapshot;
     this.stale = status === 'stale' && !source;
     // Waiting subscribers are about to be told their start position, so first advance the local stream to the sequence

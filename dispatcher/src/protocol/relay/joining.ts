@@ -1,6 +1,6 @@
 // What an upstream dispatcher's ACCEPTED means for the answer and the retained state of the local stream.
 import type { payload } from '@trunkline/proto';
-import { beginRun, reportLoss, reportUnknownGap } from '../../streams/status/continuity.js';
+import { beginRun, reportLoss, reportUnknownGap, stopRepeating } from '../../streams/status/continuity.js';
 import type { Stream } from '../../streams/stream.js';
 import type { Continuation } from './relay-request.js';
 
@@ -9,13 +9,18 @@ export interface Acceptance extends Pick<payload.KeyedAccepted, 'answer' | 'tabl
   readonly partial: boolean;
 }
 
-/** Applies the acceptance of a stream whose subscribers are still pending. */
-export function joinUpstream(stream: Stream, { answer, partial, table }: Acceptance): void {
+/**
+ * Applies the acceptance of a stream whose subscribers are still pending.
+ * @param origin Identifies the upstream run of an answer.
+ */
+export function joinUpstream(stream: Stream, { answer, partial, table }: Acceptance, origin?: string): void {
   const { history } = stream;
+  stopRepeating(stream);
   const log = stream.answerLog ?? (answer ? stream.beginAnswer() : undefined);
   // The stream may have received a part of a snapshot in an earlier session.
   if (partial || (log !== undefined && log.count > 0)) log?.lose();
   if (stream.messagesIn > 0 && history?.isState) history.needsResync = true;
+  if (origin !== undefined) stream.service.relayedRuns.joined(stream, origin);
   if (!partial) return;
   stream.ensureContinuity().hasJoinedLate = true;
   if (stream.isTable && table === false) history!.markIncomplete(stream.sequence);

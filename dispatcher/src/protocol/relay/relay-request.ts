@@ -53,6 +53,10 @@ export class RelayRequest {
   /** Code of the last NOTICE about this request from the upstream dispatcher. ACCEPTED changes it to TIMEOUT. */
   notice: Missing = '';
   noticeText = '';
+  /** The responses up to this sequence number have been received before, and a repeated answer contains them again. */
+  floor = 0;
+  /** The upstream sequence number with which the current run of an answer begins, or 0 if unknown. */
+  private firstOfRun = 0;
   /** True after a failover from another provider, when an unknown number of responses may have been missed. */
   private mayHaveMissed = false;
   private hasSnapshotGap = false;
@@ -91,7 +95,8 @@ export class RelayRequest {
   }
 
   /** Handles the upstream dispatcher's acceptance of the request. */
-  begin({ epoch, snapshot, status, source, count }: payload.KeyedAccepted, joined: number): Continuation {
+  begin(accepted: payload.KeyedAccepted, joined: number): Continuation {
+    const { epoch, snapshot, status, source, count, answer, partial } = accepted;
     const { position } = this;
     const hasOtherRole =
       position.epoch !== '' && position.epoch.slice(-ROLE_HASH_BYTES) !== epoch.slice(-ROLE_HASH_BYTES);
@@ -99,9 +104,21 @@ export class RelayRequest {
     this.generation = this.id;
     this.reading = snapshot;
     this.stale = status === 'stale' && !source;
-    if (!snapshot) position.sequence = joined;
+    this.firstOfRun = answer && !partial ? (accepted.position ?? 0) : 0;
+    this.floor = answer && position.sequence > joined ? position.sequence : 0;
+    if (!snapshot) position.sequence = Math.max(joined, this.floor);
     if (how === 'lost' || this.mayHaveMissed) return hasOtherRole && this.isFiltered ? 'refiltered' : 'lost';
     return how === 'continued' ? how : 'restarted';
+  }
+
+  /** Identifies the current run of an answer at the upstream dispatcher. */
+  get origin(): string | undefined {
+    return this.firstOfRun === 0 ? undefined : `${this.firstOfRun} ${this.position.epoch}`;
+  }
+
+  /** Records that a new run begins after an upstream sequence number. */
+  restarted(sequence: number): void {
+    if (this.firstOfRun > 0) this.firstOfRun = sequence + 1;
   }
 
   /** An upstream dispatcher counts a relay's responses only if the relay's role has a filter. */
@@ -115,6 +132,7 @@ export class RelayRequest {
     const hasSkipped = this.position.count === 0 && !this.reading && sequence > this.position.sequence + count;
     const stream = streamOf(this.upstream);
     if (hasSkipped && stream.answerLog?.isWhole) reportUnknownGap(stream);
+    if (stream.answerLog?.count === 0) stream.answerLog.origin = this.origin;
     this.position.advance(sequence);
     if (!this.reading) this.position.countLive(count);
   }

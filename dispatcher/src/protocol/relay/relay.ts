@@ -319,6 +319,7 @@ export class Relay implements RelayPort {
     const { upstream } = request;
     if (type === Type.STATUS) {
       const status = session.decode(payload.status, batch, at);
+      if (status?.restart) request.restarted(readU53(batch, at + OFFSET.sequence));
       if (status?.report) {
         streamOf(upstream).source?.heard(session.lastReceived, upstream);
         forwardLiveReport(streamOf(upstream));
@@ -408,7 +409,7 @@ export class Relay implements RelayPort {
     const acceptance = session.peerFeatures.includes('tables')
       ? { answer: answer.answer === true, partial: answer.partial === true, table: answer.table === true }
       : { partial: joined > 0 && !answer.resumed };
-    if (isNew) joinUpstream(stream, acceptance);
+    if (isNew) joinUpstream(stream, acceptance, request.origin);
     beginLoad(request, answer, acceptance.partial);
     request.owesStatus = request.stale && stream.status === 'stale';
     // New subscribers are accepted only after the upstream dispatcher has sent its whole snapshot. Existing subscribers
@@ -468,18 +469,37 @@ export class Relay implements RelayPort {
       return;
     }
     this.delay?.measure(session.lastReceived);
-    const { upstream } = request;
-    const flags = batch[start + OFFSET.flags]!;
-    if ((flags & Flag.SNAPSHOT_END) !== 0) {
+    if ((batch[start + OFFSET.flags]! & Flag.SNAPSHOT_END) !== 0) {
       session.consume(end - start);
       this.snapshotEnded(session, request, readU53(batch, start + OFFSET.sequence));
       return;
     }
+    const floor = request.resync instanceof Resync ? 0 : request.floor;
+    let first = start;
+    let repeated = 0;
+    for (; floor > 0 && first < end && readU53(batch, first + OFFSET.sequence) <= floor; repeated++)
+      first += readU32(batch, first);
+    if (repeated > 0) session.consume(first - start);
+    if (first < end) this.responses(session, request, batch, first, end, count - repeated);
+  }
+
+  private responses(
+    session: Session,
+    request: RelayRequest,
+    batch: Uint8Array,
+    start: number,
+    end: number,
+    count: number,
+  ): void {
+    const { upstream } = request;
+    const flags = batch[start + OFFSET.flags]!;
     const { line } = upstream.stream;
+    let allFlags = 0;
     let last = start;
     for (let at = start; at < end; at += readU32(batch, at)) {
       writeU32(batch, at + OFFSET.line, line);
       writeU32(batch, at + OFFSET.generation, upstream.generation);
+      allFlags |= batch[at + OFFSET.flags]!;
       last = at;
     }
     if ((flags & Flag.SNAPSHOT) !== 0) batch[start + OFFSET.flags] = flags & ~Flag.SNAPSHOT;
@@ -489,6 +509,9 @@ export class Relay implements RelayPort {
       return;
     }
     request.received(readU53(batch, last + OFFSET.sequence), count);
+    const { answerLog } = streamOf(upstream);
+    // Which tombstones pass a filter depends on when the request joined, so a repetition could be numbered differently.
+    if (answerLog !== undefined && request.isFiltered && (allFlags & Flag.REMOVED) !== 0) answerLog.origin = undefined;
     streamOf(upstream).source?.heard(session.lastReceived, upstream, count);
     if (!request.reading) upstream.answerReceived(session.lastReceived);
     else if (request.owesStatus) {

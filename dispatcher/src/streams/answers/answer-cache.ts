@@ -7,6 +7,7 @@ import { AnswerReplay } from '../delivery/stream-snapshot.js';
 import { CACHED, updateStatus } from '../status/stream-status.js';
 import type { Stream } from '../stream.js';
 import type { AnswerLog } from './answer-log.js';
+import { type Numbering, numberingOf, restoreNumbering } from './numbering.js';
 
 /** Maximum number of expired answers that are removed per event-loop iteration. */
 const MAX_EXPIRED_PER_TURN = 10_000;
@@ -15,6 +16,7 @@ interface Answer {
   readonly code: number;
   readonly params: string;
   readonly log: AnswerLog;
+  readonly numbering: Numbering;
   readonly ending: Ending;
   readonly expiresAt: number;
   /** The last response, once a caller has asked for it alone. */
@@ -48,7 +50,8 @@ export class AnswerCache implements TimerOwner {
     // A stale answer would be served as live, and a detached one is older than any other.
     if (stream.status === 'stale' || (stream.isDetached && this.unexpired(stream) !== undefined)) return;
     this.invalidate(code, params);
-    const answer = { code, params, log, ending, expiresAt: this.core.now() + this.lifetime };
+    const numbering = numberingOf(stream, log);
+    const answer = { code, params, log, numbering, ending, expiresAt: this.core.now() + this.lifetime };
     log.retain();
     log.onEvicted = () => this.remove(answer);
     this.byKey.set(keyOf(answer), answer);
@@ -78,7 +81,7 @@ export class AnswerCache implements TimerOwner {
   /** Returns the last response of the answer to a request, numbered as `serve` would number it. */
   lastResponse(request: Pick<Stream, 'code' | 'params'>): Uint8Array | undefined {
     const answer = this.unexpired(request);
-    // An answer that did not begin its stream would have to be renumbered.
+    // An answer that did not begin its stream may have to be renumbered.
     if (answer?.log.dropped !== 0 || answer.ending.hidden) return undefined;
     answer.last ??= answer.log.lastResponse();
     return answer.last;
@@ -88,6 +91,7 @@ export class AnswerCache implements TimerOwner {
   serve(stream: Stream): boolean {
     const answer = this.find(stream);
     if (answer === undefined) return false;
+    restoreNumbering(stream, answer.numbering);
     replayAnswer(stream, answer.log, answer.ending);
     return true;
   }

@@ -29,6 +29,10 @@ export interface ResumeFacts {
   readonly table: { readonly copy: Uint8Array; readonly knownSince: number } | undefined;
   /** The stream's sequence number at its last interruption that took none, or -1. */
   readonly interruptedAt: number;
+  /** Whether the subscriber has no response yet, and is about to receive a repeated run from its beginning. */
+  readonly precedesRun?: boolean;
+  /** The furthest position from which the subscriber can wait for the stream to catch up. Default: any. */
+  readonly furthest?: number;
   /** Returns the responses after the start position that cannot be replayed. This may scan the history. */
   loss(): Loss | undefined;
 }
@@ -41,6 +45,8 @@ export function decideResumption(start: payload.Start, facts: ResumeFacts): Resu
   const { from, sequence: after, epoch } = start;
   if (from === KEPT) return continuesTable(start, facts) ? { kind: 'continuedTable', after } : FRESH;
   if (!hasPosition(start, facts)) return FRESH;
+  if (facts.precedesRun) return { kind: 'resumed', after };
+  if (epoch.length > 0 && after > (facts.furthest ?? after)) return { kind: 'lost', after, loss: undefined };
   const loss = facts.loss();
   // Without an epoch, position 0 asks for everything that is retained, and the subscriber has not been away.
   const wasAway = after > 0 || epoch.length > 0;

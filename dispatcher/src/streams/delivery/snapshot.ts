@@ -46,6 +46,8 @@ export function sendSnapshot(member: StreamMember, request: number, start: paylo
     takesPositions,
     table: copy && { copy, knownSince: changesKnownSince(lane) },
     interruptedAt: Math.max(interruptedAt(stream), handlerLossAt(lane)),
+    precedesRun: precedesRun(member, start, source),
+    furthest: furthestFor(member),
     loss: () => lossOf(member, start, source),
   });
   const base = baseOf(member, start, isResuming(resumption));
@@ -65,6 +67,22 @@ function skipDelayed({ counter, lane, requestCount }: StreamMember, source: Resp
   counter.joinedAt = lane.stream.sequence;
   // A delayed response that is no longer retained counts as missed, which causes a gap.
   if (lane.findPosition() < source.dropped) counter.count++;
+}
+
+function precedesRun(member: StreamMember, start: payload.Start, source: ResponseSource | undefined): boolean {
+  const { continuity, answerLog } = member.lane.stream;
+  if (continuity.repeatsUpTo === 0 || start.sequence > 0 || isNode(member)) return false;
+  // With delayed responses, a subscriber may hold some beyond its position.
+  if (member.lane.late && start.epoch.length > 0) return false;
+  return answerLog?.isWhole === true && (answerLog.count === 0 || source === answerLog);
+}
+
+function furthestFor({ lane: { stream }, peer }: StreamMember): number {
+  const { answerLog, sequence, continuity } = stream;
+  if (answerLog === undefined) return Number.POSITIVE_INFINITY;
+  // An older dispatcher does not discard the responses that it already has.
+  if (peer.isDownstream && !peer.session.peerHas('runs')) return sequence;
+  return continuity.repeatsUpTo === 0 ? Number.POSITIVE_INFINITY : Math.max(sequence, continuity.repeatsUpTo);
 }
 
 /** A request that is being accepted. */
@@ -112,8 +130,15 @@ function sendAccepted(joining: Joining, epoch: Uint8Array, copy: Uint8Array = NO
 /** Returns the `position` of ACCEPTED (M-115). Another node needs the last interruption for its own subscribers. */
 function positionOf({ member, start, resumption, source }: Joining): number {
   const { lane } = member;
-  if (!isLate(member)) return isNode(member) ? Math.max(0, interruptedAt(lane.stream)) : 0;
+  if (!isLate(member)) return isNode(member) ? Math.max(0, interruptedAt(lane.stream)) : firstOfRun(member);
   return source !== undefined && (isResuming(resumption) || start.from === AFTER) ? lane.findPosition() : 0;
+}
+
+/** Returns the first sequence number of an answer, by which a relay recognizes the run. It is 0 for others. */
+function firstOfRun({ lane: { stream }, peer }: StreamMember): number {
+  const { answerLog, sequence } = stream;
+  if (!answerLog?.isWhole || !peer.session.peerHas('runs')) return 0;
+  return (answerLog.count === 0 ? sequence : answerLog.dropped) + 1;
 }
 
 /** Whether the stream has had responses that the subscriber neither has nor receives. */

@@ -17,6 +17,8 @@ export class Continuity {
   runBeganAt = -1;
   /** Like `runBeganAt`, for the last run before which a table may have held keys, or 0. */
   restartedAt = 0;
+  /** @internal While the stream repeats a run, the last sequence number that an earlier stream has given it. Else 0. */
+  repeatsUpTo = 0;
   /** Whether the upstream dispatcher's stream had responses before this one joined it. */
   hasJoinedLate = false;
   /** Whether subscribers may hold keys of an earlier run that the current one has yet to confirm. */
@@ -41,6 +43,19 @@ export function reportGap(stream: Stream, missed: Omit<payload.Gap, 'request'>, 
     if (isCertain) core.lostAt = core.roughNow();
   }
   announceGap(stream, missed);
+  stopRepeating(stream);
+}
+
+/** Skips the remaining sequence numbers of a repeated run that was interrupted, so that no other response gets them. */
+export function stopRepeating(stream: Stream): void {
+  const { repeatsUpTo } = stream.continuity;
+  if (repeatsUpTo === 0) return;
+  const continuity = stream.ensureContinuity();
+  continuity.repeatsUpTo = 0;
+  if (stream.sequence > repeatsUpTo) return;
+  stream.sequence = repeatsUpTo;
+  continuity.unknownGapAt = repeatsUpTo;
+  reportGap(stream, { ...NOWHERE, reason: 'history' });
 }
 
 /** Reports a gap whose size and position are unknown. */
@@ -89,6 +104,7 @@ export function outdateKeys(stream: Stream): void {
  * send again become outdated. Returns true if the stream has had responses.
  */
 export function beginRun(stream: Stream): boolean {
+  stopRepeating(stream);
   const { answerLog, hasBegun, sequence, continuity } = stream;
   outdateKeys(stream);
   if (hasBegun) for (const lane of stream.specialLanes?.all() ?? []) lane.restart();

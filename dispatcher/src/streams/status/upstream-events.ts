@@ -1,6 +1,7 @@
 // How a stream reacts to the events of its upstream subscriptions: status, failover, retry and completion.
 import { type Ending, isSuccess, type Upstream, type UpstreamEvents } from '../../providers/upstream.js';
 import { hasCall, hasOnlyCalls } from '../answers/calls.js';
+import { endsBeforeSubscriber } from '../answers/numbering.js';
 import { noteOverload } from '../outcomes/overload.js';
 import type { Stream } from '../stream.js';
 import { beginRun, breakAnswer, reportUnknownGap } from './continuity.js';
@@ -123,6 +124,7 @@ function end(upstream: Upstream, ending: Ending, isFinal: boolean, wantsRetry: b
   if (isFinal || (!stream.served && !retries)) {
     // A table that has subscribed since the gap must not complete without the lost responses.
     if (stream.completeness?.hasLoss && stream.isTable && stream.isAskedForRemovals) reportUnknownGap(stream);
+    if (isSuccess(ending) && endsBeforeSubscriber(stream)) reportUnknownGap(stream);
     if (isSuccess(ending)) service.totals.completedAt = stream.core.roughNow();
     service.answers?.complete(stream, ending);
     stream.parallel?.complete(stream, ending);

@@ -363,6 +363,21 @@ test('an answer whose beginning is missing has a gap before its error', async (t
   assert.deepEqual([late.named('gap').length, late.named('end')[0]?.code], [1, 'SESSION_LOST']);
 });
 
+for (const query of ['', '?filter=true']) {
+  test(`stream${query} resumes a cached answer after its last event`, async (t) => {
+    const site = await Site.start(t, [{ code: 1, cache: '1m' }]);
+    const first = await site.open(`/services/1/stream${query}`);
+    const source = await site.source();
+    for (const text of numbers(1, 4)) source.respond(text);
+    source.end();
+    await first.closed();
+    const [, id] = /^id: ([\w-]+\.2\b.*)$/m.exec(first.text)!;
+    const resumed = await site.open(`/services/1/stream${query}`, { ...SSE, 'last-event-id': id! });
+    await resumed.closed();
+    assert.deepEqual([resumed.messages, resumed.named('gap'), resumed.named('end')[0]?.code], [numbers(3, 4), [], 'COMPLETED']);
+  });
+}
+
 test('with return=latest, the IDs advance during a resumed snapshot', async (t) => {
   const site = await Site.start(t, [{ code: 1, keep: 'lastPerKey' }]);
   await site.open('/services/1/stream');
