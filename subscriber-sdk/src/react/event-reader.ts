@@ -2,7 +2,8 @@ import { paramsKey, TrunklineError } from '@trunkline/proto';
 import type { Client } from '../client.js';
 import type { Message } from '../message.js';
 import type { SubscribeOptions } from '../options.js';
-import { type GapEvent, isSuccess, type Subscription } from '../subscriptions/subscription.js';
+import { type GapEvent, isSuccess, Subscription } from '../subscriptions/subscription.js';
+import { HISTORY_LOST } from '../subscriptions/subscription-entry.js';
 import type { ClientSource } from './client-source.js';
 import { Store } from './store.js';
 import type { EventsState, HookState } from './types.js';
@@ -21,9 +22,14 @@ interface Outlet {
 
 /** One user's progress in one stream, which outlasts subscriptions and connections. */
 export class EventReader {
-  /** Where the next subscription starts. A completed stream is not read again, because that would repeat its events. */
-  private position: { readonly after: number; readonly epoch: Uint8Array } | 'start' | 'completed' = 'start';
+  /**
+   * Where the next subscription starts. A completed stream is not read again, because that would repeat its events. An
+   * interrupted answer cannot be continued, so it starts over after a gap.
+   */
+  private position: { readonly after: number; readonly epoch: Uint8Array } | 'start' | 'completed' | 'interrupted' =
+    'start';
   private gaps = 0;
+  private hasEvents = false;
   /** The result of the latest call of the handler. */
   private handled: unknown = undefined;
 
@@ -67,7 +73,8 @@ export class EventReader {
 
   private idle(): EventsState {
     const { position, gaps } = this;
-    if (typeof position === 'object') return { status: 'stale', reason: 'waiting to resume', error: undefined, gaps };
+    if (typeof position === 'object' || position === 'interrupted')
+      return { status: 'stale', reason: 'waiting to resume', error: undefined, gaps };
     return { status: position === 'start' ? 'loading' : 'ended', reason: '', error: undefined, gaps };
   }
 
@@ -79,6 +86,10 @@ export class EventReader {
     this.deliver(subscription, outlet);
     const unlistenEnd = subscription.on('end', (end) => {
       if (isSuccess(end) && outlet.listeners() !== undefined) this.position = 'completed';
+      // A client that has lost only its connection or its permission can still continue the run.
+      const hasLeft = signal.aborted || client.state === 'closed' || end.code === 'FORBIDDEN';
+      if (!isSuccess(end) && !hasLeft && Subscription.isAnswer(subscription))
+        this.position = this.hasEvents ? 'interrupted' : 'start';
       const error = isSuccess(end)
         ? undefined
         : new TrunklineError(end.code, end.message, { retryable: end.retryable });
@@ -86,7 +97,7 @@ export class EventReader {
     });
     subscription.on('status', ({ state, reason }) => {
       outlet.show({ status: state === 'live' ? 'live' : 'stale', reason });
-      if (state !== 'disconnected' || start !== 'live' || this.position === 'start') return;
+      if (state !== 'disconnected' || start !== 'live' || typeof this.position !== 'object') return;
       // After a reconnect, a subscription that began with `live` would skip what it has missed.
       unlistenEnd();
       void subscription.close();
@@ -103,21 +114,26 @@ export class EventReader {
         return;
       if (listeners() !== undefined) this.position = { after, epoch };
     };
-    subscription.on('accepted', (accepted) => {
-      epoch = accepted.epoch;
-    });
-    subscription.on('snapshot', ({ sequence }) => advance(sequence));
-    subscription.on('message', (message) => {
-      advance(message.sequence);
-      this.handled = listeners()?.message(message);
-      return this.handled;
-    });
-    subscription.on('gap', (gap) => {
+    const report = (gap: GapEvent) => {
       const current = listeners();
       if (current === undefined) return;
       this.gaps++;
       show({});
       return current.gap(gap);
+    };
+    subscription.on('gap', report);
+    subscription.on('accepted', (accepted) => {
+      epoch = accepted.epoch;
+      if (this.position !== 'interrupted' || listeners() === undefined) return;
+      this.position = 'start';
+      return report(HISTORY_LOST);
+    });
+    subscription.on('snapshot', ({ sequence }) => advance(sequence));
+    subscription.on('message', (message) => {
+      advance(message.sequence);
+      this.hasEvents = true;
+      this.handled = listeners()?.message(message);
+      return this.handled;
     });
   }
 }

@@ -29,6 +29,19 @@ import type {
 const useStore = <State>(store: Store<State>): State =>
   useSyncExternalStore(store.subscribe, store.getSnapshot, store.getServerSnapshot);
 
+/** Like `useMemo`, but it keeps the value when Fast Refresh discards memos and preserves the component's state. */
+function useStable<Value>(create: () => Value, inputs: readonly unknown[]): Value {
+  const committed = useRef<{ value: Value; inputs: readonly unknown[] } | undefined>(undefined);
+  const memo = useMemo(() => {
+    const { current } = committed;
+    return current?.inputs.every((input, index) => input === inputs[index]) ? current : { value: create(), inputs };
+  }, inputs);
+  useInsertionEffect(() => {
+    committed.current = memo;
+  }, [memo]);
+  return memo.value;
+}
+
 /** The differences between `useTable` and `useValue`. */
 interface Kind<Value, Data, Given> extends Shape<Value, Data> {
   open(client: Client, code: number, params: unknown, options: TableOptions<Value>): Table<Value>;
@@ -159,13 +172,13 @@ export function useEvents<Value = unknown>(
   const source = useClientSource();
   const [attempt, retry] = useCounter();
   const request = JSON.stringify([code, identityOf(params), terms]);
-  const reader = useMemo(() => new EventReader(code, { ...terms, params }), [source.login, request]);
+  const reader = useStable(() => new EventReader(code, { ...terms, params }), [source.login, request]);
   const listeners = useLatest<EventListeners>({
     message: (message) => onEvent(decode(message), message),
     gap: (gap) => onGap?.(gap),
   });
   const committed = useRef<object | undefined>(undefined);
-  const store: Store<EventsState> = useMemo(
+  const store: Store<EventsState> = useStable(
     () =>
       reader.store(enabled ? source : undefined, () => (committed.current === store ? listeners.current : undefined)),
     [reader, source, enabled, attempt],

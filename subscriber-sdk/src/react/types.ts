@@ -94,8 +94,8 @@ export interface EventsState extends HookState {
 /** The result of `useEvents`. */
 export interface UseEventsResult extends EventsState {
   /**
-   * Subscribes again after the last event, and reconnects if the connection has failed. The function never changes its
-   * identity.
+   * Subscribes again after the last event, and reconnects if the connection has failed. An interrupted answer starts
+   * over after a gap. The function never changes its identity.
    */
   readonly refetch: () => void;
 }

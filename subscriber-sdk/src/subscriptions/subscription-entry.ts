@@ -21,7 +21,7 @@ const NO_POSITION = -1;
  * some responses may be delivered twice after a reconnect.
  */
 const MAX_AHEAD = 10_000;
-const HISTORY_LOST: GapEvent = Object.freeze({ count: 0, first: 0, last: 0, reason: 'history lost' });
+export const HISTORY_LOST: GapEvent = Object.freeze({ count: 0, first: 0, last: 0, reason: 'history lost' });
 /** Tells a call that the stream has had responses before it joined. Applications never see this event. */
 export const JOINED_LATE: GapEvent = Object.freeze({ ...HISTORY_LOST, reason: 'late' });
 

@@ -162,6 +162,8 @@ interface Position {
 export interface SubscriptionOwner {
   /** @internal The sequence number after which the dispatcher sends responses. */
   readonly resume?: number;
+  /** @internal */
+  readonly isAnswer?: boolean;
   readonly log: Log;
   /** Without timers, events wait for loops without a limit. */
   readonly timers?: Timers;
@@ -265,6 +267,11 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
    */
   get epoch(): Uint8Array {
     return keyBytes(this.#epoch);
+  }
+
+  /** @internal Whether the responses form an answer, which is of use only as a whole (PROTOCOL.md §28.1). */
+  static isAnswer(subscription: Subscription): boolean {
+    return #owner in subscription && subscription.#owner.isAnswer === true;
   }
 
   /** Adds an event listener and returns a function that removes it. */

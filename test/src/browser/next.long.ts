@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mkdirSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { connect, type Subscription } from '@trunkline/publisher';
 import { read } from '../docs/repository.js';
@@ -21,6 +21,15 @@ const RECORD_ERRORS = `globalThis.errors = [];
 console.error = (...args) => errors.push(args.join(' '));
 addEventListener('error', ({ message }) => errors.push(message));`;
 
+/** What the guide leaves to the application. A cookie holds the status of the token route. */
+const APPLICATION = {
+  'app/account/page.tsx': `import { Prices } from '../prices';
+    export default function Page() { return <Prices initialData={[]} />; }`,
+  'app/api/token/route.ts': `import { cookies } from 'next/headers';
+    export const GET = async () => new Response('', { status: Number((await cookies()).get('status')?.value) });`,
+  'app/api/logout/route.ts': `export const POST = () => new Response('', { headers: { 'set-cookie': 'status=401; Path=/' } });`,
+};
+
 test("the React guide's Next.js application", requires('npm-registry', 'chromium'), async (t) => {
   const installation = await Installation.of(t, '--ignore-scripts', await packBuilt(t), ...PACKAGES, ...TYPES);
   const port = String(await freePort());
@@ -36,7 +45,10 @@ test("the React guide's Next.js application", requires('npm-registry', 'chromium
     request.loaded();
     stream = request;
   });
-  mkdirSync(join(installation.folder, 'app'));
+  for (const [file, code] of Object.entries(APPLICATION)) {
+    mkdirSync(dirname(join(installation.folder, file)), { recursive: true });
+    installation.write(file, code);
+  }
   for (const code of snippets) {
     const file = fileOf(code);
     if (file !== undefined) installation.write(file, code.replace('ws://127.0.0.1:7480', local.address));
@@ -51,12 +63,14 @@ test("the React guide's Next.js application", requires('npm-registry', 'chromium
       const build = runScript(t, [next, 'build', `--${bundler}`], options);
       assert.equal(await build.exited, 0, build.out + build.err);
       assert.doesNotMatch(build.out + build.err, /warning/i);
+      assert.match(build.out, /Cache Components/);
       const server = runScript(t, [next, 'start', '--hostname', '127.0.0.1', '--port', port], options);
       await server.until(() => server.out.includes('Ready'), 'the server has started');
       const html = (await (await fetch(url)).text()).replaceAll('<!-- -->', '');
       assert.ok(html.includes('<ul class="stale"><li>ACME: 1</li><li>INIT: 2</li></ul>'), server.err + html);
 
-      const page = await (await Browser.start(t)).open(url, RECORD_ERRORS);
+      const browser = await Browser.start(t);
+      const page = await browser.open(url, RECORD_ERRORS);
       const shown = `[...document.querySelectorAll('ul, li')].map((each) => each.className || each.textContent).join()`;
       const shows = (text: string) => until(async () => (await page.run(shown)) === text, text);
       await shows('live,ACME: 1,INIT: 2');
@@ -65,6 +79,21 @@ test("the React guide's Next.js application", requires('npm-registry', 'chromium
         await shows(`live,ACME: ${price},INIT: 2`);
       }
       assert.deepEqual(await page.run('errors'), []);
+
+      const says = (tab: typeof page, text: string) =>
+        until(async () => (await tab.run(`document.body.innerText.replace(/\\s+/g, ' ').trim()`)) === text, text);
+      await page.run(`document.cookie = 'status=500'`);
+      const first = await browser.open(`${url}/account`, RECORD_ERRORS);
+      await until(
+        async () => /cannot get a token/.test(String(await first.run('errors'))),
+        'the token route has failed',
+      );
+      await page.run(`document.cookie = 'status=200'`);
+      const tabs = [first, await browser.open(`${url}/account`)];
+      for (const tab of tabs) await says(tab, 'Log out ACME: 1 INIT: 2');
+      await first.run(`document.querySelector('button').click()`);
+      for (const tab of tabs) await says(tab, 'Log in');
+      await says(await browser.open(`${url}/account`), 'Log in');
     });
   }
 });

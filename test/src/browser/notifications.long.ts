@@ -8,17 +8,7 @@ import { NatsServer } from '../support/nats-server.js';
 import { FULL_SHARE } from '../support/process-cluster.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
-import {
-  type AnyBrowser,
-  blockOf,
-  GAPS,
-  LIMIT,
-  openTab,
-  PRINTED,
-  PROGRAMS,
-  startNode,
-  startSite,
-} from './notifications.js';
+import { type AnyBrowser, blockOf, LIMIT, openTab, PRINTED, PROGRAMS, startNode, startSite } from './notifications.js';
 
 /** Opens ten tabs of one user in the given browser, and one of another user in Chromium. */
 async function followRecipe(
@@ -55,8 +45,6 @@ async function followRecipe(
   };
   const notify = (count: number) => site.notify(Array.from({ length: count }, nextEvent));
 
-  // A channel without any event must resume without a gap.
-  await tabs[10]!.reaches(`Object.keys(sessionStorage).length === 2`);
   await tabs[10]!.reload();
   await tabs[10]!.says('live');
   await site.runCommands();
@@ -76,6 +64,8 @@ async function followRecipe(
   await notify(40);
   await inAll((tab) => tab.read('window.isOffline = false'));
   await check();
+  // No page has had a gap, so each has loaded its two channels only once.
+  await inAll(async (tab) => assert.equal(await tab.read('loads'), '2'));
 
   // Each move of a stream is another gap, so the pages must not be connected while nodes leave or join.
   const isCluster = nodes.length > 1;
@@ -87,7 +77,9 @@ async function followRecipe(
   await settled();
   await inAll((tab) => tab.read('window.isOffline = false'));
   await inAll((tab) => tab.says('live'));
-  for (const { expected } of users) expected.push(...GAPS);
+  await inAll((tab) => tab.reaches('loads === 4'));
+  // The failed command has stored its notification.
+  users[0]!.expected.push(PRINTED[0]!);
   await notify(12);
   await check();
 

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Browser } from '../support/browser.js';
 import { requires } from '../support/requirements.js';
 import { signWithSecret } from '../support/shared-secret.js';
-import { blockOf, GAPS, openTab, PRINTED, PROGRAMS, startNode, startSite } from './notifications.js';
+import { blockOf, openTab, PRINTED, PROGRAMS, startNode, startSite } from './notifications.js';
 
 test('the notification recipe', requires(...PROGRAMS, 'chromium'), async (t) => {
   const [browser, node] = await Promise.all([Browser.start(t), startNode(t)]);
@@ -14,7 +14,7 @@ test('the notification recipe', requires(...PROGRAMS, 'chromium'), async (t) => 
     await tab.says('live');
     await site.runCommands();
     await tab.hasReceived(PRINTED);
-    assert.equal(await tab.read('[connections, requests].join()'), '1,1');
+    assert.equal(await tab.read('[connections, requests, loads].join()'), '1,1,2');
   });
 
   await t.test('a reload while the token route fails neither loses nor repeats an event', async () => {
@@ -26,14 +26,18 @@ test('the notification recipe', requires(...PROGRAMS, 'chromium'), async (t) => 
     await tab.hasReceived([...PRINTED, ...PRINTED]);
   });
 
-  await t.test('an outage causes no requests to the application, and a gap', async () => {
+  await t.test('an outage causes no requests to the application, and its events are loaded afterwards', async () => {
     await node.daemon.kill();
     await tab.says('disconnected');
-    await tab.read('requests = connections = 0');
+    await tab.read('requests = loads = connections = 0');
     await tab.reaches('connections > 1');
-    assert.equal(await tab.read('requests'), '0');
+    assert.equal(await tab.read('requests + loads'), '0');
+    await assert.rejects(site.notify([['inbox', { user: 'ada' }, { text: 'missed' }]]));
+    site.write('public/stored.php', '<?php http_response_code(500); echo "[]";');
     await node.daemon.start();
-    await tab.hasReceived([...PRINTED, ...PRINTED, ...GAPS]);
+    await tab.reaches('loads > 2');
+    site.write('public/stored.php', blockOf('php', 3));
+    await tab.hasReceived([...PRINTED, ...PRINTED, 'missed']);
   });
 
   await t.test('a tab follows a switch of user and a logout in another tab', async () => {

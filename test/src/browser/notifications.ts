@@ -16,15 +16,11 @@ export const LIMIT = 120_000;
 export const PROGRAMS = ['linux', 'sh', 'php', 'nginx'] as const;
 export const blockOf = blocksOf('docs/notifications.md');
 
-/** Records the list items across reloads, and counts a page's connections and requests. */
+/** Counts a page's connections, its requests for stored notifications, and its other requests. */
 const RECORD = `{
-  new MutationObserver((changes) => {
-    for (const { target, addedNodes: [item] } of changes)
-      if (target.tagName === 'UL') sessionStorage.items = (sessionStorage.items ?? '') + item.textContent + '\\n';
-  }).observe(document, { childList: true, subtree: true });
   const { fetch } = window;
-  Object.assign(window, { requests: 0, connections: 0 });
-  window.fetch = (...args) => (requests++, window.isOffline ? Promise.reject(new TypeError('offline')) : fetch(...args));
+  Object.assign(window, { requests: 0, loads: 0, connections: 0 });
+  window.fetch = (...args) => (/stored/.test(args[0]) ? loads++ : requests++, window.isOffline ? Promise.reject(new TypeError('offline')) : fetch(...args));
   window.WebSocket = class extends WebSocket {
     constructor(...args) {
       super(...args);
@@ -32,6 +28,8 @@ const RECORD = `{
     }
   };
 }`;
+
+const ITEMS = `[...document.querySelector('ul').childNodes].map((item) => item.textContent + '\\n').join('')`;
 
 export interface AnyBrowser {
   open(url: string, first: string): Promise<{ run(expression: string): Promise<unknown> }>;
@@ -61,6 +59,7 @@ export async function startSite(
   write('trunkline.php', blockOf('php').replace('127.0.0.1:7480', nodes[0]!.address));
   write('public/token.php', blockOf('php', 1));
   write('public/login.php', blockOf('php', 2));
+  write('public/stored.php', blockOf('php', 3));
   write('public/index.html', blockOf('html'));
   write('public/cookie.php', blocksOf('docs/login.md')('php'));
   write('public/follow-stream.js', read('examples/web/follow-stream.js'));
@@ -109,7 +108,7 @@ export async function openTab(browser: AnyBrowser, url: string) {
     async hasReceived(expected: string[]) {
       let items: string[][] = [];
       const hasAll = async () => {
-        items = byChannel((await read('sessionStorage.items')).split('\n').slice(0, -1));
+        items = byChannel((await read(ITEMS)).split('\n').slice(0, -1));
         return isDeepStrictEqual(items, byChannel(expected)) || items.flat().length > expected.length;
       };
       await until(hasAll, 'all events are shown', LIMIT).finally(() => assert.deepEqual(items, byChannel(expected)));
@@ -118,4 +117,3 @@ export async function openTab(browser: AnyBrowser, url: string) {
 }
 
 export const PRINTED = ['Your order has shipped.', 'The report is ready.'];
-export const GAPS = ['inbox', 'team'].map((name) => `Some ${name} notifications may be missing.`);

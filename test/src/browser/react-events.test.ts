@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Subscription } from '@trunkline/publisher';
 import { namedToken } from '../dispatcher/access/secured-daemon.js';
 import { Site } from '../dispatcher/http/clients/site.js';
+import { blocksOf } from '../docs/repository.js';
 import { Browser } from '../support/browser.js';
 import { requires } from '../support/requirements.js';
 import { SECRET, signWithSecret } from '../support/shared-secret.js';
 import { until } from '../support/wait.js';
-import { startSite } from './react-site.js';
+import { snippets, startSite } from './react-site.js';
 
 /** A page whose `show(props)` renders the hook at once. `seen` lists the events with the `label` of their handler. */
 const probe = `
@@ -24,16 +26,34 @@ const root = createRoot(document.body.appendChild(document.createElement('main')
 globalThis.show = ({ token = ada, mode, userClaim, ...props } = {}) => flushSync(() => root.render(
   <StrictMode><TrunklineProvider token={token} userClaim={userClaim} log={log}><Activity mode={mode}><Probe {...props} /></Activity></TrunklineProvider></StrictMode>,
 ));
-globalThis.unmount = () => flushSync(() => root.render(null));`;
+globalThis.unmount = () => flushSync(() => root.render(null));
+const family = {};
+const versions = new Set([Probe]);
+renderer.setRefreshHandler((type) => (versions.has(type) && family.current ? family : undefined));
+globalThis.refresh = () => {
+  versions.add((family.current = (props) => Probe(props)));
+  renderer.scheduleRefresh(fiberRoot, { updatedFamilies: new Set([family]), staleFamilies: new Set() });
+};`;
+
+/** The interface through which Fast Refresh replaces a component. */
+const DEVTOOLS = `globalThis.__REACT_DEVTOOLS_GLOBAL_HOOK__ = {
+  supportsFiber: true,
+  inject: (renderer) => void (globalThis.renderer = renderer),
+  onCommitFiberRoot: (_, root) => (globalThis.fiberRoot = root),
+};`;
 
 test('useEvents', requires('chromium'), async (t) => {
   const [browser, { origin, target }] = await Promise.all([Browser.start(t), startSite(t, [probe])]);
-  const roles = { feed: { provide: 'all' }, user: { subscribe: [1, 2], filter: "key == '' || key == claims.id" } };
-  const site = await Site.start(t, [{ code: 1, push: true, keep: { ring: 4 } }, { code: 2 }], {
-    access: { roles, tokens: [namedToken('feed')], jwt: { secret: SECRET, defaultRole: 'user' } },
-  });
+  const roles = { feed: { provide: 'all' }, user: { subscribe: [1, 2, 4], filter: "key == '' || key == claims.id" } };
+  const site = await Site.start(
+    t,
+    [{ code: 1, push: true, keep: { ring: 4 } }, { code: 2 }, { code: 4, cache: '1m', linger: '1m' }],
+    {
+      access: { roles, tokens: [namedToken('feed')], jwt: { secret: SECRET, defaultRole: 'user' } },
+    },
+  );
   target.port = Number(new URL(site.url).port);
-  const page = await browser.open(`${origin}/0`);
+  const page = await browser.open(`${origin}/0`, DEVTOOLS);
   const claims = { ada: { id: 'ada', jti: 1 }, renewed: { id: 'ada', jti: 2 }, bob: { id: 'bob' } };
   for (const [name, each] of Object.entries(claims)) await page.run(`globalThis.${name} = '${signWithSecret(each)}'`);
   let room = 0;
@@ -169,7 +189,66 @@ test('useEvents', requires('chromium'), async (t) => {
     site.provider.provide(2, () => ++calls);
     await after('show({ code: 2 })', 'ended');
     assert.equal(await page.run('show({ code: 2, token: renewed }); hook.error ?? hook.status'), 'ended');
+    assert.equal(await page.run('refresh(); hook.status'), 'ended');
     await page.run('hook.refetch()');
     await sees('1,2');
   });
+
+  await t.test('repeats no events after Fast Refresh', async () => {
+    await post([1, 2]);
+    await after('show()');
+    await sees('1,2');
+    await after('refresh()');
+    await post([3]);
+    await sees('1,2,3');
+  });
+
+  const runs: Subscription[] = [];
+  site.provider.provide(4, (request) => {
+    runs.push(request);
+    request.respond(1);
+  });
+  for (const [cause, interrupt, expected] of [
+    ['a gap', (run: Subscription) => run.gap() && run.end(), '1,gap,gap,1'],
+    ['a failed handler', (run: Subscription) => run.end({ code: 'HANDLER_FAILED' }), '1,gap,1'],
+    ['a kick', () => sessions().map(({ id }) => site.local.dispatcher.kick(id)), '1'],
+  ] as const) {
+    await t.test(`one refetch completes an answer after ${cause}`, async () => {
+      await after('show({ code: 4 })');
+      await sees('1');
+      interrupt(runs.at(-1)!);
+      await becomes('hook.error !== undefined', true);
+      await after('hook.refetch()');
+      await sees(expected);
+      runs.at(-1)!.respond(2, { final: true });
+      await sees(`${expected},2`);
+      await becomes('hook.error?.code ?? hook.status', 'ended');
+    });
+  }
+});
+
+test("the React guide's inbox reloads from the application after a gap", requires('chromium'), async (t) => {
+  const code = `${snippets[1]!.replace('5000', '100')}
+    import { createRoot } from 'react-dom/client';
+    createRoot(document.body.appendChild(document.createElement('main'))).render(<App user="ada" token="" />);`;
+  const [browser, { origin, target, routes }] = await Promise.all([Browser.start(t), startSite(t, [code])]);
+  const services = [JSON.parse(blocksOf('docs/react.md')('json'))];
+  const first = await Site.start(t, services, {}, '');
+  const second = await Site.start(t, services, {}, '');
+  const stored = [{ id: 1, text: 'a' }];
+  let failures = 0;
+  routes.set('/api/notifications', () => (failures-- > 0 ? undefined : stored));
+  target.port = Number(new URL(first.url).port);
+  const page = await browser.open(`${origin}/0`);
+  const shows = (text: string) =>
+    until(async () => (await page.run(`document.querySelector('ul.live')?.textContent`)) === text, text);
+  await shows('a');
+  stored.push({ id: 2, text: 'b' });
+  await first.post('/services/1001/publish?params.user=ada', JSON.stringify(stored[1]));
+  await shows('ab');
+  stored.push({ id: 3, text: 'c' });
+  failures = 2;
+  target.port = Number(new URL(second.url).port);
+  await first.local.daemon.stop();
+  await shows('abc');
 });

@@ -19,7 +19,14 @@ export async function startSite(t: TestContext, pages: readonly string[], mode =
     pages.map((contents) => build({ ...options, stdin: { contents, loader: 'tsx', resolveDir: root } })),
   );
   const target = { port: 0, connections: 0, open: 0 };
-  const server = createServer(({ url = '' }, response) => {
+  /** JSON routes of the application. One that returns nothing fails with status 500. */
+  const routes = new Map<string, () => unknown>();
+  const server = createServer(async ({ url = '' }, response) => {
+    if (routes.has(url)) {
+      const value = await routes.get(url)!();
+      response.writeHead(value === undefined ? 500 : 200).end(JSON.stringify(value ?? {}));
+      return;
+    }
     const isScript = url.endsWith('.js');
     response.setHeader('content-type', isScript ? 'text/javascript' : 'text/html');
     const html = `<!doctype html><body><script type="module" src="${url}.js"></script>`;
@@ -38,5 +45,5 @@ export async function startSite(t: TestContext, pages: readonly string[], mode =
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.after(() => server.close().closeAllConnections());
-  return { origin: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, target };
+  return { origin: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, target, routes };
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { connect as connectProvider, type Subscription } from '@trunkline/publisher';
@@ -58,10 +58,14 @@ test('the examples of the React guide compile in strict mode, and the first has 
   const folder = mkdtempSync(join(root, 'test/dist/snippets/react-'));
   t.after(() => rmSync(folder, { recursive: true }));
   const files = [...snippets.slice(0, -1), snippets.at(-1) + typeChecks].map((code, index) => {
-    const file = join(folder, basename(fileOf(code) ?? `${index}.tsx`));
+    const file = join(folder, fileOf(code) ?? `${index}.tsx`);
+    mkdirSync(dirname(file), { recursive: true });
     writeFileSync(file, code);
     return file;
   });
+  // `next.long.ts` compiles the examples with Next.js itself.
+  files.push(join(folder, 'next.d.ts'));
+  writeFileSync(files.at(-1)!, `declare module 'next/server' { export function connection(): Promise<void>; }`);
   const tsc = join(dirname(createRequire(import.meta.url).resolve('typescript/package.json')), 'bin', 'tsc');
   const options = ['--ignoreConfig', '--strict', '--noEmit', '--jsx', 'react-jsx', '--module', 'preserve'];
   await run(t, root, process.execPath, tsc, ...options, '--skipLibCheck', ...files);

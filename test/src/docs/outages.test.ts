@@ -45,6 +45,9 @@ test('every code block that calls another system is run against its outages', ()
     'docs/http.md': ['fetchEventSource'],
     // `browser/notifications.test.ts` makes the token route fail.
     'docs/notifications.md': ['/token.php', 'function notify'],
+    // So do `browser/react-events.test.ts`, `next.long.ts` and `streamed-answers.test.ts` with their routes.
+    'docs/react.md': ['/api/notifications', '/api/token'],
+    'docs/streamed-answers.md': ['function writeAnswer', 'function Answer'],
   };
   for (const page of filesUnder('.', '.md').filter((path) => /^docs\/|^([\w-]+\/)?README/.test(path))) {
     const blocks = codeBlocks(page);

@@ -374,7 +374,10 @@ for (const query of ['', '?filter=true']) {
     const [, id] = /^id: ([\w-]+\.2\b.*)$/m.exec(first.text)!;
     const resumed = await site.open(`/services/1/stream${query}`, { ...SSE, 'last-event-id': id! });
     await resumed.closed();
-    assert.deepEqual([resumed.messages, resumed.named('gap'), resumed.named('end')[0]?.code], [numbers(3, 4), [], 'COMPLETED']);
+    assert.deepEqual(
+      [resumed.messages, resumed.named('gap'), resumed.named('end')[0]?.code],
+      [numbers(3, 4), [], 'COMPLETED'],
+    );
   });
 }
 
