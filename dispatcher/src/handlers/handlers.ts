@@ -54,7 +54,8 @@ export interface LaneView {
   now(): number;
   /**
    * Schedules a call to the handler's `onTimer` after `delay` milliseconds. There is only one timer, so a second call
-   * replaces the first.
+   * replaces the first. The delay is clamped to the range from 0 to 24.8 days.
+   * @throws TrunklineError OPTION_INVALID if `delay` is NaN.
    */
   wake(delay: number): void;
 }

@@ -1,4 +1,4 @@
-import { messageKey, Timer } from '@trunkline/proto';
+import { MAX_DELAY, messageKey, Timer } from '@trunkline/proto';
 import type { LaneMember } from '../handlers.js';
 import type { HostLane } from './host.js';
 import type { LazyMessage } from './lane-message.js';
@@ -16,6 +16,9 @@ interface Held {
   readonly key: string;
   readonly timer: Timer;
   to: Recipients;
+  /** Clock time in ms. The timer's deadline is rounded up, and a busy process runs it later still. */
+  dueAt: number;
+  delayMs: number;
   /** The next held message with the same key. */
   newer: Held | undefined;
 }
@@ -51,20 +54,24 @@ export class HeldMessages {
 
   /** Adds the lane's newest message, or reschedules a held one. */
   hold(message: LazyMessage, delayMs: number, to: Recipients): void {
-    const held = this.all.get(message) ?? this.add(message);
+    // Read first, because the handler may have computed the delay from the clock.
+    const now = this.lane.now();
+    const held = this.all.get(message) ?? this.add(message, delayMs);
     held.to = to?.slice();
-    this.lane.timers.start(held.timer, delayMs);
+    held.delayMs = Math.min(MAX_DELAY, delayMs);
+    held.dueAt = now + held.delayMs;
+    this.lane.timers.start(held.timer, held.delayMs);
     if (!this.lane.mayHold) this.releaseDownTo(0);
     // Release an eighth at once, because finding the first entry of a Map is slow after many deletions.
     else if (this.bytes > MAX_BYTES) this.releaseDownTo(MAX_BYTES - MAX_BYTES / 8);
   }
 
-  private add(message: LazyMessage): Held {
-    if (this.replaces) this.makeWayFor(message);
+  private add(message: LazyMessage, delayMs: number): Held {
+    if (this.replaces) this.makeWayFor(message, delayMs);
     message.detach();
     const key = messageKey(message.buffer, 0);
     const timer = new Timer({ onTimer: () => this.release(held) });
-    const held: Held = { message, key, timer, to: undefined, newer: undefined };
+    const held: Held = { message, key, timer, to: undefined, dueAt: 0, delayMs, newer: undefined };
     const queue = this.byKey.get(key);
     if (queue === undefined) this.byKey.set(key, { oldest: held, newest: held });
     else {
@@ -76,15 +83,20 @@ export class HeldMessages {
     return held;
   }
 
-  /** Sends or discards the older messages with this message's key, and stops holding the message itself. */
-  makeWayFor(message: LazyMessage): void {
+  /**
+   * Sends or discards the older messages with this message's key, and stops holding the message itself.
+   * @param delayMs The delay for which the message is about to be held, if any.
+   */
+  makeWayFor(message: LazyMessage, delayMs?: number): void {
     if (this.all.size === 0) return;
     const key = this.all.get(message)?.key ?? messageKey(message.buffer, message.start);
     for (let held = this.byKey.get(key)?.oldest; held !== undefined; held = held.newer) {
       this.removeOldest(held);
       if (held.message === message) return;
       this.settled.add(held.message);
-      if (!this.replaces) this.emit(held.message, held.to);
+      // Messages without a delay wait for the same run of the timers, so replacing one postpones nothing.
+      const isConflated = held.delayMs === 0 && delayMs === 0;
+      if (!this.replaces || (!isConflated && held.dueAt <= this.lane.now())) this.emit(held.message, held.to);
     }
   }
 

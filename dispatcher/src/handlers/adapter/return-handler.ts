@@ -16,14 +16,14 @@ export interface MessageLane {
   now(): number;
   /** Sends the current message or a held one, by default to all members. */
   send(message: LaneMessage, to?: readonly LaneMember[]): void;
-  /** Like `send`, but after `delayMs` at the latest. Requires the setting `hold`. */
+  /** Like `send`, but after `delayMs` at the latest, which is limited to 24.8 days. Requires the setting `hold`. */
   hold(message: LaneMessage, delayMs: number, to?: readonly LaneMember[]): void;
 }
 
 export interface ReturnHandlerSettings extends Pick<ReturnHandler, 'check' | 'snapshots'> {
   /**
-   * Enables `lane.hold`. With `latest`, sending or holding a message discards the held one with the same key. With
-   * `all`, every held message is delivered, in order per key.
+   * Enables `lane.hold`. With `latest`, sending or holding a message discards the held one with the same key, unless
+   * that is due. With `all`, every held message is delivered, in order per key.
    */
   readonly hold?: 'latest' | 'all';
 }
@@ -140,7 +140,11 @@ class Adapter implements HostedDelivery {
     if (this.held === undefined)
       this.fail(invalid("lane.hold requires { hold: 'latest' } or { hold: 'all' } as returnHandler's second argument"));
     else if (!Number.isFinite(delayMs))
-      this.fail(invalid(`the delay of lane.hold must be a finite number of milliseconds, not ${String(delayMs)}`));
+      this.fail(
+        invalid(
+          `the delay of lane.hold must be a finite number of milliseconds, not ${typeof delayMs === 'number' ? delayMs : `of type ${typeof delayMs}`}`,
+        ),
+      );
     else if (this.accepts(message, to)) this.held.hold(message, Math.max(0, delayMs), to);
   }
 

@@ -1,5 +1,6 @@
 import {
   Flag,
+  MAX_DELAY,
   OFFSET,
   readU32,
   readU53,
@@ -450,7 +451,7 @@ export class SpecialLane extends Lane implements HostLane, TimerOwner {
   wake(delay: number): void {
     if (this.closed) return;
     this.timer ??= new Timer(this);
-    this.stream.core.context.timers.start(this.timer, delay);
+    this.stream.core.context.timers.start(this.timer, Math.min(MAX_DELAY, Math.max(0, delay)));
   }
 
   onTimer(): void {
