@@ -71,6 +71,11 @@ const WAITING = 'waiting for the previous handler to stop and the new one to sta
 /** The usual end of a request. Capturing a stack trace for each would take a third of the time of a call. */
 const COMPLETED = new TrunklineError('COMPLETED');
 
+const staleStatus = (reason: string) => ({
+  state: 'stale',
+  reason: text('reason', reason).slice(0, MAX_REASON).toWellFormed(),
+});
+
 /** @internal The provider's side of one stream in one session. */
 export class ProviderSubscription implements Subscription {
   static {
@@ -480,20 +485,25 @@ export class ProviderSubscription implements Subscription {
   }
 
   stale(reason: string): boolean {
-    return this.sendStatus({ state: 'stale', reason: text('reason', reason).slice(0, MAX_REASON).toWellFormed() });
+    return this.sendStatus(staleStatus(reason));
+  }
+
+  reportOutdated(reason: string): void {
+    if (this.state === 'starting') this.stale(reason);
+    this.sendStatus(staleStatus(reason), StaleKind.OUTDATED);
   }
 
   live(): boolean {
     return this.sendStatus({ state: 'live' });
   }
 
-  private sendStatus(status: { state: string; reason?: string }): boolean {
+  private sendStatus(status: { state: string; reason?: string }, sequence: number = StaleKind.PLAIN): boolean {
     if (this.state === 'over') return false;
     this.called();
     this.flags = (this.flags & ~Fact.STALE) | (status.state === 'stale' ? Fact.STALE | Fact.HAD_OUTAGE : 0);
     const bytes = this.peer.takes('source') ? payload.status.encode(status) : undefined;
     if (this.state === 'starting') this.accept(bytes);
-    else if (bytes !== undefined) this.sendControl({ type: Type.STATUS }, bytes);
+    else if (bytes !== undefined) this.sendControl({ type: Type.STATUS, sequence }, bytes);
     return true;
   }
 

@@ -48,7 +48,7 @@ export class ProviderMessages {
     }
     // Reuse the time at which the batch was received, to avoid a clock read for every stream in the batch.
     const isMarker = batch[start + OFFSET.flags]! & Flag.SNAPSHOT_END && session.peerFeatures.includes('keys');
-    if (!isMarker) streamOf(upstream).source?.heard(session.lastReceived, upstream, count);
+    if (!isMarker && !upstream.sendsOutdated) streamOf(upstream).source?.heard(session.lastReceived, upstream, count);
     upstream.answerReceived(session.lastReceived);
     if (isMarker) {
       keysMarked(streamOf(upstream), upstream);
@@ -160,8 +160,7 @@ export class ProviderMessages {
     const fields = upstream && peer.session.decode(payload.status, batch, at);
     if (upstream === undefined || fields === undefined) return;
     const { lastReceived } = peer.session;
-    upstream.awaitsHandler =
-      fields.state === 'stale' && readU53(batch, at + OFFSET.sequence) === StaleKind.NOT_ACCEPTED;
+    upstream.staleKind = fields.state === 'stale' ? readU53(batch, at + OFFSET.sequence) : StaleKind.PLAIN;
     if (fields.state === 'stale') reportSource(streamOf(upstream), upstream, fields.reason);
     else streamOf(upstream).source?.heard(lastReceived, upstream);
     upstream.answerReceived(lastReceived);

@@ -9,7 +9,7 @@ import {
   TrunklineError,
   Type,
 } from '@trunkline/proto';
-import { UpstreamCancel, UpstreamRequest } from '@trunkline/proto/internal/header-values';
+import { StaleKind, UpstreamCancel, UpstreamRequest } from '@trunkline/proto/internal/header-values';
 import { exponentialDelay } from '../core/backoff.js';
 import type { Core } from '../core/core.js';
 import type { ProbeListener } from '../handlers/handlers.js';
@@ -143,8 +143,8 @@ export class Upstream extends Timer {
   askedAt = NOT_PENDING;
   private sent = false;
   private isDeclared = false;
-  /** Whether the provider has answered only that its handler has yet to start (PROTOCOL.md §26). */
-  awaitsHandler = false;
+  /** The `StaleKind` of the provider's last STATUS. `PLAIN` if that was not `stale`. */
+  staleKind: number = StaleKind.PLAIN;
   private deadlineTimer: Timer | undefined = undefined;
   /** Number of REQUEST or PROBE messages sent since the provider last answered. */
   private attempts = 0;
@@ -166,6 +166,16 @@ export class Upstream extends Timer {
     provider.countsIn(stream.service.totals).queued++;
     provider.upstreams.add(this);
     provider.pacer.add(this);
+  }
+
+  /** Whether the provider has answered only that its handler has yet to start (PROTOCOL.md §26). */
+  get awaitsHandler(): boolean {
+    return this.staleKind === StaleKind.NOT_ACCEPTED;
+  }
+
+  /** Whether the provider's responses are no sign that its source works (PROTOCOL.md §26). */
+  get sendsOutdated(): boolean {
+    return this.staleKind === StaleKind.OUTDATED;
   }
 
   private get core(): Core {

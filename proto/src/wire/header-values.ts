@@ -41,8 +41,12 @@ export const RelayCancel = {
 
 /** The `sequence` of a provider's STATUS `stale` (§26). */
 export const StaleKind = {
+  /** The next response ends the outage. */
+  PLAIN: 0,
   /** The handler has not started, so the service's deadline still applies. */
   NOT_ACCEPTED: 1,
+  /** The responses up to the next STATUS are outdated, so they do not end the outage. */
+  OUTDATED: 2,
 } as const;
 
 /** The `sequence` of an IDLE from a relay or node (M-151). */

@@ -30,6 +30,11 @@ export class LoadReporter {
     this.subscription.reportLoading!(true);
   }
 
+  /** Makes a complete table incomplete until `end`. The rows that are not sent meanwhile stay. */
+  beginUpdate(): void {
+    if (this.phase === 'complete' && this.marker === 'sent') this.begin();
+  }
+
   /** Completes the state, after the responses that wait for credit. */
   end(basis: Basis = 'result'): void {
     this.basis = basis;

@@ -77,7 +77,11 @@ export class Outlet {
   }
 
   get isStale(): boolean {
-    return this.reported !== undefined;
+    return this.reason !== undefined;
+  }
+
+  private get reason(): string | undefined {
+    return this.problem ?? this.rejection;
   }
 
   /** Whether the request is known to be valid, so that a refusal is only an outage. */
@@ -127,6 +131,8 @@ export class Outlet {
     waiting.clear();
     for (const key of sent.keys()) if (key !== '' && !values.has(key)) waiting.set(key, undefined);
     for (const [key, body] of values) if (sent.get(key) !== body) waiting.set(key, body);
+    // The first row ends the outage, while the others are still outdated.
+    if (this.reported !== undefined && problem === undefined && waiting.size > 0) this.load.beginUpdate();
     this.problem = problem;
     this.rejection = undefined;
     this.flush(true);
@@ -138,6 +144,20 @@ export class Outlet {
   replace(values: Values): void {
     for (const key of this.sent.keys()) this.sent.set(key, '');
     this.setState(values, undefined);
+  }
+
+  /** Sends the values that a feed had before the stream began. With a problem, they are from before an outage. */
+  replay(values: Values, problem: string | undefined): void {
+    if (problem === undefined || values.size === 0) {
+      for (const [key, body] of values) this.event(key, body);
+      return;
+    }
+    this.hasDelivered = true;
+    this.problem = problem;
+    this.rejection = undefined;
+    for (const [key, body] of values) this.waiting.set(key, body);
+    this.flush(false);
+    if (this.rejection !== undefined) this.load.gap();
   }
 
   /** Sends an event. Without credit, only the newest event of each key is kept, and subscribers receive a gap. */
@@ -191,8 +211,13 @@ export class Outlet {
   }
 
   private flush(isState: boolean): void {
-    const { waiting } = this;
-    if (!this.isBlocked) {
+    const { waiting, reason } = this;
+    if (!this.isBlocked && waiting.size > 0) {
+      if (reason !== undefined) {
+        this.subscription.reportOutdated?.(reason);
+        // Only another report ends the outdated responses, so it must follow even if none is sent.
+        this.reported = undefined;
+      }
       for (const [key, body] of waiting) {
         if (this.respond(key, body, isState) === 'no credit') break;
         waiting.delete(key);
@@ -246,8 +271,10 @@ export class Outlet {
   }
 
   private report(): void {
-    const reason = this.problem ?? this.rejection;
+    const { reason } = this;
     if (reason === this.reported) return;
+    // The dispatcher's values are outdated until the waiting responses arrive, which end the outage themselves.
+    if (reason === undefined && this.waiting.size > 0) return;
     this.reported = reason;
     if (reason === undefined) this.subscription.live();
     else this.subscription.stale(reason);

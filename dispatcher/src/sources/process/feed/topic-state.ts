@@ -90,7 +90,7 @@ export class TopicState {
     };
     if (this.phase === 'loading') this.awaitKeys();
     if (!this.holdIfNeeded(outlet)) {
-      for (const [key, body] of this.values) outlet.event(key, body);
+      outlet.replay(this.values, this.problem);
       if (this.isLossy) outlet.load.gap();
       this.report(outlet);
     }

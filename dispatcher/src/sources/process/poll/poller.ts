@@ -113,6 +113,7 @@ export class Poller<Service extends PolledService> implements Spender {
     for (const known of outlet.hasDelivered ? this.table.find({ service, params }) : [])
       if (known.readers.size === 0 && known !== this.lastPolls.get(outlet)) this.table.forget(known);
     const poll = this.table.use({ service, params });
+    const hasOtherValue = poll !== this.lastPolls.get(outlet);
     this.lastPolls.set(outlet, poll);
     outlet.expectState();
     const state = new StateReader(outlet, this.fetcher.statistics);
@@ -125,8 +126,9 @@ export class Poller<Service extends PolledService> implements Spender {
     // A remembered value that is overdue would look current, so the stream waits for the next poll. A stream that a
     // reload has moved has that value already, in its former shape.
     const isOverdue = poll.succeededAt === undefined && poll.problem === undefined && (isDue || poll.isInvalidated);
-    // That value is no newer than before the reload, so a stale stream stays stale.
-    if (isOverdue && outlet.isStale && outlet.isOutdated) this.markLate(poll);
+    // That value is no newer than before the reload, so a stale stream stays stale. That of another poll can have any age.
+    const isStale = outlet.isStale || (hasOtherValue && poll.pages !== undefined);
+    if (isOverdue && isStale && outlet.isOutdated) this.markLate(poll);
     else if (!isOverdue || (outlet.isOutdated && poll.pages !== undefined)) this.results.deliver(poll, [reader]);
     outlet.onDemand = () => {
       this.regroup(poll);
