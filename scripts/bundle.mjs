@@ -171,6 +171,8 @@ const COMMONJS_DISPATCHER = commonJsEntry({
 const UNUSED_CHUNK = /^import "\.\/chunk-[\w-]+\.js";$/gm;
 /** A class expression with a name of its own, which esbuild changes if a variable has the same name. */
 const NAMED_CLASS = /^var \S+ = class (?!extends )(\w+).* \{$/gm;
+/** Next.js with webpack would turn a static field into an assignment, which fails because `name` is read-only. */
+const KEEP_NAME = '$& static get name() { return "$1"; }';
 
 /**
  * Writes a chunk and its source map. The dispatcher's chunks lose their whitespace, which saves startup time and memory.
@@ -180,7 +182,7 @@ async function write(path, chunk) {
   const minifyWhitespace = chunk.moduleIds.some((id) => id.startsWith(join(root, 'dispatcher', sep)));
   const options = { minifyWhitespace, lineLimit: minifyWhitespace ? 160 : 0, sourcemap: true, sourcesContent: false };
   // Both edits leave the remaining code at its line and column, so the source maps stay valid.
-  const text = chunk.code.replaceAll(UNUSED_CHUNK, '').replaceAll(NAMED_CLASS, '$& static name = "$1";');
+  const text = chunk.code.replaceAll(UNUSED_CHUNK, '').replaceAll(NAMED_CLASS, KEEP_NAME);
   const { code, map } = await transform(text, options);
   writeFileSync(path, `${code}//# sourceMappingURL=${basename(path)}.map\n`);
   writeFileSync(`${path}.map`, map);
