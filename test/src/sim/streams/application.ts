@@ -87,7 +87,7 @@ export class Application {
     subscription.on('gap', ({ count, first, last, reason }) => {
       this.trace(view, `gap of ${count}, ${first} to ${last}: ${reason}`);
       if (!view.hasGap && !staysAfterGap) recover();
-      model.gap(view, reason === 'history lost');
+      model.gap(view, reason);
     });
     subscription.on('end', ({ code, message, exit, retryable }) => {
       if (!this.subscriptions.delete(view)) return;

@@ -55,6 +55,7 @@ export class DeclaredFeed implements TableFeed {
       .then(() => {
         if (outages !== this.outages) return;
         stage.model.count(this.state === 'live' ? 'replacements of a live table' : 'declared loads');
+        this.run.loadedAt ??= stage.now();
         this.state = 'live';
         this.run.heardAt = stage.now();
         this.reportHealth();

@@ -72,6 +72,7 @@ export class Feed implements TableFeed {
     if (!marks || !isKnown) this.endGuess = stage.tables?.guess(this.stream) ?? ignore;
     if (!marks) this.mayKeepDeletedKeys();
     if (style === 'careless') {
+      this.run.hasReturnedStale = sources.state === 'stale';
       this.onLoaded = () => this.loaded(marks);
       this.send();
       return undefined;
@@ -190,6 +191,7 @@ export class Feed implements TableFeed {
     this.reportSource();
     while (!this.isWaiting && !this.isStale && !subscription.over) {
       const [change] = this.queue;
+      if (this.onLoaded !== undefined) this.run.loadedAt = stage.now();
       if (this.pausesAfter-- === 0) this.pause();
       else if (change === undefined) {
         const { onLoaded } = this;

@@ -13,12 +13,12 @@ function setUp(changed: Partial<Settings> = {}) {
     100,
     (guarantee) => violations.push(guarantee),
   );
-  const rest = { keepsRows: false, userRole: NO_FILTER, relayRole: NO_FILTER };
+  const rest = { keepsRows: false, overflowsOnFailover: false, userRole: NO_FILTER, relayRole: NO_FILTER };
   model.configure(0, { keep: 'lastPerKey', evicts: false, staleAfter: Infinity, caches: true, ...rest, ...changed });
   const reader = { name: 'user', tier: 0, tokens: [{ ...NO_CLAIMS, until: Infinity }], isSlow: false };
   const open = (kind: Kind, terms: Partial<Terms> = {}) => model.open(reader, { ...plainTerms(kind, 's'), ...terms });
   const create = (key: string, secret = false) => model.create({ stream: 's', key, desk: '', level: 0, secret });
-  return { model, clock, violations, open, create, run: model.startRun('s') };
+  return { model, clock, violations, reader, open, create, run: model.startRun('s') };
 }
 
 test('the model imports nothing', () => {
@@ -98,4 +98,37 @@ test('the model rejects the state live once an outage has had time to propagate'
   clock.now = 101;
   model.status(open('table'), 'live');
   assert.deepEqual(violations, ['live']);
+});
+
+test('the rows of a standby excuse only an overflow of a small outbox, while they reach a slow reader', () => {
+  const isPermitted = ({ overflowsOnFailover = true, isSlow = true, reason = 'overflow', startedAt = 1, at = 110 }) => {
+    const { model, clock, violations, reader, open } = setUp({ overflowsOnFailover });
+    reader.isSlow = isSlow;
+    const view = open('table');
+    clock.now = startedAt;
+    model.startRun('s').loadedAt = 10;
+    clock.now = at;
+    model.gap(view, reason);
+    return violations.length === 0;
+  };
+  assert.ok(isPermitted({}));
+  const others = [
+    { overflowsOnFailover: false },
+    { isSlow: false },
+    { reason: 'history' },
+    { startedAt: 0 },
+    { at: 111 },
+  ];
+  assert.deepEqual(others.filter(isPermitted), []);
+});
+
+test('only a table that was open before its current handler returned in an outage may wait for a marker', () => {
+  const { model, clock, open } = setUp();
+  const view = open('table');
+  clock.now = 1;
+  Object.assign(model.startRun('s'), { hasReturnedStale: true, loadedAt: 5 });
+  assert.equal(model.unmarkedLoadAt(view), 5);
+  assert.equal(model.unmarkedLoadAt(open('table')), undefined);
+  model.startRun('s').loadedAt = 6;
+  assert.equal(model.unmarkedLoadAt(view), undefined);
 });

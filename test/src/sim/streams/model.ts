@@ -53,6 +53,8 @@ export interface Settings {
   readonly caches: boolean;
   /** Whether the answer service retains the last response per key, which makes an answer a table too. */
   readonly keepsRows: boolean;
+  /** Whether the outbox can be too small for the rows that a standby sends after a move by `failoverAfter`. */
+  readonly overflowsOnFailover: boolean;
   readonly userRole: Filter;
   /** The filter of the role that the next tier has at this one. */
   readonly relayRole: Filter;
@@ -73,6 +75,10 @@ export interface Run {
   heardAt: number;
   /** The last response for a table, unless it was a tombstone. */
   last?: Value | undefined;
+  /** Time at which the run last sent a part of a table's initial state. */
+  loadedAt?: number;
+  /** Whether the handler has returned after `stale()`, and relies on that return to mark the end of its keys. */
+  hasReturnedStale?: boolean;
 }
 
 export interface Reader {
@@ -247,10 +253,11 @@ export class Model {
     view.table.delete(key);
   }
 
-  /** @param isNewEpoch Whether the subscription has resumed in another epoch. */
-  gap(view: View, isNewEpoch = false): void {
+  gap(view: View, reason = ''): void {
     const causes = this.causes[view.kind];
-    const isExpected = view.kind === 'table' ? this.mayLackKeys(view) : this.mayJoinMidway(view, true);
+    const isNewEpoch = reason === 'history lost';
+    const isExpected =
+      view.kind === 'table' ? this.mayLackKeys(view) || this.mayOverflow(view, reason) : this.mayJoinMidway(view, true);
     if (causes.length === 0 && !isExpected) this.fail(guaranteeOf(view), `${view.name} received a gap without a cause`);
     this.count(`gaps in ${view.kind}s`);
     view.hasGap = true;
@@ -402,6 +409,19 @@ export class Model {
         (ever(tier, ({ keep }) => keep !== 'lastPerKey') && isKeptAfter(tier, 'lastPerKey')) ||
         (ever(tier, ({ keep }) => keep === 'none') && isKeptAfter(tier, 'last')),
     );
+  }
+
+  /** Whether a standby has just sent a whole table into the small outbox that all views of a slow reader share. */
+  private mayOverflow({ reader, openedAt }: View, reason: string): boolean {
+    if (reason !== 'overflow' || !reader.isSlow || !this.settings(reader.tier).overflowsOnFailover) return false;
+    const since = this.now() - this.propagation;
+    return this.runs.some(({ startedAt, loadedAt = -Infinity }) => startedAt > openedAt && loadedAt >= since);
+  }
+
+  /** Returns when a view's current handler sent its keys, if it started later than the view and returned after `stale()`. */
+  unmarkedLoadAt({ stream, openedAt }: View): number | undefined {
+    const run = this.runs.findLast((each) => each.stream === stream && each.downSince === Infinity);
+    return run?.hasReturnedStale && run.startedAt > openedAt ? run.loadedAt : undefined;
   }
 
   /** Whether a relay that needs all rows of an answer can join after rows that the first tier does not retain. */

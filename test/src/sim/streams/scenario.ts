@@ -180,7 +180,17 @@ export function settingsOf(options: Options): Settings {
   const { keep, size, maxKept, staleAfter, cache, userRole, relayRole } = options;
   const keepsRows = options.answerKeep === 'lastPerKey';
   const evicts = keep === 'lastPerKey' && (size < KEYS.length || maxKept < LARGE);
-  return { keep, evicts, staleAfter: staleAfter || Infinity, caches: cache > 0, keepsRows, userRole, relayRole };
+  const overflowsOnFailover = options.failoverAfter !== undefined && options.outbox < LARGE;
+  return {
+    keep,
+    evicts,
+    overflowsOnFailover,
+    staleAfter: staleAfter || Infinity,
+    caches: cache > 0,
+    keepsRows,
+    userRole,
+    relayRole,
+  };
 }
 
 export function describe({ userRole, relayRole, ...options }: Options): string {

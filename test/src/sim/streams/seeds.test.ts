@@ -70,3 +70,13 @@ test('4 seeds with failoverAfter agree with the model of streams', () =>
 test('a row that is deleted during an outage leaves a table that fails over (seed 300185)', async () => {
   assert.equal((await simulateStreams(300_185)).failure, undefined);
 });
+
+for (const seed of [300_219, 300_667, 300_768]) {
+  test(`the rows of a standby overflow a small outbox with a gap (seed ${seed})`, () =>
+    assertAgreement(1, { 'gaps in tables': 1 }, seed));
+}
+
+for (const seed of [300_385, 300_413, 300_538, 300_826]) {
+  test(`a table is live a minute after the keys of a handler that has returned in an outage (seed ${seed})`, () =>
+    assertAgreement(1, { 'tables that waited a minute for a marker': 1 }, seed));
+}
