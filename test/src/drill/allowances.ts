@@ -28,7 +28,7 @@ export const ALLOWANCES: readonly Allowance[] = [
   },
   {
     kinds: ['oversubscribed'],
-    workload: /^streams\/(ticks|archive)$/,
+    workload: /^streams\/(ticks|archive|trades)$/,
     during: /^relay:/,
     page: 'relay.md',
     sentence: 'It keeps such a stream open for 60 seconds after losing the edge',

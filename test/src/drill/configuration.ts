@@ -25,11 +25,11 @@ export function dispatcherFile(
   { revision, isUpgraded }: Edition,
 ): string {
   const services = WORKLOADS.filter(({ area }) => areas.includes(area)).flatMap((each) =>
-    each.services(ip('plant'), revision),
+    each.services(ip('plant'), revision, isUpgraded),
   );
   const address = (machine: string) => `tcp://${ip(machine)}:${PORTS.sdk}`;
   const relays = CENTRALS.map((central) => ({ address: address(central), kind: 'dispatcher', token: TOKEN }));
-  const relayed = services.map(({ source: _, push, ...service }) => ({
+  const relayed = services.map(({ source: _source, serves: _serves, push, ...service }) => ({
     ...service,
     providers: push ? relays.slice(0, 1) : relays,
   }));

@@ -5,6 +5,7 @@ import { NATS_SERVERS, PROVIDERS, SPARE_NODE, type Target, WORKERS } from './dep
 import { UNATTENDED_LISTED_MS } from './promises.js';
 import type { System } from './system.js';
 import { TOGGLE_HANDLER } from './workloads/calls.js';
+import { TOGGLE_FEED } from './workloads/quotes.js';
 import { STANDBY, TOGGLE_DATABASE } from './workloads/standby.js';
 
 export interface DrillEvent {
@@ -140,11 +141,11 @@ async function loseDatabases({ system, hold }: Stage): Promise<void> {
   system.signal(standby, TOGGLE_DATABASE);
 }
 
-/** Makes the calls fail at both providers, for longer than the problem list needs. */
-async function breakHandlers(system: System): Promise<void> {
-  for (const provider of PROVIDERS) system.signal(provider, TOGGLE_HANDLER);
+/** Gives both providers a fault, for longer than the problem list and several moves by `failoverAfter` need. */
+async function breakProviders(system: System, toggle: NodeJS.Signals): Promise<void> {
+  for (const provider of PROVIDERS) system.signal(provider, toggle);
   await sleep(2 * SILENCE_MS);
-  for (const provider of PROVIDERS) system.signal(provider, TOGGLE_HANDLER);
+  for (const provider of PROVIDERS) system.signal(provider, toggle);
 }
 
 /** Leaves the queues without consumers, for longer than the problem list and its check need. */
@@ -175,7 +176,8 @@ export function eventsOf(stage: Stage): DrillEvent[] {
       ? [{ name: 'rolling restart', isGraceful: true, run: () => roll(system, dispatchers) }]
       : []),
     ...(home ? [{ name: 'add and remove a node', isGraceful: true, run: () => scale(stage) }] : []),
-    { name: 'broken handler', isGraceful: false, run: () => breakHandlers(system) },
+    { name: 'broken handler', isGraceful: false, run: () => breakProviders(system, TOGGLE_HANDLER) },
     ...(areas.includes('queues') ? [{ name: 'worker outage', isGraceful: false, run: () => stopWorkers(stage) }] : []),
+    { name: 'frozen feed', isGraceful: false, run: () => breakProviders(system, TOGGLE_FEED) },
   ];
 }

@@ -1,6 +1,6 @@
 // The only connection between the workloads, the events and the promises.
 
-/** A numbered and timestamped message. The numbers of each series start at 1. */
+/** A numbered and timestamped message. The numbers of each series start at 1, unless it spans runs. */
 export interface Stamp {
   readonly series: string;
   readonly n: number;
@@ -14,6 +14,8 @@ export interface ReaderRules {
   readonly isPushed?: boolean;
   /** Whether the delivery mode skips messages. */
   readonly skips?: boolean;
+  /** Whether the numbers continue across the runs of handlers, so that a ring can hold a hole. */
+  readonly spansRuns?: boolean;
 }
 
 export interface Budget {

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { ALLOWANCES } from './allowances.js';
 import { type Entry, Ledger } from './ledger.js';
 import { lingering, oversubscribed, review, unserved, type Violation } from './promises.js';
+import { FAILOVER_AFTER_MS, QUOTE_RULES, STALE_AFTER_MS } from './workloads/quotes.js';
 
 type Step = readonly [second: number, type: Entry['type'], fields?: object];
 
@@ -38,6 +39,39 @@ test('a new series needs a gap or a status', () => {
   const restarted: Step = [3, 'received', { series: 'next', n: 1, time: 3000 }];
   assert.equal(kinds(review, [0, 'opened'], message(1, 7), restarted), 'skipped');
   assert.equal(kinds(review, [0, 'opened'], message(1, 7), [2, 'status', { state: 'stale' }], restarted), '');
+});
+
+test('numbers that continue across a restart need a gap, and not only a status', () => {
+  const restart: Step[] = [
+    [0, 'opened', { spansRuns: true }],
+    message(1, 1),
+    [2, 'status', { state: 'stale' }],
+    [3, 'status', { state: 'live' }],
+  ];
+  assert.equal(kinds(review, ...restart, message(4, 4)), 'skipped');
+  assert.equal(kinds(review, ...restart, [3, 'gap'], message(4, 4)), '');
+});
+
+test('a gap before a snapshot that spans runs excuses its holes, but no later one', () => {
+  const opened: Step = [9, 'opened', { spansRuns: true }];
+  const snapshot = [1, 4, 8].map((n): Step => [9, 'received', { series: '', n, time: n * 1000 }]);
+  assert.equal(kinds(review, opened, ...snapshot), 'skipped,skipped');
+  assert.equal(kinds(review, opened, [9, 'gap'], ...snapshot), '');
+  assert.equal(kinds(review, opened, [9, 'gap'], ...snapshot, message(10, 10)), 'skipped');
+  assert.equal(kinds(review, [9, 'opened'], [9, 'gap'], ...snapshot), 'skipped,skipped');
+});
+
+test('a feed that freezes for both providers may be live once more, at the standby', () => {
+  const run = (moves: number): Step[] => {
+    const second = (moves * (STALE_AFTER_MS + FAILOVER_AFTER_MS)) / 1000;
+    return [
+      [second, 'status', { state: 'live' }],
+      [second, 'received', { series: `run ${moves}`, n: 1, time: 0 }],
+      [second + STALE_AFTER_MS / 1000, 'status', { state: 'stale' }],
+    ];
+  };
+  assert.equal(kinds(review, [0, 'opened', QUOTE_RULES], ...[0, 1].flatMap(run)), '');
+  assert.equal(kinds(review, [0, 'opened', QUOTE_RULES], ...[0, 1, 2].flatMap(run)), 'outdated');
 });
 
 test('a pushed view ages only while an accepted event is missing', () => {

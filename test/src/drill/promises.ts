@@ -58,15 +58,18 @@ function* skipped(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violation
   const newest = new Map<string, number>();
   // A reader may join anywhere.
   let isExcused = true;
+  let gapAt = -Infinity;
   let notifiedAt = reader.at;
   let previous: EntryOf<'received'> | undefined;
   for (const entry of ledger.history(reader)) {
-    if (entry.type === 'gap') isExcused = true;
+    if (entry.type === 'gap') [isExcused, gapAt] = [true, entry.at];
     if (entry.type === 'gap' || (entry.type === 'status' && entry.state !== 'live')) notifiedAt = entry.at;
     if (entry.type !== 'received') continue;
     const before = newest.get(entry.series) ?? 0;
     if (entry.n <= before) continue;
-    if (entry.n !== before + 1 && !isExcused) {
+    // The gap for a hole within a snapshot precedes the whole snapshot.
+    const isReplayed = reader.spansRuns && entry.time <= gapAt;
+    if (entry.n !== before + 1 && !isExcused && !isReplayed) {
       yield violation('skipped', entry, `received ${entry.n} after ${before} without a gap`);
     }
     // The end of a series can be lost, so the reader must learn of the interruption, if only before a replay.

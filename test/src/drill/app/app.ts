@@ -16,8 +16,12 @@ export interface User {
 /** One use of Trunkline, with its part in each process of the application. */
 export interface Workload {
   readonly area: Area;
-  /** The entries of `services`, given the IP address of the bound provider and the number of reloads. */
-  services(plant: string, revision: number): readonly ({ readonly code: number } & Record<string, unknown>)[];
+  /** The entries of `services`, given the IP address of the bound provider, the number of reloads, and whether 1.2.0 is gone. */
+  services(
+    plant: string,
+    revision: number,
+    isUpgraded: boolean,
+  ): readonly ({ readonly code: number } & Record<string, unknown>)[];
   provider?(provider: Provider, app: App): unknown;
   bound?(provider: Provider): unknown;
   upstream?(app: App): unknown;

@@ -6,11 +6,13 @@ import { delayed } from './delayed.js';
 import { jobs } from './jobs.js';
 import { plant } from './plant.js';
 import { push } from './push.js';
+import { quotes } from './quotes.js';
 import { recording } from './recording.js';
 import { sources } from './sources.js';
 import { standby } from './standby.js';
 import { table } from './table.js';
 import { ticks } from './ticks.js';
+import { trades } from './trades.js';
 
 export const WORKLOADS = [
   table,
@@ -26,4 +28,6 @@ export const WORKLOADS = [
   jobs,
   amqp,
   standby,
+  trades,
+  quotes,
 ];

@@ -1,0 +1,70 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { User, Workload } from '../app/app.js';
+import { readEvents, WATCHDOG_MS } from '../app/http.js';
+import { follow, reader, served, subscribed, TICK_MS, untilTick } from '../app/record.js';
+import { DETECTION_MS } from '../app/settings.js';
+import type { Stamp } from '../ledger.js';
+import { TOGGLE_DATABASE } from './standby.js';
+
+const TRADES = 'streams/trades';
+const RING = 20;
+/** A late reader joins twice while an event is in the ring. */
+const LATE_EVERY_MS = (RING * TICK_MS) / 2;
+
+/** The clock numbers the trades, so they go on while no handler runs. */
+const newest = () => Math.floor(Date.now() / TICK_MS);
+
+function read(workload: string, { client, name, signal }: User): void {
+  const subscription = client.subscribe(1060);
+  follow(subscription, reader(workload, name, { freshMs: DETECTION_MS, spansRuns: true }, signal));
+  signal.addEventListener('abort', () => subscription.close());
+}
+
+async function joinLate(user: User): Promise<never> {
+  for (;;) {
+    const stay = new AbortController();
+    read('streams/late-trades', { ...user, signal: stay.signal });
+    await sleep(LATE_EVERY_MS);
+    await served(stay.signal, Infinity);
+    stay.abort();
+  }
+}
+
+/** One series of events across all runs of two providers. Release 1.2.0 rejects the options. */
+export const trades: Workload = {
+  area: 'streams',
+  services: (_plant, _revision, isUpgraded) => [
+    { code: 1060, name: 'trades', keep: { ring: RING }, ...(isUpgraded && { serves: 'events', failoverAfter: '1s' }) },
+  ],
+
+  provider(provider) {
+    let isConnected = true;
+    process.on(TOGGLE_DATABASE, () => {
+      isConnected = !isConnected;
+    });
+    provider.provide(1060, async (subscription) => {
+      const { params, signal } = subscription;
+      signal.addEventListener('abort', subscribed(TRADES, params));
+      let previous: number | undefined;
+      // A run misses a trade while it connects, so that even the fastest failover leaves a hole.
+      for (let n = newest() + 2; !signal.aborted; n++) {
+        while (newest() < n) await sleep(untilTick(), undefined, { signal });
+        if (!isConnected) {
+          subscription.stale('the database is unreachable');
+          continue;
+        }
+        if (previous !== undefined && n !== previous + 1) subscription.gap();
+        previous = n;
+        subscription.respond({ series: 'trades', n, time: n * TICK_MS } satisfies Stamp);
+      }
+    });
+  },
+
+  user: (user) => read(TRADES, user),
+
+  clients(user, app) {
+    const page = reader('streams/trades-page', user.name, { freshMs: WATCHDOG_MS, spansRuns: true }, user.signal);
+    void readEvents(app, '/services/trades/stream?', page, user.signal);
+    void joinLate(user);
+  },
+};
