@@ -7,7 +7,7 @@ const USAGE = `usage: npm run sim -- --seeds N [--from S]   run N seeds, startin
        npm run sim -- --seed S [--trace]    replay one seed
        npm run sim -- --canaries            check that injected bugs are detected
 With --streams, each form checks the stream guarantees against their reference model.
-Its seeds from 100001 on have deltas and slow links.
+Its seeds from 100001 on have deltas and slow links, and those from 400001 on have events and frozen feeds.
 With --source KIND, each form checks the contract of sources. KIND is one of:
   ${kinds.join(' ')}`;
 

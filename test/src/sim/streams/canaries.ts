@@ -1,8 +1,9 @@
-import { LoadPhase, type payload, Type } from '@trunkline/proto';
+import { LoadPhase, OFFSET, payload, Timers, Type } from '@trunkline/proto';
 import { AccessRole } from '../../../../dispatcher/dist/access/role.js';
 import { Relay } from '../../../../dispatcher/dist/protocol/relay/relay.js';
 import { AnswerLog } from '../../../../dispatcher/dist/streams/answers/answer-log.js';
 import { KeyRemovals } from '../../../../dispatcher/dist/streams/delivery/key-removals.js';
+import { StreamMember } from '../../../../dispatcher/dist/streams/delivery/member.js';
 import { VisibleKeys } from '../../../../dispatcher/dist/streams/delivery/visible-keys.js';
 import { Leftovers } from '../../../../dispatcher/dist/streams/linger.js';
 import { Registry } from '../../../../dispatcher/dist/streams/registry.js';
@@ -10,12 +11,14 @@ import { Completeness } from '../../../../dispatcher/dist/streams/retained/compl
 import { History } from '../../../../dispatcher/dist/streams/retained/history.js';
 import { Load } from '../../../../dispatcher/dist/streams/retained/load.js';
 import { OutdatedKeys } from '../../../../dispatcher/dist/streams/retained/outdated-keys.js';
+import { Recovery } from '../../../../dispatcher/dist/streams/status/recovery.js';
 import { streamOf } from '../../../../dispatcher/dist/streams/status/upstream-events.js';
 import { Stream } from '../../../../dispatcher/dist/streams/stream.js';
 import { ProviderSubscription } from '../../../../publisher-sdk/dist/provider-subscription.js';
 import { SubscriptionEntry } from '../../../../subscriber-sdk/dist/subscriptions/subscription-entry.js';
 import type { Canary } from '../canaries.js';
 import { dropMessages, patch } from '../patch.js';
+import { TRADES } from './market/scenario.js';
 import type { Guarantee } from './model.js';
 import { CODES } from './stage.js';
 
@@ -30,6 +33,20 @@ const canary = (guarantee: Guarantee, name: string, breakIt: Canary['break']): C
 
 const dropSilently = (code: number) => () =>
   patch(ProviderSubscription, 'sendUnderPressure', (self, original, args) => self.code !== code && original(...args));
+
+/** Makes some streams of trades send each gap this many times to their connected subscribers. */
+const repeatGaps = (times: number, select = (_stream: Stream) => true) =>
+  patch(StreamMember, 'sendControl', (self, original, [message]) => {
+    const isGap = self.code === TRADES && (message as Uint8Array)[OFFSET.type] === Type.GAP;
+    for (let count = isGap && select(self.lane.stream) ? times : 1; count > 0; count--) original(message);
+  });
+
+/** Withholds some of the gaps that follow ACCEPTED. Only those of resuming subscribers have a range. */
+const dropOpeningGaps = (select: (gap: payload.Gap) => boolean) =>
+  patch(StreamMember, 'sendAnswer', (_self, original, args) => {
+    const [{ type }, body] = args as [{ type: number }, { bytes: Uint8Array }];
+    return type === Type.GAP && select(payload.gap.decode(body.bytes)) ? undefined : original(...args);
+  });
 
 /** Bugs that break the stream guarantees. Those that start with "every" prove that the model accepts no excuses. */
 export const streamCanaries: readonly Canary[] = [
@@ -86,4 +103,40 @@ export const streamCanaries: readonly Canary[] = [
     patch(Leftovers, 'closeStreams', ignore),
   ),
   canary('departed', 'a lingering stream never closes', () => patch(Stream, 'onTimer', ignore)),
+  // The searches for the following bugs start among the seeds with `failoverAfter` (fixtures/first-seeds.json).
+  canary('tables', 'a table waits two minutes for a marker', () =>
+    patch(Timers, 'start', (_self, original, [timer, delay]) => original(timer, delay === 60_000 ? 120_000 : delay)),
+  ),
+  canary('events', 'connected subscribers get no gap for a new run', () => repeatGaps(0)),
+  canary('events', 'resuming subscribers get no gap for a new run', () => dropOpeningGaps(({ last }) => last > 0)),
+  canary('events', 'the snapshot of a ring hides a hole', () => dropOpeningGaps(({ last }) => last === 0)),
+  canary('events', 'a relay does not pass on the gap of a new run', () =>
+    repeatGaps(0, ({ service }) => service.definition.serves === undefined),
+  ),
+  canary('events', 'a node does not pass on the gap of a new run', () =>
+    repeatGaps(0, (stream) => stream.isNumberedElsewhere),
+  ),
+  canary('events', 'every gap in events is sent twice', () => repeatGaps(2)),
+  canary('events', 'every ring that has had a hole keeps reporting it', () =>
+    patch(Stream, 'ensureContinuity', (self, original) => {
+      if (self.code === TRADES && self.continuity.lostUpTo > 0)
+        Object.defineProperty(self.history ?? {}, 'isShortened', { value: true });
+      return original();
+    }),
+  ),
+  canary('events', 'a stream of events does not get a second run', () =>
+    patch(Stream, 'assign', (self, original, args) =>
+      self.code === TRADES && self.hasBegun ? undefined : original(...args),
+    ),
+  ),
+  canary('live', 'a frozen feed is live again after each move', () => patch(Recovery, 'isSilent', () => false)),
+  canary('live', 'an old quote is live as soon as the standby has accepted', () =>
+    patch(Recovery, 'left', (self, original, args) => {
+      original(...args);
+      self.awaitsState = false;
+    }),
+  ),
+  canary('live', 'the heartbeats of a feed that was frozen do not end its silence', () =>
+    patch(Recovery, 'reportedLive', ignore),
+  ),
 ];

@@ -10,6 +10,7 @@ import { noHandlers } from '../dispatcher-process.js';
 import { LeaseLog } from '../lease-log.js';
 import type { Network } from '../network.js';
 import { limits } from '../scenario.js';
+import { marketServices } from './market/scenario.js';
 import { type Options, rolesOf, type Scenario, servicesOf, TOPOLOGIES } from './scenario.js';
 
 export const LEASE = 4000;
@@ -77,6 +78,7 @@ export class Deployment {
             options,
             this.addresses(tier - 1).map((upstream) => relayTo(upstream, { token: this.relayToken })),
           );
+    if (scenario.market !== undefined) services.push(...marketServices(scenario.market, tier, services[0]!));
     const { outbox, receiveWindow } = options;
     return configure(services, {
       listen: [address],

@@ -1,7 +1,7 @@
 // The reference model of the stream guarantees. It imports nothing, and knows only the configuration, what providers
 // send and what applications receive.
 
-export type Guarantee = 'answers' | 'tables' | 'live' | 'forbidden' | 'departed';
+export type Guarantee = 'answers' | 'tables' | 'live' | 'forbidden' | 'departed' | 'events';
 export type Kind = 'table' | 'answer' | 'visit';
 
 /** One value of a key, or one row of an answer. */

@@ -15,8 +15,7 @@ import type { StreamSimulation } from './simulation.js';
 export const TOKEN_LIFE = 2000;
 const LONG_TOKEN_LIFE = 3_600_000;
 
-function connect(sim: StreamSimulation, process: SimProcess, tier: number, token: () => string): Connection {
-  const all = sim.deployment.addresses(tier);
+function connect(sim: StreamSimulation, process: SimProcess, all: string[], token: () => string): Connection {
   const addresses = all.length > 1 ? sim.world.dice.shuffle(all) : all;
   const transport = sim.network.transport(process);
   return new Connection({ context: process.context, transport, addresses, token, attempt: 300, log: silentLog });
@@ -43,12 +42,20 @@ export class ProviderProcess {
     this.process = process;
     this.handlers = new ModelProvider(sim.stageOf(process), sim.sources, scenario.hasStaleAfter, scenario.style);
     this.handlers.serve(provider);
+    sim.market?.serve(provider, { index: this.index, process });
     if (scenario.hasStaticProviders) {
       const listening = sim.network
         .transport(process)
         .listen(providerAddress(this.index), provider.host(process.context));
       listening.catch((error) => world.fail(error));
-    } else provider.attach(connect(sim, process, 0, () => sim.deployment.issue(process.name, 'provider')));
+      return;
+    }
+    const addresses = sim.deployment.addresses(0);
+    const token = () => sim.deployment.issue(process.name, 'provider');
+    // The providers of a market connect everywhere, because a stream tries only those of its owner node.
+    const [first, ...others] = sim.market === undefined ? [addresses] : addresses.map((address) => [address]);
+    provider.attach(connect(sim, process, first!, token));
+    for (const other of others) provider.offerAt(connect(sim, process, other, token));
   }
 
   crash(downtime: number): void {
@@ -96,7 +103,7 @@ export class User {
       if (speed === 2) sim.model.disturb('slow link');
       if (reader.isSlow) sim.model.count('slow links');
     }
-    const client = new Client(connect(sim, this.process, reader.tier, () => this.token()));
+    const client = new Client(connect(sim, this.process, sim.deployment.addresses(reader.tier), () => this.token()));
     client.on('error', (error) => world.fail(error));
     this.application = new Application(sim.stageOf(this.process), reader, client);
     if (reader.isSlow) this.application.delay = world.dice.pick([10, 60, 200]);

@@ -1,4 +1,5 @@
 import type { Dice } from '../../support/simulated-runtime.js';
+import { drawMarket, FAULTS, type MarketScenario } from './market/scenario.js';
 import { type Claims, FILTERS, type Filter, NO_FILTER, ROLE_FILTERS, type Settings } from './model.js';
 import { CODES, DESKS, KEYS } from './stage.js';
 
@@ -85,6 +86,7 @@ export interface Scenario {
   readonly style: Style;
   /** Whether values are large enough for deltas, and most users connect by WebSocket, some over slow links. */
   readonly hasPages: boolean;
+  readonly market?: MarketScenario;
 }
 
 /** The seeds from this one on have pages. */
@@ -96,7 +98,21 @@ export const FIRST_DECLARED_SEED = 200_001;
 /** The seeds from this one on have two providers, source outages and `failoverAfter`. */
 export const FIRST_STANDBY_SEED = 300_001;
 
+/** The seeds from this one on have trades and quotes from two providers, with `serves`, `staleAfter` and `failoverAfter`. */
+export const FIRST_MARKET_SEED = 400_001;
+
 export function drawScenario(dice: Dice, seed: number): Scenario {
+  if (seed >= FIRST_MARKET_SEED) {
+    const { tiers, ...rest } = drawScenario(dice, FIRST_STANDBY_SEED);
+    // An overflow would excuse the gaps that these seeds count.
+    const plain = { outbox: LARGE, receiveWindow: LARGE, userRole: NO_FILTER, relayRole: NO_FILTER };
+    return {
+      ...rest,
+      troubles: dice.some(FAULTS, 0.4),
+      tiers: tiers.map((tier) => ({ ...tier, ...plain, overflow: 'dropOldest' })),
+      market: drawMarket(dice, tiers.length),
+    };
+  }
   if (seed >= FIRST_STANDBY_SEED) {
     const { tiers, troubles, ...rest } = drawScenario(dice, dice.pick([1, FIRST_DECLARED_SEED]));
     return {

@@ -6,6 +6,7 @@ import { drawTerms, plainTerms } from './application.js';
 import { Deployment } from './deployment.js';
 import { DETECTION, Events } from './events.js';
 import { LiveTables } from './live-tables.js';
+import { Market } from './market/market.js';
 import { Model } from './model.js';
 import { ProviderProcess, TOKEN_LIFE, User } from './participants.js';
 import { describe, drawScenario, type Scenario, SMALL, STALE_AFTER, settingsOf, VISIT_LIMIT } from './scenario.js';
@@ -35,11 +36,12 @@ export class StreamSimulation {
   readonly network: Network;
   readonly deployment: Deployment;
   readonly sources: Sources;
+  readonly market: Market | undefined;
   readonly providers: ProviderProcess[];
   readonly users = new Set<User>();
   troubleEndsAt = 0;
   isCalm = false;
-  private readonly events = new Events(this);
+  readonly events = new Events(this);
   private readonly liveTables = new LiveTables(this);
   private userCount = 0;
 
@@ -50,7 +52,8 @@ export class StreamSimulation {
     this.world = world;
     this.scenario = drawScenario(dice, seed);
     const now = () => world.now;
-    this.model = new Model(now, PROPAGATION, (guarantee, what) => world.fail(violation(guarantee, what)));
+    const fail = (guarantee: string, what: string) => world.fail(violation(guarantee, what));
+    this.model = new Model(now, PROPAGATION, fail);
     this.tables = new TableModel(this.model, now, PROPAGATION);
     world.afterStep = (process) => this.checkTables(process);
     this.stage = this.stageOf(undefined);
@@ -64,6 +67,8 @@ export class StreamSimulation {
     this.network = new Network(world, times, { sent() {}, delivered() {}, damaged() {} });
     this.deployment = new Deployment(world, this.network, this.scenario);
     this.sources = new Sources(this.stage);
+    const referee = { now, fail, propagation: PROPAGATION, count: (rule: string) => this.model.count(rule) };
+    this.market = rest.market && new Market(this, rest.market, referee);
     this.providers = Array.from({ length: this.scenario.providers }, (_, index) => new ProviderProcess(this, index));
   }
 
@@ -96,7 +101,7 @@ export class StreamSimulation {
   }
 
   /** Most users connect to the last tier. */
-  private connect(tier: number | undefined, role: 'user' | 'visitor'): User {
+  connect(tier: number | undefined, role: 'user' | 'visitor'): User {
     const { dice } = this.world;
     const last = this.scenario.tiers.length - 1;
     const reader = {
@@ -114,6 +119,11 @@ export class StreamSimulation {
     const { world, model, scenario } = this;
     model.count(`topology: ${scenario.topology}`);
     await this.wait(scenario.topology.includes('cluster') ? 3000 : 500);
+    if (this.market !== undefined) {
+      this.isCalm = true;
+      await this.market.run();
+      return this.departure();
+    }
     model.count(`providers: ${scenario.style}`);
     if (scenario.tiers.some(({ outbox }) => outbox <= 2 * SMALL)) model.disturb('small outbox');
     const { tiers } = scenario;
@@ -344,7 +354,7 @@ export class StreamSimulation {
   }
 }
 
-const GUARANTEES = ['answers', 'tables', 'live', 'forbidden', 'departed'];
+const GUARANTEES = ['answers', 'tables', 'live', 'forbidden', 'departed', 'events'];
 
 function violation(guarantee: string, what: string): Violation {
   return new Violation(guarantee, `G${GUARANTEES.indexOf(guarantee) + 1}`, what);
