@@ -1,4 +1,5 @@
 import { Fifo } from '@trunkline/proto';
+import { BacklogForecast } from './backlog-forecast.js';
 
 /** The order changes once this many of the last `OUTCOMES` calls have timed out. One would reorder patient batches. */
 const TIMEOUTS = 8;
@@ -23,22 +24,27 @@ interface Overload<Item> {
   patience: number;
   /** The items that are not calls. */
   readonly ordered: Fifo<Item>;
+  /** The oldest calls, which were passed over because they could no longer finish in time. */
+  readonly late: Fifo<Item>;
+  forecast: BacklogForecast;
 }
 
 /**
  * A FIFO queue for work whose callers can time out. Under overload, that order would give every place to a caller that
- * is about to leave. So once many queued calls have timed out after starting, and until the queue is empty, it serves:
+ * is about to leave. So once many queued calls have timed out after starting, it serves:
  *
  * 1. the oldest item, if a call has outwaited those callers;
  * 2. the items that are not calls, oldest first;
- * 3. the newest call.
+ * 3. the newest call or, if the backlog fits into the callers' timeout, the oldest that can finish in time.
+ *
+ * That lasts until the queue is empty, or has not needed to overtake a call for the length of that timeout.
  */
 export class OverloadQueue<Item> {
   /** In order of arrival. Under overload, only the calls. */
   private readonly items = new Fifo<Item>();
   private overload: Overload<Item> | undefined = undefined;
-  /** The running calls that have started since the queue was last empty, each with the time at which its wait began. */
-  private readonly running = new Map<Item, number>();
+  /** The running calls that have started since the queue was last empty, with the times of arrival and start. */
+  private readonly running = new Map<Item, { readonly since: number; readonly startedAt: number }>();
   private outcomes = 0;
   /** The timeouts among the last outcomes. */
   private timeouts: { readonly outcome: number; readonly waited: number }[] = [];
@@ -48,7 +54,8 @@ export class OverloadQueue<Item> {
 
   /** Includes the cancelled items that have not been removed yet. */
   get size(): number {
-    return this.items.size + (this.overload?.ordered.size ?? 0);
+    const { items, overload } = this;
+    return items.size + (overload === undefined ? 0 : overload.ordered.size + overload.late.size);
   }
 
   get isOverloaded(): boolean {
@@ -63,30 +70,50 @@ export class OverloadQueue<Item> {
   /** Returns the item whose turn it is. That can be a cancelled one, which the caller must `take` and discard. */
   peek(now: number): Item | undefined {
     const { items, overload, traits } = this;
-    const oldest = items.peek();
-    if (overload === undefined) return oldest;
+    if (overload === undefined) return items.peek();
+    const oldest = overload.late.peek() ?? items.peek();
     const other = overload.ordered.peek();
     if (oldest === undefined) return other;
     if (!traits.isWaiting(oldest)) return oldest;
     const since = traits.since(oldest);
-    if (now - since <= overload.patience) return other ?? items.at(items.size - 1);
+    if (now - since <= overload.patience) return other ?? this.nextCall(overload, now);
     return other !== undefined && traits.since(other) <= since ? other : oldest;
   }
 
-  /** Removes the item that `peek` has returned. A call counts as running until `timedOut`, `abandoned` or `forget`. */
-  take(item: Item): void {
+  private nextCall({ late, forecast }: Overload<Item>, now: number): Item {
+    const { items, traits } = this;
+    const wait = forecast.tolerableWait(now, this.size);
+    while (wait > 0 && items.size > 0 && now - traits.since(items.peek()!) > wait) late.push(items.shift()!);
+    if (items.size === 0) return late.at(late.size - 1)!;
+    return items.at(wait > 0 ? 0 : items.size - 1)!;
+  }
+
+  /** Removes the item that `peek` has returned. A call counts as running until its outcome is reported, or `forget`. */
+  take(item: Item, now: number): void {
     const { items, overload, traits } = this;
-    if (item === items.peek()) items.shift();
-    else if (item === overload!.ordered.peek()) overload!.ordered.shift();
-    else items.remove(items.size - 1, 1);
+    if (overload === undefined) items.shift();
+    else this.takeUnderOverload(overload, item, now);
     if (this.size === 0) this.reset();
-    else if (traits.isWaiting(item) && traits.isCall(item)) this.running.set(item, traits.since(item));
+    else if (traits.isWaiting(item) && traits.isCall(item))
+      this.running.set(item, { since: traits.since(item), startedAt: now });
+  }
+
+  private takeUnderOverload({ ordered, late, forecast }: Overload<Item>, item: Item, now: number): void {
+    const { items } = this;
+    const first = [items, ordered, late].find((list) => list.peek() === item);
+    const newest = items.size > 0 ? items : late;
+    if (first !== undefined) first.shift();
+    else newest.remove(newest.size - 1, 1);
+    if (!this.traits.isWaiting(item)) return;
+    forecast.started(now, this.size, first === undefined || late.size > 0);
+    if (forecast.isOver(now) && this.size === items.size) this.reset();
   }
 
   /** Removes the items for which `wanted` returns false. */
   retain(wanted: (item: Item) => boolean): void {
     this.items.retain(wanted);
     this.overload?.ordered.retain(wanted);
+    this.overload?.late.retain(wanted);
     if (this.size === 0) this.reset();
   }
 
@@ -98,10 +125,10 @@ export class OverloadQueue<Item> {
   /** Records that a caller has reported a timeout. */
   timedOut(item: Item, now: number): void {
     if (!this.isRunning(item)) return;
-    this.timeouts.push({ outcome: ++this.outcomes, waited: now - this.running.get(item)! });
+    this.timeouts.push({ outcome: ++this.outcomes, waited: now - this.running.get(item)!.since });
     this.running.delete(item);
     this.timeouts = this.timeouts.filter(({ outcome }) => outcome > this.outcomes - OUTCOMES);
-    if (this.timeouts.length === TIMEOUTS) this.serveNewestFirst();
+    if (this.timeouts.length === TIMEOUTS) this.serveNewestFirst(now);
   }
 
   /**
@@ -115,6 +142,13 @@ export class OverloadQueue<Item> {
     this.lastAbandonedAt = now;
   }
 
+  /** Records that a call has ended with its answer. */
+  finished(item: Item, now: number): void {
+    if (!this.isRunning(item)) return;
+    this.overload?.forecast.finished(now - this.running.get(item)!.startedAt);
+    this.running.delete(item);
+  }
+
   /** Records that an item has ended. */
   forget(item: Item): void {
     if (this.running.size > 0) this.running.delete(item);
@@ -125,14 +159,16 @@ export class OverloadQueue<Item> {
   }
 
   /** If the calls that have outwaited the others are too many as well, their timeouts raise the required wait. */
-  private serveNewestFirst(): void {
+  private serveNewestFirst(now: number): void {
     // The median ignores a few hung calls of patient callers.
     const median = this.timeouts.map(({ waited }) => waited).sort((a, b) => a - b)[TIMEOUTS / 2]!;
     this.timeouts = [];
+    const forecast = new BacklogForecast(median, now);
     if (this.overload === undefined) {
-      this.overload = { patience: 0, ordered: new Fifo() };
+      this.overload = { patience: 0, ordered: new Fifo(), late: new Fifo(), forecast };
       for (const item of this.items.take()) this.push(item);
     }
+    this.overload.forecast = forecast;
     this.overload.patience = Math.max(this.overload.patience, median * JITTER_FACTOR + JITTER);
   }
 

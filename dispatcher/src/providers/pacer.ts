@@ -207,7 +207,7 @@ export class Pacer {
       const next = share.waiting.peek(this.core.roughNow())!;
       const isDue = next.state === 'queued';
       if (isDue && !this.hasRoom(next, limit)) return;
-      share.waiting.take(next);
+      share.waiting.take(next, this.core.roughNow());
       this.size--;
       next.queued = false;
       this.unschedule(share);

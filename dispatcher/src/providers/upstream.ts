@@ -516,6 +516,7 @@ export class Upstream extends Timer {
     const isUnfinished = cancel && (this.askedAt !== NOT_PENDING || mayHang);
     if (isUnfinished && this.stream.members === 0) waiting.abandoned(this, this.core.roughNow());
     this.leaveWindow();
-    waiting.forget(this);
+    if (isUnfinished) waiting.forget(this);
+    else waiting.finished(this, this.core.roughNow());
   }
 }

@@ -94,3 +94,39 @@ test('an overloaded feed never has more than topicsPerConnection topics', async 
   assert.ok(scenario.warnings.includes('source is overloaded'));
   assert.ok(scenario.mostTopics <= 40, `${scenario.mostTopics} topics`);
 });
+
+for (const name of [
+  'the budget of calls',
+  'the concurrency of calls',
+  'the budget of first polls',
+  'the budget of event streams',
+  'maxProcesses of polls',
+  'sendEvery',
+]) {
+  const place = PLACES[name]!;
+
+  test(`${name} serves a pool of workers without timeouts after an overload`, async () => {
+    const scenario = await start(place);
+    const results: boolean[] = [];
+    const work = async (worker: number) => {
+      for (let call = 0; ; call++) results.push(await scenario.ask(`${worker}-${call}`, 10_000));
+    };
+    for (let worker = 0; worker < 7 * place.capacity; worker++) void work(worker);
+    scenario.offer(3, 25, 1, 10_000);
+    await scenario.run(70);
+    assert.ok(results.splice(0).includes(false));
+    await scenario.run(30);
+    assert.deepEqual(new Set(results), new Set([true]));
+  });
+
+  test(`${name} answers near its capacity at 1.3 times that load`, async (t) => {
+    const scenario = await start(place);
+    const load = scenario.offer(1.3, 110, 1, 5000);
+    await scenario.run(50);
+    const before = load.answered;
+    await scenario.run(60);
+    const share = (load.answered - before) / 60 / place.capacity;
+    t.diagnostic(`${share.toFixed(2)} of the capacity`);
+    assert.ok(share >= 0.8, `${share}`);
+  });
+}

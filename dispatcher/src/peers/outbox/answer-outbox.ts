@@ -101,7 +101,7 @@ export class AnswerOutbox extends Outbox {
     const { order, sent } = this;
     const call = order.peek(this.core.roughNow());
     if (call === undefined) return undefined;
-    order.take(call);
+    order.take(call, this.core.roughNow());
     call.isQueued = false;
     if (call.next === undefined) return call;
     order.answered(call);

@@ -28,6 +28,12 @@ export function maxKeysOf({ retention }: Pick<SourceServiceDefinition, 'retentio
  */
 export class Outlet {
   readonly load: LoadReporter;
+  reportAnswer(): void {
+    if (this.onAnswered === undefined || !this.isAnswered) return;
+    this.onAnswered();
+    this.onAnswered = undefined;
+  }
+
   /** The keys that subscribers have. The body is remembered only for a polled state, and is otherwise empty. */
   private readonly sent = new Map<string, string>();
   /** The responses that wait for credit, by key. Undefined stands for a removal. */
@@ -56,6 +62,8 @@ export class Outlet {
   onDemand = () => {};
   /** Called with true when the stream has ended or only lingers, and with false when it has clients. */
   onDeserted: ((isDeserted: boolean) => void) | undefined = undefined;
+  /** Called once, when `isAnswered` has become true. */
+  onAnswered: (() => void) | undefined = undefined;
   /** Whether a client has opened the stream. One that the dispatcher records is needed without any. */
   private isForClients: boolean | undefined = undefined;
   /** The subscribers, as pairs of a user and one of its sessions. A dispatcher of an older release names none. */
@@ -127,6 +135,7 @@ export class Outlet {
   setState(values: Values, problem: string | undefined): void {
     const { sent, waiting } = this;
     this.hasDelivered = true;
+    this.reportAnswer();
     this.isOutdated = false;
     waiting.clear();
     for (const key of sent.keys()) if (key !== '' && !values.has(key)) waiting.set(key, undefined);
@@ -164,6 +173,7 @@ export class Outlet {
   event(key: string, body: string | undefined): void {
     const { waiting } = this;
     this.hasDelivered = true;
+    this.reportAnswer();
     this.problem = undefined;
     this.rejection = undefined;
     const result = this.isBlocked ? 'no credit' : this.respond(key, body, false);

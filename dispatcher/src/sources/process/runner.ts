@@ -304,6 +304,7 @@ export class SourceRunner implements Reporter {
       outlets.set(outlet, leave);
       // A reload may have moved the stream to another source since.
       return () => {
+        outlet.reportAnswer();
         outlet.onDeserted?.(true);
         outlets.get(outlet)?.();
         outlets.delete(outlet);

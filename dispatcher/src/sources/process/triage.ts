@@ -1,4 +1,5 @@
 import type { Clock } from '@trunkline/proto';
+import { BacklogForecast } from '../../core/backlog-forecast.js';
 import { drawTicket } from './line.js';
 import type { Outlet } from './outlet.js';
 import type { SourceStatistics } from './source.js';
@@ -21,7 +22,7 @@ interface Wait {
   /** The item's place in the queue. */
   ticket: number;
   leftAt: number;
-  started: { readonly at: number; readonly backlog: number } | undefined;
+  started: { readonly at: number; readonly backlog: number; readonly isInTime: boolean } | undefined;
 }
 
 const median = (values: number[]): number => values.sort((a, b) => a - b)[values.length >> 1]!;
@@ -31,7 +32,9 @@ const median = (values: number[]): number => values.sort((a, b) => a - b)[values
  *
  * Once many clients have left between the start of their request and its answer, the items that have waited half as long
  * as those are taken out of the queue. They return to their places when they have outwaited those clients, and meanwhile
- * get only spare turns. That lasts until no item waits. Serving the newest item first instead would end the turns of users.
+ * get only spare turns. Serving the newest item first instead would end the turns of users. While the backlog fits into the
+ * clients' timeout, only the items that cannot finish in time are set aside. The overload ends when no item waits, or none has
+ * been set aside for that long.
  */
 export class Triage<Item> {
   private readonly waits = new Map<Item, Wait>();
@@ -42,10 +45,11 @@ export class Triage<Item> {
   private readonly deserted = new Set<Item>();
   /** The range of waits for which an item is set aside, in ms. */
   private overload: { readonly from: number; readonly to: number } | undefined = undefined;
+  private forecast: BacklogForecast | undefined = undefined;
   private losses: { readonly start: number; readonly queued: number; readonly stayed: number }[] = [];
   private lostAt = Number.NEGATIVE_INFINITY;
   private starts = 0;
-  /** Number of times that the queue has emptied. */
+  /** Number of times that the queue has emptied or recovered. */
   private backlog = 0;
 
   /** @param limits The options that limit the queue's rate, for the log. */
@@ -105,9 +109,10 @@ export class Triage<Item> {
       setAside.delete(item);
       queue.add(item, ticket);
     }
+    const from = Math.max(overload.from, this.tolerableWait);
     for (const item of recent) {
       const waited = now - this.waits.get(item)!.since;
-      if (waited < overload.from) break;
+      if (waited < from) break;
       recent.delete(item);
       if (waited >= overload.to) continue;
       setAside.add(item);
@@ -121,20 +126,42 @@ export class Triage<Item> {
     if (wait === undefined) return;
     // A request that gets a spare turn is expected to time out.
     const isSpare = this.overload !== undefined && (this.setAside.has(item) || this.deserted.has(item));
+    const { now } = this;
+    const isInTime = now - wait.since < this.tolerableWait;
     this.delete(item);
+    const { forecast } = this;
+    if (forecast !== undefined) {
+      forecast.started(now, this.wanted, this.setAside.size > 0);
+      const [outlet] = wait.outlets;
+      if (outlet !== undefined) outlet.onAnswered = () => forecast.finished(this.now - now);
+      if (forecast.isOver(now) && this.deserted.size === 0) this.reset();
+    }
     if (isSpare || this.waits.size === 0) return;
     this.starts++;
-    wait.started = { at: this.now, backlog: this.backlog };
+    wait.started = { at: now, backlog: this.backlog, isInTime };
     if (wait.outlets.size === 0) this.lose(wait);
   }
 
   delete(item: Item): void {
     if (!this.waits.delete(item)) return;
     for (const items of [this.recent, this.setAside, this.deserted]) items.delete(item);
-    if (this.waits.size > 0) return;
+    if (this.waits.size === 0) this.reset();
+  }
+
+  private reset(): void {
     this.overload = undefined;
+    this.forecast = undefined;
     this.losses = [];
     this.backlog++;
+  }
+
+  /** Number of waiting items that have clients. */
+  private get wanted(): number {
+    return this.waits.size - this.deserted.size;
+  }
+
+  private get tolerableWait(): number {
+    return this.forecast?.tolerableWait(this.now, this.wanted) ?? 0;
   }
 
   private get now(): number {
@@ -164,13 +191,15 @@ export class Triage<Item> {
     this.lostAt = leftAt;
     const { from = Number.POSITIVE_INFINITY, to = 0 } = this.overload ?? {};
     // A start from before the last adjustment says nothing about the current range.
-    if (queued >= from && queued < to) return;
+    if (queued >= from && queued < to && !started!.isInTime) return;
     this.losses = this.losses.filter(({ start }) => start > this.starts - STARTS);
     if (this.losses.push({ start: this.starts, queued, stayed }) < LOSSES) return;
     const losses = this.losses.splice(0);
+    const timeout = median(losses.map((loss) => loss.stayed));
+    this.forecast = new BacklogForecast(timeout, this.now);
     this.overload = {
       from: Math.min(from, median(losses.map((loss) => loss.queued)) / 2),
-      to: Math.max(to, median(losses.map((loss) => loss.stayed)) + JITTER),
+      to: Math.max(to, timeout + JITTER),
     };
     for (const item of this.deserted) this.queue.delete(item);
     this.parts.statistics.overloaded(this.limits);

@@ -156,3 +156,35 @@ test('the problem of unanswered streams counts those that wait in the request qu
   assert.deepEqual([kind, severity], ['unanswered', 'info']);
   assert.match(text!, /; \d+ requests wait in its request queue$/);
 });
+
+for (const workers of [100, 200, 260]) {
+  test(`a pool of ${workers} workers, which never empties the queue, has no timeouts after an overload`, async () => {
+    const service = await SlowService.start(await standalone({}));
+    const calls: Promise<boolean>[] = [];
+    const work = async () => {
+      for (;;) await calls[calls.push(service.call({ name: 'pool' })) - 1];
+    };
+    for (let count = 0; count < workers; count++) void work();
+    await service.offer(12, OVERLOAD);
+    await service.offer(20);
+    const first = calls.length;
+    service.started.pool = [];
+    assertNearCapacity(await service.offer(10));
+    const later = calls.slice(first);
+    await service.offer(6);
+    assert.equal(await unanswered(later), 0);
+    assertInOrder(service.started.pool, service.started.pool.length);
+  });
+}
+
+for (const load of [1.1, 1.4, 1.7, 2]) {
+  test(`a service answers near its capacity at ${load} times that load`, async (t) => {
+    const service = await SlowService.start(await standalone({}));
+    const callers = { rate: load * CAPACITY };
+    await service.offer(4, OVERLOAD);
+    await service.offer(10, callers);
+    const result = await service.offer(40, callers);
+    t.diagnostic(`${result.rate} answers per second`);
+    assertNearCapacity(result);
+  });
+}
