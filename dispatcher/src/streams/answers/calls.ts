@@ -40,14 +40,6 @@ export function hasCall(stream: Stream): boolean {
   return false;
 }
 
-/** Whether a connected client has marked all of a subscriber's requests as calls. A relay's call can gain subscribers. */
-export function isCaller(member: StreamMember): boolean {
-  const { peer, counter } = member;
-  if (peer.calls === undefined || peer.isDownstream || counter?.disconnected || !marksCalls(peer)) return false;
-  for (const request of member.requests()) if (!peer.calls.has(request)) return false;
-  return true;
-}
-
 /** Whether all requests of a stream are calls, apart from those of one subscriber. */
 export function hasOnlyCalls(stream: Stream, except?: StreamMember): boolean {
   for (const { members } of stream.allLanes()) {

@@ -2,7 +2,6 @@
 // responses, so that the message arrives in order.
 import { type Header, payload, singleMessage, Type } from '@trunkline/proto';
 import { type Ending, isSuccess } from '../../providers/upstream.js';
-import { isCaller } from '../answers/calls.js';
 import { hidesResult } from '../answers/results.js';
 import type { Stream } from '../stream.js';
 import type { Lane } from './lane.js';
@@ -28,7 +27,7 @@ export function announceLaneGap(lane: Lane, missed: Omit<payload.Gap, 'request'>
   const forClients = isNewRun ? gapMessage(lane, { ...missed, reason: 'history' }) : message;
   for (const member of lane.members) {
     // The new run answers a call from its beginning.
-    if (isNewRun && isCaller(member)) continue;
+    if (isNewRun && member.isCaller) continue;
     if (member.counter?.disconnected) member.counter.count++;
     else if (member.answered) member.sendControl(member.peer.isDownstream ? message : forClients);
   }

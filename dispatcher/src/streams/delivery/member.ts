@@ -340,6 +340,14 @@ export class StreamMember extends TrackedRequests implements LaneMember, Subscri
     this.sendControl(gapMessage(this.lane, { ...NOWHERE, reason: 'overflow' }));
   }
 
+  /** @internal Whether a connected client has marked all its requests as calls. A relay's call can gain subscribers. */
+  get isCaller(): boolean {
+    const { calls, isDownstream, session } = this.peer;
+    if (calls === undefined || isDownstream || this.counter?.disconnected || !session.peerHas('calls')) return false;
+    for (const request of this.requests()) if (!calls.has(request)) return false;
+    return true;
+  }
+
   get readsAnswer(): boolean {
     return this.lane.stream.answerLog?.isWhole === true;
   }

@@ -1,6 +1,5 @@
 import { LoadPhase, messageKey, OFFSET, payload, readU53, Type, writeU32 } from '@trunkline/proto';
 import { hashOf } from '../../core/hash.js';
-import { isCaller } from '../answers/calls.js';
 import { lacksRemovals } from '../retained/outdated-keys.js';
 import type { ResponseSource } from '../retained/response-source.js';
 import { isTombstone } from '../retained/tombstones.js';
@@ -171,7 +170,7 @@ function hasUnknownGap({ member, resumption, source, isPartial }: Joining): bool
 function mayHaveMissedEvents({ member, start, resumption }: Joining): boolean {
   const { stream } = member.lane;
   if (resumption.kind !== 'fresh' || start.epoch.length === 0 || start.sequence + stream.sequence > 0) return false;
-  return stream.service.definition.push === true || (servesEvents(stream) && !isCaller(member));
+  return stream.service.definition.push === true || (servesEvents(stream) && !member.isCaller);
 }
 
 function snapshotOf(

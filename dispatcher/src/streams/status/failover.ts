@@ -19,7 +19,7 @@ import { hasCall } from '../answers/calls.js';
 import { askSendHandler, warnOnce } from '../provider-choice.js';
 import type { Stream } from '../stream.js';
 import { type FailoverEvent, fallbackOf, nextFailoverState, SEARCHING } from './failover-state.js';
-import { ensureSource } from './source-health.js';
+import { recordMove } from './moves.js';
 
 const REJECTED = 'a standby has rejected a request, which keeps waiting for its first provider';
 const QUIET =
@@ -215,7 +215,7 @@ export class Failover implements TimerOwner {
     }
     if (this.isCausedByOutage) this.cause = 'leftOutage';
     // With a fallback, the stream has not moved before another provider is chosen.
-    if (this.isCausedByOutage && !this.hasFallback) ensureSource(stream).leave(upstream);
+    if (this.isCausedByOutage && !this.hasFallback) recordMove(stream, upstream);
     if (upstream !== this.fallback) stream.leaveUpstream(upstream, true);
     stream.assign(stream.service.candidates(stream.code, eligible));
   }
@@ -225,7 +225,7 @@ export class Failover implements TimerOwner {
     const { state, stream } = this;
     if (!this.hasFallback) return;
     if (state.name === 'keeping' && state.subscription !== upstream) {
-      if (this.isCausedByOutage) ensureSource(stream).leave(state.subscription);
+      if (this.isCausedByOutage) recordMove(stream, state.subscription);
       this.quietStandby = upstream;
     }
     this.apply({ kind: 'release' });

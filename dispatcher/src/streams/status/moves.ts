@@ -10,6 +10,12 @@ const MAX_PROVIDERS = 10;
 
 const throttles = new WeakMap<Service, Throttle>();
 
+/** Called before a stream cancels an upstream subscription because `failoverAfter` has expired. */
+export function recordMove(stream: Stream, upstream: Upstream): void {
+  if (upstream.state === 'live') stream.source?.leave(upstream);
+  else reportMove(stream, upstream, upstream.isUnserved ? 'no handler or provider' : 'no answer');
+}
+
 export function reportMove({ core, service, code }: Stream, { provider }: Upstream, reason: string): void {
   const failovers = ++service.totals.failovers;
   const throttle = throttles.get(service) ?? new Throttle(core, LOG_INTERVAL, MAX_PROVIDERS);

@@ -1,4 +1,4 @@
-// After a move by `failoverAfter`, the start of a handler does not show that the outage is over (PROTOCOL.md §26).
+// After a move by `failoverAfter`, the start of a handler does not show that the outage is over (PROTOCOL.md §40).
 import type { Session } from '@trunkline/proto';
 import type { Provider } from '../../providers/provider.js';
 import type { Upstream } from '../../providers/upstream.js';

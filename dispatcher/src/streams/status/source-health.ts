@@ -142,13 +142,9 @@ export class SourceHealth implements TimerOwner {
 
   // ---- failoverAfter ----
 
-  /** Called before the stream cancels an upstream subscription to leave an outage. */
+  /** Called before the stream cancels a subscription whose provider reports an outage or is silent. */
   leave(upstream: Upstream): void {
     const { stream } = this;
-    if (upstream.state !== 'live') {
-      reportMove(stream, upstream, upstream.isUnserved ? 'no handler or provider' : 'no answer');
-      return;
-    }
     const outage = this.outageOf(upstream);
     reportMove(stream, upstream, outage ?? this.silenceReason);
     this.recovery ??= new Recovery(stream);
