@@ -115,7 +115,8 @@ export class MessageRouter {
         receiveFlow(peer, batch, at);
         return;
       case Type.MARKED:
-        (peer.paced ?? peer.lateAnswers?.port)?.confirm(readU53(batch, at + OFFSET.sequence));
+        peer.paced?.confirm(readU53(batch, at + OFFSET.sequence));
+        peer.lateAnswers?.confirm(readU53(batch, at + OFFSET.sequence));
         this.credit(peer);
         return;
       case Type.RENEW:

@@ -102,10 +102,10 @@ export class Peer implements TimerOwner {
   readonly outbox: Outbox;
   /** Set for a WebSocket or HTTP client that reports what it has received. */
   readonly paced: PacedPort | undefined = undefined;
-  /** Keeps the current values of a paced session from waiting behind a backlog. Created on first use. */
   /** Created when an answer is first buffered or late. */
   lateAnswers: LateAnswers | undefined = undefined;
   private areAnswersFirst = false;
+  /** Keeps the current values of a paced session from waiting behind a backlog. Created on first use. */
   private stateOutbox: StateOutbox | undefined = undefined;
   /** Whether `stateOutbox` is the first to be served. The two outboxes take turns. */
   private isStateFirst = true;
@@ -534,8 +534,9 @@ export class Peer implements TimerOwner {
   detach(subscriber: Subscriber): void {
     for (const request of subscriber.requests()) {
       this.requests.delete(request);
-      if (this.calls?.delete(request) && subscriber.newestEntry !== undefined)
+      if (this.calls?.has(request) && subscriber.newestEntry !== undefined)
         this.ensureLateAnswers().ended(subscriber, request);
+      this.calls?.delete(request);
     }
     this.recount();
     this.losses?.delete(subscriber);

@@ -107,7 +107,7 @@ export class Subscriptions {
   detach(peer: Peer, batch: Uint8Array, at: number): void {
     const request = readU32(batch, at + OFFSET.line);
     const member = peer.requests.get(request);
-    if (member === undefined) peer.ensureLateAnswers().note();
+    if (member === undefined) peer.ensureLateAnswers().note(request);
     if (!(member instanceof StreamMember)) return;
     member.advance(request, requestTimedOut);
     callerTimedOut(member.lane.stream);

@@ -41,6 +41,7 @@ export const SLOW_FILES = [
   'dispatcher/stores/deleted-files',
   'dispatcher/stores/full-disk',
   'dispatcher/stores/library',
+  'dispatcher/waiting/link-recovery',
   'dispatcher/waiting/posts',
   'dispatcher/waiting/slow-disk',
   'dispatcher/waiting/slow-links',

@@ -270,6 +270,12 @@ async function addSessions({ core, peers }: AdminContext, problemList: ProblemLi
   return behind;
 }
 
+function backlogAdvice({ lateAnswers }: Peer): string {
+  return lateAnswers?.outbox?.waiting
+    ? 'Answers overload the link to the client. Make fewer calls or smaller answers, or add bandwidth.'
+    : 'The client\'s handlers or connection are too slow. Reduce its load with a filter or the return handler "latest".';
+}
+
 function slowSession(peer: Peer, waitingBytes: number, at: Moment): Trouble {
   const { id, lost, behindSince, lostAt } = peer;
   const name = shortName(peer.name);
@@ -284,7 +290,7 @@ function slowSession(peer: Peer, waitingBytes: number, at: Moment): Trouble {
     subscribers: 1,
     messages: 0,
     advice: isBehind
-      ? 'The client\'s handlers or connection are too slow. Reduce its load with a filter or the return handler "latest".'
+      ? backlogAdvice(peer)
       : 'The client was too slow, or it reconnected and the responses that it had missed were not kept.',
     command: `trunkline session ${id}`,
     session: id,

@@ -1,6 +1,7 @@
 import { OverloadQueue } from '../../core/overload-queue.js';
 import { Outbox } from './outbox.js';
 import type { OutboxEntry } from './outbox-entry.js';
+import type { PacedPort } from './paced-port.js';
 import type { Recipient } from './recipient.js';
 import { SnapshotEntry } from './snapshot-queue.js';
 
@@ -12,39 +13,73 @@ interface Call {
   readonly since: number;
   /** The call's oldest buffered entry. */
   next: OutboxEntry | undefined;
-  isQueued: boolean;
+  /** Whether the whole answer has been buffered or sent. */
+  isComplete: boolean;
+  /** The port's position after the call's turn. */
+  position: number;
 }
 
-/** The outbox for the calls of a session whose answers have been late. Under overload, it sends the newest first. */
+/**
+ * The outbox for the calls of a session whose link is overloaded. Complete answers are sent whole, in the order of an
+ * `OverloadQueue`. Answers that are still being streamed take turns, and together get half of the link.
+ */
 export class AnswerOutbox extends Outbox {
+  declare protected readonly session: PacedPort;
   private readonly calls = new WeakMap<Recipient, Call>();
   private readonly order = new OverloadQueue<Call>({
     isCall: () => true,
     since: ({ since }) => since,
     isWaiting: ({ next }) => next !== undefined,
   });
-  /** The call whose entries are being sent. */
+  /** The complete answer that is being sent. */
   private current: Call | undefined = undefined;
-  /** By request ID, oldest first. */
+  /** The incomplete answers with buffered entries, in the order of their turns. */
+  private readonly streamed = new Set<Call>();
+  /** Bytes by which those are ahead of the complete answers. */
+  private lead = 0;
+  /** The answers in transit by request ID, oldest first. */
   private readonly sent = new Map<number, Call>();
 
   get isOverloaded(): boolean {
     return this.order.isOverloaded;
   }
 
-  add(member: Recipient, request: number): void {
-    this.calls.set(member, { request, since: this.core.roughNow(), next: undefined, isQueued: false });
+  add(member: Recipient, request: number, since: number): void {
+    this.calls.set(member, { request, since, next: undefined, isComplete: false, position: Number.POSITIVE_INFINITY });
+  }
+
+  complete(member: Recipient): void {
+    const call = this.calls.get(member);
+    if (call?.next === undefined || call.isComplete) return;
+    call.isComplete = true;
+    this.streamed.delete(call);
+    // Cancelled calls would pile up while the link is stalled.
+    if (this.order.size > 2 * this.length) this.order.retain(({ next }) => next !== undefined);
+    this.order.push(call);
   }
 
   has(member: Recipient): boolean {
     return this.calls.has(member);
   }
 
-  /** Records that a caller has left before its answer arrived. Returns whether that answer had waited here. */
-  missed(request: number): boolean {
+  isInTransit(request: number): boolean {
+    return this.sent.has(request);
+  }
+
+  /** Records that a caller has left before its answer arrived. */
+  missed(request: number): void {
     const call = this.sent.get(request);
     if (call !== undefined) this.order.timedOut(call, this.core.roughNow());
-    return this.sent.delete(request);
+    this.sent.delete(request);
+  }
+
+  /** Records that the client has received everything up to a position of the port. */
+  confirm(position: number): void {
+    for (const [request, call] of this.sent) {
+      if (call.position > position) break;
+      this.sent.delete(request);
+      this.order.finished(call, this.core.roughNow());
+    }
   }
 
   /** A cached answer is sent as a snapshot. */
@@ -56,53 +91,71 @@ export class AnswerOutbox extends Outbox {
     super.append(entry, isServed);
     const call = this.calls.get(entry.member)!;
     call.next ??= entry;
-    if (call.isQueued) return;
-    // Cancelled calls would pile up while the link is stalled.
-    if (this.order.size > 2 * this.length) this.order.retain((each) => this.staysQueued(each));
-    call.isQueued = true;
-    this.order.push(call);
-  }
-
-  private staysQueued(call: Call): boolean {
-    call.isQueued = call.next !== undefined;
-    return call.isQueued;
+    if (!call.isComplete) this.streamed.add(call);
   }
 
   override discard(entry: OutboxEntry): void {
     const call = this.calls.get(entry.member)!;
     // A gap may have been put in front of the entry.
     if (call.next === entry) call.next = entry.older ?? entry.newer;
+    if (call.next === undefined) this.streamed.delete(call);
     super.discard(entry);
   }
 
   override moveTo(member: Recipient, other: Outbox): void {
     super.moveTo(member, other);
     // The subscriber's list has continued with the moved entries, which belong to the other outbox.
-    this.calls.get(member)!.next = undefined;
+    const call = this.calls.get(member)!;
+    call.next = undefined;
+    this.streamed.delete(call);
   }
 
   protected override sendWaiting(minCredit: number): void {
+    const { session, streamed, order } = this;
+    while (session.state === 'open' && session.credit > minCredit) {
+      const [call] = streamed;
+      const hasComplete = this.current !== undefined || order.size > 0;
+      if (call === undefined || !hasComplete) this.lead = 0;
+      if (call !== undefined && this.lead <= 0) {
+        this.lead += this.sendPart(call);
+        streamed.delete(call);
+        if (this.nextOf(call) !== undefined) streamed.add(call);
+      } else if (hasComplete) this.sendComplete();
+      else break;
+    }
+    if (order.size === 0) super.sendWaiting(minCredit);
+  }
+
+  private sendComplete(): void {
+    const call = this.current ?? this.takeNext();
+    this.lead -= this.sendPart(call);
+    this.current = this.nextOf(call) === undefined ? undefined : call;
+    if (this.current === undefined) call.position = this.session.sent;
+  }
+
+  /** Once a snapshot has begun, `SnapshotQueue` sends the call's entries. */
+  private nextOf({ next }: Call): OutboxEntry | undefined {
+    return next === undefined || this.snapshots.has(next.member) ? undefined : next;
+  }
+
+  /** Sends a call's next entry and the control messages after it. Returns the number of bytes. */
+  private sendPart(call: Call): number {
     const { session, snapshots } = this;
-    while (session.state === 'open') {
-      const entry = this.current?.next;
-      if (entry?.count !== 0 && session.credit <= minCredit) break;
-      if (entry === undefined || snapshots.has(entry.member)) {
-        this.current = this.takeNext();
-        if (this.current === undefined) break;
-      } else if (entry instanceof SnapshotEntry) {
+    const { sent } = session;
+    for (let entry = this.nextOf(call); entry !== undefined; entry = this.nextOf(call)) {
+      if (entry.count > 0 && session.sent > sent) break;
+      if (entry instanceof SnapshotEntry) {
         snapshots.begin(entry);
         snapshots.start(entry);
       } else this.sendEntry(entry);
     }
-    if (this.order.size === 0) super.sendWaiting(minCredit);
+    return session.sent - sent;
   }
 
-  private takeNext(): Call | undefined {
+  private takeNext(): Call {
     const { order, sent } = this;
-    const call = order.peek(this.core.roughNow());
-    if (call === undefined) return undefined;
+    const call = order.peek(this.core.roughNow())!;
     order.take(call, this.core.roughNow());
-    call.isQueued = false;
     if (call.next === undefined) return call;
     order.answered(call);
     sent.set(call.request, call);

@@ -2,6 +2,7 @@ import type { Flushable } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 import type { Slabs } from '../../core/slabs.js';
 import { compactEntries, type OutboxEntry } from './outbox-entry.js';
+import type { Recipient } from './recipient.js';
 
 /** Minimum number of discarded entries that triggers a sweep of the queue. */
 const SWEEP_FROM = 256;
@@ -42,6 +43,11 @@ export abstract class EntryQueue implements Flushable {
   /** Whether entries are waiting for credit, in which case new messages must be queued too. */
   get congested(): boolean {
     return this.next < this.entries.length;
+  }
+
+  /** Returns the subscribers that have entries, in the order of their oldest ones. */
+  members(): Set<Recipient> {
+    return new Set(this.entries.filter(({ discarded }) => !discarded).map(({ member }) => member));
   }
 
   /** @param isServed True if the entry waits for its subscriber's snapshot and so does not block other subscribers. */

@@ -4,12 +4,14 @@ import type { Core } from '../../core/core.js';
 import { MIB } from '../../options/units.js';
 import { AnswerOutbox } from './answer-outbox.js';
 import type { CreditHold } from './credit-hold.js';
+import type { Outbox } from './outbox.js';
+import { OverloadProbe, PROBE } from './overload-probe.js';
 import { type PacedPeer, PacedPort } from './paced-port.js';
 import type { Subscriber } from './recipient.js';
 
-/** New calls are paced after this many late answers, until none has been late for `CALM` ms. */
-const LATE_ANSWERS = 3;
-const CALM = 60_000;
+/** Interval between checks whether a lasting backlog, as of a pool of workers, is still an overload, in ms. */
+const REVIEW = 10_000;
+const WARNING_PAUSE = 60_000;
 /** Other responses are not paced and can fill the link, so answers may always take this fraction of their bytes. */
 const MIN_SHARE = 1 / 2;
 const MAX_BALANCE = MIB;
@@ -19,21 +21,28 @@ interface CallingPeer extends PacedPeer {
   readonly session: Session;
   readonly core: Core;
   readonly paced: PacedPort | undefined;
+  readonly waiting: boolean;
+  readonly requests: { get(request: number): Subscriber | undefined };
+  readonly calls: ReadonlyMap<number, number> | undefined;
+  outboxOf(member: Subscriber): Outbox;
 }
 
 /**
- * Keeps a slow link from carrying only answers whose callers have left. Once answers are late, those of new calls are
- * paced, so that their backlog forms in an outbox, where they can be dropped and reordered (PROTOCOL.md §36).
+ * Keeps a slow link from carrying only answers whose callers have left. During a sustained overload, answers are paced,
+ * so that their backlog forms in an outbox, where they can be dropped and reordered (PROTOCOL.md §36).
  */
 export class LateAnswers {
+  /** Exists only during an overload. */
   outbox: AnswerOutbox | undefined = undefined;
   /** Paces the answers of a session that is not paced as a whole. */
-  port: PacedPort | undefined = undefined;
+  private port: PacedPort | undefined = undefined;
   /** The calls that have ended here with messages still buffered, by request ID. */
-  private readonly buffered = new Map<number, Subscriber>();
+  private readonly buffered = new Map<number, { readonly member: Subscriber; readonly since: number }>();
   private sweepAt = SWEEP_FROM;
-  private count = 0;
-  private lastAt = Number.NEGATIVE_INFINITY;
+  private readonly probe: OverloadProbe;
+  /** The request that was last counted, because a timeout arrives as both DETACH and CANCEL. */
+  private lastLate = 0;
+  private reviewAt = 0;
   /** Bytes that answers may take without pacing, and the total from which that was last computed. */
   private balance = 0;
   private earned: number | undefined = undefined;
@@ -43,59 +52,133 @@ export class LateAnswers {
     private readonly peer: CallingPeer,
     private readonly currentHold: () => CreditHold | undefined,
   ) {
-    this.warnings = new Throttle(peer.core.context.clock, CALM);
+    this.probe = new OverloadProbe(peer.session, peer.core);
+    this.warnings = new Throttle(peer.core.context.clock, WARNING_PAUSE);
   }
 
   /** Called for a call with a new subscription, before anything is sent to it. */
   begin(member: Subscriber, request: number): void {
-    const { peer } = this;
-    const { session, core } = peer;
-    if (this.count < LATE_ANSWERS || core.roughNow() - this.lastAt >= CALM) return;
-    if (session.link.http !== undefined || !(session.peerHas('marks') || session.peerHas('echo'))) return;
-    if (peer.paced === undefined) this.port ??= new PacedPort(session, core, peer);
-    this.outbox ??= new AnswerOutbox(peer.paced ?? this.port!, core, this.currentHold);
-    this.outbox.add(member, request);
+    if (this.outbox?.waiting !== true) this.review();
+    this.probe.countCall();
+    this.outbox?.add(member, request, this.peer.core.roughNow());
   }
 
   /** Remembers a call that has ended with buffered messages, so that a CANCEL can still discard them. */
   ended(member: Subscriber, request: number): void {
     const { buffered } = this;
-    if (buffered.set(request, member).size < this.sweepAt) return;
-    for (const [id, { newestEntry }] of buffered) if (newestEntry === undefined) buffered.delete(id);
+    this.outbox?.complete(member);
+    if (buffered.set(request, { member, since: this.startOf(request) }).size < this.sweepAt) return;
+    for (const [id, call] of buffered) if (call.member.newestEntry === undefined) buffered.delete(id);
     this.sweepAt = Math.max(SWEEP_FROM, 2 * buffered.size);
+  }
+
+  /** The start of another dispatcher's call is not recorded, so the current time stands in. */
+  private startOf(request: number): number {
+    return Math.min(this.peer.calls!.get(request)!, this.peer.core.roughNow());
   }
 
   /** Handles CANCEL for a request that has ended. Returns its subscription if that still has buffered messages. */
   cancel(request: number): Subscriber | undefined {
-    const member = this.buffered.get(request);
+    const member = this.buffered.get(request)?.member;
     this.buffered.delete(request);
     const isBuffered = member?.newestEntry !== undefined;
-    if (this.outbox?.missed(request) || isBuffered) this.note();
+    if (isBuffered || this.outbox?.isInTransit(request)) this.note(request);
     return isBuffered ? member : undefined;
   }
 
   /** Records that a caller has left although its call had ended here. */
-  note(): void {
-    const { session, core } = this.peer;
-    const now = core.roughNow();
-    this.count = now - this.lastAt < CALM ? this.count + 1 : 1;
-    this.lastAt = now;
-    if (this.outbox?.isOverloaded !== true || !this.warnings.allows()) return;
+  note(request: number): void {
+    const { probe, outbox } = this;
+    const { session } = this.peer;
+    if (session.link.http !== undefined || !(session.peerHas('marks') || session.peerHas('echo'))) return;
+    if (request === this.lastLate) return;
+    this.lastLate = request;
+    probe.countLate();
+    if (outbox !== undefined) {
+      outbox.missed(request);
+      return;
+    }
+    probe.extend();
+    if (probe.isOverloaded) this.start();
+  }
+
+  /** Handles MARKED, after the session's own port has. */
+  confirm(position: number): void {
+    if (position === PROBE) this.probe.answered();
+    else {
+      this.port?.confirm(position);
+      this.outbox?.confirm(position);
+    }
+    this.review();
+  }
+
+  private start(): void {
+    const { peer } = this;
+    const { session, core } = peer;
+    if (peer.paced === undefined) this.port ??= new PacedPort(session, core, peer);
+    const outbox = new AnswerOutbox(peer.paced ?? this.port!, core, this.currentHold);
+    this.outbox = outbox;
+    this.reviewAt = core.roughNow() + REVIEW;
+    this.balance = 0;
+    this.earned = undefined;
+    for (const [request, { member, since }] of this.buffered) {
+      this.adopt(member, request, since);
+      outbox.complete(member);
+    }
+    for (const request of peer.calls?.keys() ?? []) {
+      const member = peer.requests.get(request);
+      if (member !== undefined) this.adopt(member, request, this.startOf(request));
+    }
+    peer.drain();
+    if (!this.warnings.allows()) return;
     core.log.warn(
       { client: session.peer.name, address: session.link.label },
       'answers overload the link to a client, so the newest go first; make fewer calls or smaller answers, or add bandwidth',
     );
   }
 
+  private adopt(member: Subscriber, request: number, since: number): void {
+    const from = this.peer.outboxOf(member);
+    if (from === this.outbox || from.ending) return;
+    this.outbox!.add(member, request, since);
+    // A throttled subscriber keeps its own outbox.
+    if (this.peer.outboxOf(member) !== from) from.moveTo(member, this.outbox!);
+  }
+
+  /** Ends an overload, or the suspicion of one, once its backlog is gone or no longer makes most answers late. */
+  private review(): void {
+    const { peer, probe, outbox } = this;
+    if (probe.isWaiting) return;
+    if (outbox === undefined) {
+      if (!peer.waiting) probe.reset();
+    } else if (!outbox.waiting) this.stop(outbox);
+    else if (peer.core.roughNow() >= this.reviewAt) {
+      this.reviewAt = peer.core.roughNow() + REVIEW;
+      // With the newest first, even a lasting overload can leave most answers in time.
+      if (outbox.isOverloaded ? probe.isAnyLate : probe.areMostLate) probe.recount();
+      else this.stop(outbox);
+    }
+  }
+
+  /** Moves the remaining answers back, so that later messages do not overtake them. */
+  private stop(outbox: AnswerOutbox): void {
+    if (outbox.ending) return;
+    this.outbox = undefined;
+    this.probe.reset();
+    for (const member of outbox.members()) outbox.moveTo(member, this.peer.outboxOf(member as Subscriber));
+    outbox.close();
+  }
+
   drain(): void {
-    const { port } = this;
+    const { port, outbox } = this;
+    if (outbox === undefined) return;
     if (port !== undefined) {
       const earned = (this.peer.session.bytesOut - port.sent) * MIN_SHARE - port.sent;
       this.balance = Math.max(-MAX_BALANCE, Math.min(MAX_BALANCE, this.balance + earned - (this.earned ?? earned)));
       this.earned = earned;
       if (this.balance > 0) port.grant(Math.ceil(this.balance));
     }
-    this.outbox?.drain();
+    outbox.drain();
   }
 
   close(): void {

@@ -504,6 +504,16 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
         other.push(new GapEntry(member, entry.missed));
         continue;
       }
+      if (entry instanceof EndEntry) {
+        // The line must stay pinned throughout.
+        const line = readU32(entry.buffer, OFFSET.line);
+        const { buffer } = entry;
+        this.core.lines.pin(line);
+        this.discard(entry);
+        other.push(new EndEntry(member, buffer, this.core.lines));
+        this.core.lines.unpin(line);
+        continue;
+      }
       const { start, end, isInSlab, hold } = entry;
       const buffer = isInSlab ? entry.buffer.slice(start, end) : entry.buffer;
       // Retain the hold on the provider's flow-control credit before discarding the entry, so that backpressure
