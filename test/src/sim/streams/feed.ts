@@ -72,7 +72,7 @@ export class Feed implements TableFeed {
     if (!marks || !isKnown) this.endGuess = stage.tables?.guess(this.stream) ?? ignore;
     if (!marks) this.mayKeepDeletedKeys();
     if (style === 'careless') {
-      this.run.hasReturnedStale = sources.state === 'stale';
+      this.run.hasReturnedEarly = !marks;
       this.onLoaded = () => this.loaded(marks);
       this.send();
       return undefined;
@@ -191,7 +191,6 @@ export class Feed implements TableFeed {
     this.reportSource();
     while (!this.isWaiting && !this.isStale && !subscription.over) {
       const [change] = this.queue;
-      if (this.onLoaded !== undefined) this.run.loadedAt = stage.now();
       if (this.pausesAfter-- === 0) this.pause();
       else if (change === undefined) {
         const { onLoaded } = this;
@@ -200,6 +199,8 @@ export class Feed implements TableFeed {
         return;
       } else if (this.sendChange(change)) {
         this.run.heardAt = stage.now();
+        if (this.onLoaded !== undefined) this.run.loadedAt = stage.now();
+        else if (this.run.hasReturnedEarly) this.run.loadedAt ??= stage.now();
         this.run.last = change.removed ? undefined : change.value;
         this.queue.shift();
       } else if (this.provider.style === 'careless') this.drop();

@@ -126,7 +126,7 @@ test('only a table that was open before its current handler returned in an outag
   const { model, clock, open } = setUp();
   const view = open('table');
   clock.now = 1;
-  Object.assign(model.startRun('s'), { hasReturnedStale: true, loadedAt: 5 });
+  Object.assign(model.startRun('s'), { hasReturnedEarly: true, loadedAt: 5 });
   assert.equal(model.unmarkedLoadAt(view), 5);
   assert.equal(model.unmarkedLoadAt(open('table')), undefined);
   model.startRun('s').loadedAt = 6;

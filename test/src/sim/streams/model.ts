@@ -77,8 +77,8 @@ export interface Run {
   last?: Value | undefined;
   /** Time at which the run last sent a part of a table's initial state. */
   loadedAt?: number;
-  /** Whether the handler has returned after `stale()`, and relies on that return to mark the end of its keys. */
-  hasReturnedStale?: boolean;
+  /** Whether the handler marks its keys only by returning, and has returned after `stale()` or before its first key. */
+  hasReturnedEarly?: boolean;
 }
 
 export interface Reader {
@@ -139,6 +139,8 @@ export class Model {
   /** The changes of each key of each table at its source, oldest first. A deletion has no value. */
   readonly changes = new Map<string, Map<string, { at: number; value: Value | undefined }[]>>();
   statusLagsUntil = 0;
+  /** The `failoverAfter` of tier 1, if it has a second dispatcher to move to. */
+  edgeFailoverAfter = Infinity;
   private viewCount = 0;
 
   /** @param propagation The longest time that a message takes through all tiers without faults, in milliseconds. */
@@ -325,8 +327,17 @@ export class Model {
     const staleAfter = Math.min(...this.path(view).map((_, tier) => this.settings(tier).staleAfter));
     const worksUntil = (run: Run) => Math.min(run.downSince, Math.max(run.heardAt, view.openedAt) + staleAfter);
     if (this.runs.some((run) => run.stream === view.stream && now <= worksUntil(run) + this.propagation)) return;
+    if (this.runs.some((run) => run.stream === view.stream && this.isTrustedByEdge(view, run))) return;
     if (view.state === 'live') this.fail('live', `${view.name} is live without a working provider`);
     else if (view.state === 'stale') this.count('stale without a working provider');
+  }
+
+  /** An edge that alone has `staleAfter` trusts its standby once, although that relays the same silent run. */
+  private isTrustedByEdge({ reader }: View, { heardAt, downSince }: Run): boolean {
+    if (reader.tier !== 1 || this.settings(0).staleAfter < Infinity) return false;
+    const { staleAfter } = this.settings(1);
+    const movedAt = heardAt + staleAfter + this.edgeFailoverAfter;
+    return this.now() >= movedAt && this.now() <= Math.min(downSince, movedAt + staleAfter) + this.propagation;
   }
 
   /** Describes the first view that is not in its final state. Once the system is calm, there must be none. */
@@ -418,10 +429,10 @@ export class Model {
     return this.runs.some(({ startedAt, loadedAt = -Infinity }) => startedAt > openedAt && loadedAt >= since);
   }
 
-  /** Returns when a view's current handler sent its keys, if it started later than the view and returned after `stale()`. */
+  /** Returns when a view's current handler sent its keys, if it started later than the view and returned early. */
   unmarkedLoadAt({ stream, openedAt }: View): number | undefined {
     const run = this.runs.findLast((each) => each.stream === stream && each.downSince === Infinity);
-    return run?.hasReturnedStale && run.startedAt > openedAt ? run.loadedAt : undefined;
+    return run?.hasReturnedEarly && run.startedAt > openedAt ? run.loadedAt : undefined;
   }
 
   /** Whether a relay that needs all rows of an answer can join after rows that the first tier does not retain. */

@@ -67,7 +67,7 @@ export interface Options {
   readonly overflow: (typeof OVERFLOWS)[number];
   readonly delta?: boolean;
   readonly loadWait?: string;
-  readonly failoverAfter?: string;
+  readonly failoverAfter?: number;
   readonly outbox: number;
   readonly receiveWindow: number;
   readonly userRole: Filter;
@@ -119,7 +119,7 @@ export function drawScenario(dice: Dice, seed: number): Scenario {
       ...rest,
       providers: 2,
       troubles: [...new Set([...troubles, 'source outage' as const])],
-      tiers: tiers.map((tier) => ({ ...tier, failoverAfter: dice.pick(['100ms', '1s']) })),
+      tiers: tiers.map((tier) => ({ ...tier, failoverAfter: dice.pick([100, 1000]) })),
     };
   }
   if (seed < FIRST_DECLARED_SEED) return draw(dice, seed >= FIRST_PAGE_SEED);
@@ -233,7 +233,7 @@ export function servicesOf(options: Options, providers: unknown, sendHandler = '
       keep: keep === 'lastPerKey' || keep === 'ring' ? { [keep]: size } : keep,
       limits: { maxKept },
       ...(options.loadWait !== undefined && { loadWait: options.loadWait }),
-      ...(options.failoverAfter !== undefined && { failoverAfter: options.failoverAfter }),
+      ...(options.failoverAfter !== undefined && { failoverAfter: `${options.failoverAfter}ms` }),
       staleAfter: `${options.staleAfter}ms`,
     },
     {

@@ -63,6 +63,7 @@ export class StreamSimulation {
       world.trace(`tier ${tier}: ${describe(options)}`);
       this.model.configure(tier, settingsOf(options));
     }
+    if (rest.topology === 'relay and cluster') this.model.edgeFailoverAfter = tiers[1]!.failoverAfter ?? Infinity;
     const times = { delay: dice.pick([1, 5]), jitter: dice.pick([1, 15]), redial: dice.pick([20, 200]) };
     this.network = new Network(world, times, { sent() {}, delivered() {}, damaged() {} });
     this.deployment = new Deployment(world, this.network, this.scenario);
