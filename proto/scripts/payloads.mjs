@@ -9,8 +9,8 @@ const FREQUENT = ['Cancel', 'Accepted', 'Status', 'Gap', 'Published', 'Settle'];
 /** Fields of protocol extensions, which a decoded payload has only if they are set. */
 const OPTIONAL = {
   Share: ['unresponsive'],
-  Accepted: ['answer', 'partial', 'table', 'loading', 'position', 'copy', 'events'],
-  Status: ['restart', 'report'],
+  Accepted: ['answer', 'partial', 'table', 'loading', 'position', 'copy', 'events', 'silent'],
+  Status: ['restart', 'report', 'silent'],
   End: ['hidden'],
 };
 

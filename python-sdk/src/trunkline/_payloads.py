@@ -118,6 +118,7 @@ class Accepted(Payload):
     position: int = 0
     copy: bytes = b""
     events: bool = False
+    silent: bool = False
 
 
 @dataclass
@@ -145,6 +146,7 @@ class Status(Payload):
     source: bool = False
     restart: bool = False
     report: bool = False
+    silent: bool = False
 
 
 @dataclass

@@ -365,13 +365,13 @@ export class Relay implements RelayPort {
     request.staleReason = status.reason;
     const problem = bySource ? status.reason : undefined;
     if (status.restart) {
-      noteSource(stream, upstream, problem);
+      noteSource(stream, upstream, problem, status.silent);
       upstream.restartReceived(session.lastReceived);
       return;
     }
     if (request.stale && !request.reading) upstream.staleReceived(session.lastReceived, status.reason);
     else if (!bySource && !request.reading && upstream.state === 'live') markBoundary(stream);
-    reportSource(stream, upstream, problem);
+    reportSource(stream, upstream, problem, status.silent);
     if (!request.stale && !request.reading) upstream.answerReceived(session.lastReceived);
   }
 
@@ -404,7 +404,7 @@ export class Relay implements RelayPort {
       return;
     }
     request.staleReason = answer.reason || SOURCE_SILENT;
-    if (answer.status === 'stale' && answer.source) reportSource(stream, upstream, answer.reason ?? '');
+    if (answer.status === 'stale' && answer.source) reportSource(stream, upstream, answer.reason ?? '', answer.silent);
     // An older dispatcher says neither whether responses are missing nor how it retains them.
     const acceptance = session.peerFeatures.includes('tables')
       ? { answer: answer.answer === true, partial: answer.partial === true, table: answer.table === true }

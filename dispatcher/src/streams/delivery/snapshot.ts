@@ -4,7 +4,7 @@ import { lacksRemovals } from '../retained/outdated-keys.js';
 import type { ResponseSource } from '../retained/response-source.js';
 import { isTombstone } from '../retained/tombstones.js';
 import { servesEvents } from '../status/continuity.js';
-import { acceptedStatus } from '../status/stream-status.js';
+import { acceptedStatus, reportsSilence } from '../status/stream-status.js';
 import type { Stream } from '../stream.js';
 import { NOWHERE } from './announcements.js';
 import { handlerLossAt } from './handler-failures.js';
@@ -121,6 +121,7 @@ function sendAccepted(joining: Joining, epoch: Uint8Array, copy: Uint8Array = NO
     position: positionOf(joining),
     copy,
     events: member.peer.isDownstream && servesEvents(stream),
+    silent: reportsSilence(member),
   });
   const { code, generation, sequence } = stream;
   member.sendAnswer({ type: Type.ACCEPTED, code, line: lane.line, generation, sequence }, accepted);

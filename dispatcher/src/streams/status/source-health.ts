@@ -21,6 +21,12 @@ const FAILURES: readonly Ending['code'][] = ['HANDLER_FAILED', 'TIMEOUT', 'DISCO
 const AWAITS_STATE = 'waiting for the current state from the next provider';
 export const SLOW_LINK = 'the link between two dispatchers is more than 5 seconds behind';
 
+interface Report {
+  readonly reason: string;
+  /** Whether an upstream dispatcher's `staleAfter` has passed, as opposed to an outage that a handler has noticed. */
+  readonly isSilence: boolean;
+}
+
 const isLate = ({ provider }: Upstream): boolean => provider.relay?.isLate === true;
 const isCall = (stream: Stream): boolean => hasCall(stream) && hasOnlyCalls(stream);
 const shortened = (reason: string): string => reason.slice(0, MAX_REASON).toWellFormed();
@@ -33,7 +39,7 @@ export class SourceHealth implements TimerOwner {
   /** Whether the stream is stale because of its source, as opposed to a lost or unresponsive provider. */
   isCause = false;
   /** The upstream subscriptions whose providers report their source as unavailable, with the reasons. */
-  private reports: Map<Upstream, string> | undefined = undefined;
+  private reports: Map<Upstream, Report> | undefined = undefined;
   /** Whether `staleAfter` has passed without a response. */
   private isSilent = false;
   /** Time of the last response or live report, in ms. */
@@ -49,6 +55,8 @@ export class SourceHealth implements TimerOwner {
   private sequenceAtRetry = 0;
   private gapSequence = -1;
   private gapTime = 0;
+  /** The reason with which an upstream dispatcher that the stream has left reported a silence. */
+  private relayedSilence: string | undefined = undefined;
   private recovery: Recovery | undefined = undefined;
 
   constructor(private readonly stream: Stream) {}
@@ -69,11 +77,17 @@ export class SourceHealth implements TimerOwner {
   }
 
   private outageOf(upstream: Upstream): string | undefined {
-    return this.reports?.get(upstream) ?? (isLate(upstream) ? SLOW_LINK : undefined);
+    return this.reportOf(upstream) ?? (isLate(upstream) ? SLOW_LINK : undefined);
   }
 
   private isSilentAt(upstream: Upstream): boolean {
-    return this.isSilent || (this.recovery?.isSilent(upstream) === true && this.staleAfter > 0);
+    if (this.isSilent) return true;
+    return this.recovery?.isSilent(upstream) === true && (this.staleAfter > 0 || this.relayedSilence !== undefined);
+  }
+
+  /** Whether the problem is that `staleAfter` has passed, here or at an upstream dispatcher. */
+  get isSilence(): boolean {
+    return this.stream.upstreams.some((each) => this.reports?.get(each)?.isSilence ?? this.isSilentAt(each));
   }
 
   /** Returns when a provider that counts as silent last sent anything, including its initial state, in ms. */
@@ -83,8 +97,9 @@ export class SourceHealth implements TimerOwner {
 
   /** Whether a provider has accepted the stream and has no outage, but has yet to replace or confirm its state. */
   onlyAwaitsState(upstream: Upstream): boolean {
-    if (upstream.state !== 'live' || this.recovery?.awaitsState !== true) return false;
-    return this.outageOf(upstream) === undefined && !this.isSilentAt(upstream);
+    if (upstream.state !== 'live' || this.outageOf(upstream) !== undefined) return false;
+    // Without a timeout here, the upstream dispatcher reports when its provider has had the whole `staleAfter`.
+    return this.isSilentAt(upstream) ? this.staleAfter === 0 : this.recovery?.awaitsState === true;
   }
 
   /** Whether the provider of an upstream subscription reports its source as unavailable. */
@@ -93,21 +108,22 @@ export class SourceHealth implements TimerOwner {
   }
 
   reportOf(upstream: Upstream): string | undefined {
-    return this.reports?.get(upstream);
+    return this.reports?.get(upstream)?.reason;
   }
 
   private get silenceReason(): string {
+    if (this.staleAfter === 0 && this.relayedSilence !== undefined) return this.relayedSilence;
     return `no response for ${(this.stream.service.definition.staleAfter ?? 0) / 1000} s`;
   }
 
   // ---- Reports of providers ----
 
   /** Records that a provider's source is unavailable, or with an undefined reason, that it is available. */
-  report(upstream: Upstream, reason: string | undefined): void {
+  report(upstream: Upstream, reason: string | undefined, isSilence = false): void {
     if (reason === undefined) this.reports?.delete(upstream);
     else {
       this.reports ??= new Map();
-      this.reports.set(upstream, shortened(reason));
+      this.reports.set(upstream, { reason: shortened(reason), isSilence });
     }
   }
 
@@ -148,7 +164,9 @@ export class SourceHealth implements TimerOwner {
     const outage = this.outageOf(upstream);
     reportMove(stream, upstream, outage ?? this.silenceReason);
     this.recovery ??= new Recovery(stream);
-    this.recovery.left(upstream, outage === undefined);
+    const isRelayedSilence = this.reports?.get(upstream)?.isSilence === true;
+    if (isRelayedSilence) this.relayedSilence = outage;
+    this.recovery.left(upstream, outage === undefined || isRelayedSilence);
   }
 
   /** Called when a provider's rows are complete, or are assumed to be. */
@@ -284,13 +302,13 @@ export function reviewSource(stream: Stream): void {
 }
 
 /** Records a provider's report about its source. `reason` is undefined if the source is available. */
-export function noteSource(stream: Stream, upstream: Upstream, reason: string | undefined): void {
-  (reason === undefined ? stream.source : ensureSource(stream))?.report(upstream, reason);
+export function noteSource(stream: Stream, upstream: Upstream, reason: string | undefined, isSilence = false): void {
+  (reason === undefined ? stream.source : ensureSource(stream))?.report(upstream, reason, isSilence);
 }
 
 /** Like `noteSource`, and updates the stream's status. */
-export function reportSource(stream: Stream, upstream: Upstream, reason: string | undefined): void {
-  noteSource(stream, upstream, reason);
+export function reportSource(stream: Stream, upstream: Upstream, reason: string | undefined, isSilence = false): void {
+  noteSource(stream, upstream, reason, isSilence);
   updateStatus(stream, SOURCE_CHANGED);
 }
 

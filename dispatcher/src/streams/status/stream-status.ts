@@ -131,8 +131,9 @@ function announce(stream: Stream, reason: string, isRestart: boolean): void {
       if (!member.answered) continue;
       const source = isSourceStale && member.takesSource;
       const restart = isRestart && member.takesAnswers;
-      const variant = Number(source) + 2 * Number(restart);
-      messages[variant] ??= singleMessage(header, payload.status.encode({ state, reason, source, restart }));
+      const silent = reportsSilence(member);
+      const variant = Number(source) + 2 * Number(restart) + 4 * Number(silent);
+      messages[variant] ??= singleMessage(header, payload.status.encode({ state, reason, source, restart, silent }));
       if (restart) member.sendControl(messages[variant]);
       else member.sendStatus(messages[variant]);
     }
@@ -151,6 +152,11 @@ export function forwardLiveReport(stream: Stream): void {
 
 const LIVE_REPORT = payload.status.encode({ state: 'live', report: true });
 const ACCEPTED_LIVE = { status: 'live', reason: '', source: false };
+
+/** An edge has to remember a silence itself, because the stream here can close when the edge fails over. */
+export function reportsSilence({ peer, lane: { stream } }: StreamMember): boolean {
+  return peer.isDownstream && stream.isSourceStale && stream.source?.isSilence === true;
+}
 
 /** Returns the fields of ACCEPTED that describe the stream's status to a subscriber. */
 export function acceptedStatus(member: StreamMember): { status: string; reason: string; source: boolean } {

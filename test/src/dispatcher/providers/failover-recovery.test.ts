@@ -109,6 +109,48 @@ for (const [where, start] of [...topologies, ['between relays', betweenRelays] a
   });
 }
 
+for (const [where, atEdge] of [
+  ['only at', VALUE],
+  ['at the edge and', SILENCE],
+] as const) {
+  for (const [keep, end] of [
+    ['last', 'respond'],
+    ['last', 'live'],
+    ['lastPerKey', 'respond'],
+    ['lastPerKey', 'live'],
+  ] as const) {
+    test(`a frozen feed with keep ${keep} and staleAfter ${where} two central dispatchers stays stale until ${end}`, async () => {
+      const { provide, client, advance } = await betweenRelays({ ...atEdge, keep }, { keep, staleAfter: '5s' });
+      const [primary, standby] = [await provide(sendsState), await provide(sendsState)];
+      const subscription = client().subscribe(CODE);
+      const seen = observe(subscription);
+      await advance(9000);
+      assert.equal(subscription.state, 'live');
+      await advance(3000);
+      seen.length = 0;
+      await advance(28_000);
+      assert.deepEqual([subscription.state, timesLive(seen)], ['stale', 0]);
+      // Each run has the whole staleAfter, and then failoverAfter.
+      assert.ok(standby.length > 1 && primary.length + standby.length <= 7);
+      running(primary, standby)[end](2, { key: 'k' });
+      await advance(200);
+      assert.equal(subscription.state, 'live');
+    });
+  }
+}
+
+test('an edge is live with the initial state of a central dispatcher that it has left for a reported outage', async () => {
+  const { provide, client, advance } = await betweenRelays(VALUE, { keep: 'last', staleAfter: '30s' });
+  const providers = [await provide(sendsState), await provide(sendsState)];
+  const subscription = client().subscribe(CODE, {}, () => {});
+  await advance(500);
+  for (const [run] of providers) {
+    run!.stale('down');
+    await advance(5000);
+  }
+  assert.deepEqual([subscription.state, providers[0]!.length], ['live', 2]);
+});
+
 /** Subscribes at one dispatcher whose primary has sent its state, with a standby that only accepts. */
 async function pair(options: object, handler: Handler = () => {}) {
   const topology = await standalone(options);
@@ -188,9 +230,9 @@ for (const options of [{ keep: { ring: 5 } }, { keep: 'last', loadWait: '0s' }])
 
 test("a subscriber of a table's rows is stale until the standby has sent a row or completed the table", async () => {
   const { advance, primary, standby, subscription } = await pair({ ...VALUE, keep: 'lastPerKey' }, (request) => {
-request.live();
-return new Promise(() => {});
-});
+    request.live();
+    return new Promise(() => {});
+  });
   primary[0]!.stale('down');
   await advance(10_000);
   assert.equal(subscription.state, 'stale');
