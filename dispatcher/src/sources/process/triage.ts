@@ -11,8 +11,9 @@ const STARTS = 32;
 const MIN_QUEUED_SHARE = 1 / 8;
 /** Clients that leave within this time count once, so that a cancelled batch is no overload, in ms. */
 const TOGETHER = 5;
-/** Equal timeouts are reported with some jitter, so a request outwaits them only by this many ms. */
-const JITTER = 150;
+/** Equal timeouts are reported with some jitter. A request outwaits them by twice the observed one, within these ms. */
+const MIN_JITTER = 20;
+const MAX_JITTER = 150;
 
 /** The wait of one item. Times are clock values in ms. */
 interface Wait {
@@ -196,10 +197,11 @@ export class Triage<Item> {
     if (this.losses.push({ start: this.starts, queued, stayed }) < LOSSES) return;
     const losses = this.losses.splice(0);
     const timeout = median(losses.map((loss) => loss.stayed));
+    const spread = Math.max(...losses.map((loss) => Math.abs(loss.stayed - timeout)));
     this.forecast = new BacklogForecast(timeout, this.now);
     this.overload = {
       from: Math.min(from, median(losses.map((loss) => loss.queued)) / 2),
-      to: Math.max(to, timeout + JITTER),
+      to: Math.max(to, timeout + Math.min(MAX_JITTER, Math.max(MIN_JITTER, 2 * spread))),
     };
     for (const item of this.deserted) this.queue.delete(item);
     this.parts.statistics.overloaded(this.limits);
