@@ -9,8 +9,8 @@ const FREQUENT = ['Cancel', 'Accepted', 'Status', 'Gap', 'Published', 'Settle'];
 /** Fields of protocol extensions, which a decoded payload has only if they are set. */
 const OPTIONAL = {
   Share: ['unresponsive'],
-  Accepted: ['answer', 'partial', 'table', 'loading', 'position', 'copy', 'events', 'silent'],
-  Status: ['restart', 'report', 'silent'],
+  Accepted: ['answer', 'partial', 'table', 'loading', 'position', 'copy', 'events', 'silent', 'state'],
+  Status: ['restart', 'report', 'silent', 'accepts'],
   End: ['hidden'],
 };
 
@@ -39,8 +39,10 @@ function fieldsOf(message, table) {
       return { name, type: `${field.type}[]`, empty: '[]', tag: (index + 1) * 8 + 2, write: 'emptyList', ...packed };
     }
     if (rule === 'always') return { name, type: `${field.type} | undefined`, empty: 'undefined' };
-    // From field 16 on, a tag takes two bytes, which only protobufjs handles.
-    if (index >= 15) return { ...field, tag: 0, write: 'unset', read: undefined };
+    if (index >= 15 && FREQUENT.includes(message)) {
+      if (kind !== 'bool' || index >= 31) throw new Error(`${message}.${name}: only flags can be fields 16 to 31`);
+      return { ...field, tag: (index + 1) * 8, write: 'highFlag', read: 'reader.highFlag()' };
+    }
     return { ...field, tag: (index + 1) * 8 + field.wire };
   });
 }

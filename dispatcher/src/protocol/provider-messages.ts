@@ -160,11 +160,12 @@ export class ProviderMessages {
     const fields = upstream && peer.session.decode(payload.status, batch, at);
     if (upstream === undefined || fields === undefined) return;
     const { lastReceived } = peer.session;
+    const accepts = !upstream.isAccepted;
     if (fields.state === 'stale') reportSource(streamOf(upstream), upstream, fields.reason);
     else streamOf(upstream).source?.heard(lastReceived, upstream);
     upstream.staleKind = fields.state === 'stale' ? readU53(batch, at + OFFSET.sequence) : StaleKind.PLAIN;
     upstream.answerReceived(lastReceived);
-    if (fields.state !== 'stale') forwardLiveReport(streamOf(upstream));
+    if (fields.state !== 'stale') forwardLiveReport(streamOf(upstream), accepts);
   }
 
   private gap(peer: Peer, batch: Uint8Array, at: number): void {

@@ -173,6 +173,11 @@ export class Upstream extends Timer {
     return this.staleKind === StaleKind.NOT_ACCEPTED;
   }
 
+  /** @internal Whether the provider's handler has answered the request. */
+  get isAccepted(): boolean {
+    return (this.state === 'live' || this.state === 'stale') && !this.awaitsHandler;
+  }
+
   /** Whether the provider's responses are no sign that its source works (PROTOCOL.md §26). */
   get sendsOutdated(): boolean {
     return this.staleKind === StaleKind.OUTDATED;

@@ -49,6 +49,12 @@ export class FieldReader {
     return this.bytes[this.at++]!;
   }
 
+  /** Reads the second byte of the tag of a field from 16 to 31, and its boolean value. */
+  highFlag(): boolean {
+    if (this.tag() !== 1) this.odd = true;
+    return this.varint() !== 0;
+  }
+
   /** Reads a varint up to 2^53-1. */
   varint(): number {
     const { bytes, end } = this;
@@ -197,10 +203,10 @@ export class FieldWriter {
     return this.number(tag, value ? 1 : 0);
   }
 
-  /** Leaves the payload to the general encoder if a field with a long tag is set. */
-  unset(_tag: number, value: boolean | number | string): this {
-    if (value) this.odd = true;
-    return this;
+  /** Like `flag`, for the fields 16 to 31. Their tags have a second byte, which is 1. */
+  highFlag(tag: number, value: boolean): this {
+    if (value && this.fits(1)) this.bytes[this.at++] = tag;
+    return this.flag(1, value);
   }
 
   /** Writes a bytes field, unless the value is empty. */

@@ -119,6 +119,7 @@ class Accepted(Payload):
     copy: bytes = b""
     events: bool = False
     silent: bool = False
+    state: bool = False
 
 
 @dataclass
@@ -147,6 +148,7 @@ class Status(Payload):
     restart: bool = False
     report: bool = False
     silent: bool = False
+    accepts: bool = False
 
 
 @dataclass

@@ -321,8 +321,8 @@ export class Relay implements RelayPort {
       const status = session.decode(payload.status, batch, at);
       if (status?.restart) request.restarted(readU53(batch, at + OFFSET.sequence));
       if (status?.report) {
-        streamOf(upstream).source?.heard(session.lastReceived, upstream);
-        forwardLiveReport(streamOf(upstream));
+        streamOf(upstream).source?.heard(session.lastReceived, status.accepts ? undefined : upstream);
+        forwardLiveReport(streamOf(upstream), status.accepts === true);
       } else if (status !== undefined) this.status(session, request, status);
     } else if (type === Type.GAP) {
       const gap = session.decode(payload.gap, batch, at);
@@ -392,6 +392,7 @@ export class Relay implements RelayPort {
     const isAlsoDown = answer.status === 'stale' && joined > 0 && stream.failover?.keepsOutage === true;
     if ((isAlsoDown || request.isUnrelatedAndStale(answer)) && stream.failover?.skip(upstream)) return;
     stream.failover?.choose(upstream);
+    if (!answer.state) stream.source?.expectNoState();
     const isNew = stream.status === 'pending';
     const hasEvents = answer.events === true;
     if (hasEvents !== stream.continuity.hasRelayedEvents) stream.ensureContinuity().hasRelayedEvents = hasEvents;

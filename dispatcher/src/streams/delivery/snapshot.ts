@@ -1,5 +1,6 @@
 import { LoadPhase, messageKey, OFFSET, payload, readU53, Type, writeU32 } from '@trunkline/proto';
 import { hashOf } from '../../core/hash.js';
+import { sendsOnlyChanges } from '../retained/inference.js';
 import { lacksRemovals } from '../retained/outdated-keys.js';
 import type { ResponseSource } from '../retained/response-source.js';
 import { isTombstone } from '../retained/tombstones.js';
@@ -122,6 +123,7 @@ function sendAccepted(joining: Joining, epoch: Uint8Array, copy: Uint8Array = NO
     copy,
     events: member.peer.isDownstream && servesEvents(stream),
     silent: reportsSilence(member),
+    state: member.isRelay && !isNode(member) && stream.history?.isState === true && !sendsOnlyChanges(stream),
   });
   const { code, generation, sequence } = stream;
   member.sendAnswer({ type: Type.ACCEPTED, code, line: lane.line, generation, sequence }, accepted);

@@ -20,6 +20,8 @@ export function reportNewRun(stream: Stream, upstream: Upstream): void {
   if (stream.status === 'pending') {
     for (const other of stream.upstreams)
       if (other.state === 'queued' || other.state === 'requested') firstRuns.add(other);
-  } else if (serves === 'events') reportLoss(stream, 0, NEW_RUN);
-  else if (!hasOnlyCalls(stream)) warnOnce(stream.service, stream, UNDECLARED, { provider: upstream.provider.label });
+  } else if (serves === 'events') {
+    reportLoss(stream, 0, NEW_RUN);
+    stream.source?.skipSequence();
+  } else if (!hasOnlyCalls(stream)) warnOnce(stream.service, stream, UNDECLARED, { provider: upstream.provider.label });
 }

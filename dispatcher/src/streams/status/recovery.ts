@@ -67,9 +67,8 @@ export class Recovery {
 
   reportedLive(upstream: Upstream): void {
     const { completeness, isTable } = this.stream;
-    // Handlers call `live()` to accept a request, and an upstream dispatcher passes that on during its load.
-    if (upstream.state !== 'live' || upstream.awaitsHandler) return;
-    if (upstream.servedBy === 'dispatcher' && completeness?.awaits(upstream)) return;
+    // Handlers call `live()` to accept a request.
+    if (!upstream.isAccepted) return;
     if ((this.progress.get(upstream) ?? 'started') !== 'started') this.silent = undefined;
     else if (!isTable) this.progress.set(upstream, 'connected');
     if (!this.awaitsState || this.isSilent(upstream)) return;

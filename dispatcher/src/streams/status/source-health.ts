@@ -130,7 +130,7 @@ export class SourceHealth implements TimerOwner {
   /**
    * Records that a response or a `live()` report arrived at time `at`, in ms. The method is on the hot path, so it
    * neither reads the clock nor restarts a running timer.
-   * @param upstream The subscription at which it arrived, unless it was posted.
+   * @param upstream The subscription at which it arrived, unless it only restarts the timeout.
    * @param responses The number of responses, which is 0 for a report.
    */
   heard(at: number, upstream?: Upstream, responses = 0): void {
@@ -160,13 +160,29 @@ export class SourceHealth implements TimerOwner {
 
   /** Called before the stream cancels a subscription whose provider reports an outage or is silent. */
   leave(upstream: Upstream): void {
-    const { stream } = this;
+    reportMove(this.stream, upstream, this.outageOf(upstream) ?? this.silenceReason);
+    this.remember(upstream);
+  }
+
+  /** A provider that disconnects during its outage leaves the same outdated state as one that is cancelled. */
+  lost(upstream: Upstream): void {
+    const { service, upstreams } = this.stream;
+    if (service.definition.failoverAfter === undefined || service.sendHandler.joins || upstreams.length > 1) return;
+    // A relay's subscription resumes where it was.
+    if (upstream.servedBy !== 'dispatcher' && (this.isDown(upstream) || this.isSilent)) this.remember(upstream);
+  }
+
+  private remember(upstream: Upstream): void {
     const outage = this.outageOf(upstream);
-    reportMove(stream, upstream, outage ?? this.silenceReason);
-    this.recovery ??= new Recovery(stream);
+    this.recovery ??= new Recovery(this.stream);
     const isRelayedSilence = this.reports?.get(upstream)?.isSilence === true;
     if (isRelayedSilence) this.relayedSilence = outage;
     this.recovery.left(upstream, outage === undefined || isRelayedSilence);
+  }
+
+  /** Called when an upstream dispatcher accepts the stream, and its providers may send only changes. */
+  expectNoState(): void {
+    if (this.recovery !== undefined) this.recovery.awaitsState = false;
   }
 
   /** Called when a provider's rows are complete, or are assumed to be. */
@@ -252,6 +268,11 @@ export class SourceHealth implements TimerOwner {
     this.retryTimer ??= new Timer(this);
     if (!this.isBackingOff) core.context.timers.start(this.retryTimer, backoffDelay(policy, ++this.failures, line));
     return shortened(message || code);
+  }
+
+  /** The gap of a new run takes a sequence number, but is no response that resets the backoff. */
+  skipSequence(): void {
+    this.sequenceAtRetry++;
   }
 
   cancelRetry(): void {

@@ -143,14 +143,17 @@ function announce(stream: Stream, reason: string, isRestart: boolean): void {
 /**
  * Passes a provider's `live` report on to other dispatchers, whose `staleAfter` timeouts depend on it. A dispatcher that
  * has responses waiting needs no report.
+ * @param accepts Whether the report was the provider's answer to the request.
  */
-export function forwardLiveReport(stream: Stream): void {
+export function forwardLiveReport(stream: Stream, accepts: boolean): void {
   for (const relay of relaysOf(stream)) {
-    if (relay.newestEntry === undefined) sendToRelay(relay, { type: Type.STATUS }, LIVE_REPORT);
+    if (relay.newestEntry === undefined)
+      sendToRelay(relay, { type: Type.STATUS }, accepts ? ACCEPTING_REPORT : LIVE_REPORT);
   }
 }
 
 const LIVE_REPORT = payload.status.encode({ state: 'live', report: true });
+const ACCEPTING_REPORT = payload.status.encode({ state: 'live', report: true, accepts: true });
 const ACCEPTED_LIVE = { status: 'live', reason: '', source: false };
 
 /** An edge has to remember a silence itself, because the stream here can close when the edge fails over. */

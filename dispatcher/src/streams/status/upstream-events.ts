@@ -62,6 +62,7 @@ export const upstreamEvents: UpstreamEvents = {
     const stream = streamOf(upstream);
     const { provider } = upstream;
     const isSearching = stream.failover?.hasFallback === true;
+    stream.source?.lost(upstream);
     // Send CANCEL, because a provider that withdrew the code may still be running the handler.
     stream.leaveUpstream(upstream, true);
     if (joinsProviders(stream) && provider.relay === undefined) breakAnswer(stream);

@@ -179,3 +179,14 @@ for (const [what, options, isCall, count] of [
     assert.equal(topology.system.warnings.filter((line) => line.includes('"serves"')).length, count);
   });
 }
+
+test('the gaps of runs that fail without an event do not reset the backoff', async () => {
+  const { provide, client, advance } = await standalone(EVENTS);
+  const requests = await provide();
+  read(client());
+  for (let step = 0; step < 20; step++) {
+    await advance(3000);
+    requests.at(-1)!.end({ code: 'REFUSED', retryable: true });
+  }
+  assert.ok(requests.length <= 7, `${requests.length} runs`);
+});

@@ -151,6 +151,40 @@ test('an edge is live with the initial state of a central dispatcher that it has
   assert.deepEqual([subscription.state, providers[0]!.length], ['live', 2]);
 });
 
+for (const [how, central, handler] of [
+  ['confirms the value at once', {}, (request) => void (request.stale('connecting') && request.live())],
+  ['is declared there to send only changes', { loadWait: '0s' }, () => {}],
+  ['has no retained state there', { keep: 'none' }, () => {}],
+] as [string, object, Handler][]) {
+  test(`an edge is live if the provider of the next central dispatcher ${how}`, async () => {
+    const { provide, client, advance } = await betweenRelays(VALUE, { keep: 'last', ...central });
+    const primary = await provide(sendsState);
+    await provide(handler);
+    const subscription = client().subscribe(CODE, {}, () => {});
+    await advance(500);
+    primary[0]!.stale('down');
+    await advance(1500);
+    assert.deepEqual([subscription.state, primary[0]!.over], ['live', true]);
+  });
+}
+
+test('a value stays stale if its provider disconnects during an outage, before failoverAfter', async () => {
+  const { system, provide, client, advance } = await standalone({ ...VALUE, failoverAfter: '5s' });
+  const primary = new Provider();
+  primary.attach(system.dial(CENTRE));
+  primary.provide(CODE, (request) => void (request.respond(1) && request.stale('down')));
+  await advance(500);
+  const standby = await provide();
+  const subscription = client().subscribe(CODE, {}, () => {});
+  await advance(500);
+  void primary.close();
+  await advance(10_000);
+  assert.equal(subscription.state, 'stale');
+  standby[0]!.respond(2);
+  await advance(100);
+  assert.equal(subscription.state, 'live');
+});
+
 /** Subscribes at one dispatcher whose primary has sent its state, with a standby that only accepts. */
 async function pair(options: object, handler: Handler = () => {}) {
   const topology = await standalone(options);
