@@ -1,5 +1,6 @@
 import { Fifo } from '@trunkline/proto';
 import { BacklogForecast } from './backlog-forecast.js';
+import { OverloadLease } from './overload-lease.js';
 
 /** The order changes once this many of the last `OUTCOMES` calls have timed out. One would reorder patient batches. */
 const TIMEOUTS = 8;
@@ -27,6 +28,7 @@ interface Overload<Item> {
   /** The oldest calls, which were passed over because they could no longer finish in time. */
   readonly late: Fifo<Item>;
   forecast: BacklogForecast;
+  readonly lease: OverloadLease;
 }
 
 /**
@@ -37,7 +39,7 @@ interface Overload<Item> {
  * 2. the items that are not calls, oldest first;
  * 3. the newest call or, if the backlog fits into the callers' timeout, the oldest that can finish in time.
  *
- * That lasts until the queue is empty, or has not needed to overtake a call for the length of that timeout.
+ * That lasts until the queue is empty, no call has been overtaken for that timeout, or the `OverloadLease` expires.
  */
 export class OverloadQueue<Item> {
   /** In order of arrival. Under overload, only the calls. */
@@ -98,7 +100,7 @@ export class OverloadQueue<Item> {
       this.running.set(item, { since: traits.since(item), startedAt: now });
   }
 
-  private takeUnderOverload({ ordered, late, forecast }: Overload<Item>, item: Item, now: number): void {
+  private takeUnderOverload({ ordered, late, forecast, lease }: Overload<Item>, item: Item, now: number): void {
     const { items } = this;
     const first = [items, ordered, late].find((list) => list.peek() === item);
     const newest = items.size > 0 ? items : late;
@@ -106,7 +108,10 @@ export class OverloadQueue<Item> {
     else newest.remove(newest.size - 1, 1);
     if (!this.traits.isWaiting(item)) return;
     forecast.started(now, this.size, first === undefined || late.size > 0);
-    if (forecast.isOver(now) && this.size === items.size) this.reset();
+    const isOver = lease.expires(now) || forecast.isOver(now);
+    if (!isOver || ordered.size > 0) return;
+    if (late.size > 0) for (const call of [...late.take(), ...items.take()]) items.push(call);
+    this.reset();
   }
 
   /** Removes the items for which `wanted` returns false. */
@@ -165,7 +170,7 @@ export class OverloadQueue<Item> {
     this.timeouts = [];
     const forecast = new BacklogForecast(median, now);
     if (this.overload === undefined) {
-      this.overload = { patience: 0, ordered: new Fifo(), late: new Fifo(), forecast };
+      this.overload = { patience: 0, ordered: new Fifo(), late: new Fifo(), forecast, lease: new OverloadLease(now) };
       for (const item of this.items.take()) this.push(item);
     }
     this.overload.forecast = forecast;

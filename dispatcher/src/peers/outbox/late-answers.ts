@@ -43,6 +43,8 @@ export class LateAnswers {
   /** The request that was last counted, because a timeout arrives as both DETACH and CANCEL. */
   private lastLate = 0;
   private reviewAt = 0;
+  /** Whether the newest answers have gone first since the last review. The outbox tries their order now and then. */
+  private wasReordered = false;
   /** Bytes that answers may take without pacing, and the total from which that was last computed. */
   private balance = 0;
   private earned: number | undefined = undefined;
@@ -148,6 +150,7 @@ export class LateAnswers {
   /** Ends an overload, or the suspicion of one, once its backlog is gone or no longer makes most answers late. */
   private review(): void {
     const { peer, probe, outbox } = this;
+    this.wasReordered ||= outbox?.isOverloaded === true;
     if (probe.isWaiting) return;
     if (outbox === undefined) {
       if (!peer.waiting) probe.reset();
@@ -155,8 +158,9 @@ export class LateAnswers {
     else if (peer.core.roughNow() >= this.reviewAt) {
       this.reviewAt = peer.core.roughNow() + REVIEW;
       // With the newest first, even a lasting overload can leave most answers in time.
-      if (outbox.isOverloaded ? probe.isAnyLate : probe.areMostLate) probe.recount();
+      if (this.wasReordered ? probe.isAnyLate : probe.areMostLate) probe.recount();
       else this.stop(outbox);
+      this.wasReordered = false;
     }
   }
 

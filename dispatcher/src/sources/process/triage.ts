@@ -1,5 +1,6 @@
 import type { Clock } from '@trunkline/proto';
 import { BacklogForecast } from '../../core/backlog-forecast.js';
+import { OverloadLease } from '../../core/overload-lease.js';
 import { drawTicket } from './line.js';
 import type { Outlet } from './outlet.js';
 import type { SourceStatistics } from './source.js';
@@ -34,8 +35,8 @@ const median = (values: number[]): number => values.sort((a, b) => a - b)[values
  * Once many clients have left between the start of their request and its answer, the items that have waited half as long
  * as those are taken out of the queue. They return to their places when they have outwaited those clients, and meanwhile
  * get only spare turns. Serving the newest item first instead would end the turns of users. While the backlog fits into the
- * clients' timeout, only the items that cannot finish in time are set aside. The overload ends when no item waits, or none has
- * been set aside for that long.
+ * clients' timeout, only the items that cannot finish in time are set aside. The overload ends when no item waits, none has
+ * been set aside for that long, or the `OverloadLease` expires.
  */
 export class Triage<Item> {
   private readonly waits = new Map<Item, Wait>();
@@ -47,6 +48,9 @@ export class Triage<Item> {
   /** The range of waits for which an item is set aside, in ms. */
   private overload: { readonly from: number; readonly to: number } | undefined = undefined;
   private forecast: BacklogForecast | undefined = undefined;
+  private lease: OverloadLease | undefined = undefined;
+  /** Whether the next review ends the overload. A start may occur while the queue is being iterated. */
+  private isOver = false;
   private losses: { readonly start: number; readonly queued: number; readonly stayed: number }[] = [];
   private lostAt = Number.NEGATIVE_INFINITY;
   private starts = 0;
@@ -103,6 +107,10 @@ export class Triage<Item> {
   review(): void {
     const { overload, recent, setAside, queue } = this;
     if (overload === undefined) return;
+    if (this.isOver) {
+      this.restoreOrder();
+      return;
+    }
     const { now } = this;
     for (const item of setAside) {
       const { since, ticket } = this.waits.get(item)!;
@@ -135,7 +143,7 @@ export class Triage<Item> {
       forecast.started(now, this.wanted, this.setAside.size > 0);
       const [outlet] = wait.outlets;
       if (outlet !== undefined) outlet.onAnswered = () => forecast.finished(this.now - now);
-      if (forecast.isOver(now) && this.deserted.size === 0) this.reset();
+      this.isOver ||= this.lease!.expires(now) || (forecast.isOver(now) && this.deserted.size === 0);
     }
     if (isSpare || this.waits.size === 0) return;
     this.starts++;
@@ -149,7 +157,20 @@ export class Triage<Item> {
     if (this.waits.size === 0) this.reset();
   }
 
+  private restoreOrder(): void {
+    const { setAside, recent, queue } = this;
+    const waiting = [...setAside, ...recent];
+    for (const item of setAside) queue.add(item, this.waits.get(item)!.ticket);
+    for (const item of this.deserted) queue.add(item);
+    setAside.clear();
+    recent.clear();
+    for (const item of waiting) recent.add(item);
+    this.reset();
+  }
+
   private reset(): void {
+    this.lease = undefined;
+    this.isOver = false;
     this.overload = undefined;
     this.forecast = undefined;
     this.losses = [];
@@ -198,6 +219,7 @@ export class Triage<Item> {
     const losses = this.losses.splice(0);
     const timeout = median(losses.map((loss) => loss.stayed));
     const spread = Math.max(...losses.map((loss) => Math.abs(loss.stayed - timeout)));
+    this.lease ??= new OverloadLease(this.now);
     this.forecast = new BacklogForecast(timeout, this.now);
     this.overload = {
       from: Math.min(from, median(losses.map((loss) => loss.queued)) / 2),

@@ -188,3 +188,22 @@ for (const load of [1.1, 1.4, 1.7, 2]) {
     assertNearCapacity(result);
   });
 }
+
+test('a patient pool recovers from a stall during which impatient callers timed out too', async () => {
+  const service = await SlowService.start(await standalone({}));
+  const calls: Promise<boolean>[] = [];
+  const work = async () => {
+    for (;;) await calls[calls.push(service.call({ name: 'pool', timeoutMs: 8000 })) - 1];
+  };
+  for (let count = 0; count < 200; count++) void work();
+  const users = { rate: 30, timeoutMs: 3000 };
+  await service.offer(10, users);
+  service.stall = service.sleep(11_000);
+  await service.offer(25, users);
+  await service.offer(15);
+  const first = calls.length;
+  await service.offer(10);
+  const later = calls.slice(first);
+  await service.offer(9);
+  assert.equal(await unanswered(later), 0);
+});

@@ -22,6 +22,8 @@ export class SlowService {
   readonly started: Record<string, number[]> = {};
   readonly errors = new Set<string>();
   readonly client: Client;
+  /** The handlers wait for this before they answer. */
+  stall: Promise<void> | undefined = undefined;
   private answers = 0;
   private tick = 0;
   private nextId = 0;
@@ -48,6 +50,7 @@ export class SlowService {
       service.started[name].push(id);
       if (queries++ >= pool) await new Promise<void>((resolve) => waiting.push(resolve));
       await service.sleep(800 + ((id * 7) % 9) * TICK);
+      if (service.stall !== undefined) await service.stall;
       queries--;
       waiting.shift()?.();
       if (streamsFor > 0) {
