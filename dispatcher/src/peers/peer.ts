@@ -536,7 +536,7 @@ export class Peer implements TimerOwner {
       this.requests.delete(request);
       if (this.calls?.has(request) && subscriber.newestEntry !== undefined)
         this.ensureLateAnswers().ended(subscriber, request);
-      this.calls?.delete(request);
+      if (this.calls?.delete(request)) this.lateAnswers?.answered(request);
     }
     this.recount();
     this.losses?.delete(subscriber);

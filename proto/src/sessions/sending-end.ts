@@ -143,6 +143,11 @@ export abstract class SendingEnd implements Flushable {
     return Math.max(0, this.initialCredit - this.credit - this.withheld);
   }
 
+  /** @internal The credit that has been used so far. Unlike `bytesOut`, it includes the batch that is being written. */
+  get spentCredit(): number {
+    return this.creditLimit - this.credit;
+  }
+
   /**
    * Whether the peer has enough unprocessed data that processing it will make the peer grant more flow-control credit.
    */

@@ -22,6 +22,7 @@ interface CallingPeer extends PacedPeer {
   readonly core: Core;
   readonly paced: PacedPort | undefined;
   readonly waiting: boolean;
+  readonly waitingBytes: number;
   readonly requests: { get(request: number): Subscriber | undefined };
   readonly calls: ReadonlyMap<number, number> | undefined;
   outboxOf(member: Subscriber): Outbox;
@@ -65,6 +66,11 @@ export class LateAnswers {
     this.outbox?.add(member, request, this.peer.core.roughNow());
   }
 
+  /** Called when a call has ended. */
+  answered(request: number): void {
+    this.probe.countAnswer(request, this.peer.waitingBytes);
+  }
+
   /** Remembers a call that has ended with buffered messages, so that a CANCEL can still discard them. */
   ended(member: Subscriber, request: number): void {
     const { buffered } = this;
@@ -95,7 +101,7 @@ export class LateAnswers {
     if (session.link.http !== undefined || !(session.peerHas('marks') || session.peerHas('echo'))) return;
     if (request === this.lastLate) return;
     this.lastLate = request;
-    probe.countLate();
+    probe.countLate(request);
     if (outbox !== undefined) {
       outbox.missed(request);
       return;

@@ -1,5 +1,6 @@
 import { CAUGHT_UP, type Session, Type } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
+import { AnswerSizes } from './answer-sizes.js';
 
 /** The `sequence` of a probe's MARK, which no byte position of a paced session reaches. */
 export const PROBE = Number.MAX_SAFE_INTEGER;
@@ -16,6 +17,7 @@ export class OverloadProbe {
   private sentAt: number | undefined = undefined;
   /** Undefined until the first MARK is answered. */
   private counts: { calls: number; late: number } | undefined = undefined;
+  private sizes: AnswerSizes | undefined = undefined;
 
   constructor(
     private readonly session: Session,
@@ -36,14 +38,21 @@ export class OverloadProbe {
   }
 
   get isOverloaded(): boolean {
-    return this.areMostLate && this.counts!.late >= LATE_ANSWERS;
+    return this.areMostLate && this.counts!.late >= LATE_ANSWERS && !this.sizes?.mayLateOnesBeSmall;
   }
 
   countCall(): void {
     if (this.counts !== undefined) this.counts.calls++;
   }
 
-  countLate(): void {
+  /** @param buffered The bytes in the session's outboxes. */
+  countAnswer(request: number, buffered: number): void {
+    this.sizes?.add(request, this.session.spentCredit + buffered);
+  }
+
+  countLate(request: number): void {
+    this.sizes ??= new AnswerSizes();
+    this.sizes.countLate(request);
     if (this.counts !== undefined) this.counts.late++;
   }
 
@@ -58,6 +67,7 @@ export class OverloadProbe {
     // A client that has found a mark late needs a timely one to become live again.
     const isSlow = this.core.roughNow() - this.sentAt > CAUGHT_UP;
     this.sentAt = undefined;
+    this.sizes?.decay();
     this.round = this.round === 'late' ? 'timely' : 'idle';
     if (this.isWaiting && !this.areMostLate) this.recount();
     if (this.isWaiting || isSlow) this.send();
@@ -73,6 +83,7 @@ export class OverloadProbe {
   }
 
   reset(): void {
+    this.sizes = undefined;
     this.counts = undefined;
   }
 }

@@ -116,6 +116,17 @@ for (const route of ROUTES) {
     });
   }
 
+  test(`small late answers to a ${route} do not cause the pacing of large timely ones`, async () => {
+    const { run, call, offer, wasOverloaded } = await connect(route, 1e6, 20);
+    const reports: boolean[] = [];
+    const workers = Array.from({ length: 6 }, async () => {
+      for (let count = 0; count < 10; count++) reports.push(await call(500_000, 4000));
+    });
+    const [lateLookups] = await run(Promise.all([offer(300, 100, 2000, 2000), ...workers]));
+    assert.ok(lateLookups > 150, `${lateLookups} lookups were late`);
+    assert.deepEqual([reports.includes(false), wasOverloaded()], [false, false]);
+  });
+
   test(`a pool of workers behind a ${route} returns to the order of arrival after an overload`, async () => {
     const { runtime, overload, run, watchOrder } = await connect(route, 1e6, 60);
     const isInOrder = watchOrder();
