@@ -8,7 +8,7 @@ const MIN_SAMPLES = 8;
 const MARGIN = 0.95;
 
 /**
- * Tells an overloaded queue when the order of arrival would serve its callers again. Waiting for an empty queue is not
+ * Predicts whether an overloaded queue can return to FIFO order without timeouts. Waiting for an empty queue is not
  * enough: a fixed pool of workers never empties it, and each new call would overtake one that then times out.
  */
 export class BacklogForecast {

@@ -80,7 +80,7 @@ export class LateAnswers {
     this.sweepAt = Math.max(SWEEP_FROM, 2 * buffered.size);
   }
 
-  /** The start of another dispatcher's call is not recorded, so the current time stands in. */
+  /** The start of another dispatcher's call is not recorded, so it defaults to the current time. */
   private startOf(request: number): number {
     return Math.min(this.peer.calls!.get(request)!, this.peer.core.roughNow());
   }

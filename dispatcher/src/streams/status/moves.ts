@@ -1,4 +1,4 @@
-// Tells the operator about the moves that `failoverAfter` causes, because streams do not move back.
+// Counts and logs the moves that `failoverAfter` causes. Streams do not fail back, so lost redundancy would go unnoticed.
 import { Throttle } from '../../access/throttle.js';
 import type { Upstream } from '../../providers/upstream.js';
 import type { Service } from '../services.js';
