@@ -145,15 +145,16 @@ export class Ledger {
     return tenure.pausedUntil > before + 500;
   }
 
-  /** Keeps the current tenures, the latest ended ones and the one with the longest pause. */
+  /**
+   * Keeps the current tenures, the latest ended ones and the one with the longest pause. Unused tenures fill the free
+   * places, because a runner that has been told of one assumes an empty bucket until it gets another legacy.
+   */
   private prune(code: number, tenures: readonly Tenure[]): void {
-    const ended = tenures.filter(({ holders, isUsed }) => holders.length === 0 && isUsed);
-    const latest = ended.sort((a, b) => b.endedAt - a.endedAt).slice(0, MAX_ENDED);
+    const ended = tenures.filter(({ holders }) => holders.length === 0);
+    const latest = ended.sort((a, b) => +b.isUsed - +a.isUsed || b.endedAt - a.endedAt).slice(0, MAX_ENDED);
     const longest = tenures.reduce((a, b) => (b.pausedUntil > a.pausedUntil ? b : a));
     const isKept = (each: Tenure) =>
       each.holders.length > 0 || latest.includes(each) || (each === longest && each.pausedUntil > 0);
-    const kept = tenures.filter(isKept);
-    if (kept.length > 0) this.tenures.set(code, kept);
-    else this.tenures.delete(code);
+    this.tenures.set(code, tenures.filter(isKept));
   }
 }

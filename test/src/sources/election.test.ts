@@ -53,6 +53,22 @@ test('the ledger hands over an empty bucket after a crash, and the exact one aft
   assert.deepEqual([...ledger.pauses(5000)], [[1, 4000]]);
 });
 
+test('a runner that wins a race between nodes that start together keeps its full bucket', () => {
+  const ledger = new Ledger();
+  const clock = { now: () => 0 };
+  const grants = new Grants(clock, { changed() {}, superseded() {}, inherit: (legacy) => budget.inherit(legacy) });
+  const budget: Budget = new Budget(clock, { requests: 100, per: 86_400_000, burst: 50 }, grants);
+  const answer = (...claims: Claim[]) => {
+    ledger.observe([{ node: 'n', at: 0, claims }], 0);
+    const legacy = ledger.legacyFor('a', [1], 0);
+    if (legacy !== undefined) grants.learn(legacy, 4000);
+  };
+  answer(claim('a', { held: true }), claim('b', { held: true }));
+  answer(claim('a', { held: true }), claim('b', { left: UNUSED }));
+  grants.set({}, 4000);
+  assert.equal(budget.left, 50);
+});
+
 test('a runner that wakes from a freeze sends nothing, and keeps its bucket only if nobody has taken over', () => {
   let now = 0;
   const clock = { now: () => now };
