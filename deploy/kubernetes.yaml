@@ -112,7 +112,7 @@ spec:
               app.kubernetes.io/name: trunkline
       containers:
         - name: trunkline
-          image: registry.example.com/trunkline:1.3.0
+          image: registry.example.com/trunkline:1.4.0
           env:
             - name: POD_NAME
               valueFrom:
