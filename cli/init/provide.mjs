@@ -6,7 +6,8 @@ const provider = await connect('tcp://127.0.0.1:7400');
 provider.provide(1001, (subscription) => {
   const { symbol } = Object(subscription.params); // A subscriber may send no params.
   let price = 100;
-  subscription.respond({ symbol, price }); // Begin with the current value.
+  // Begin with the current value. If it arrives later, call subscription.stale('loading') here.
+  subscription.respond({ symbol, price });
   const timer = setInterval(() => {
     price += Math.random() - 0.5;
     subscription.respond({ symbol, price });

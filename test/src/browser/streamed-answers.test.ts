@@ -53,6 +53,11 @@ test('the recipe for a streamed answer', requires('chromium'), async (t) => {
     const shown = `!window.isOld && [...document.querySelectorAll('p')].map((p) => p.className + ': ' + p.textContent).join()`;
     return {
       shows: (text: string) => until(async () => (await page.run(shown).catch(() => '')) === text, text.slice(-40)),
+      warns: (isShown: boolean) =>
+        until(
+          async () => (await page.run(`!!document.querySelector('[role=alert]')`)) === isShown,
+          `warning ${isShown}`,
+        ),
       reload: () => page.run('window.isOld = true; location.reload()'),
     };
   };
@@ -101,6 +106,16 @@ test('the recipe for a streamed answer', requires('chromium'), async (t) => {
     await tab.shows('failed: one (interrupted)');
     await tab.reload();
     await tab.shows('failed: one (interrupted)');
+  });
+
+  await t.test('the page warns while the application does not answer', async () => {
+    const { model } = ask('f');
+    const tab = await open('f');
+    model.write('one');
+    await tab.shows('writing: one');
+    await tab.warns(true);
+    isApplicationUp = true;
+    await tab.warns(false);
   });
 
   await t.test('answers continue or end across a restart of the dispatcher', async () => {

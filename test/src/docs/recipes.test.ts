@@ -56,6 +56,24 @@ for (const [name, startDispatcher] of Object.entries(DISPATCHERS)) {
       await subscriber.until(() => subscriber.complaints.endsWith('is live\n'), 'the price is live');
     });
 
+    test('a value that arrives later is not live before it', async (t) => {
+      const { provider, subscriber, run, source } = await follow(t, 'A value');
+      await shows(subscriber, /^ACME 100\.00\n/);
+      await provider.kill('SIGKILL');
+      const loading = source.replace(/\/\/ Begin .* call (\S+) here\.\n.*/, '$1;');
+      // The first price waits for a signal.
+      const next = run(
+        loading.replace(/setInterval\((.*?), 100\)/s, "process.on('SIGUSR2', $1); console.log('accepted')"),
+      );
+      await shows(next, /accepted/);
+      const late = run(recipeOf('A value').subscriber);
+      await shows(late, /^ACME /);
+      await late.until(() => late.complaints.endsWith('is stale\n'), 'the old price is stale');
+      assert.doesNotMatch(late.complaints, /is live/);
+      next.child.kill('SIGUSR2');
+      await late.until(() => late.complaints.endsWith('is live\n'), 'the new price is live');
+    });
+
     test('events have one gap, at the crash', async (t) => {
       const { provider, subscriber, run, source } = await follow(t, 'Events');
       await shows(subscriber, /trade at/);
@@ -73,13 +91,15 @@ for (const [name, startDispatcher] of Object.entries(DISPATCHERS)) {
       for (const pattern of [/is stale.*is live/s, /boots was deleted/, /hats \d/]) await shows(subscriber, pattern);
     });
 
-    test('a call is answered by a provider that stops', async (t) => {
-      const { provider, subscriber } = await follow(t, 'A call');
-      await shows(provider, /calculating May/);
-      assert.equal(await provider.kill('SIGTERM'), 0, provider.err);
-      await shows(subscriber, /^total 84\n$/);
-      assert.equal(await subscriber.exited, 0, subscriber.err);
-    });
+    for (const signal of ['SIGTERM', 'SIGINT'] as const) {
+      test(`a call is answered by a provider that stops on ${signal}`, async (t) => {
+        const { provider, subscriber } = await follow(t, 'A call');
+        await shows(provider, /calculating May/);
+        assert.equal(await provider.kill(signal), 0, provider.err);
+        await shows(subscriber, /^total 84\n$/);
+        assert.equal(await subscriber.exited, 0, subscriber.err);
+      });
+    }
 
     test('a call is answered after a crash', async (t) => {
       const { provider, subscriber, run, source } = await follow(t, 'A call');
