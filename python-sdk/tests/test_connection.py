@@ -74,9 +74,8 @@ async def test_an_unreachable_address_is_skipped(address, refusing_address):
         assert client.address == address
 
 
-@pytest.mark.parametrize("others", [0, 1])
 @in_loop
-async def test_a_handshake_may_take_longer_than_the_first_attempt(address, refusing_address, monkeypatch, others):
+async def test_a_handshake_may_take_longer_than_the_first_attempt(address, refusing_address, monkeypatch):
     dial = Connection._dial
 
     async def dial_slowly(*args):
@@ -84,7 +83,7 @@ async def test_a_handshake_may_take_longer_than_the_first_attempt(address, refus
         return await dial(*args)
 
     monkeypatch.setattr(Connection, "_dial", dial_slowly)
-    async with trunkline.connect([refusing_address] * others + [address], attempt_timeout=0.29, timeout=30) as client:
+    async with trunkline.connect([refusing_address, address], attempt_timeout=0.2, timeout=30) as client:
         assert client.address == address
 
 

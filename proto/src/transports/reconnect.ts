@@ -4,10 +4,10 @@ import type { Settings } from './settings.js';
 export const NO_CONNECTION = 'no connection';
 
 /**
- * Limit for the growth of a handshake timeout, in milliseconds. It is also the longest time that a client loses on a
- * connection that will never be answered.
+ * Limit for the growth of a handshake timeout, in milliseconds. A client loses that time on a connection that will never
+ * be answered, so with the reconnect pause it must fit into the 10 seconds that guarantees.md allows for a return.
  */
-const MAX_HANDSHAKE_MS = 20_000;
+const MAX_HANDSHAKE_MS = 8000;
 
 /**
  * The handshake timeout of an outgoing link. It doubles each time it expires, because a busy peer accepts connections

@@ -27,7 +27,7 @@ export interface TransportOptions {
   readonly connectTimeoutMs?: number | undefined;
   /**
    * Initial timeout for the handshake after connecting, in milliseconds. Each timeout counts as a refused handshake,
-   * and doubles the next one, up to 20 seconds. Default: 2,000.
+   * and doubles the next one, up to 8 seconds. Default: 2,000.
    */
   readonly handshakeTimeoutMs?: number | undefined;
   /**

@@ -47,8 +47,6 @@ SCOUT_TIMEOUT = 10
 
 # The longest attempt at one of several addresses, as a multiple of `attempt_timeout`.
 MAX_ATTEMPT_FACTOR = 5
-# The same for a single address, whose first attempt is longer.
-MAX_SINGLE_ATTEMPT_FACTOR = 2
 
 ConnectionState: TypeAlias = Literal["connected", "disconnected", "closed"]
 
@@ -63,7 +61,7 @@ class ConnectOptions(TypedDict, total=False):
     shuffle: bool
     """Tries the addresses in random order, which spreads clients over a cluster."""
     attempt_timeout: float
-    """Seconds for the first attempt at an address. Default: 2, or 10 if there is only one address."""
+    """Seconds to try one address. Default: 2, or 10 if there is only one address."""
     ssl: SSLContext | None
     """TLS settings, which require that every address is `wss://`. Default: the system's certificate authorities."""
     heartbeat: float
@@ -362,10 +360,9 @@ class Connection:
             return error
         except OSError as error:
             if attempt.opened_at is None:
-                # A silent address may be busy or behind a slow link, so it gets more time in the next round.
-                if isinstance(error, TimeoutError):
-                    limit = MAX_ATTEMPT_FACTOR if len(self._addresses) > 1 else MAX_SINGLE_ATTEMPT_FACTOR
-                    self._attempt_factors[address.text] = min(limit, 2 * factor)
+                # A silent address may be behind a slow link, so it gets more time in the next round.
+                if isinstance(error, TimeoutError) and len(self._addresses) > 1:
+                    self._attempt_factors[address.text] = min(MAX_ATTEMPT_FACTOR, 2 * factor)
                 return session_lost(_describe(error))
         if attempt.opened_at is not None:
             log.info("connected to %s", address.text)

@@ -69,22 +69,3 @@ test('a page replaces a connection whose handshake gets no answer, and keeps one
   assert.deepEqual(await closedAfter(60_000), [true, false]);
   await transport.close();
 });
-
-test('a page waits up to 20 seconds after a handshake timed out, unless it wakes up', async (context) => {
-  context.mock.timers.enable({ apis: ['setTimeout'] });
-  const sockets = fakeSockets(context);
-  const transport = new BrowserTransport(() => {});
-  transport.dial(ADDRESS, { onBatch() {} });
-  const secondsOf = async (attempt: number) => {
-    await Promise.resolve();
-    while (sockets[attempt] === undefined) context.mock.timers.tick(1);
-    let seconds = 0;
-    for (; !sockets[attempt].isClosed; seconds++) context.mock.timers.tick(1000);
-    return seconds;
-  };
-  assert.deepEqual([await secondsOf(0), await secondsOf(1), await secondsOf(2)], [10, 20, 20]);
-  context.mock.timers.tick(1000);
-  transport.reconnectNow();
-  assert.deepEqual([await secondsOf(3), await secondsOf(4)], [0, 10]);
-  await transport.close();
-});

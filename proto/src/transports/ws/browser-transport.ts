@@ -1,13 +1,13 @@
 import { TrunklineError } from '../../errors.js';
 import type { Link, LinkEvents, Listener, Transport } from '../../ports.js';
 import { formatAddress, parseAddress } from '../address.js';
-import { HandshakeTimeout, reconnectPause } from '../reconnect.js';
+import { reconnectPause } from '../reconnect.js';
 import { PartJoiner } from './parts.js';
 import { SUBPROTOCOL } from './subprotocol.js';
 
 /** Initial and maximum reconnect delay, in milliseconds. */
 const pauses = { reconnectMs: 100, reconnectMaxMs: 5000 };
-/** Initial time for opening a connection, in milliseconds. A browser itself waits for minutes. */
+/** Time for opening a connection, in milliseconds. A browser itself waits for minutes. */
 const HANDSHAKE_MS = 10_000;
 
 /** The part of the browser's WebSocket API that this file uses. */
@@ -40,7 +40,6 @@ class BrowserLink implements Link {
   private closed = false;
   /** Number of connection attempts since the link was last up. */
   private attempts = 0;
-  private readonly handshake = new HandshakeTimeout(HANDSHAKE_MS);
   private timer: ReturnType<typeof setTimeout> | undefined = undefined;
 
   constructor(
@@ -85,15 +84,8 @@ class BrowserLink implements Link {
     socket.close();
   }
 
-  /** Connects now. An extended attempt is replaced, because it may have started while the network was down. */
-  reconnectNow(): void {
-    if (this.handshake.ms > HANDSHAKE_MS) this.drop();
-    this.handshake.reset();
-    this.dial();
-  }
-
   /** Connects now, unless the link is up or an attempt is in progress. */
-  private dial(): void {
+  dial(): void {
     if (this.closed || this.socket !== undefined) return;
     clearTimeout(this.timer);
     try {
@@ -103,7 +95,7 @@ class BrowserLink implements Link {
       socket.onopen = () => this.opened();
       socket.onmessage = ({ data }) => this.receive(data);
       socket.onclose = ({ code }) => this.ended(code);
-      this.timer = setTimeout(() => this.timedOut(), this.handshake.ms);
+      this.timer = setTimeout(() => this.ended(NO_CONNECTION), HANDSHAKE_MS);
     } catch (error) {
       // Creating the WebSocket can throw, for example if the page's security policy forbids the connection.
       this.trouble = (error as Error).message;
@@ -111,13 +103,7 @@ class BrowserLink implements Link {
     }
   }
 
-  private timedOut(): void {
-    this.handshake.expired();
-    this.ended(NO_CONNECTION);
-  }
-
   private opened(): void {
-    this.handshake.reset();
     clearTimeout(this.timer);
     this.attempts = 0;
     this.trouble = '';
@@ -191,7 +177,7 @@ export class BrowserTransport implements Transport {
 
   /** Runs all scheduled reconnects immediately. */
   reconnectNow(): void {
-    for (const link of this.links) link.reconnectNow();
+    for (const link of this.links) link.dial();
   }
 
   /** Time of the last data received on any link, from `Date.now()`. */

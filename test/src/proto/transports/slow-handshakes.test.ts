@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { pipeline } from 'node:stream';
-import type { TestContext } from 'node:test';
+import { type TestContext, test } from 'node:test';
+import { HandshakeTimeout } from '../../../../proto/dist/transports/reconnect.js';
 import { until } from '../../support/wait.js';
 import { anyPort, type Kind, Record, testKinds, transport } from './record.js';
 
@@ -38,4 +39,16 @@ testKinds('a new link waits for its handshake as long as it is told to', async (
   link.extendHandshake!(20_000);
   await until(() => client.up || link.trouble === 'handshake timed out', 'the handshake ends');
   assert.deepEqual(client.eventLog, ['up']);
+});
+
+test('a connection that is never answered costs at most 8 seconds, unless the configured timeout is longer', () => {
+  const waits = (initialMs: number) => {
+    const timeout = new HandshakeTimeout(initialMs);
+    return Array.from({ length: 4 }, () => {
+      timeout.expired();
+      return timeout.ms;
+    });
+  };
+  assert.deepEqual(waits(2000), [4000, 8000, 8000, 8000]);
+  assert.deepEqual(waits(30_000), [30_000, 30_000, 30_000, 30_000]);
 });
