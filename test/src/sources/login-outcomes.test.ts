@@ -54,6 +54,23 @@ test('a redirect to the login page does not end the wait after rejected sessions
   }
 });
 
+test('a short outage behind a redirect pauses no logins that have worked', async () => {
+  for (const outage of [{ status: 401 }, LOGIN_PAGE]) {
+    let isDown = false;
+    const site = new Site({ errors: renewing({ headers: HTML }) }, ({ path }, isValid) =>
+      path === '/1' ? redirect('/1/') : isDown ? outage : { status: isValid ? 200 : 401, body: '1' },
+    );
+    const { events } = site.api.subscribe(1);
+    await site.api.run(5);
+    isDown = true;
+    await site.api.run(6);
+    isDown = false;
+    site.expire();
+    await site.api.run(30);
+    assert.equal(events.at(-1), 'live');
+  }
+});
+
 test('a login page that no rule matches does not end the wait, and its reason names the session', async () => {
   for (const location of ['/signin', 'http://127.0.0.2/signin']) {
     const site = new Site({}, ({ path }) =>
@@ -106,35 +123,33 @@ for (const [how, options] of [
   ['three times', {}],
   ['by a rule', { errors: renewing({ status: 403 }) }],
 ] as const) {
-  test(`status 403 that rejects cookies ${how} pauses logins after a change of the password`, async () => {
-    const site = new Site(options, (_request, isValid) => ({ status: isValid ? 200 : 403, body: '1' }));
-    site.api.subscribe(1);
-    await site.api.run(5);
-    site.isWrong = true;
-    site.expire();
-    await site.api.run(290);
-    assert.equal(site.logins, 2);
-  });
-
-  for (const oauth of [{ success: { status: 302 } }, { token: 'x-session', send: { cookie: '{$token}' } }])
-    test(`status 403 that rejects sessions ${how} backs off, but delays no other login, with ${Object.keys(oauth)[0]}`, async () => {
-      const site = new Site({ ...options, oauth }, withForbiddenUrl);
-      const proof = site.api.subscribe(1);
-      await site.api.run(1);
-      proof.leave();
-      const forbidden = site.api.subscribe(2);
-      await site.api.run(3600);
-      assert.doesNotMatch(forbidden.events.join(), /paused/);
-      assert.ok(site.logins > 3 && site.logins < 25, `${site.logins} logins`);
-      forbidden.leave();
+  for (const oauth of [{ token: 'set-cookie' }, { token: 'x-session', send: { cookie: '{$token}' } }]) {
+    test(`status 403 that rejects ${oauth.token} ${how} pauses logins after a change of the password`, async () => {
+      const site = new Site({ ...options, oauth }, (_request, isValid) => ({ status: isValid ? 200 : 403, body: '1' }));
+      site.api.subscribe(1);
+      await site.api.run(5);
+      site.isWrong = true;
       site.expire();
-      const { events } = site.api.subscribe(3);
-      await site.api.run(2);
-      assert.equal(events[0], '1');
+      await site.api.run(290);
+      assert.equal(site.logins, 2);
     });
+  }
+
+  test(`status 403 that rejects declared logins ${how} backs off, but delays no other login`, async () => {
+    const site = new Site({ ...options, oauth: { success: { status: 302 } } }, withForbiddenUrl);
+    const forbidden = site.api.subscribe(2);
+    await site.api.run(3600);
+    assert.doesNotMatch(forbidden.events.join(), /paused/);
+    assert.ok(site.logins > 3 && site.logins < 25, `${site.logins} logins`);
+    forbidden.leave();
+    site.expire();
+    const { events } = site.api.subscribe(3);
+    await site.api.run(2);
+    assert.equal(events[0], '1');
+  });
 }
 
-test('status 403 pauses logins until a request or a declared success has proven the credentials', async () => {
+test('status 403 pauses logins unless their success is declared', async () => {
   for (const [oauth, isPaused] of [
     [{}, true],
     [{ success: { status: 302 } }, false],

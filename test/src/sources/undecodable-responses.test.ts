@@ -1,4 +1,4 @@
-// The rules on status and headers come before the exception of a module's `decode`.
+// The rules on status and headers also apply if a module's `decode` throws.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Hooks } from '../../../dispatcher/dist/sources/process/hooks.js';
@@ -38,13 +38,51 @@ test('a rule renews the session after a login page that the module cannot decode
   assert.equal(api.requests.filter(({ path }) => path === '/token').length, 2);
 });
 
-test('the exception of the module is the reason, unless a rule rejects the response', async () => {
-  const outcomeWith = (source: object) => eventsOf(apiWith(source, () => PAGE));
-  for (const source of [{}, { errors: ruleTo('accept') }])
-    assert.deepEqual(await outcomeWith(source), [`stale: api: ${FAILURE}`]);
-  assert.deepEqual(await outcomeWith({ errors: ruleTo('refuse') }), [
-    'end: api: the source reported an error in the header content-type',
-  ]);
+/** A site with logins. Its `page` replaces the data, and its `loginPage` the answer to a login. */
+function siteWithLogins() {
+  const api = apiWith({ errors: ruleTo('renew'), oauth: { url: 'http://127.0.0.1/token', token: '/id' } }, () => PAGE);
+  const site = { api, logins: 0, session: '', page: undefined as object | undefined, hasLoginPage: false };
+  api.answer = ({ path, headers }) => {
+    if (path !== '/token')
+      return site.page ?? { status: headers.authorization === site.session ? 200 : 401, body: '1' };
+    site.logins++;
+    if (site.hasLoginPage) return PAGE;
+    site.session = `Bearer session-${site.logins}`;
+    return { body: `{"id":"session-${site.logins}"}` };
+  };
+  return site;
+}
+
+for (const hasLoginPage of [false, true]) {
+  for (const endsSessions of [false, true]) {
+    const title = `${hasLoginPage ? 'also replaces the login' : 'replaces the data'} and ${endsSessions ? 'ends' : 'keeps'} the sessions`;
+    test(`a source returns with the next poll after a maintenance page that ${title}`, async () => {
+      const site = siteWithLogins();
+      const events = await eventsOf(site.api);
+      Object.assign(site, { page: PAGE, hasLoginPage });
+      await site.api.run(35);
+      assert.equal(site.logins, 2);
+      Object.assign(site, { page: undefined, hasLoginPage: false }, endsSessions && { session: '' });
+      await site.api.run(60);
+      assert.deepEqual([events.at(-1), site.logins], ['live', endsSessions ? 3 : 2]);
+    });
+  }
+
+  test(`a lasting page repeats a ${hasLoginPage ? 'refused' : 'useless'} login only after refusalWait`, async () => {
+    const site = siteWithLogins();
+    const events = await eventsOf(site.api);
+    Object.assign(site, { page: PAGE, hasLoginPage });
+    await site.api.run(290);
+    assert.equal(site.logins, 2);
+    assert.equal(/no access token/.test(events.at(-1)!), hasLoginPage);
+    await site.api.run(400);
+    assert.equal(site.logins, 3);
+  });
+}
+
+test('the exception of the module makes a stream stale, even if a rule accepts or refuses the response', async () => {
+  for (const source of [{}, { errors: ruleTo('accept') }, { errors: ruleTo('refuse') }])
+    assert.deepEqual(await eventsOf(apiWith(source, () => PAGE)), [`stale: api: ${FAILURE}`]);
 });
 
 test('the rate limit headers of a response apply although the module cannot decode it', async () => {
@@ -56,9 +94,4 @@ test('the rate limit headers of a response apply although the module cannot deco
 test('a body that is declared empty does not reach the module', async () => {
   const api = apiWith({}, () => ({ body: '\n' }), { each: '/*', key: '/id', emptyBody: 'empty' });
   assert.deepEqual(await eventsOf(api), ['loaded']);
-});
-
-test('a response that the module cannot decode ends no stream if its body could have been accepted', async () => {
-  const errors = JSON.parse('[{"has":"/ok","then":"accept"},{"status":200,"then":"refuse"}]');
-  assert.deepEqual(await eventsOf(apiWith({ errors }, () => PAGE)), [`stale: api: ${FAILURE}`]);
 });

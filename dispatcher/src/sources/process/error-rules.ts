@@ -50,11 +50,6 @@ export class ErrorRules {
     }));
   }
 
-  /** Whether a body can make a rule accept a response that a later rule would refuse. */
-  get acceptsByBody(): boolean {
-    return this.rules.some(({ action, has, when }) => action === 'accept' && (has ?? when) !== undefined);
-  }
-
   /** Returns the verdict of the first rule that matches a message, or undefined if it is no error. */
   ofMessage({ value }: Document): Verdict | undefined {
     const verdict = this.match(value, undefined, NO_HEADERS);

@@ -132,7 +132,8 @@ export class EventStream implements FeedReader {
       feed.suspendSilence();
       client.context.trace?.('response', `${status} ${header('content-type') ?? ''}\n${body ? textOf(body) : ''}`);
       const isStream = service.stream === 'lines' || /^text\/event-stream/i.test(header('content-type') ?? '');
-      const verdict = client.judge(request, response, body && parseDocument(body), isStream || status === 204);
+      const reading = isStream || status === 204 ? 'readable' : 'unreadable';
+      const verdict = client.judge(request, response, body && parseDocument(body), reading);
       if (verdict.hasNewToken && count === 0) continue;
       if (verdict.action !== 'accept') return { ...verdict, topic: undefined };
       const redirect = redirectOf(response, address, count, client);

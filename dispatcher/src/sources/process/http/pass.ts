@@ -143,15 +143,16 @@ export class HttpPass implements Pass {
     const isSame = mayCompare && old !== undefined && textOf(body) === old.text;
     const { document, failure }: Decoded = isSame ? {} : this.tryDecode(address, response, hooks);
     const isReadable = isSame || (document === null ? !this.lacksBody(response) : document !== undefined);
-    const verdict = client.judge(request, response, document ?? undefined, isReadable);
+    const reading = failure !== undefined ? 'undecoded' : isReadable ? 'readable' : 'unreadable';
+    const verdict = client.judge(request, response, document ?? undefined, reading);
     if (this.redirects === 0) this.beforeRedirects = address;
     if (verdict.hasNewToken && !this.hasRepeated) {
       this.hasRepeated = true;
       this.undoRedirects();
       return undefined;
     }
-    // A refusal is final, so it must not follow from a body that the module has withheld from the rules.
-    const isUndecided = failure !== undefined && verdict.action === 'refuse' && client.errors.acceptsByBody;
+    // A refusal is final, whereas the exception of a module only makes its streams stale.
+    const isUndecided = failure !== undefined && verdict.action === 'refuse';
     if (verdict.action !== 'accept' && !isUndecided) return verdict;
     if (failure !== undefined) throw new SourceError(client.suspectSession(failure));
     this.isAccepted = verdict.isByRule === true;

@@ -36,9 +36,10 @@ const CHECK_TOKEN_EVERY = 1000;
 
 const LOGIN_PAGE = 'if an expired session leads to a login page, add an error rule with "then": "renew"';
 
-/** A redirect may lead to the login page, so only its destination proves that a token is valid. */
-const provesToken = (status: number, { action }: Verdict): boolean =>
-  action === 'accept' && status !== 401 && (status < 300 || status === 304 || status >= 400);
+/** Whether a body has the expected format, has another one, or has made the module's `decode` throw. */
+export type Reading = 'readable' | 'unreadable' | 'undecoded';
+
+const isRedirect = (status: number): boolean => status >= 300 && status < 400 && status !== 304;
 
 export interface Response {
   readonly status: number;
@@ -258,15 +259,12 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     return oauth.current(this.requester!) ?? this.inTime('no access token', () => oauth.renewed());
   }
 
-  /**
-   * Decides whether the response to a prepared request is an error, and applies its pause or its rejection of a token.
-   * @param isReadable False if the response is not in the expected format.
-   */
+  /** Decides whether the response to a prepared request is an error, and applies its pause or its rejection of a token. */
   judge(
     { headers }: SourceRequest,
     { status, header }: Omit<Response, 'body'>,
     document?: Document,
-    isReadable = true,
+    reading: Reading = 'readable',
   ): Verdict {
     const verdict = this.errors.ofResponse(status, header, document);
     this.statistics.answered(status);
@@ -277,17 +275,20 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
       this.context.log.info(fields, 'source pauses, as a successful response has asked');
     }
     const token = this.tokens.get(headers);
-    const hasNewToken = token !== undefined && this.judgeToken(token, status, verdict);
-    if (token !== undefined && isReadable && provesToken(status, verdict)) this.oauth!.accepted();
+    const hasNewToken = token !== undefined && this.judgeToken(token, status, verdict, reading);
     const problem = verdict.problem && (this.oauth?.explain(verdict.problem) ?? verdict.problem);
     return { ...verdict, status, hasNewToken, problem };
   }
 
   /** Returns true if the response rejects the token, and repeating the request gets a newer one. */
-  private judgeToken(token: AccessToken, status: number, { action, rejectsToken }: Verdict): boolean {
+  private judgeToken(token: AccessToken, status: number, { action, rejectsToken }: Verdict, reading: Reading): boolean {
     const oauth = this.oauth!;
+    if (reading === 'undecoded') return rejectsToken === true && oauth.rejected(token, 'undecoded');
     if (status === 401 || rejectsToken) return oauth.rejectedWith(token, status);
-    return status === 403 && action === 'retry' && oauth.refused(token);
+    if (action !== 'accept') return status === 403 && action === 'retry' && oauth.refused(token);
+    if (reading === 'readable' && !isRedirect(status)) oauth.accepted();
+    else oauth.tolerated();
+    return false;
   }
 
   /** Names the session as a possible cause of a response that is not data. */

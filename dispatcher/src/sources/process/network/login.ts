@@ -15,7 +15,7 @@ const SEVERAL_LIFETIMES =
 export const refusalWaitOf = ({ refusalWait, token = '/access_token' }: OAuthDefinition): number =>
   refusalWait ?? (token === '/access_token' ? 0 : 300_000);
 
-export const usesCookies = ({ token }: OAuthDefinition) => token?.toLowerCase() === 'set-cookie';
+const usesCookies = ({ token }: OAuthDefinition) => token?.toLowerCase() === 'set-cookie';
 
 const textAt = (place: string, { value, header }: TokenAnswer) =>
   place.startsWith('/') ? scalarText(new Pointer(place).first(value)) : (header(place.toLowerCase()) ?? undefined);

@@ -5,7 +5,7 @@ import { requestedPause } from '../rate-limit.js';
 import { Withheld } from '../rotation-guard.js';
 import { backoff, type SourceContext, SourceError, type SourceStatistics, Timeout } from '../source.js';
 import { assertionFields, lacksSubject } from './assertion.js';
-import { describeRefusal, lifetimeOf, readToken, refusalWaitOf, usesCookies } from './login.js';
+import { describeRefusal, lifetimeOf, readToken, refusalWaitOf } from './login.js';
 import type { AccessToken, Holder, RefreshToken } from './refresh-token.js';
 import type { TokenAnswer, TokenEndpoint } from './token-endpoint.js';
 
@@ -30,10 +30,15 @@ const SHORT_SESSIONS =
   'two sessions in a row were rejected within a minute, as after a wrong password; if sessions are that short, set "oauth.expiresIn"';
 
 /**
- * How the API has rejected a token: in a response, in a message after a successful response, or with status 403 although
- * the credentials have worked. The last is no sign of a wrong password.
+ * How the API has rejected a token.
+ * - `response`, `message`: in a response, or in a message after a successful response.
+ * - `permission`: with status 403, although the login has matched `success`.
+ * - `undecoded`: with a page that the module has thrown on, which may be a login page or a maintenance page.
  */
-type Rejection = 'response' | 'message' | 'permission';
+type Rejection = 'response' | 'message' | 'permission' | 'undecoded';
+
+/** A weak rejection need not concern the session, so its wait never delays a login that has another cause. */
+const isWeak = (rejection: Rejection | undefined): boolean => rejection === 'permission' || rejection === 'undecoded';
 
 /** The means by which the current client of a source requests a token. */
 export interface Requester {
@@ -46,7 +51,7 @@ export interface Requester {
 export class OAuth {
   private token: AccessToken | undefined = undefined;
   private rejection: Rejection | undefined = undefined;
-  /** Whether the API has accepted a token other than a cookie, or a login has met the conditions of `success`. */
+  /** Whether a request has succeeded with these credentials. */
   private hasWorked = false;
   private pending: Promise<void> | undefined = undefined;
   private failure: SourceError | undefined = undefined;
@@ -54,15 +59,15 @@ export class OAuth {
   /** Number of those failures in which the endpoint has refused the request. */
   private refusals = 0;
   private notBefore = Number.NEGATIVE_INFINITY;
-  /** The end of the backoff after status 403. It applies only while nothing else has rejected the token. */
-  private permissionBackoff = Number.NEGATIVE_INFINITY;
+  /** The earliest time of a login whose only cause is a weak rejection. */
+  private weakBackoff = Number.NEGATIVE_INFINITY;
   /** Runs after a refused login, or after rejected sessions, which some servers issue for a wrong password. */
   private readonly loginWait: Timeout;
   private loginWaitMs = 0;
   /** Called when that wait has expired or has been lifted. */
   onLoginDue = () => {};
   /** Number of consecutive tokens that were rejected in each way. */
-  private readonly rejections: Record<Rejection, number> = { response: 0, message: 0, permission: 0 };
+  private readonly rejections: Record<Rejection, number> = { response: 0, message: 0, permission: 0, undecoded: 0 };
   private forbidden = 0;
 
   constructor(
@@ -73,13 +78,19 @@ export class OAuth {
     this.loginWait = new Timeout(context.timers, () => this.onLoginDue());
   }
 
-  /** Adds the wait for the next login, if there is one, to the description of a problem. */
+  /** Adds what keeps the source from a new session to the description of a problem. */
   explain(problem: string): string {
+    const failure = this.rejection === 'undecoded' ? this.failure : undefined;
+    return failure === undefined ? this.withWait(problem) : `${problem}; ${failure.message}`;
+  }
+
+  private withWait(problem: string): string {
     if (!this.loginWait.active) return problem;
     return `${problem}; logins are paused for ${Math.ceil(this.loginWaitMs / 1000)} s, or until "trunkline resume-source"`;
   }
 
   resume(): void {
+    this.weakBackoff = Number.NEGATIVE_INFINITY;
     if (!this.loginWait.active) return;
     this.notBefore = Number.NEGATIVE_INFINITY;
     this.loginWait.start(0);
@@ -109,9 +120,14 @@ export class OAuth {
     return this.rejection !== undefined;
   }
 
+  /** Whether a weak rejection is the only reason to renew the token. */
+  private get isDoubted(): boolean {
+    return isWeak(this.rejection) && this.context.clock.now() < this.token!.renewAt;
+  }
+
   private get mayRenew(): boolean {
     const now = this.context.clock.now();
-    if (this.rejection === 'permission' && now < this.permissionBackoff) return false;
+    if (this.isDoubted && now < this.weakBackoff) return false;
     return now >= this.notBefore && !this.loginWait.active;
   }
 
@@ -132,6 +148,7 @@ export class OAuth {
     // Another 401 would hide why there is no new token.
     const isSpent =
       this.isRejected &&
+      this.rejection !== 'undecoded' &&
       failure !== undefined &&
       (failure.cause instanceof Withheld || refusalWaitOf(this.definition) > 0);
     if (token !== undefined && !isSpent && (failure === undefined || this.context.clock.now() < token.expiresAt))
@@ -145,12 +162,21 @@ export class OAuth {
   accepted(): void {
     // A session that works proves the password, even if another URL rejects it.
     if (this.rejections.message <= 1 && this.refusals === 0) this.loginWait.stop();
-    // A site may set a cookie for any password, so status 403 can be the only sign that the password has changed.
-    this.hasWorked ||= !usesCookies(this.definition);
+    if (this.rejection === 'undecoded') this.rejection = undefined;
+    this.hasWorked = true;
     this.rejections.response = 0;
     this.rejections.permission = 0;
-    this.permissionBackoff = Number.NEGATIVE_INFINITY;
+    this.rejections.undecoded = 0;
+    this.weakBackoff = Number.NEGATIVE_INFINITY;
     this.forbidden = 0;
+  }
+
+  /**
+   * Notes a redirect or an unreadable body, which may be a login page. Once the credentials have worked, it counts as a
+   * success, so that a short outage behind a redirect pauses no logins.
+   */
+  tolerated(): void {
+    if (this.hasWorked && this.rejection !== 'undecoded') this.accepted();
   }
 
   /** Notes a 403, with which some gateways reject an expired token. Returns true like `rejected`. */
@@ -160,14 +186,14 @@ export class OAuth {
 
   /** Like `rejected`, for a response with the given status. */
   rejectedWith(token: AccessToken, status: number): boolean {
-    return this.rejected(token, status === 403 && this.hasWorked ? 'permission' : 'response');
+    // A server may issue a session for any password, so status 403 can be the only sign that the password has changed.
+    return this.rejected(token, status === 403 && this.definition.success !== undefined ? 'permission' : 'response');
   }
 
   /** Notes that the API has rejected a token. Returns true if repeating the request gets a newer one. */
   rejected(token: AccessToken, rejection: Rejection): boolean {
     if (token !== this.token) return true;
-    // The backoff of a forbidden URL must not delay the login when the session ends for the other URLs too.
-    const isNews = this.rejection === undefined || (this.rejection === 'permission' && rejection !== 'permission');
+    const isNews = this.rejection === undefined || (isWeak(this.rejection) && !isWeak(rejection));
     if (isNews) this.countRejection(token, rejection);
     return this.pending !== undefined || this.mayRenew;
   }
@@ -184,8 +210,8 @@ export class OAuth {
     }
     // An API that rejects every token must not cause a token request per poll.
     const until = now + backoff(MIN_INTERVAL, count);
-    if (rejection === 'permission') {
-      this.permissionBackoff = until;
+    if (isWeak(rejection)) {
+      this.weakBackoff = Math.max(until, now + (rejection === 'undecoded' ? this.refusalWait(count - 1) : 0));
       return;
     }
     this.notBefore = Math.max(this.notBefore, until);
@@ -194,10 +220,14 @@ export class OAuth {
   }
 
   /** @param count The number of consecutive signs of a wrong password. */
-  private pauseLogins(count: number): void {
+  private refusalWait(count: number): number {
     const first = refusalWaitOf(this.definition);
-    if (first === 0 || this.loginWait.active) return;
-    const wait = exponentialDelay(first, Math.max(first, MAX_REFUSAL_WAIT), count - 1);
+    return first && exponentialDelay(first, Math.max(first, MAX_REFUSAL_WAIT), count - 1);
+  }
+
+  private pauseLogins(count: number): void {
+    const wait = this.refusalWait(count);
+    if (wait === 0 || this.loginWait.active) return;
     this.loginWaitMs = Math.max(wait, Math.ceil(this.notBefore - this.context.clock.now()));
     this.loginWait.start(this.loginWaitMs);
   }
@@ -207,7 +237,6 @@ export class OAuth {
     try {
       this.token = await this.obtain(requester);
       this.rejection = undefined;
-      this.hasWorked ||= this.definition.success !== undefined;
       this.failure = undefined;
       this.failures = 0;
       this.refusals = 0;
@@ -221,9 +250,12 @@ export class OAuth {
       const pause = error instanceof Refusal ? Math.min(error.pause, 3_600_000) : 0;
       const delay = error instanceof Withheld ? MIN_INTERVAL : backoff(MIN_INTERVAL, ++this.failures);
       this.notBefore = clock.now() + Math.max(pause, delay);
-      if (error instanceof Refusal && error.status < 500 && !NOT_CHECKED.includes(error.status))
-        this.pauseLogins(++this.refusals);
-      this.failure = new SourceError(this.explain(`no access token: ${(error as Error).message}`), true);
+      const isRefused = error instanceof Refusal && error.status < 500 && !NOT_CHECKED.includes(error.status);
+      // A maintenance page can also replace the answer to the login.
+      if (isRefused && this.isDoubted && this.rejection === 'undecoded')
+        this.weakBackoff = clock.now() + this.refusalWait(this.rejections.undecoded++);
+      else if (isRefused) this.pauseLogins(++this.refusals);
+      this.failure = new SourceError(this.withWait(`no access token: ${(error as Error).message}`), true);
       this.failure.cause = error;
     }
   }
