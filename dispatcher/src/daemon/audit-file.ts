@@ -4,7 +4,7 @@ import type { Configuration } from '../table/configuration.js';
 import { AuditOutput } from './audit-output.js';
 import type { Part } from './parts.js';
 
-/** Time after a line at which the file is checked for having been moved, truncated or deleted, in milliseconds. */
+/** Time after a line at which the file is checked for having been moved or deleted, in milliseconds. */
 const CHECK_MS = 1000;
 
 /**
@@ -35,11 +35,14 @@ export class AuditFile implements Part {
     else this.reopen();
   }
 
-  /** Recreates a file that was moved away, for example by `logrotate`, or that could not be opened. */
-  reopen(): void {
+  /**
+   * Recreates a file that was moved away, for example by `logrotate`, or that could not be opened.
+   * @param isRequested False for a periodic check, which can precede the new file that a rotation is about to create.
+   */
+  reopen(isRequested = true): void {
     if (this.path === undefined || this.output?.isStuck === true) return;
     if (this.output?.isAtPath === true) this.openError = undefined;
-    else void this.moveTo(this.path);
+    else void this.moveTo(this.path, !isRequested && this.output?.isDeleted === false);
   }
 
   /** Closes the file once the buffered lines have been written. */
@@ -70,17 +73,17 @@ export class AuditFile implements Part {
   }
 
   private verify(): void {
-    this.reopen();
+    this.reopen(false);
     const { output } = this;
     if (output === undefined) return;
     if (!output.isStuck) for (const line of output.confirm()) this.write(line);
     if (output.hasUnconfirmed) this.scheduleCheck();
   }
 
-  private async moveTo(path: string | undefined): Promise<void> {
+  private async moveTo(path: string | undefined, isOptional = false): Promise<void> {
     this.trail?.flush();
     const { output: previous, path: previousPath } = this;
-    const next = this.open(path);
+    const next = this.open(path, isOptional);
     // A renamed file is better than none.
     if (next === undefined && path === previousPath && previous?.isDeleted === false) return;
     this.path = path;
@@ -92,7 +95,7 @@ export class AuditFile implements Part {
     this.reportLoss(await previous.close(), previousPath);
   }
 
-  private open(file: string | undefined): AuditOutput | undefined {
+  private open(file: string | undefined, isOptional: boolean): AuditOutput | undefined {
     const { log, openError: previousError } = this;
     this.openError = undefined;
     if (file === undefined) return undefined;
@@ -101,7 +104,7 @@ export class AuditFile implements Part {
         log.warn({ file, dropped }, 'dropped audit log lines because the file could not be written fast enough'),
       );
     } catch (error) {
-      this.openError = (error as Error).message;
+      this.openError = isOptional ? previousError : (error as Error).message;
       if (this.openError !== previousError) log.error({ file, error: this.openError }, 'cannot write the audit log');
       return undefined;
     }

@@ -12,8 +12,6 @@ export class AuditOutput {
   private readonly output: LogOutput;
   private unconfirmed: string[] = [];
   private hasDropped = false;
-  /** Whether the last confirmation has found the file too short. */
-  private wasTruncated = false;
 
   /**
    * @param onDrained Called with the number of lines that a full buffer has dropped, once it has drained.
@@ -56,17 +54,11 @@ export class AuditOutput {
   }
 
   get isDeleted(): boolean {
-    return this.size === undefined;
-  }
-
-  /** Undefined if the file has been deleted, and infinite for a pipe or device. */
-  private get size(): number | undefined {
     try {
       const stats = fstatSync(this.fd);
-      if (!stats.isFile()) return Number.POSITIVE_INFINITY;
-      return stats.nlink === 0 && !this.isAtPath ? undefined : stats.size;
+      return stats.isFile() && stats.nlink === 0 && !this.isAtPath;
     } catch {
-      return undefined;
+      return true;
     }
   }
 
@@ -78,27 +70,19 @@ export class AuditOutput {
     return !this.hasDropped;
   }
 
-  /** Forgets the lines that have been written. Returns them if the file has been truncated or deleted since. */
+  /** Forgets the lines that have been written. Returns them if the file has been deleted since. */
   confirm(): string[] {
     const written = this.unconfirmed;
     this.unconfirmed = written.splice(written.length - this.countUnwritten());
-    const bytes = written.reduce((sum, line) => sum + Buffer.byteLength(line), 0);
-    const { size } = this;
-    // A file system that reports wrong sizes must not make the same lines repeat forever.
-    this.wasTruncated = !this.wasTruncated && size !== undefined && size < bytes;
-    if (size === undefined) return written;
-    // The newer lines follow again, because the last line of an entry has its count.
-    return this.wasTruncated ? [...written, ...this.unconfirmed] : [];
+    return this.isDeleted ? written : [];
   }
 
   /** Returns the lines that another file must get in place of this one. */
   handOver(): string[] {
-    const all = [...this.unconfirmed];
-    const isLost = this.confirm().length > 0;
-    if (this.error === undefined && !this.isStuck && !this.isDeleted) return isLost ? all : [];
+    const lost = this.confirm();
+    if (this.error === undefined && !this.isStuck && !this.isDeleted) return [];
     this.output.discard();
-    const unwritten = this.unconfirmed.splice(0);
-    return isLost ? all : unwritten;
+    return [...lost, ...this.unconfirmed.splice(0)];
   }
 
   /** Waits briefly for the buffered lines, and resolves with the number of those that remain unwritten. */

@@ -83,7 +83,6 @@ test('a refused reload reopens a rotated audit file, and repeats no entry', asyn
 
 for (const [event, change] of Object.entries({
   deletion: (file: string) => rmSync(file),
-  truncation: (file: string) => truncateSync(file),
   'deletion of the folder': (file: string) => rmSync(join(file, '..'), { recursive: true }),
   replacement(file: string) {
     writeFileSync(`${file}.new`, '');
@@ -104,6 +103,18 @@ for (const [event, change] of Object.entries({
   });
 }
 
+test('a rotation by truncation repeats no entry', async (t) => {
+  const file = join(temporaryFolder(t), 'audit.log');
+  const { daemon, note } = await start(t, file);
+  note('before');
+  await has(file, 'before');
+  truncateSync(file);
+  note('after');
+  await has(file, 'after');
+  await daemon.stop();
+  assert.deepEqual(targetsIn(file), ['after']);
+});
+
 test('a shutdown restores the last entry of a deleted audit file', async (t) => {
   const file = join(temporaryFolder(t), 'audit.log');
   const { daemon, note } = await start(t, file);
@@ -113,13 +124,18 @@ test('a shutdown restores the last entry of a deleted audit file', async (t) => 
   assert.deepEqual(targetsIn(file), ['last']);
 });
 
-test('a renamed audit file stays in use while no new one can be created', async (t) => {
+test('a renamed audit file stays in use while no new one can be created, which only a reload reports', async (t) => {
   const file = join(temporaryFolder(t), 'audit.log');
   const { daemon, note } = await start(t, file);
   renameSync(file, `${file}.1`);
   mkdirSync(file);
+  t.mock.timers.enable({ apis: ['setTimeout'] });
   note('first');
-  await until(() => daemon.dispatcher.core.audit.fileError() !== undefined, 'the problem is listed');
+  t.mock.timers.tick(1000);
+  t.mock.timers.reset();
+  assert.equal(daemon.dispatcher.core.audit.fileError(), undefined);
+  await daemon.reloadOrThrow();
+  assert.match(daemon.dispatcher.core.audit.fileError()!, /EISDIR/);
   note('second');
   await has(`${file}.1`, 'second');
   rmSync(file, { recursive: true });
