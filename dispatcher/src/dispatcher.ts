@@ -1,4 +1,4 @@
-import { type SessionHost, TrunklineError } from '@trunkline/proto';
+import { type Lenient, type SessionHost, TrunklineError } from '@trunkline/proto';
 import type { Authenticator } from './access/authenticator.js';
 import type { OperatedBroker } from './admin/amqp/broker.js';
 import type { AdminContext, ReloadOptions, ReloadReport } from './admin/context.js';
@@ -264,11 +264,11 @@ export class Dispatcher implements AdminContext {
   }
 
   /** Reloads the configuration file through the `reread` option, or with `dryRun` only reports what would change. */
-  async reloadFile(dryRun = false, options?: ReloadOptions): Promise<ReloadReport> {
+  async reloadFile(dryRun = false, options?: Lenient<ReloadOptions>): Promise<ReloadReport> {
     const { reread } = this.options;
     if (reread === undefined)
       throw new TrunklineError('OPTION_INVALID', 'this dispatcher has no configuration file to reload');
-    return reread(dryRun, options);
+    return reread(dryRun, options as ReloadOptions | undefined);
   }
 
   /**

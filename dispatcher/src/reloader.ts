@@ -1,4 +1,4 @@
-import { TrunklineError } from '@trunkline/proto';
+import { type Lenient, TrunklineError } from '@trunkline/proto';
 import type { Authenticator } from './access/authenticator.js';
 import type { ConfigurationState, ReloadOptions, ReloadReport } from './admin/context.js';
 import type { Cluster } from './cluster/cluster.js';
@@ -61,7 +61,7 @@ interface Configurable {
 }
 
 /** A reload, as far as it concerns the stored queues. A cluster node sends it to the homes of the queues. */
-interface Transition extends ReloadOptions {
+interface Transition extends Lenient<ReloadOptions> {
   readonly running: Wanted;
   readonly next: Wanted;
 }
@@ -190,7 +190,7 @@ export class Reloader implements ConfigurationState {
    * `apply`.
    * @throws TrunklineError CONFIG_INVALID or OPTION_INVALID if one of these nodes would refuse the reload.
    */
-  async prepare(configuration: Configuration, options: ReloadOptions = {}): Promise<void> {
+  async prepare(configuration: Configuration, options: Lenient<ReloadOptions> = {}): Promise<void> {
     const { core, queues, cluster } = this.parts;
     const calls = cluster().services?.calls;
     if (calls !== undefined) {
@@ -214,7 +214,10 @@ export class Reloader implements ConfigurationState {
    * Validates a configuration against the stored queues and the cluster.
    * @throws TrunklineError CLOSED, CONFIG_INVALID or OPTION_INVALID
    */
-  check(configuration: Configuration, options: ReloadOptions = {}): { diff: ConfigurationDiff; effects: Effect[] } {
+  check(
+    configuration: Configuration,
+    options: Lenient<ReloadOptions> = {},
+  ): { diff: ConfigurationDiff; effects: Effect[] } {
     const { core, queues } = this.parts;
     if (core.isDraining) throw new TrunklineError('CLOSED', 'the dispatcher is stopping');
     const { conflicts, effects } = this.checkQueues({ ...options, running: this.active, next: configuration });
@@ -225,7 +228,7 @@ export class Reloader implements ConfigurationState {
   }
 
   /** Validates a configuration and reports what `apply` would change. */
-  plan(configuration: Configuration, options: ReloadOptions = {}): ReloadReport {
+  plan(configuration: Configuration, options: Lenient<ReloadOptions> = {}): ReloadReport {
     const { active } = this;
     const { diff, effects: atQueues } = this.check(configuration, options);
     const next = withRestartSettings(configuration, active);
@@ -250,7 +253,7 @@ export class Reloader implements ConfigurationState {
   }
 
   /** Applies a configuration completely, or throws before changing anything. */
-  apply(configuration: Configuration, handlers: Handlers, options: ReloadOptions = {}): ReloadReport {
+  apply(configuration: Configuration, handlers: Handlers, options: Lenient<ReloadOptions> = {}): ReloadReport {
     const { core, queues, registry, statics, relays, recorder, authenticator, application } = this.parts;
     const report = this.plan(configuration, options);
     application.handlers = handlers.application;

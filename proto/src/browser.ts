@@ -1,6 +1,7 @@
 import { text } from './checks.js';
 import { type ConnectOptions, type ConnectTarget, connectionOf, sessionLimits } from './connect-options.js';
 import { TrunklineError } from './errors.js';
+import type { Lenient } from './lenient.js';
 import { type Clock, type Log, type Random, silentLog, type Transport } from './ports.js';
 import type { Connection } from './sessions/connection.js';
 import { Flusher } from './sessions/flusher.js';
@@ -94,7 +95,7 @@ class BrowserAlarm implements Alarm {
 
 const instance = random.bytes(16);
 
-function contextOf({ name = 'browser', limits }: ConnectOptions, timers: Timers): SessionContext {
+function contextOf({ name = 'browser', limits }: Lenient<ConnectOptions>, timers: Timers): SessionContext {
   return {
     clock,
     timers,
@@ -158,7 +159,7 @@ class BrowserRuntime {
  * @throws TrunklineError ADDRESS_INVALID or OPTION_INVALID.
  * @internal
  */
-export function openConnection(target: ConnectTarget, options: ConnectOptions = {}): Connection {
+export function openConnection(target: ConnectTarget, options: Lenient<ConnectOptions> = {}): Connection {
   if (options.curve !== undefined) {
     throw new TrunklineError(
       'OPTION_INVALID',

@@ -1,7 +1,7 @@
 import { shown, text } from './checks.js';
 import { TrunklineError } from './errors.js';
 import { KnownOptions } from './known-options.js';
-import type { Optional } from './optional.js';
+import type { Lenient } from './lenient.js';
 import type { Log, Random, Transport } from './ports.js';
 import { checkCurveAddresses, isEncryptionOption } from './security-options.js';
 import { Connection, type ConnectionOptions } from './sessions/connection.js';
@@ -21,9 +21,9 @@ export interface ConnectCurve {
   /** Public key of the dispatcher, or a function that returns the key for an address. */
   readonly serverKey: string | ((address: string) => string);
   /** Public key of this client, for a dispatcher that allows only listed keys. Default: a newly generated key pair. */
-  readonly publicKey?: string | undefined;
+  readonly publicKey?: string;
   /** Secret key of this client. Required if `publicKey` is set. */
-  readonly secretKey?: string | undefined;
+  readonly secretKey?: string;
 }
 
 /** Options of `connect()`. */
@@ -32,39 +32,39 @@ export interface ConnectOptions {
    * Display name shown to operators. It is never used for authentication. Default: `node-<pid>`, or `browser` in a
    * browser.
    */
-  readonly name?: string | undefined;
+  readonly name?: string;
   /**
    * Authentication token, or a function that returns one. The function is called for every new session, and again
    * before the token expires, so that the session continues with the new token.
    */
-  readonly token?: string | (() => string | Promise<string>) | undefined;
+  readonly token?: string | (() => string | Promise<string>);
   /** Aborting this signal cancels the wait for the first session, and `connect` rejects with ABORTED. */
-  readonly signal?: AbortSignal | undefined;
+  readonly signal?: AbortSignal;
   /**
    * Timeout for the first session, in milliseconds (1..2^31-1). On expiry, `connect` rejects with a TIMEOUT that states
    * the cause. Default: no timeout.
    */
-  readonly timeoutMs?: number | undefined;
+  readonly timeoutMs?: number;
   /**
    * Called with the cause when the client has been without a session for one second, at startup or after a disconnect.
    * Unlike a `waiting` listener added later, it also works while `connect` is pending. Default: the cause is logged.
    */
-  readonly onWaiting?: ((waiting: WaitingEvent) => void) | undefined;
+  readonly onWaiting?: (waiting: WaitingEvent) => void;
   /** Logger. Default: warnings and errors are written to the console. */
-  readonly log?: Log | undefined;
+  readonly log?: Log;
   /** Overrides for session limits such as the heartbeat interval and the receive window. */
-  readonly limits?: Optional<SessionLimits> | undefined;
+  readonly limits?: Partial<SessionLimits>;
   /**
    * Time to try one address before failing over to the next, in milliseconds. For an address that stays silent, it
    * doubles with each round, up to five times this value. Default: 2,000.
    */
-  readonly attemptMs?: number | undefined;
+  readonly attemptMs?: number;
   /** Tries the addresses in random order, which spreads clients over the nodes of a cluster. Default: false. */
-  readonly shuffle?: boolean | undefined;
+  readonly shuffle?: boolean;
   /** Enables encryption and mutual authentication with ZeroMQ CURVE (see docs/security.md). Default: no encryption. */
-  readonly curve?: ConnectCurve | undefined;
+  readonly curve?: ConnectCurve;
   /** Custom transport to use instead of the one that the address scheme selects. It is closed with the connection. */
-  readonly transport?: (Transport & { close(): Promise<void> }) | undefined;
+  readonly transport?: Transport & { close(): Promise<void> };
 }
 
 const known = new KnownOptions<ConnectOptions>(
@@ -92,13 +92,13 @@ const knownToCurve = new KnownOptions<ConnectCurve>(
 
 /** The options that belong to a connection, and not to the client or provider that uses it. */
 const CONNECTION_OPTIONS = ['name', 'token', 'curve', 'transport', 'limits', 'attemptMs', 'shuffle'] as const;
-const openedWith = new WeakMap<Connection, ConnectOptions>();
+const openedWith = new WeakMap<Connection, Lenient<ConnectOptions>>();
 
 /**
  * Warns about options that differ from those with which the connection was opened.
  * @throws TrunklineError OPTION_INVALID if `curve` asks for encryption that the connection lacks.
  */
-function checkShared(connection: Connection, options: ConnectOptions, log: Log): void {
+function checkShared(connection: Connection, options: Lenient<ConnectOptions>, log: Log): void {
   const original = openedWith.get(connection);
   const why = 'on a shared connection: pass it to the first connect';
   if (options.curve !== undefined && original?.curve === undefined)
@@ -137,14 +137,14 @@ const minLimits: Required<SessionLimits> = {
   helloCap: 1,
 };
 
-const knownToLimits = new KnownOptions<Optional<SessionLimits>>('the option limits of connect', minLimits);
+const knownToLimits = new KnownOptions<Partial<SessionLimits>>('the option limits of connect', minLimits);
 
 /**
  * Validates session limits and fills in the defaults.
  * @throws TrunklineError OPTION_INVALID if a limit is not an integer within its range.
  * @internal
  */
-export function sessionLimits(given: Optional<SessionLimits> = {}): SessionLimits {
+export function sessionLimits(given: Lenient<Partial<SessionLimits>> = {}): SessionLimits {
   const limits = { ...defaultSessionLimits };
   for (const name of Object.keys(limits) as (keyof SessionLimits)[]) {
     const value = given[name] ?? limits[name];
@@ -176,7 +176,11 @@ export interface ConnectionParts {
  * Creates a connection, or returns `target` if it is already a connection.
  * @throws TrunklineError ADDRESS_INVALID or OPTION_INVALID.
  */
-export function connectionOf(target: ConnectTarget, options: ConnectOptions, parts: ConnectionParts): Connection {
+export function connectionOf(
+  target: ConnectTarget,
+  options: Lenient<ConnectOptions>,
+  parts: ConnectionParts,
+): Connection {
   const { attemptMs, timeoutMs, onWaiting, token } = options;
   const log = guardedLog(parts.log);
   known.check(options, log);

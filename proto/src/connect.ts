@@ -9,6 +9,7 @@ import {
 } from './connect-options.js';
 import { TrunklineError } from './errors.js';
 import type { FaultListener } from './fault.js';
+import type { Lenient } from './lenient.js';
 import { allocate, createNodeTimers, systemClock, systemRandom } from './node.js';
 import { type Log, silentLog, type Transport } from './ports.js';
 import type { Connection, ConnectionOptions } from './sessions/connection.js';
@@ -58,7 +59,7 @@ export function processIdentity(name: string = `node-${process.pid}`): Identity 
  * @internal
  */
 export function nodeContext(
-  options: Pick<ConnectOptions, 'name' | 'limits'> = {},
+  options: Lenient<Pick<ConnectOptions, 'name' | 'limits'>> = {},
   onFault?: FaultListener,
 ): SessionContext {
   const timers = createNodeTimers({ onFault });
@@ -82,7 +83,7 @@ export function nodeContext(
  * @throws TrunklineError ADDRESS_INVALID or OPTION_INVALID.
  * @internal
  */
-export function openConnection(target: ConnectTarget, options: ConnectOptions = {}): Connection {
+export function openConnection(target: ConnectTarget, options: Lenient<ConnectOptions> = {}): Connection {
   return connectionOf(target, options, {
     log: options.log ?? consoleLog,
     context: () => nodeContext(options),
@@ -99,7 +100,7 @@ export function openConnection(target: ConnectTarget, options: ConnectOptions = 
 export function proverOf({
   curve,
   transport,
-}: Pick<ConnectOptions, 'curve' | 'transport'>): Pick<ConnectionOptions, 'prove'> {
+}: Lenient<Pick<ConnectOptions, 'curve' | 'transport'>>): Pick<ConnectionOptions, 'prove'> {
   const { publicKey, secretKey, serverKey } = curve ?? {};
   const key = curveKeyBytes(publicKey);
   if (transport !== undefined || key === undefined || secretKey === undefined) return {};
@@ -112,7 +113,7 @@ export function proverOf({
   };
 }
 
-function transportOf({ transport, curve }: ConnectOptions): Transport & { close(): Promise<void> } {
+function transportOf({ transport, curve }: Lenient<ConnectOptions>): Transport & { close(): Promise<void> } {
   if (curve === undefined) return transport ?? openTransport();
   if (transport !== undefined)
     throw new TrunklineError('OPTION_INVALID', 'the options curve and transport cannot be combined');

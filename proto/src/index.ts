@@ -9,8 +9,8 @@ export type * from './globals.js';
 export { IdMap } from './id-map.js';
 export { keepUnproxied } from './keep-unproxied.js';
 export { KnownOptions } from './known-options.js';
+export type { Lenient } from './lenient.js';
 export { aborted, onAbort } from './on-abort.js';
-export type { Optional } from './optional.js';
 export {
   type Clock,
   HANDSHAKE_REFUSED,

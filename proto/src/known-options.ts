@@ -30,7 +30,7 @@ export class KnownOptions<Options extends object> {
    * Logs a warning for each unknown option. The caller must reject `options` that is not an object.
    * @throws TrunklineError OPTION_INVALID for an unknown security option.
    */
-  check(options: Options, log: Log): void {
+  check(options: Partial<Record<keyof Options, unknown>>, log: Log): void {
     for (const name in options) if (!this.names.has(name)) this.unknown(name, options[name], log);
   }
 
@@ -49,7 +49,7 @@ export class KnownOptions<Options extends object> {
     if (this.isNew(name, log)) log.warn({ method: this.method }, `the option ${name} has no effect ${why}`);
   }
 
-  hasUnknown(options: Options): boolean {
+  hasUnknown(options: Partial<Record<keyof Options, unknown>>): boolean {
     return Object.keys(options).some((name) => !this.names.has(name));
   }
 

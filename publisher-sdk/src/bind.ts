@@ -1,4 +1,4 @@
-import type { Opened, Optional, ServiceTypes } from '@trunkline/proto';
+import type { Lenient, Opened, ServiceTypes } from '@trunkline/proto';
 import {
   KnownOptions,
   type Log,
@@ -19,15 +19,15 @@ import type { TypedProvider } from './typed-provider.js';
 /** Options of `bind()`. */
 export interface BindOptions {
   /** Display name shown to operators. It is never used for authentication. Default: `node-<pid>`. */
-  readonly name?: string | undefined;
+  readonly name?: string;
   /** Token that a dispatcher must present to connect. Default: no authentication. */
-  readonly token?: string | undefined;
+  readonly token?: string;
   /** Logger. Default: warnings and errors are written to the console. */
-  readonly log?: Log | undefined;
+  readonly log?: Log;
   /** Overrides for session limits such as the heartbeat interval and the maximum message size. */
-  readonly limits?: Optional<SessionLimits> | undefined;
+  readonly limits?: Partial<SessionLimits>;
   /** Maximum number of connected dispatchers. Default: 64. */
-  readonly maxSessions?: number | undefined;
+  readonly maxSessions?: number;
   /**
    * Time after the end of a subscription for which the request's next handler waits for the old one to stop, in
    * milliseconds, or `Infinity`. If the option is set, the stream is stale meanwhile. Default: 4000.
@@ -37,9 +37,9 @@ export interface BindOptions {
    * Enables ZeroMQ CURVE encryption with this key pair (see docs/security.md). `allowedKeys` lists the dispatchers that
    * may connect. Without that list, any dispatcher that knows the public key may connect. Default: no encryption.
    */
-  readonly curve?: Omit<CurveOptions, 'serverKey'> | undefined;
+  readonly curve?: Omit<CurveOptions, 'serverKey'>;
   /** Custom transport to use instead of the built-in ones. It is closed with the provider. */
-  readonly transport?: (Transport & { close(): Promise<void> }) | undefined;
+  readonly transport?: Transport & { close(): Promise<void> };
 }
 
 const known = new KnownOptions<BindOptions>(
@@ -70,9 +70,9 @@ const knownToCurve = new KnownOptions<NonNullable<BindOptions['curve']>>(
  */
 export function bind<Services extends ServiceTypes<Services> = never, Target extends string = never>(
   address: Target | string,
-  options?: BindOptions,
+  options?: Lenient<BindOptions>,
 ): Promise<Opened<Services, Target, TypedProvider<Services>, Provider>>;
-export async function bind(address: string, options: BindOptions = {}): Promise<Provider> {
+export async function bind(address: string, options: Lenient<BindOptions> = {}): Promise<Provider> {
   const { token, maxSessions, cleanupTimeoutMs } = options;
   if (typeof address !== 'string') throw new TrunklineError('ADDRESS_INVALID', 'an address must be a string');
   if (token !== undefined) text('token', token);

@@ -1,5 +1,5 @@
 // Entry point for browsers and bundlers. It has the same exports as `index.ts` and imports no Node.js module.
-export { DataMessage, type ErrorCode } from '@trunkline/proto';
+export { DataMessage, type ErrorCode, type Lenient } from '@trunkline/proto';
 export {
   type ConnectCurve,
   type ConnectOptions,
@@ -12,6 +12,9 @@ export {
   type EndOptions,
   type Handler,
   type HostOptions,
+  type LenientSubscription,
+  type LenientTable,
+  type LenientTypedSubscription,
   MAX_UNCONFIRMED,
   type OfferOptions,
   type Provided,
@@ -39,7 +42,7 @@ export {
   type TypedSubscription,
 } from './core.js';
 
-import type { Opened, ServiceTypes } from '@trunkline/proto';
+import type { Lenient, Opened, ServiceTypes } from '@trunkline/proto';
 import { TrunklineError } from '@trunkline/proto';
 import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } from '@trunkline/proto/browser';
 import { type OfferOptions, openProvider } from './open-provider.js';
@@ -59,10 +62,13 @@ export { TrunklineError };
  */
 export function connect<Services extends ServiceTypes<Services> = never, Target extends ConnectTarget = never>(
   target: Target | ConnectTarget,
-  options?: ConnectOptions & OfferOptions,
+  options?: Lenient<ConnectOptions & OfferOptions>,
 ): Promise<Opened<Services, Target, TypedProvider<Services>, Provider>>;
-export async function connect(target: ConnectTarget, options: ConnectOptions & OfferOptions = {}): Promise<Provider> {
-  return openProvider<ConnectOptions>(openConnection, target, options, options.log ?? consoleLog);
+export async function connect(
+  target: ConnectTarget,
+  options: Lenient<ConnectOptions & OfferOptions> = {},
+): Promise<Provider> {
+  return openProvider<Lenient<ConnectOptions>>(openConnection, target, options, options.log ?? consoleLog);
 }
 
 /**

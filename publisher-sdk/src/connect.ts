@@ -1,4 +1,4 @@
-import type { Opened, ServiceTypes } from '@trunkline/proto';
+import type { Lenient, Opened, ServiceTypes } from '@trunkline/proto';
 import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } from '@trunkline/proto/connect';
 import { type OfferOptions, openProvider } from './open-provider.js';
 import type { Provider } from './provider.js';
@@ -15,8 +15,11 @@ import type { TypedProvider } from './typed-provider.js';
  */
 export function connect<Services extends ServiceTypes<Services> = never, Target extends ConnectTarget = never>(
   target: Target | ConnectTarget,
-  options?: ConnectOptions & OfferOptions,
+  options?: Lenient<ConnectOptions & OfferOptions>,
 ): Promise<Opened<Services, Target, TypedProvider<Services>, Provider>>;
-export async function connect(target: ConnectTarget, options: ConnectOptions & OfferOptions = {}): Promise<Provider> {
-  return openProvider<ConnectOptions>(openConnection, target, options, options.log ?? consoleLog);
+export async function connect(
+  target: ConnectTarget,
+  options: Lenient<ConnectOptions & OfferOptions> = {},
+): Promise<Provider> {
+  return openProvider<Lenient<ConnectOptions>>(openConnection, target, options, options.log ?? consoleLog);
 }

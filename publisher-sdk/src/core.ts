@@ -1,6 +1,7 @@
 /** The exports that do not depend on Node.js. The caller supplies the provider's connection or transport. */
 
 export type { CallHandler, ProvidedCall } from './call.js';
+export type { LenientSubscription, LenientTable, LenientTypedSubscription } from './lenient-handlers.js';
 export type { OfferOptions } from './open-provider.js';
 export type { ProvidedTable, RowKey, RowOptions, TableHandler } from './provided-table.js';
 export {

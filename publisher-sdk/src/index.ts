@@ -1,4 +1,4 @@
-export { DataMessage, type ErrorCode, TrunklineError } from '@trunkline/proto';
+export { DataMessage, type ErrorCode, type Lenient, TrunklineError } from '@trunkline/proto';
 export {
   type ConnectCurve,
   type ConnectOptions,
@@ -13,6 +13,9 @@ export {
   type EndOptions,
   type Handler,
   type HostOptions,
+  type LenientSubscription,
+  type LenientTable,
+  type LenientTypedSubscription,
   MAX_UNCONFIRMED,
   type OfferOptions,
   type Provided,

@@ -1,4 +1,4 @@
-import { type Connection, type Log, TrunklineError, type WaitingEvent, warnOnce } from '@trunkline/proto';
+import { type Connection, type Lenient, type Log, TrunklineError, type WaitingEvent, warnOnce } from '@trunkline/proto';
 import { guardedLog } from '@trunkline/proto/internal/thrown';
 import { Provider } from './provider.js';
 
@@ -9,7 +9,7 @@ export interface OfferOptions {
    * Each request still comes from only one node, but if that node fails, another can take over without waiting for a
    * reconnect. Default: false.
    */
-  readonly everywhere?: boolean | undefined;
+  readonly everywhere?: boolean;
   /**
    * Time after the end of a subscription for which the request's next handler waits for the old one to stop, in
    * milliseconds, or `Infinity`. If the option is set, the stream is stale meanwhile. Default: 4000.
@@ -33,7 +33,7 @@ type ProviderTarget = string | readonly string[] | Connection;
 export async function openProvider<Options extends ProviderOpening>(
   open: (target: ProviderTarget, options: Options) => Connection,
   target: ProviderTarget,
-  given: Options & OfferOptions,
+  given: Options & Lenient<OfferOptions>,
   log: Log,
 ): Promise<Provider> {
   const { everywhere, cleanupTimeoutMs, ...rest } = given;

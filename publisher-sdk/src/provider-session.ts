@@ -6,11 +6,11 @@ import {
   IdMap,
   isNewerGeneration,
   knownCode,
+  type Lenient,
   type Log,
   MessageEncoder,
   type Meta,
   OFFSET,
-  type Optional,
   payload,
   readU32,
   readU53,
@@ -33,7 +33,7 @@ import type { Sender } from './sender.js';
  * Sends a reply to an application-defined message. The reply copies the message's type, service code and line ID (its
  * routing number). Returns false if the reply was not sent because of backpressure or a closed session.
  */
-export type Reply = (body?: unknown, meta?: Optional<Meta>) => boolean;
+export type Reply = (body?: unknown, meta?: Partial<Meta>) => boolean;
 
 /** The parts of the provider that a `ProviderSession` depends on. */
 export interface ProviderSide {
@@ -145,7 +145,7 @@ export class ProviderSession {
    * Encodes a message for the next `write`, and returns its length.
    * @throws TrunklineError BODY_INVALID, META_INVALID or MESSAGE_TOO_LARGE.
    */
-  encode(body: unknown, meta: Optional<Meta>): number {
+  encode(body: unknown, meta: Lenient<Partial<Meta>>): number {
     const length = HEADER_BYTES + encoder.encode(body, meta, this.side.log);
     const max = this.session.peerMaxMessage;
     if (length > max) throw tooLarge(length, max);
@@ -156,7 +156,14 @@ export class ProviderSession {
    * Encodes a data message directly into the session's send buffer. Returns false if there is no credit.
    * @param encoded The result of `encode`, if the message has just been encoded.
    */
-  write(type: number, about: Addressed, flags: number, body: unknown, meta: Optional<Meta>, encoded = 0): boolean {
+  write(
+    type: number,
+    about: Addressed,
+    flags: number,
+    body: unknown,
+    meta: Lenient<Partial<Meta>>,
+    encoded = 0,
+  ): boolean {
     const { session, header } = this;
     if (session.credit <= 0) {
       // A failed reservation makes the session call `onCredit` when more flow-control credit arrives. Reserve zero
@@ -188,7 +195,7 @@ export class ProviderSession {
     { code, line, generation }: Addressed,
     flags: number,
     body: unknown,
-    meta: Optional<Meta>,
+    meta: Lenient<Partial<Meta>>,
   ): Uint8Array {
     const length = this.encode(body, meta);
     // Sharing a slab is several times faster than a buffer for each small message, and takes half the memory.

@@ -7,6 +7,7 @@ import {
   isThenable,
   keepUnproxied,
   keyBytes,
+  type Lenient,
   LoadPhase,
   payload,
   shown,
@@ -396,13 +397,13 @@ export class ProviderSubscription implements Subscription {
     this.boundRespond = replacement;
   }
 
-  private sendResponse(body?: unknown, options: RespondOptions = EMPTY_META): boolean {
+  private sendResponse(body?: unknown, options: Lenient<RespondOptions> = EMPTY_META): boolean {
     if (this.running > 0) this.called();
     return this.send(body, options, !this.has(Fact.MANAGED));
   }
 
   /** @param mayBuffer False if the caller is known to retry. */
-  send(body: unknown, options: RespondOptions, mayBuffer: boolean): boolean {
+  send(body: unknown, options: Lenient<RespondOptions>, mayBuffer: boolean): boolean {
     if (this.state === 'over') return false;
     const final = options.final === true;
     let length = 0;
@@ -427,7 +428,12 @@ export class ProviderSubscription implements Subscription {
     return true;
   }
 
-  private sendUnderPressure(flags: number, body: unknown, options: RespondOptions, mayBuffer: boolean): boolean {
+  private sendUnderPressure(
+    flags: number,
+    body: unknown,
+    options: Lenient<RespondOptions>,
+    mayBuffer: boolean,
+  ): boolean {
     const sender = this.ensureSender();
     if (mayBuffer) return sender.respond(flags, body, options, !this.has(Fact.RESPONDED));
     sender.reportLoss(true);
@@ -463,7 +469,7 @@ export class ProviderSubscription implements Subscription {
     return this.state === 'over' ? Promise.reject(this.reason) : this.ensureSender().drained();
   }
 
-  end(options: EndOptions = {}): boolean {
+  end(options: Lenient<EndOptions> = {}): boolean {
     const { exit } = options;
     if (exit !== undefined && (exit | 0) !== exit) {
       throw new TrunklineError('OPTION_INVALID', `exit must be a 32-bit integer, not ${shown(exit)}`);

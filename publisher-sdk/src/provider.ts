@@ -5,9 +5,9 @@ import {
   FIRST_APPLICATION_TYPE,
   integer,
   keepUnproxied,
+  type Lenient,
   type Log,
   type Meta,
-  type Optional,
   payload,
   type Role,
   type Session,
@@ -23,7 +23,7 @@ import { NO_SERVICE } from '@trunkline/proto/internal/header-values';
 import { guardedLog } from '@trunkline/proto/internal/thrown';
 import { type CallHandler, callHandler } from './call.js';
 import { Cleanups } from './cleanups.js';
-import type { TableHandler } from './provided-table.js';
+import type { LenientSubscription, LenientTable } from './lenient-handlers.js';
 import { ProviderSession, type ProviderSide, type Reply } from './provider-session.js';
 import type { PublishMessage } from './publish-many.js';
 import { knownToPublish, type PublishOptions } from './publish-options.js';
@@ -70,22 +70,22 @@ export interface ProviderEvents {
 /** Options of the `Provider` constructor. */
 export interface ProviderOptions {
   /** Logger for unhandled events. Default: no logging. */
-  readonly log?: Log | undefined;
+  readonly log?: Log;
   /**
    * Time after the end of a subscription for which the request's next handler waits for the old one to stop, in
    * milliseconds, or `Infinity`. If the option is set, the stream is stale meanwhile. Default: 4000.
    */
   readonly cleanupTimeoutMs?: number | undefined;
   /** Called when the provider closes, to release resources that only this provider uses. */
-  readonly dispose?: (() => Promise<void>) | undefined;
+  readonly dispose?: () => Promise<void>;
 }
 
 /** Options of `provider.host()`. */
 export interface HostOptions {
   /** Maximum number of connected dispatchers. Default: 64. */
-  readonly maxSessions?: number | undefined;
+  readonly maxSessions?: number;
   /** Authenticates a dispatcher. Returns an error to reject its HELLO, or undefined to accept it. */
-  readonly authenticate?: ((hello: payload.Hello) => TrunklineError | undefined) | undefined;
+  readonly authenticate?: (hello: payload.Hello) => TrunklineError | undefined;
 }
 
 /** Follows the sessions of a provider that runs built-in sources (PROTOCOL.md §30.1). */
@@ -153,7 +153,7 @@ export class Provider implements AsyncDisposable {
   private closing: Promise<void> | undefined = undefined;
 
   /** Creates a provider without a connection. Most applications call `connect` or `bind` instead. */
-  constructor(options: ProviderOptions = {}) {
+  constructor(options: Lenient<ProviderOptions> = {}) {
     this.log = guardedLog(options.log ?? silentLog);
     this.publishing = new Publishing(this.log);
     if (options.dispose !== undefined) this.disposals.push(options.dispose);
@@ -185,7 +185,7 @@ export class Provider implements AsyncDisposable {
    * @throws TrunklineError HANDLER_EXISTS if the codes duplicate or partly overlap another registration, OPTION_INVALID
    * or CLOSED.
    */
-  provide(codes: Codes, handler: Handler): Provided {
+  provide(codes: Codes, handler: (subscription: LenientSubscription) => unknown): Provided {
     return this.addRegistration(codes, handler, false);
   }
 
@@ -202,7 +202,7 @@ export class Provider implements AsyncDisposable {
    * with `set` and `delete`.
    * @throws TrunklineError HANDLER_EXISTS, OPTION_INVALID or CLOSED.
    */
-  provideTable(codes: Codes, handler: TableHandler): Provided {
+  provideTable(codes: Codes, handler: (table: LenientTable) => unknown): Provided {
     return this.addRegistration(codes, tableHandler(handler), true);
   }
 
@@ -266,7 +266,7 @@ export class Provider implements AsyncDisposable {
    * - LIMIT_EXCEEDED: not sent, because 65,536 messages or 64 MiB are unconfirmed. Await `drained()` first.
    * - META_INVALID, BODY_INVALID, OPTION_INVALID, CLOSED: not sent.
    */
-  publish(code: number, body?: unknown, options: PublishOptions = {}): Promise<number> {
+  publish(code: number, body?: unknown, options: Lenient<PublishOptions> = {}): Promise<number> {
     try {
       this.assertPublishing();
       knownToPublish.check(options, this.log);
@@ -288,8 +288,8 @@ export class Provider implements AsyncDisposable {
    */
   async publishMany(
     code: number,
-    messages: readonly PublishMessage[],
-    options: PublishOptions = {},
+    messages: readonly Lenient<PublishMessage>[],
+    options: Lenient<PublishOptions> = {},
   ): Promise<number[]> {
     this.assertPublishing();
     knownToPublish.check(options, this.log);
@@ -326,7 +326,7 @@ export class Provider implements AsyncDisposable {
    * @param type Message type, 128..255.
    * @throws TrunklineError OPTION_INVALID, BODY_INVALID, META_INVALID or MESSAGE_TOO_LARGE.
    */
-  send(type: number, code: number, body?: unknown, meta: Optional<Meta> = {}): boolean {
+  send(type: number, code: number, body?: unknown, meta: Lenient<Partial<Meta>> = {}): boolean {
     integer('type', type, FIRST_APPLICATION_TYPE, 255);
     integer('code', code, 0, 0xffffffff);
     const about = { code, line: 0, generation: 0 };
@@ -431,7 +431,7 @@ export class Provider implements AsyncDisposable {
    * Creates a session host that accepts connections from dispatchers. Pass the host to a transport's `listen`. It
    * closes with the provider.
    */
-  host(context: SessionContext, options: HostOptions = {}): SessionHost {
+  host(context: SessionContext, options: Lenient<HostOptions> = {}): SessionHost {
     if (this.state === 'closed') throw new TrunklineError('CLOSED', 'the provider is closed');
     this.publishing.use(context);
     const named = (nonce: Uint8Array) => [...host.all()].find((session) => sameBytes(session.nonce, nonce));

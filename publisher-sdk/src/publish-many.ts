@@ -1,13 +1,13 @@
-import { type Meta, type Optional, TrunklineError } from '@trunkline/proto';
+import { type Lenient, type Meta, TrunklineError } from '@trunkline/proto';
 import { textOf } from '@trunkline/proto/internal/thrown';
 import type { UnconfirmedPublish } from './publish-backlog.js';
 
 /** One message passed to `provider.publishMany()`: a body and its metadata. */
-export interface PublishMessage extends Optional<Meta> {
+export interface PublishMessage extends Partial<Meta> {
   /** Undefined (empty), bytes, a string (sent as UTF-8) or any other value (sent as JSON). */
   readonly body?: unknown;
   /** Marks a string or byte body as already encoded JSON. Default: false. */
-  readonly json?: boolean | undefined;
+  readonly json?: boolean;
 }
 
 /** Thrown by `publishMany` when some messages were not confirmed. `code` and `cause` describe the first failure. */
@@ -30,7 +30,7 @@ export class PublishManyError extends TrunklineError {
  * @throws TrunklineError if the message is invalid or too large.
  */
 type Take = (
-  message: PublishMessage,
+  message: Lenient<PublishMessage>,
   stored: (sequence: number) => void,
   failed: (error: TrunklineError) => void,
 ) => UnconfirmedPublish;
@@ -48,7 +48,7 @@ export class Batch {
   private reject: (error: TrunklineError) => void = () => {};
 
   constructor(
-    private readonly messages: readonly PublishMessage[],
+    private readonly messages: readonly Lenient<PublishMessage>[],
     /**
      * Deadline for this `publishMany` call's messages to enter the publish backlog. Messages that are still waiting
      * then time out.

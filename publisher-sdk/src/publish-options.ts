@@ -1,21 +1,21 @@
 import {
   integer,
   KnownOptions,
+  type Lenient,
   MAX_DELAY,
   MAX_MESSAGE_ID,
   type Meta,
-  type Optional,
   TrunklineError,
 } from '@trunkline/proto';
 
 /** Metadata and options for `provider.publish()` and `provider.publishMany()`. */
-export interface PublishOptions extends Optional<Meta> {
+export interface PublishOptions extends Partial<Meta> {
   /** Marks a string or byte body as already encoded JSON, which is sent unchanged. Default: false. */
-  readonly json?: boolean | undefined;
+  readonly json?: boolean;
   /** Timeout for the confirmation, in milliseconds (1..2^31-1). Default: 300,000 (5 minutes). */
-  readonly timeoutMs?: number | undefined;
+  readonly timeoutMs?: number;
   /** Aborting this signal rejects the publish with ABORTED. A message that was already sent may still be stored. */
-  readonly signal?: AbortSignal | undefined;
+  readonly signal?: AbortSignal;
 }
 
 const messageOptions = {
@@ -35,18 +35,15 @@ export const knownToPublish = new KnownOptions<PublishOptions>('publish', {
   signal: true,
 });
 
-export const knownInMessage = new KnownOptions<Optional<Meta> & { body?: unknown; json?: boolean | undefined }>(
-  'publishMany',
-  {
-    ...messageOptions,
-    body: true,
-  },
-);
+export const knownInMessage = new KnownOptions<Partial<Meta> & { body?: unknown; json?: boolean }>('publishMany', {
+  ...messageOptions,
+  body: true,
+});
 
 const DEFAULT_TIMEOUT = 300_000;
 
 /** @throws TrunklineError OPTION_INVALID */
-export function timeoutOf({ timeoutMs = DEFAULT_TIMEOUT }: PublishOptions): number {
+export function timeoutOf({ timeoutMs = DEFAULT_TIMEOUT }: Lenient<PublishOptions>): number {
   return integer('timeoutMs', timeoutMs, 1, MAX_DELAY);
 }
 
@@ -54,7 +51,7 @@ export function timeoutOf({ timeoutMs = DEFAULT_TIMEOUT }: PublishOptions): numb
  * Returns whether a message has an ID. An invalid ID is an error, because ignoring it would disable deduplication.
  * @throws TrunklineError META_INVALID
  */
-export function hasId({ id }: Optional<Meta>): boolean {
+export function hasId({ id }: Lenient<Partial<Meta>>): boolean {
   if (id === undefined) return false;
   if (typeof id === 'string' && id !== '' && id.length <= MAX_MESSAGE_ID) return true;
   throw new TrunklineError('META_INVALID', `id must be a string of 1 to ${MAX_MESSAGE_ID} characters`);

@@ -3,12 +3,12 @@ import {
   HEADER_BYTES,
   integer,
   knownCode,
+  type Lenient,
   type Log,
   MessageEncoder,
   type Meta,
   nextPublisher,
   OFFSET,
-  type Optional,
   onAbort,
   payload,
   readU32,
@@ -72,7 +72,7 @@ export class Publishing {
    * @throws TrunklineError OPTION_INVALID, META_INVALID, BODY_INVALID, MESSAGE_TOO_LARGE or LIMIT_EXCEEDED. The message
    * was not sent.
    */
-  publish(code: number, body: unknown, options: PublishOptions = {}): Promise<number> {
+  publish(code: number, body: unknown, options: Lenient<PublishOptions> = {}): Promise<number> {
     const timeout = timeoutOf(options);
     const { signal } = options;
     checkSignal(signal);
@@ -101,7 +101,11 @@ export class Publishing {
    * Validates all messages before sending any, then publishes them as capacity becomes available.
    * @throws TrunklineError The same errors as `publish`, or PublishManyError if some messages were not confirmed.
    */
-  publishMany(code: number, messages: readonly PublishMessage[], options: PublishOptions = {}): Promise<number[]> {
+  publishMany(
+    code: number,
+    messages: readonly Lenient<PublishMessage>[],
+    options: Lenient<PublishOptions> = {},
+  ): Promise<number[]> {
     const timeout = timeoutOf(options);
     const { signal } = options;
     checkSignal(signal);
@@ -208,7 +212,7 @@ export class Publishing {
   private add(
     code: number,
     body: unknown,
-    meta: PublishOptions,
+    meta: Lenient<PublishOptions>,
     timeout: number,
     stored: (sequence: number) => void,
     failed: (error: TrunklineError) => void,
@@ -220,7 +224,7 @@ export class Publishing {
   private take(
     code: number,
     body: unknown,
-    meta: Optional<Meta> & { readonly json?: boolean | undefined },
+    meta: Lenient<Partial<Meta>> & { readonly json?: boolean | undefined },
     deadline: number,
     stored: (sequence: number) => void,
     failed: (error: TrunklineError) => void,

@@ -1,4 +1,4 @@
-import { MessageEncoder, sameBytes, silentLog, Timer, type Timers } from '@trunkline/proto';
+import { type Lenient, MessageEncoder, sameBytes, silentLog, Timer, type Timers } from '@trunkline/proto';
 import type { RespondOptions } from './subscription.js';
 
 /** Time after which a refused response that nothing waits for counts as lost, in milliseconds. */
@@ -39,7 +39,7 @@ export class Refusals {
   ) {}
 
   /** @param retried The result of `responding` for this response. */
-  refused(body: unknown, options: RespondOptions, retried: Refused | undefined): void {
+  refused(body: unknown, options: Lenient<RespondOptions>, retried: Refused | undefined): void {
     this.last = retried ?? { key: options.key ?? '', bytes: this.isLost ? undefined : encode(body, options)?.slice() };
     this.isPending = true;
     this.touch();
@@ -54,7 +54,7 @@ export class Refusals {
   }
 
   /** Called before every response while `isPending` is true. Returns the latest refusal if the response repeats it. */
-  responding(body: unknown, options: RespondOptions): Refused | undefined {
+  responding(body: unknown, options: Lenient<RespondOptions>): Refused | undefined {
     const { last, awaited } = this;
     this.last = undefined;
     const key = options.key ?? '';
@@ -103,7 +103,7 @@ let encoder: MessageEncoder | undefined;
 const scratch = new Uint8Array(16 * 1024);
 
 /** Returns the metadata and body of a response, which are valid until the next call. */
-function encode(body: unknown, options: RespondOptions): Uint8Array | undefined {
+function encode(body: unknown, options: Lenient<RespondOptions>): Uint8Array | undefined {
   try {
     encoder ??= new MessageEncoder();
     const length = encoder.encode(body, options, silentLog);

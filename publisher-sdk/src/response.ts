@@ -1,3 +1,4 @@
+import type { Lenient } from '@trunkline/proto';
 import type { RespondOptions } from './subscription.js';
 
 /** A body with its metadata, which a handler can yield or return. Create it with `response`. */
@@ -10,16 +11,19 @@ export interface StreamResponse<Body = unknown> {
 }
 
 /** Returns a tombstone, which deletes the key that `options` names. */
-export function response(body: undefined, options: RespondOptions & { readonly removed: true }): StreamResponse<never>;
+export function response(
+  body: undefined,
+  options: Lenient<RespondOptions> & { readonly removed: true },
+): StreamResponse<never>;
 /** Marks a string or byte body as JSON that is already encoded. */
 export function response(
   body: string | Uint8Array,
-  options: RespondOptions & { readonly json: true },
+  options: Lenient<RespondOptions> & { readonly json: true },
 ): StreamResponse<never>;
 /** Attaches a key, a tag or other options of `subscription.respond` to a body that a handler yields or returns. */
-export function response<Body>(body: Body, options: RespondOptions): StreamResponse<Body>;
-export function response(body: unknown, options: RespondOptions = {}): StreamResponse {
-  return { [Symbol.toStringTag]: 'TrunklineResponse', body, options };
+export function response<Body>(body: Body, options: Lenient<RespondOptions>): StreamResponse<Body>;
+export function response(body: unknown, options: Lenient<RespondOptions> = {}): StreamResponse {
+  return { [Symbol.toStringTag]: 'TrunklineResponse', body, options } as StreamResponse;
 }
 
 /** Compares the tag instead of a class, because a process can hold several copies of the SDK. */

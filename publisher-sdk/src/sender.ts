@@ -1,4 +1,4 @@
-import { Flag, type Header, singleMessage, type TrunklineError, Type } from '@trunkline/proto';
+import { Flag, type Header, type Lenient, singleMessage, type TrunklineError, Type } from '@trunkline/proto';
 import { Backlog } from './backlogs.js';
 import { type Deferred, deferred } from './deferred.js';
 import type { ProviderSession } from './provider-session.js';
@@ -48,7 +48,7 @@ export class Sender implements RefusalEvents {
    * Sends, buffers or refuses a response of the handler.
    * @param isFirst The first response is never refused, so that a gap before it can only be the source's.
    */
-  respond(flags: number, body: unknown, options: RespondOptions, isFirst: boolean): boolean {
+  respond(flags: number, body: unknown, options: Lenient<RespondOptions>, isFirst: boolean): boolean {
     const { peer, refusals } = this;
     const retried = refusals.isPending ? refusals.responding(body, options) : undefined;
     const hasCredit = this.backlog === undefined && peer.hasCredit();

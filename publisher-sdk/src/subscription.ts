@@ -1,4 +1,4 @@
-import type { ErrorCode, Meta, Optional } from '@trunkline/proto';
+import type { ErrorCode, Meta } from '@trunkline/proto';
 
 /**
  * Serves one distinct request, that is, one combination of service code and params. The value that the handler
@@ -20,28 +20,28 @@ import type { ErrorCode, Meta, Optional } from '@trunkline/proto';
 export type Handler = (subscription: Subscription) => unknown;
 
 /** Metadata and options for `subscription.respond()`. */
-export interface RespondOptions extends Optional<Omit<Meta, 'id'>> {
+export interface RespondOptions extends Partial<Omit<Meta, 'id'>> {
   /** Completes the stream with this response. Default: false. */
-  readonly final?: boolean | undefined;
+  readonly final?: boolean;
   /** Marks a string or byte body as already encoded JSON, which is sent unchanged. Default: false. */
-  readonly json?: boolean | undefined;
+  readonly json?: boolean;
   /** Deletes the response's key (a tombstone), so that later subscribers get no value for the key. Default: false. */
-  readonly removed?: boolean | undefined;
+  readonly removed?: boolean;
 }
 
 /** Options of `subscription.end()`. */
 export interface EndOptions {
   /** Code that subscribers receive. Default: EXITED if `exit` is set, otherwise COMPLETED. */
-  readonly code?: ErrorCode | undefined;
+  readonly code?: ErrorCode;
   /** Human-readable reason that subscribers receive. Default: the description of the code. */
-  readonly message?: string | undefined;
+  readonly message?: string;
   /** Exit code of the command that produced the stream, as a 32-bit integer. */
-  readonly exit?: number | undefined;
+  readonly exit?: number;
   /**
    * Whether the same request may succeed later. If the service has the option `retry`, the dispatcher requests the
    * stream again and subscribers stay. Default: false.
    */
-  readonly retryable?: boolean | undefined;
+  readonly retryable?: boolean;
 }
 
 /**

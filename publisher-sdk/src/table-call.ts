@@ -3,6 +3,7 @@ import {
   Flag,
   isThenable,
   keepUnproxied,
+  type Lenient,
   paramsKey,
   shown,
   Timer,
@@ -21,7 +22,7 @@ const REFUSALS: readonly ErrorCode[] = ['REFUSED', 'PARAMS_INVALID', 'FORBIDDEN'
 /** Bytes of rows that are encoded per event-loop turn. A large table would otherwise stop the session's heartbeats. */
 const SLICE_BYTES = 512 * 1024;
 
-type KeyOf = (row: never) => RowKey | (RowOptions & { readonly key: RowKey });
+type KeyOf = (row: never) => RowKey | (Lenient<RowOptions> & { readonly key: RowKey });
 
 /** Adapts the handler of a table to a subscription. */
 export function tableHandler(handler: TableHandler): Handler {
@@ -87,7 +88,7 @@ class TableCall implements ProvidedTable {
     return replaced;
   };
 
-  readonly set = (key: RowKey, row: unknown, options?: RowOptions): void =>
+  readonly set = (key: RowKey, row: unknown, options?: Lenient<RowOptions>): void =>
     this.#change(key, (name) => this.#encode(name, row, options));
 
   readonly delete = (key: RowKey): void => this.#change(key, () => ABSENT);
@@ -145,7 +146,7 @@ class TableCall implements ProvidedTable {
 
   /** Returns the index of the first item that is left. */
   #encodeSlice(items: readonly unknown[], first: number, keyOf: KeyOf | undefined, rows: TableRows): number {
-    const add = (key: unknown, row: unknown, options?: RowOptions) => {
+    const add = (key: unknown, row: unknown, options?: Lenient<RowOptions>) => {
       const name = keyText(key);
       rows.put(name, this.#encode(name, row, options));
     };
@@ -166,7 +167,7 @@ class TableCall implements ProvidedTable {
     return next;
   }
 
-  #encode(key: string, row: unknown, options: RowOptions | undefined): EncodedRow {
+  #encode(key: string, row: unknown, options: Lenient<RowOptions> | undefined): EncodedRow {
     const subscription = this.#subscription;
     const flags = options?.json === true ? Flag.JSON : 0;
     return paramsKey(subscription.peer.encodeResponse(subscription, flags, row, { ...options, key }));

@@ -1,12 +1,12 @@
-import type { BodyOf, CodeOf, ParamsOf, ServiceTypes } from '@trunkline/proto';
+import type { BodyOf, CodeOf, Lenient, ParamsOf, ServiceTypes } from '@trunkline/proto';
 import type { CallHandler, ProvidedCall } from './call.js';
-import type { TableHandler } from './provided-table.js';
+import type { LenientSubscription, LenientTable, LenientTypedSubscription } from './lenient-handlers.js';
 import type { Provided, Provider } from './provider.js';
 import type { PublishMessage } from './publish-many.js';
 import type { PublishOptions } from './publish-options.js';
 import type { Codes } from './registrations.js';
 import type { StreamResponse } from './response.js';
-import type { Handler, RespondOptions, Subscription } from './subscription.js';
+import type { RespondOptions, Subscription } from './subscription.js';
 
 /** A body that is JSON text already, which the option `json` marks. */
 type Encoded = string | Uint8Array;
@@ -36,6 +36,10 @@ export type TypedHandler<Params, Body> = (
   subscription: TypedSubscription<Params, Body>,
 ) => Result<Body> | PromiseLike<Result<Body>>;
 
+type LenientHandler<Params, Body> = (
+  subscription: LenientTypedSubscription<Params, Body>,
+) => ReturnType<TypedHandler<Params, Body>>;
+
 /** Callers receive what the handler returns, so it may return nothing only if `Body` includes undefined. */
 type Answer<Body> = Sent<Body> | (undefined extends Body ? Nothing : never);
 
@@ -48,7 +52,7 @@ export type TypedCallHandler<Params, Body> = (call: ProvidedCall<Params>) => Ans
  */
 type Resolved<Code extends number, Type> = Record<Code, Type>[Code];
 
-type TypedPublishMessage<Body> = Omit<PublishMessage, 'body'> &
+type TypedPublishMessage<Body> = Lenient<Omit<PublishMessage, 'body'>> &
   ({ readonly body: Body } | { readonly body: Encoded; readonly json: true });
 
 /**
@@ -57,30 +61,34 @@ type TypedPublishMessage<Body> = Omit<PublishMessage, 'body'> &
  */
 export interface TypedProvider<Services extends ServiceTypes<Services>> extends Provider {
   /** A range may contain services of different types, so its handler is untyped. */
-  provide(codes: Exclude<Codes, number>, handler: Handler): Provided;
+  provide(codes: Exclude<Codes, number>, handler: (subscription: LenientSubscription) => unknown): Provided;
   provide<Code extends CodeOf<Services>>(
     code: Code,
-    handler: Resolved<Code, TypedHandler<ParamsOf<Services[Code]>, BodyOf<Services[Code]>>>,
+    handler: Resolved<Code, LenientHandler<ParamsOf<Services[Code]>, BodyOf<Services[Code]>>>,
   ): Provided;
   provideCall(codes: Exclude<Codes, number>, handler: CallHandler): Provided;
   provideCall<Code extends CodeOf<Services>>(
     code: Code,
     handler: Resolved<Code, TypedCallHandler<ParamsOf<Services[Code]>, BodyOf<Services[Code]>>>,
   ): Provided;
-  provideTable(codes: Exclude<Codes, number>, handler: TableHandler): Provided;
+  provideTable(codes: Exclude<Codes, number>, handler: (table: LenientTable) => unknown): Provided;
   provideTable<Code extends CodeOf<Services>>(
     code: Code,
-    handler: TableHandler<ParamsOf<Services[Code]>, BodyOf<Services[Code]>>,
+    handler: (table: LenientTable<ParamsOf<Services[Code]>, BodyOf<Services[Code]>>) => unknown,
   ): Provided;
-  publish(code: CodeOf<Services>, body: Encoded, options: PublishOptions & { readonly json: true }): Promise<number>;
+  publish(
+    code: CodeOf<Services>,
+    body: Encoded,
+    options: Lenient<PublishOptions> & { readonly json: true },
+  ): Promise<number>;
   publish<Code extends CodeOf<Services>>(
     code: Code,
     body: BodyOf<Services[Code]>,
-    options?: PublishOptions,
+    options?: Lenient<PublishOptions>,
   ): Promise<number>;
   publishMany<Code extends CodeOf<Services>>(
     code: Code,
     messages: readonly TypedPublishMessage<BodyOf<Services[Code]>>[],
-    options?: PublishOptions,
+    options?: Lenient<PublishOptions>,
   ): Promise<number[]>;
 }

@@ -1,5 +1,5 @@
 // Entry point for browsers and bundlers. It has the same exports as `index.ts` and imports no Node.js module.
-export { type ErrorCode, TrunklineError } from '@trunkline/proto';
+export { type ErrorCode, type Lenient, TrunklineError } from '@trunkline/proto';
 export {
   type ConnectCurve,
   type ConnectOptions,
@@ -56,7 +56,7 @@ export {
   type TypedSubscription,
 } from './core.js';
 
-import type { Opened, ServiceTypes } from '@trunkline/proto';
+import type { Lenient, Opened, ServiceTypes } from '@trunkline/proto';
 import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } from '@trunkline/proto/browser';
 import type { Client } from './client.js';
 import { openClient } from './open-client.js';
@@ -73,8 +73,8 @@ import type { TypedClient } from './typed-client.js';
  */
 export function connect<Services extends ServiceTypes<Services> = never, Target extends ConnectTarget = never>(
   target: Target | ConnectTarget,
-  options?: ConnectOptions,
+  options?: Lenient<ConnectOptions>,
 ): Promise<Opened<Services, Target, TypedClient<Services>, Client>>;
-export async function connect(target: ConnectTarget, options: ConnectOptions = {}): Promise<Client> {
+export async function connect(target: ConnectTarget, options: Lenient<ConnectOptions> = {}): Promise<Client> {
   return openClient(openConnection(target, options), options, options.log ?? consoleLog);
 }

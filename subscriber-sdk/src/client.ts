@@ -4,10 +4,10 @@ import {
   FIRST_APPLICATION_TYPE,
   integer,
   keepUnproxied,
+  type Lenient,
   type Log,
   type Meta,
   OFFSET,
-  type Optional,
   onAbort,
   type Role,
   readU32,
@@ -68,7 +68,7 @@ export interface ClientEvents {
 /** Options of the `Client` constructor. */
 export interface ClientOptions {
   /** Logger for state changes and unhandled events. Default: no logging. */
-  readonly log?: Log | undefined;
+  readonly log?: Log;
 }
 
 export let logOf: (client: Client) => Log;
@@ -78,7 +78,7 @@ export let latestOf: <Value>(
   client: Client,
   code: number,
   params: unknown,
-  options: TableOptions<Value>,
+  options: Lenient<TableOptions<Value>>,
 ) => Table<Value>;
 
 const clients = new WeakMap<Connection, Client>();
@@ -115,7 +115,7 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
   constructor(
     /** The client's connection. Pass it to `connect` of the publisher SDK to provide services over it too. */
     readonly connection: Connection,
-    options: ClientOptions = {},
+    options: Lenient<ClientOptions> = {},
   ) {
     super(guardedLog(options.log ?? silentLog));
     if (connection.state === 'closed')
@@ -175,14 +175,14 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
    * @param handler Called for each message. Without a handler, use a `message` listener or a `for await` loop.
    * @throws TrunklineError CLOSED, OPTION_INVALID, PARAMS_INVALID or ABORTED.
    */
-  subscribe(code: number, options: SubscribeOptions = {}, handler?: MessageHandler): Subscription {
+  subscribe(code: number, options: Lenient<SubscribeOptions> = {}, handler?: MessageHandler): Subscription {
     this.#assertOpen();
     return this.#subscribe(code, options, handler);
   }
 
   #subscribe(
     code: number,
-    options: SubscribeOptions,
+    options: Lenient<SubscribeOptions>,
     handler: MessageHandler | undefined,
     isTable = false,
   ): Subscription {
@@ -206,7 +206,7 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
    * @param params Parameters for the provider: bytes or any JSON value.
    * @throws TrunklineError CLOSED, OPTION_INVALID, PARAMS_INVALID or ABORTED.
    */
-  table<Value = unknown>(code: number, params?: unknown, options: TableOptions<Value> = {}): Table<Value> {
+  table<Value = unknown>(code: number, params?: unknown, options: Lenient<TableOptions<Value>> = {}): Table<Value> {
     return this.#openTable(code, params, options, false);
   }
 
@@ -215,7 +215,12 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
     latestOf = (client, code, params, options) => client.#openTable(code, params, options, true);
   }
 
-  #openTable<Value>(code: number, params: unknown, options: TableOptions<Value>, isLatestOnly: boolean): Table<Value> {
+  #openTable<Value>(
+    code: number,
+    params: unknown,
+    options: Lenient<TableOptions<Value>>,
+    isLatestOnly: boolean,
+  ): Table<Value> {
     this.#assertOpen();
     const [settings, terms] = tableFields(params, options, this.log);
     const table: Table<Value> = new Table(code, params, settings, {
@@ -245,7 +250,7 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
    * @param handler Called for each message. Without a handler, read the consumer with a `for await` loop.
    * @throws TrunklineError CLOSED, OPTION_INVALID or ABORTED.
    */
-  consume(code: number, options: ConsumeOptions = {}, handler?: QueueHandler): Consumer {
+  consume(code: number, options: Lenient<ConsumeOptions> = {}, handler?: QueueHandler): Consumer {
     this.#assertOpen();
     if (handler !== undefined && typeof handler !== 'function') {
       throw new TrunklineError('OPTION_INVALID', 'the handler must be a function');
@@ -268,7 +273,7 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
    * @throws TrunklineError TIMEOUT, ABORTED, CLOSED, OPTION_INVALID, PARAMS_INVALID, or the error with which the
    * request was refused or the stream ended.
    */
-  request(code: number, options: RequestOptions = {}): Promise<Message> {
+  request(code: number, options: Lenient<RequestOptions> = {}): Promise<Message> {
     // An async function would delay every answer by two more promises.
     try {
       this.#assertOpen();
@@ -283,7 +288,7 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
    * Subscribes on behalf of a task object and routes messages and events to the task's methods.
    * @throws TrunklineError CLOSED, OPTION_INVALID, PARAMS_INVALID or ABORTED.
    */
-  run(task: Task): Subscription {
+  run(task: Lenient<Task>): Subscription {
     this.#assertOpen();
     if (typeof task?.onMessage !== 'function')
       throw new TrunklineError('OPTION_INVALID', 'a task must have an onMessage method');
@@ -305,8 +310,8 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
     type: number,
     code: number,
     body?: unknown,
-    meta?: Optional<Meta>,
-    options: { readonly signal?: AbortSignal | undefined } = {},
+    meta?: Lenient<Partial<Meta>>,
+    options: Lenient<{ readonly signal?: AbortSignal }> = {},
   ): Promise<void> {
     this.#assertOpen();
     integer('type', type, FIRST_APPLICATION_TYPE, 255);

@@ -1,4 +1,4 @@
-import type { Opened, ServiceTypes } from '@trunkline/proto';
+import type { Lenient, Opened, ServiceTypes } from '@trunkline/proto';
 import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } from '@trunkline/proto/connect';
 import type { Client } from './client.js';
 import { openClient } from './open-client.js';
@@ -15,8 +15,8 @@ import type { TypedClient } from './typed-client.js';
  */
 export function connect<Services extends ServiceTypes<Services> = never, Target extends ConnectTarget = never>(
   target: Target | ConnectTarget,
-  options?: ConnectOptions,
+  options?: Lenient<ConnectOptions>,
 ): Promise<Opened<Services, Target, TypedClient<Services>, Client>>;
-export async function connect(target: ConnectTarget, options: ConnectOptions = {}): Promise<Client> {
+export async function connect(target: ConnectTarget, options: Lenient<ConnectOptions> = {}): Promise<Client> {
   return openClient(openConnection(target, options), options, options.log ?? consoleLog);
 }

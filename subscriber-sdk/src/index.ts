@@ -1,4 +1,4 @@
-export { type ErrorCode, TrunklineError } from '@trunkline/proto';
+export { type ErrorCode, type Lenient, TrunklineError } from '@trunkline/proto';
 export {
   type ConnectCurve,
   type ConnectOptions,

@@ -3,6 +3,7 @@ import {
   encodeParams,
   integer,
   KnownOptions,
+  type Lenient,
   type Log,
   packParams,
   TrunklineError,
@@ -17,7 +18,7 @@ import type { Message } from './message.js';
  * - `'live'`: live responses only.
  * - `{ after, epoch }`: resume after the `sequence` and `epoch` of an earlier subscription.
  */
-export type StartOption = 'kept' | 'live' | { readonly after: number; readonly epoch?: Uint8Array | undefined };
+export type StartOption = 'kept' | 'live' | { readonly after: number; readonly epoch?: Uint8Array };
 
 /** Options of `client.subscribe()`. */
 export interface SubscribeOptions {
@@ -30,36 +31,36 @@ export interface SubscribeOptions {
    * CEL filter expression over `tag`, `key`, `attrs` and `body`, evaluated by the dispatcher. A blank string means no
    * filter.
    */
-  readonly filter?: string | undefined;
+  readonly filter?: string;
   /**
    * Whether a response that fails the filter removes its key, if the subscriber may hold an earlier value of the key.
    * The subscriber then receives a tombstone. This also applies to the filter of the client's role. Default: false.
    */
-  readonly removals?: boolean | undefined;
+  readonly removals?: boolean;
   /** @internal Marks a request without delivery options as a call, for which a shutdown of the dispatcher waits. */
-  readonly call?: boolean | Pick<RequestOptions, 'execution'> | undefined;
+  readonly call?: boolean | Pick<RequestOptions, 'execution'>;
   /** @internal Marks the request of a table, which needs only the latest value of each key. */
-  readonly state?: boolean | undefined;
+  readonly state?: boolean;
   /**
    * Name of the return handler, the dispatcher's strategy for distributing responses to subscribers. Default: the first
    * return handler in the service's configuration.
    */
-  readonly return?: string | undefined;
+  readonly return?: string;
   /**
    * Name of a group of subscribers that divide the responses among themselves. It applies only if the `return` option
    * selects a strategy that uses groups.
    */
-  readonly group?: string | undefined;
+  readonly group?: string;
   /**
    * Maximum number of messages per second for each key. It applies only with `return: 'latest'`. Default: the service's
    * `latestRate`.
    */
-  readonly rate?: number | undefined;
+  readonly rate?: number;
   /**
    * Start position. Default: `'kept'`. After a reconnect, the subscription resumes after the last response it received,
    * unless the start position is `'live'`.
    */
-  readonly start?: StartOption | undefined;
+  readonly start?: StartOption;
   /**
    * Policy when this subscriber falls behind. Default: the first policy that the service lists.
    * - `dropOldest`: drop the oldest pending responses and report a gap.
@@ -67,23 +68,23 @@ export interface SubscribeOptions {
    * - `disconnect`: end the session with SLOW_CONSUMER.
    * - `block`: apply backpressure to the provider.
    */
-  readonly overflow?: 'dropOldest' | 'latest' | 'disconnect' | 'block' | undefined;
+  readonly overflow?: 'dropOldest' | 'latest' | 'disconnect' | 'block';
   /** Whether the next message waits until the promise returned by the handler has settled. Default: true. */
-  readonly ordered?: boolean | undefined;
+  readonly ordered?: boolean;
   /** Aborting this signal ends the subscription with ABORTED. */
-  readonly signal?: AbortSignal | undefined;
+  readonly signal?: AbortSignal;
 }
 
 /** Options of `client.table()`. */
 export interface TableOptions<Value = unknown> extends Pick<SubscribeOptions, 'filter' | 'overflow'> {
   /** Converts a response to the value of its key. Default: `message.json()`. */
-  readonly decode?: ((message: Message) => Value) | undefined;
+  readonly decode?: (message: Message) => Value;
   /** Maximum number of updates per second for each key. The service must allow `return: 'latest'`. Default: no limit. */
-  readonly rate?: number | undefined;
+  readonly rate?: number;
   /** Maximum number of keys. A table that exceeds it ends with LIMIT_EXCEEDED. Default: 1,000,000. */
-  readonly maxKeys?: number | undefined;
+  readonly maxKeys?: number;
   /** Aborting this signal closes the table. */
-  readonly signal?: AbortSignal | undefined;
+  readonly signal?: AbortSignal;
 }
 
 /** Validated options of a table, with defaults applied. */
@@ -111,7 +112,7 @@ const MAX_KEYS = 2 ** 24 - 1;
  */
 export function tableFields<Value>(
   params: unknown,
-  options: TableOptions<Value>,
+  options: Lenient<TableOptions<Value>>,
   log: Log,
 ): [TableSettings<Value>, SubscribeOptions] {
   checkObject(options);
@@ -147,26 +148,26 @@ export interface ConsumeOptions {
    * Name of the consumer group, whose members share the queue's messages. Default: a private group that ends with the
    * session.
    */
-  readonly group?: string | undefined;
+  readonly group?: string;
   /**
    * CEL filter expression over `tag`, `key`, `attrs` and `body`. All members of a consumer group must use the same
    * filter.
    */
-  readonly filter?: string | undefined;
+  readonly filter?: string;
   /** Maximum number of unacknowledged messages for this consumer (prefetch), 1..65536. Default: 256, or `concurrency` if higher. */
-  readonly window?: number | undefined;
+  readonly window?: number;
   /** Start position if the consumer group is new. Default: `'earliest'` with a group, `'latest'` without one. */
-  readonly start?: 'earliest' | 'latest' | { readonly after: number } | undefined;
+  readonly start?: 'earliest' | 'latest' | { readonly after: number };
   /**
    * Acknowledgement mode. In both modes, a handler that throws rejects the message. Default: `'auto'`.
    * - `auto`: a message is acknowledged when the handler returns or the loop continues.
    * - `manual`: the application calls `message.ack()` or `message.nack()`.
    */
-  readonly ack?: 'manual' | 'auto' | undefined;
+  readonly ack?: 'manual' | 'auto';
   /** Maximum number of messages that the handler processes concurrently, 1..65536. Default: 1. */
-  readonly concurrency?: number | undefined;
+  readonly concurrency?: number;
   /** Aborting this signal closes the consumer. */
-  readonly signal?: AbortSignal | undefined;
+  readonly signal?: AbortSignal;
 }
 
 const knownToSubscribe = new KnownOptions<SubscribeOptions>('subscribe', {
@@ -211,7 +212,12 @@ const DEFAULT_WINDOW = 256;
  * Validates the options of `consume` and applies defaults.
  * @throws TrunklineError OPTION_INVALID or ABORTED.
  */
-export function consumeFields(code: number, options: ConsumeOptions, hasHandler: boolean, log: Log): ConsumeFields {
+export function consumeFields(
+  code: number,
+  options: Lenient<ConsumeOptions>,
+  hasHandler: boolean,
+  log: Log,
+): ConsumeFields {
   integer('code', code, 1, MAX_U32);
   checkObject(options, true);
   knownToConsume.check(options, log);
@@ -255,16 +261,16 @@ export interface RequestOptions {
    * A key of 1 to 256 characters. Concurrent calls with equal params share a run of the handler only if their keys are
    * equal too, so a unique key opts out of sharing. The key is not stored, and a service with `cache` ignores it.
    */
-  readonly execution?: string | undefined;
+  readonly execution?: string;
   /**
    * A W3C trace context, which the handler receives if this call starts its run. It affects neither sharing nor
    * caching. Invalid values, and values of more than 512 characters, are dropped.
    */
-  readonly trace?: { readonly traceparent?: string | undefined; readonly tracestate?: string | undefined } | undefined;
+  readonly trace?: { readonly traceparent?: string; readonly tracestate?: string };
   /** Timeout for the final response, in milliseconds (1..2^31-1). Default: 30,000. */
-  readonly timeoutMs?: number | undefined;
+  readonly timeoutMs?: number;
   /** Aborting this signal rejects the request with ABORTED. */
-  readonly signal?: AbortSignal | undefined;
+  readonly signal?: AbortSignal;
 }
 
 export const knownToRequest = new KnownOptions<RequestOptions>('request', {
@@ -314,7 +320,7 @@ export function checkSignal(signal: AbortSignal | undefined): void {
  * Validates the options of `subscribe` and applies defaults.
  * @throws TrunklineError OPTION_INVALID, PARAMS_INVALID or ABORTED.
  */
-export function requestFields(code: number, options: SubscribeOptions, log: Log): RequestFields {
+export function requestFields(code: number, options: Lenient<SubscribeOptions>, log: Log): RequestFields {
   checkCode(code);
   checkObject(options, true);
   knownToSubscribe.check(options, log);
@@ -328,11 +334,11 @@ export function requestFields(code: number, options: SubscribeOptions, log: Log)
 }
 
 /** @throws TrunklineError OPTION_INVALID or PARAMS_INVALID. */
-export function callFields(code: number, options: RequestOptions): RequestFields {
+export function callFields(code: number, options: Lenient<RequestOptions>): RequestFields {
   return { code: checkCode(code), params: packParams(options.params), terms: callTerms(options), start: LIVE };
 }
 
-function callTerms({ execution, trace }: RequestOptions): RequestTerms {
+function callTerms({ execution, trace }: Lenient<RequestOptions>): RequestTerms {
   if (execution === undefined && trace === undefined) return CALL_TERMS;
   const key = text('execution', execution);
   // An empty key means no key on the wire, so the call would be shared.
@@ -351,7 +357,7 @@ function traceField(value: unknown): string {
 }
 
 function terms(
-  { filter, removals, state, return: returnHandler, group, rate, overflow }: SubscribeOptions,
+  { filter, removals, state, return: returnHandler, group, rate, overflow }: Lenient<SubscribeOptions>,
   log: Log,
 ): payload.Terms {
   const given = filter !== undefined || returnHandler !== undefined || group !== undefined;
@@ -384,7 +390,7 @@ export function text(name: string, value: unknown): string {
   return value === undefined ? '' : textOf(name, value);
 }
 
-function startField(start: StartOption | undefined): payload.Start {
+function startField(start: Lenient<StartOption> | undefined): payload.Start {
   if (start === undefined || start === 'kept') return KEPT;
   if (start === 'live') return LIVE;
   if (typeof start !== 'object' || start === null) {

@@ -1,4 +1,4 @@
-import type { BodyOf, CodeOf, ParamsOf, ServiceType, ServiceTypes } from '@trunkline/proto';
+import type { BodyOf, CodeOf, Lenient, ParamsOf, ServiceType, ServiceTypes } from '@trunkline/proto';
 import type { Client } from './client.js';
 import type { Consumer } from './consumers/consumer.js';
 import type { QueueMessage } from './consumers/queue-message.js';
@@ -62,26 +62,26 @@ export interface TypedClient<Services extends ServiceTypes<Services>> extends Cl
   subscribe<Code extends CodeOf<Services>>(
     code: Code,
     ...rest: Arguments<
-      SubscribeOptions,
+      Lenient<SubscribeOptions>,
       Services[Code],
       [handler?: (message: TypedMessage<BodyOf<Services[Code]>>) => unknown]
     >
   ): TypedSubscription<BodyOf<Services[Code]>>;
   table<Code extends CodeOf<Services>, Value = Parsed<BodyOf<Services[Code]>>>(
     code: Code,
-    ...rest: ParamsAnd<TableOptions<Value>, Services[Code]>
+    ...rest: ParamsAnd<Lenient<TableOptions<Value>>, Services[Code]>
   ): Table<Value>;
   request<Code extends CodeOf<Services>>(
     code: Code,
-    ...rest: Arguments<RequestOptions, Services[Code]>
+    ...rest: Arguments<Lenient<RequestOptions>, Services[Code]>
   ): Promise<TypedMessage<BodyOf<Services[Code]>>>;
   consume<Code extends CodeOf<Services>>(
     code: Code,
-    options?: ConsumeOptions,
+    options?: Lenient<ConsumeOptions>,
     handler?: (message: TypedQueueMessage<BodyOf<Services[Code]>>) => unknown,
   ): TypedConsumer<BodyOf<Services[Code]>>;
   run<Code extends CodeOf<Services>>(
-    task: WithParams<Omit<Task, 'code' | 'onMessage'>, Services[Code]> & {
+    task: WithParams<Omit<Lenient<Task>, 'code' | 'onMessage'>, Services[Code]> & {
       readonly code: Code;
       onMessage(message: TypedMessage<BodyOf<Services[Code]>>): unknown;
     },

@@ -1,5 +1,5 @@
 import { bytesText } from '@trunkline/dispatcher/words';
-import { type ErrorCode, printableLines } from '@trunkline/proto';
+import { type ErrorCode, type Lenient, printableLines } from '@trunkline/proto';
 import type { Client, EndEvent, Message, RequestOptions } from '@trunkline/subscriber/core';
 import { ByteBuffer } from '../byte-buffer.js';
 import { connectionOptions, openClient, refusalOf } from '../client.js';
@@ -92,7 +92,7 @@ class ResultCollector {
   /** Reason why `output` is incomplete, or an empty string. */
   private missing = '';
 
-  constructor(client: Client, code: number, { params, execution }: RequestOptions, format: Format) {
+  constructor(client: Client, code: number, { params, execution }: Lenient<RequestOptions>, format: Format) {
     this.write = (message) => format(message, this.output);
     this.exit = new Promise((resolve, reject) => {
       const subscription = client.subscribe(code, { params, call: { execution } }, (message) => {

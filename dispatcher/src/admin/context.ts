@@ -36,7 +36,7 @@ export interface ReloadReport {
 
 export interface ReloadOptions {
   /** Apply stricter queue limits even if they delete stored messages. Default: false. */
-  readonly discard?: boolean | undefined;
+  readonly discard?: boolean;
 }
 
 export interface OperatedCluster {

@@ -1,18 +1,11 @@
 import { resolve } from 'node:path';
-import { writeJson } from '@trunkline/proto';
+import { type Lenient, writeJson } from '@trunkline/proto';
 import { ConfigurationError } from './problems.js';
 import type { ConfigurationInput } from './schema.js';
 import { ConfigurationSnapshot } from './snapshot.js';
 
 /** A configuration given as an object. `listen` defaults to a free loopback port, and `log.level` to `warn`. */
-export type EmbeddedConfiguration = OrUndefined<
-  Omit<ConfigurationInput, 'listen'> & Partial<Pick<ConfigurationInput, 'listen'>>
->;
-
-/** Lets optional fields at any depth be undefined under `exactOptionalPropertyTypes`. The JSON text omits them. */
-type OrUndefined<T> = T extends object
-  ? { [K in keyof T]: OrUndefined<T[K]> | (undefined extends T[K] ? undefined : never) }
-  : T;
+export type EmbeddedConfiguration = Omit<ConfigurationInput, 'listen'> & Partial<Pick<ConfigurationInput, 'listen'>>;
 
 /** Where a daemon reads its configuration at startup and on every reload. */
 export interface ConfigurationOrigin {
@@ -30,7 +23,7 @@ export function fileOrigin(file: string): ConfigurationOrigin {
  * Reads an object through its JSON text, so that it is validated exactly like a file.
  * @param directory The directory that relative paths refer to.
  */
-export function objectOrigin(configuration: EmbeddedConfiguration, directory = '.'): ConfigurationOrigin {
+export function objectOrigin(configuration: Lenient<EmbeddedConfiguration>, directory = '.'): ConfigurationOrigin {
   const name = resolve(directory, 'configuration');
   return {
     async read() {
@@ -45,7 +38,7 @@ export function objectOrigin(configuration: EmbeddedConfiguration, directory = '
   };
 }
 
-function textOf(configuration: EmbeddedConfiguration): string {
+function textOf(configuration: Lenient<EmbeddedConfiguration>): string {
   const invalid = (message: string) => new ConfigurationError([{ path: '$', message }]);
   if (typeof configuration !== 'object' || configuration === null) throw invalid('must be an object');
   const { listen = ['tcp://127.0.0.1:0'], log = { level: 'warn' } } = configuration;

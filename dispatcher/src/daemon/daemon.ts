@@ -1,4 +1,4 @@
-import { TrunklineError } from '@trunkline/proto';
+import { type Lenient, TrunklineError } from '@trunkline/proto';
 import type { LogOutput } from '@trunkline/proto/connect';
 import { checkCertificates, readCertificates } from '../config/certificates.js';
 import { checkHandlerModules } from '../config/check-handlers.js';
@@ -22,9 +22,9 @@ export interface DaemonOptions {
   /** Path of the configuration file, which is reread on every reload. */
   readonly file: string;
   /** The logger. By default, the daemon writes JSON lines to standard error. */
-  readonly log?: DaemonLog | undefined;
+  readonly log?: DaemonLog;
   /** The destination of `log`. Pass it to have dropped log lines counted in the dispatcher's statistics. */
-  readonly output?: LogOutput | undefined;
+  readonly output?: LogOutput;
 }
 
 /** Options for starting a daemon without a configuration file. */
@@ -32,7 +32,7 @@ export interface EmbeddedOptions extends Omit<DaemonOptions, 'file'> {
   /** The configuration, which is read again on every reload. */
   readonly configuration: EmbeddedConfiguration;
   /** The directory that relative paths in the configuration refer to. Default: the current directory. */
-  readonly directory?: string | undefined;
+  readonly directory?: string;
 }
 
 /** Runs a dispatcher from a configuration, together with its transports, HTTP and AMQP listeners, and logs. */
@@ -67,7 +67,7 @@ export class Daemon {
    * cannot be loaded, CONFIG_INVALID or OPTION_INVALID if the configuration would delete stored messages, or
    * STORE_DAMAGED, STORE_LOCKED, STORE_FULL or STORE_FAILED if the store cannot be opened.
    */
-  static async start(options: DaemonOptions | EmbeddedOptions): Promise<Daemon> {
+  static async start(options: Lenient<DaemonOptions | EmbeddedOptions>): Promise<Daemon> {
     const origin = originOf(options);
     const { file } = origin;
     const { log, output } = logOf(options);
@@ -131,7 +131,7 @@ export class Daemon {
    * @throws TrunklineError CONFIG_INVALID or OPTION_INVALID if the change needs a restart, turns authentication off,
    * or would delete stored messages or give them to a different queue; or SHUTTING_DOWN.
    */
-  reloadOrThrow(options: ReloadOptions = {}): Promise<ReloadReport> {
+  reloadOrThrow(options: Lenient<ReloadOptions> = {}): Promise<ReloadReport> {
     this.parts.reopen();
     return this.reloads.run(() => this.reloadNow(options));
   }
@@ -140,7 +140,7 @@ export class Daemon {
    * Dry run of `reloadOrThrow`: reports what a reload would change, without applying or logging anything. Throws the
    * same errors as `reloadOrThrow`.
    */
-  async planReload(options: ReloadOptions = {}): Promise<ReloadReport> {
+  async planReload(options: Lenient<ReloadOptions> = {}): Promise<ReloadReport> {
     const snapshot = await this.origin.read();
     await this.prepare(snapshot.loaded.configuration, options);
     const { configuration, warnings } = snapshot.loaded;
@@ -149,7 +149,7 @@ export class Daemon {
   }
 
   /** Does the slow work of a reload. Rejects with all reasons to refuse it. */
-  private async prepare(next: Configuration, options: ReloadOptions): Promise<void> {
+  private async prepare(next: Configuration, options: Lenient<ReloadOptions>): Promise<void> {
     const { reloader } = this.dispatcher;
     await this.parts.prepare(next);
     await refuseTogether([
@@ -159,7 +159,7 @@ export class Daemon {
     ]);
   }
 
-  private async reloadNow(options: ReloadOptions): Promise<ReloadReport> {
+  private async reloadNow(options: Lenient<ReloadOptions>): Promise<ReloadReport> {
     const { reloader } = this.dispatcher;
     try {
       const snapshot = await this.origin.read();
@@ -181,7 +181,7 @@ export class Daemon {
     }
   }
 
-  private async apply(snapshot: ConfigurationSnapshot, options: ReloadOptions = {}): Promise<ReloadReport> {
+  private async apply(snapshot: ConfigurationSnapshot, options: Lenient<ReloadOptions> = {}): Promise<ReloadReport> {
     const { configuration } = snapshot.loaded;
     // Shutdown may have started while the file was being read.
     if (this.stopped !== undefined) throw new TrunklineError('SHUTTING_DOWN', 'the dispatcher is stopping');
@@ -265,8 +265,8 @@ export class Daemon {
 }
 
 /** @throws TrunklineError OPTION_INVALID */
-function originOf(options: DaemonOptions | EmbeddedOptions): ConfigurationOrigin {
-  const { file, configuration, directory }: Partial<DaemonOptions & EmbeddedOptions> = options;
+function originOf(options: Lenient<DaemonOptions | EmbeddedOptions>): ConfigurationOrigin {
+  const { file, configuration, directory }: Lenient<Partial<DaemonOptions & EmbeddedOptions>> = options;
   if (configuration === undefined && file !== undefined) return fileOrigin(file);
   if (configuration !== undefined && file === undefined) return objectOrigin(configuration, directory);
   throw new TrunklineError('OPTION_INVALID', 'pass either the option file or the option configuration');
@@ -289,7 +289,7 @@ function summary({ services }: ReloadReport['diff']): object {
  * Returns the caller's logger, or creates the default logger.
  * @internal
  */
-export function logOf({ log, output }: Omit<DaemonOptions, 'file'>): {
+export function logOf({ log, output }: Lenient<Omit<DaemonOptions, 'file'>>): {
   readonly log: DaemonLog;
   readonly output?: LogOutput | undefined;
 } {

@@ -1,4 +1,4 @@
-import { MAX_DELAY } from '@trunkline/proto';
+import { type Lenient, MAX_DELAY } from '@trunkline/proto';
 import { collectGarbageEarly, type LogOutput } from '@trunkline/proto/connect';
 import { Daemon, type DaemonOptions, logOf } from './daemon.js';
 import type { DaemonLog } from './log.js';
@@ -27,7 +27,7 @@ function exitNow(signal: NodeJS.Signals, output: LogOutput | undefined): void {
  * `shutdownDelay` and `drain`. A signal during startup takes effect once startup completes. Resolves after shutdown, and
  * rejects with the errors of `Daemon.start`.
  */
-export async function runDaemon(options: DaemonOptions): Promise<void> {
+export async function runDaemon(options: Lenient<DaemonOptions>): Promise<void> {
   collectGarbageEarly();
   const { log, output } = logOf(options);
   logWarnings(log);

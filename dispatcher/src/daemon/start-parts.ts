@@ -1,5 +1,6 @@
 import {
   defaultSessionLimits,
+  type Lenient,
   type Log,
   type SessionContext,
   Timer,
@@ -50,9 +51,9 @@ type TransportCounters = DaemonTransport['counters'];
 export interface Running {
   readonly dispatcher: Dispatcher;
   /** Reports what `reload` would change. */
-  plan(next: Configuration, options: ReloadOptions): ReloadReport;
+  plan(next: Configuration, options: Lenient<ReloadOptions>): ReloadReport;
   /** Applies a configuration that has passed all checks to the dispatcher. */
-  reload(next: Configuration, options: ReloadOptions): ReloadReport;
+  reload(next: Configuration, options: Lenient<ReloadOptions>): ReloadReport;
 }
 
 /** Starts a dispatcher and everything around it. Whatever has started is in `parts`, also after a failure. */

@@ -1,3 +1,4 @@
+import type { Lenient } from '../lenient.js';
 import type { Link, LinkEvents, Listener, Transport } from '../ports.js';
 import type { CurveOptions, TransportCounters, TransportOptions } from './settings.js';
 import { BrowserTransport } from './ws/browser-transport.js';
@@ -33,7 +34,7 @@ export class OpenTransport implements Transport {
   private readonly standard = 'Bun' in globalThis ? new BrowserTransport(() => {}) : undefined;
 
   /** @throws TrunklineError OPTION_INVALID */
-  constructor({ curve, web, ...options }: OpenTransportOptions = {}) {
+  constructor({ curve, web, ...options }: Lenient<OpenTransportOptions> = {}) {
     this.web = new WsTransport({ ...options, web, strangerBytes: MAX_GREETING });
     this.sockets = curve === undefined ? new ZmtpTransport(options) : new ZmqTransport({ ...options, curve });
   }
@@ -61,7 +62,7 @@ export class OpenTransport implements Transport {
    * Replaces the CURVE keys (see `ZmqTransport.setCurve`). Does nothing if CURVE is disabled.
    * @throws TrunklineError OPTION_INVALID
    */
-  setCurve(curve: CurveOptions): void {
+  setCurve(curve: Lenient<CurveOptions>): void {
     if (this.sockets instanceof ZmqTransport) this.sockets.setCurve(curve);
   }
 
@@ -82,7 +83,7 @@ export class OpenTransport implements Transport {
  * @throws TrunklineError OPTION_INVALID
  * @internal
  */
-export function openTransport(options: OpenTransportOptions = {}): OpenTransport {
+export function openTransport(options: Lenient<OpenTransportOptions> = {}): OpenTransport {
   return new OpenTransport(options);
 }
 export { collectYoung } from './collect-young.js';

@@ -1,5 +1,6 @@
 import { shown } from '../checks.js';
 import { TrunklineError } from '../errors.js';
+import type { Lenient } from '../lenient.js';
 import { type Log, silentLog } from '../ports.js';
 import { MAX_DELAY } from '../timers.js';
 import { collectYoung } from './collect-young.js';
@@ -7,40 +8,40 @@ import { collectYoung } from './collect-young.js';
 /** @internal */
 export interface TransportOptions {
   /** Maximum size of a received batch, in bytes. A larger batch closes the peer's connection. Default: 64 MiB. */
-  readonly maxBatchBytes?: number | undefined;
+  readonly maxBatchBytes?: number;
   /** Maximum number of received batches to process before buffered output is flushed. Default: 64. */
-  readonly stepBatches?: number | undefined;
+  readonly stepBatches?: number;
   /** Maximum number of received bytes to process before buffered output is flushed. Default: 1 MiB. */
-  readonly stepBytes?: number | undefined;
+  readonly stepBytes?: number;
   /** Time allowed after close for sending buffered batches, in milliseconds. Default: 200. */
-  readonly lingerMs?: number | undefined;
+  readonly lingerMs?: number;
   /** Initial reconnect delay, in milliseconds. Default: 100. */
-  readonly reconnectMs?: number | undefined;
+  readonly reconnectMs?: number;
   /** Maximum reconnect delay, in milliseconds. Default: 2,000. */
-  readonly reconnectMaxMs?: number | undefined;
+  readonly reconnectMaxMs?: number;
   /**
    * Reconnect delay after the peer rejected the handshake with a ZeroMQ ERROR, in milliseconds. It is long because the
    * same keys would be rejected again. Changing the keys triggers an immediate retry. Default: 10,000.
    */
-  readonly refusedMs?: number | undefined;
+  readonly refusedMs?: number;
   /** Timeout for one connection attempt, in milliseconds. Default: 5,000. */
-  readonly connectTimeoutMs?: number | undefined;
+  readonly connectTimeoutMs?: number;
   /**
    * Initial timeout for the handshake after connecting, in milliseconds. Each timeout counts as a refused handshake,
    * and doubles the next one, up to 8 seconds. Default: 2,000.
    */
-  readonly handshakeTimeoutMs?: number | undefined;
+  readonly handshakeTimeoutMs?: number;
   /**
    * Timeout for an incoming connection to complete the handshake, in milliseconds. The same timeout then applies to
    * opening a session. Default: 10,000. CURVE listeners ignore this option and only limit the handshake to 10 seconds.
    */
-  readonly strangerMs?: number | undefined;
+  readonly strangerMs?: number;
   /**
    * Time that an accepted peer may leave more than 256 MiB unread before it is disconnected, in milliseconds. Default:
    * 10,000.
    */
-  readonly unreadMs?: number | undefined;
-  readonly log?: Log | undefined;
+  readonly unreadMs?: number;
+  readonly log?: Log;
 }
 
 /**
@@ -59,9 +60,9 @@ export interface CurveOptions {
    * Public key of the server, required for outgoing links. A function returns the key for an address, or undefined to
    * connect to that address without CURVE.
    */
-  readonly serverKey?: string | ((address: string) => string | undefined) | undefined;
+  readonly serverKey?: string | ((address: string) => string | undefined);
   /** Public keys of the clients that a listener accepts. Default: any client that knows the listener's public key. */
-  readonly allowedKeys?: Iterable<string> | undefined;
+  readonly allowedKeys?: Iterable<string>;
 }
 
 /**
@@ -114,7 +115,7 @@ export function wholeNumber(name: string, value: unknown, min: number, max: numb
  * @throws TrunklineError OPTION_INVALID
  * @internal
  */
-export function settingsOf(options: TransportOptions): Settings {
+export function settingsOf(options: Lenient<TransportOptions>): Settings {
   const whole = (name: keyof TransportOptions, fallback: number, min: number, max: number): number =>
     wholeNumber(name, options[name] ?? fallback, min, max);
   return {

@@ -1,5 +1,5 @@
 import { TrunklineError } from '../errors.js';
-import type { Optional } from '../optional.js';
+import type { Lenient } from '../lenient.js';
 import type { Log } from '../ports.js';
 import { messageOf } from '../thrown.js';
 import { warnOnce } from '../warn-once.js';
@@ -52,7 +52,7 @@ export class MessageEncoder {
    * @param log Receives a warning about a minor loss in a JSON body. Without it, such a loss is an error too.
    * @throws TrunklineError META_INVALID or BODY_INVALID.
    */
-  encode(body: unknown, meta: Optional<Meta> = EMPTY_META, log?: Log): number {
+  encode(body: unknown, meta: Lenient<Partial<Meta>> = EMPTY_META, log?: Log): number {
     // Serialize before changing any state, because application code (`toJSON`, getters) may re-enter this encoder.
     const content = typeof body === 'string' || body === undefined ? body : (asBytes(body) ?? toJson(body, log));
     let flags = typeof content === 'string' && content !== body ? Flag.JSON : 0;
@@ -94,7 +94,7 @@ export class MessageEncoder {
   }
 
   /** Returns the header flags that the metadata needs. */
-  private encodeMeta(meta: Optional<Meta>): number {
+  private encodeMeta(meta: Lenient<Partial<Meta>>): number {
     const length = this.metas.write(meta);
     const bytes = length < 0 ? encodeMeta(meta) : this.metas.bytes;
     this.meta = bytes;
@@ -146,7 +146,7 @@ export function encodeBody(body: unknown): { bytes: Uint8Array; flags: number } 
  * @throws TrunklineError META_INVALID or BODY_INVALID.
  * @internal
  */
-export function encodeMessage(header: Header, body?: unknown, meta?: Optional<Meta>, log?: Log): Uint8Array {
+export function encodeMessage(header: Header, body?: unknown, meta?: Lenient<Partial<Meta>>, log?: Log): Uint8Array {
   const message = new Uint8Array(HEADER_BYTES + single.encode(body, meta, log));
   const flags = (header.flags ?? 0) | single.flags;
   writeHeader(message, 0, message.length, { ...header, flags, metaLength: single.metaLength });

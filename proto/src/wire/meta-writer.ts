@@ -1,4 +1,4 @@
-import type { Optional } from '../optional.js';
+import type { Lenient } from '../lenient.js';
 import { isTimed, type Meta } from './meta.js';
 
 const SCRATCH_BYTES = 4096;
@@ -28,7 +28,7 @@ export class MetaWriter {
   private busy = false;
 
   /** Encodes the metadata into `bytes` and returns the length, or -1 if the caller must fall back to `encodeMeta`. */
-  write(meta: Optional<Meta>): number {
+  write(meta: Lenient<Partial<Meta>>): number {
     // Guard against re-entry, because a getter in the application's metadata may send another message.
     if (this.busy || isTimed(meta)) return -1;
     this.busy = true;
@@ -39,7 +39,7 @@ export class MetaWriter {
     }
   }
 
-  private writeMeta({ tag, key, attrs, contentType, id }: Optional<Meta>): boolean {
+  private writeMeta({ tag, key, attrs, contentType, id }: Lenient<Partial<Meta>>): boolean {
     this.at = 0;
     if (!this.text(0x0a, tag, true) || !this.text(0x12, key, true)) return false;
     if (attrs !== undefined && !this.attributes(attrs)) return false;

@@ -1,5 +1,5 @@
 import { TrunklineError } from '../errors.js';
-import type { Optional } from '../optional.js';
+import type { Lenient } from '../lenient.js';
 import { isBytes } from './is-bytes.js';
 import { trunkline } from './schema.js';
 import { isWellFormed } from './text.js';
@@ -69,7 +69,7 @@ const MAX_UINT = 2n ** 64n - 1n;
  * more than MAX_META bytes.
  * @internal
  */
-export function encodeMeta(meta: Optional<Meta>): Uint8Array {
+export function encodeMeta(meta: Lenient<Partial<Meta>>): Uint8Array {
   const { tag, key, attrs, contentType } = meta;
   const timed = isTimed(meta);
   const id = typeof meta.id === 'string' ? meta.id : '';
@@ -91,11 +91,11 @@ export function encodeMeta(meta: Optional<Meta>): Uint8Array {
  * Returns true if the metadata has a TTL or delay, in which case the message needs the TIMED flag.
  * @internal
  */
-export function isTimed({ ttlMs, delayMs }: Optional<Meta>): boolean {
+export function isTimed({ ttlMs, delayMs }: Lenient<Partial<Meta>>): boolean {
   return ttlMs !== undefined || delayMs !== undefined;
 }
 
-function encodeTimes(message: trunkline.Meta.$Properties, { ttlMs, delayMs }: Optional<Meta>): void {
+function encodeTimes(message: trunkline.Meta.$Properties, { ttlMs, delayMs }: Lenient<Partial<Meta>>): void {
   if (ttlMs !== undefined) message.ttlMs = milliseconds('ttlMs', ttlMs, 1);
   if (delayMs !== undefined) message.delayMs = milliseconds('delayMs', delayMs, 0);
 }

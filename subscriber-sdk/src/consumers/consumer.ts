@@ -2,6 +2,7 @@ import {
   Fifo,
   isThenable,
   keepUnproxied,
+  type Lenient,
   type Log,
   type payload,
   type Session,
@@ -211,7 +212,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   }
 
   /** @internal */
-  async nack(message: QueueMessage, { delayMs, reason = '' }: NackOptions): Promise<void> {
+  async nack(message: QueueMessage, { delayMs, reason = '' }: Lenient<NackOptions>): Promise<void> {
     this.finishIteration(message);
     if (!this.holds(message)) throw this.notHeldError(message);
     this.release(message);

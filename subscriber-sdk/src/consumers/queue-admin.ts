@@ -1,3 +1,4 @@
+import type { Lenient } from '@trunkline/proto';
 import type { Message } from '../message.js';
 import type { RequestOptions } from '../options.js';
 import { type RedriveOptions, type RedriveResult, redriveInSteps } from './redrive.js';
@@ -8,27 +9,27 @@ export interface QueueOptions {
    * Where messages are stored. `disk` requires the dispatcher's `dataDirectory`, and `memory` loses messages at a
    * restart. Cannot be changed for an existing queue. Default: `disk`.
    */
-  readonly storage?: 'memory' | 'disk' | undefined;
+  readonly storage?: 'memory' | 'disk';
   /** Maximum number of messages in the queue. Default: no limit. */
-  readonly maxMessages?: number | undefined;
+  readonly maxMessages?: number;
   /** Maximum total size of the messages, in bytes or as a size string. Default: `"256MiB"`. */
-  readonly maxBytes?: number | string | undefined;
+  readonly maxBytes?: number | string;
   /** Messages older than this duration, such as `"24h"`, are dropped. Default: `"0s"` (no limit). */
-  readonly maxAge?: string | undefined;
+  readonly maxAge?: string;
   /** How long messages that every group has processed are retained for groups created later. Default: `"0s"`. */
-  readonly retain?: string | undefined;
+  readonly retain?: string;
   /** Messages older than this duration expire and go to the dead letter queue. Default: `"0s"` (never). */
-  readonly messageTtl?: string | undefined;
+  readonly messageTtl?: string;
   /**
    * Policy when the queue is full: `refuse` rejects the publish with QUEUE_FULL, and `dropOldest` drops the oldest
    * messages. Default: `refuse`.
    */
-  readonly full?: 'dropOldest' | 'refuse' | undefined;
+  readonly full?: 'dropOldest' | 'refuse';
   /**
    * Time that a handler has to acknowledge a message before it is redelivered. `"0s"` disables the timeout. Default:
    * `"30s"`.
    */
-  readonly ackTimeout?: string | undefined;
+  readonly ackTimeout?: string;
   /**
    * When a message is redelivered after a failed delivery: `"immediate"`, or with exponential backoff. Default: two
    * immediate retries, then delays from 100 ms to 30 s.
@@ -37,35 +38,32 @@ export interface QueueOptions {
     | 'immediate'
     | {
         /** Number of retries that have no delay. Default: 2. */
-        readonly immediateRetries?: number | undefined;
+        readonly immediateRetries?: number;
         /** Delay before the first delayed retry. Default: `"100ms"`. */
-        readonly initialDelay?: string | undefined;
+        readonly initialDelay?: string;
         /** Factor by which each further delay grows, from 1 to 100. Default: 2. */
-        readonly factor?: number | undefined;
+        readonly factor?: number;
         /** Longest delay. Default: `"30s"`, or `initialDelay` if that is longer. */
-        readonly maxDelay?: string | undefined;
+        readonly maxDelay?: string;
         /** Fraction by which the delays of different messages vary, from 0 to 1. Default: 0.2. */
-        readonly jitter?: number | undefined;
-      }
-    | undefined;
+        readonly jitter?: number;
+      };
   /**
    * Number of failed deliveries after which a message is dead-lettered, or dropped if there is no dead letter queue.
    * Default: 0 (no limit).
    */
-  readonly maxDeliveries?: number | undefined;
+  readonly maxDeliveries?: number;
   /** Service code of the dead letter queue. Default: none. */
-  readonly deadLetter?: number | undefined;
+  readonly deadLetter?: number;
   /** Limits of the window in which a message with a known `id` is recognized as a duplicate. */
-  readonly deduplication?:
-    | {
-        /** How long an ID is remembered. Default: `"10m"`. */
-        readonly window?: string | undefined;
-        /** Maximum number of remembered IDs. Above the limit, the oldest IDs are forgotten. Default: 100,000. */
-        readonly maxIds?: number | undefined;
-      }
-    | undefined;
+  readonly deduplication?: {
+    /** How long an ID is remembered. Default: `"10m"`. */
+    readonly window?: string;
+    /** Maximum number of remembered IDs. Above the limit, the oldest IDs are forgotten. Default: 100,000. */
+    readonly maxIds?: number;
+  };
   /** Maximum size of one message including its header, in bytes or as a size string. Default: `"50MiB"`. */
-  readonly maxMessage?: number | string | undefined;
+  readonly maxMessage?: number | string;
 }
 
 /** State of one consumer group of a queue. */
@@ -166,7 +164,7 @@ export interface PeekedMessage {
   readonly size?: number;
 }
 
-type AdminRequest = (code: number, options: RequestOptions) => Promise<Message>;
+type AdminRequest = (code: number, options: Lenient<RequestOptions>) => Promise<Message>;
 
 /**
  * Declares, inspects and changes the dispatcher's queues. Available as `client.queues`. A method that changes a queue
@@ -194,9 +192,9 @@ export class QueueAdmin {
    */
   async declare(
     code: number,
-    options: QueueOptions = {},
+    options: Lenient<QueueOptions> = {},
     name?: string,
-    terms?: { readonly discard?: boolean | undefined },
+    terms?: Lenient<{ readonly discard?: boolean }>,
   ): Promise<void> {
     const optional = { ...(name !== undefined && { name }), ...(terms?.discard === true && { discard: true }) };
     await this.call({ do: 'declareQueue', code, options, ...optional });
@@ -250,7 +248,7 @@ export class QueueAdmin {
    * @throws TrunklineError FILTER_INVALID, or QUEUE_FULL if an original queue is full. Each message is then in exactly
    * one of the two queues, so the call can be repeated.
    */
-  async redrive(code: number, options: RedriveOptions = {}): Promise<RedriveResult> {
+  async redrive(code: number, options: Lenient<RedriveOptions> = {}): Promise<RedriveResult> {
     const result = await redriveInSteps((params) => this.call(params), code, options);
     for (const warning of result.warnings ?? []) this.warn?.({ code }, warning);
     return result;
@@ -262,7 +260,7 @@ export class QueueAdmin {
    */
   async peek(
     code: number,
-    options: { after?: number | undefined; limit?: number | undefined } = {},
+    options: Lenient<{ after?: number; limit?: number }> = {},
   ): Promise<readonly PeekedMessage[]> {
     return (await this.call<{ items: PeekedMessage[] }>({ do: 'peek', code, exact: true, ...options })).items;
   }

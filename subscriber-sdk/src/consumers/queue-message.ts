@@ -1,4 +1,4 @@
-import { DataMessage, Flag, integer, MAX_DELAY, TrunklineError } from '@trunkline/proto';
+import { DataMessage, Flag, integer, type Lenient, MAX_DELAY, TrunklineError } from '@trunkline/proto';
 import { text } from '../options.js';
 import type { Consumer } from './consumer.js';
 import { SELF, unproxied } from './unproxied.js';
@@ -12,15 +12,15 @@ export interface NackOptions {
    * Minimum delay before redelivery, in milliseconds (0..2^31-1, rounded up). 0 redelivers the message immediately. Default: the
    * delay of the queue's `retry` policy.
    */
-  readonly delayMs?: number | undefined;
+  readonly delayMs?: number;
   /** Reason that is attached to the message if it is dead-lettered. Truncated to 1000 characters. */
-  readonly reason?: string | undefined;
+  readonly reason?: string;
 }
 
 /** Options of `message.extend()`. */
 export interface ExtendOptions {
   /** New acknowledgement timeout from now, in milliseconds (1..2^31-1, rounded up). Default: the queue's `ackTimeout`. */
-  readonly timeMs?: number | undefined;
+  readonly timeMs?: number;
 }
 
 /** Symbol key for a message's reference to its consumer. A symbol hides the reference from copies, JSON and logs. */
@@ -103,7 +103,7 @@ export class QueueMessage extends DataMessage {
    * Rejects the message, so that it is redelivered to the consumer group.
    * @throws TrunklineError NOT_HELD, DISCONNECTED or OPTION_INVALID.
    */
-  nack(options: NackOptions = {}): Promise<void> {
+  nack(options: Lenient<NackOptions> = {}): Promise<void> {
     return checked(
       () => nackTerms(options),
       (terms) => this.settle(() => unproxied(this)[CONSUMER].nack(unproxied(this), terms)),
@@ -114,7 +114,7 @@ export class QueueMessage extends DataMessage {
    * Restarts the acknowledgement timeout, to give the handler more time for this message.
    * @throws TrunklineError NOT_HELD, DISCONNECTED or OPTION_INVALID.
    */
-  extend({ timeMs }: ExtendOptions = {}): Promise<void> {
+  extend({ timeMs }: Lenient<ExtendOptions> = {}): Promise<void> {
     return checked(
       () => (timeMs === undefined ? 0 : duration('timeMs', timeMs, 1)),
       async (time) => {
@@ -131,7 +131,7 @@ export class QueueMessage extends DataMessage {
   }
 }
 
-function nackTerms({ delayMs, reason = '' }: NackOptions): NackOptions {
+function nackTerms({ delayMs, reason = '' }: Lenient<NackOptions>): NackOptions {
   const delay = delayMs === undefined ? undefined : { delayMs: duration('delayMs', delayMs, 0) };
   return { ...delay, reason: typeof reason === 'string' ? reason.slice(0, MAX_REASON) : text('reason', reason) };
 }

@@ -1,27 +1,27 @@
-import { TrunklineError } from '@trunkline/proto';
+import { type Lenient, TrunklineError } from '@trunkline/proto';
 
 /** Options of `client.queues.redrive()`. */
 export interface RedriveOptions {
   /** Moves only the dead letters that match this filter, such as `attrs.deadReason == "expired"`. */
-  readonly filter?: string | undefined;
+  readonly filter?: string;
   /** Moves only the dead letters of this consumer group. */
-  readonly group?: string | undefined;
+  readonly group?: string;
   /**
    * Code or name of the queue that receives the messages. It must be in the same virtual host, and needs the permission
    * to publish. Default: the original queue of each message.
    */
-  readonly to?: number | string | undefined;
+  readonly to?: number | string;
   /** Maximum number of messages to move. Default: no limit. */
-  readonly limit?: number | undefined;
+  readonly limit?: number;
   /**
    * Leaves the `x-death` header of AMQP messages unchanged. Otherwise a message that several queues have dead-lettered
    * loses the entries of the queue that it returns to. Releases up to 1.3.0 cause REFUSED. Default: false.
    */
-  readonly keepXDeath?: boolean | undefined;
+  readonly keepXDeath?: boolean;
   /** Reports the messages without moving them. Default: false. */
-  readonly dryRun?: boolean | undefined;
+  readonly dryRun?: boolean;
   /** Called with the totals so far, about twice a second and at the end. */
-  readonly onProgress?: ((progress: RedriveResult) => void) | undefined;
+  readonly onProgress?: (progress: RedriveResult) => void;
 }
 
 /** The outcome of `client.queues.redrive()`. */
@@ -63,7 +63,7 @@ type Step = RedriveResult & { readonly next?: number; readonly until: number; re
 export async function redriveInSteps(
   request: (params: object) => Promise<unknown>,
   code: number,
-  { filter, group, to, limit, keepXDeath, dryRun, onProgress }: RedriveOptions,
+  { filter, group, to, limit, keepXDeath, dryRun, onProgress }: Lenient<RedriveOptions>,
 ): Promise<RedriveResult> {
   let total: RedriveResult | undefined;
   const send = async (more: object) => {

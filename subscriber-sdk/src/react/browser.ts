@@ -1,5 +1,6 @@
 'use client';
 // Entry point for browsers and bundlers. It has the same exports as `index.ts` and imports no Node.js module.
+import type { Lenient } from '@trunkline/proto';
 import { consoleLog, openConnection } from '@trunkline/proto/browser';
 import type { ReactElement } from 'react';
 import { type TrunklineProviderProps, useProvider } from './provider.js';
@@ -27,6 +28,8 @@ export type {
 } from './types.js';
 
 /** Gives the hooks below it one shared connection, which opens after the component has mounted. */
-export function TrunklineProvider(props: TrunklineProviderProps): ReactElement {
+export function TrunklineProvider(
+  props: Lenient<Omit<TrunklineProviderProps, 'children'>> & Pick<TrunklineProviderProps, 'children'>,
+): ReactElement {
   return useProvider(props, openConnection, consoleLog);
 }

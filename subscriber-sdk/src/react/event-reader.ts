@@ -1,4 +1,4 @@
-import { paramsKey, TrunklineError } from '@trunkline/proto';
+import { type Lenient, paramsKey, TrunklineError } from '@trunkline/proto';
 import type { Client } from '../client.js';
 import type { Message } from '../message.js';
 import type { SubscribeOptions } from '../options.js';
@@ -35,7 +35,7 @@ export class EventReader {
 
   constructor(
     private readonly code: number,
-    private readonly options: SubscribeOptions,
+    private readonly options: Lenient<SubscribeOptions>,
   ) {}
 
   rewindIfCompleted(): void {

@@ -1,4 +1,12 @@
-import { type BodyOf, type CodeOf, encodeParams, type ParamsOf, paramsKey, type ServiceTypes } from '@trunkline/proto';
+import {
+  type BodyOf,
+  type CodeOf,
+  encodeParams,
+  type Lenient,
+  type ParamsOf,
+  paramsKey,
+  type ServiceTypes,
+} from '@trunkline/proto';
 import { useCallback, useInsertionEffect, useMemo, useRef, useSyncExternalStore } from 'react';
 import { type Client, latestOf } from '../client.js';
 import type { Message } from '../message.js';
@@ -44,7 +52,7 @@ function useStable<Value>(create: () => Value, inputs: readonly unknown[]): Valu
 
 /** The differences between `useTable` and `useValue`. */
 interface Kind<Value, Data, Given> extends Shape<Value, Data> {
-  open(client: Client, code: number, params: unknown, options: TableOptions<Value>): Table<Value>;
+  open(client: Client, code: number, params: unknown, options: Lenient<TableOptions<Value>>): Table<Value>;
   convert(given: Given): Data;
 }
 
@@ -52,7 +60,12 @@ function useSubscription<Value, Data, Given>(
   kind: Kind<Value, Data, Given>,
   code: number,
   params: unknown,
-  { enabled = true, initialData, placeholderData, ...options }: UseTableOptions<Value> & EarlyData<Data, Given>,
+  {
+    enabled = true,
+    initialData,
+    placeholderData,
+    ...options
+  }: Lenient<UseTableOptions<Value>> & EarlyData<Data, Given>,
 ) {
   const source = useClientSource();
   const latest = useLatest({ source, initialData, decode: options.decode });
@@ -166,7 +179,7 @@ export function useEvents<Value = unknown>(
   code: number,
   params: unknown,
   onEvent: EventHandler<Value>,
-  options: UseEventsOptions<Value> = {},
+  options: Lenient<UseEventsOptions<Value>> = {},
 ): UseEventsResult {
   const { enabled = true, decode = (message) => message.json() as Value, onGap, ...terms } = options;
   const source = useClientSource();
@@ -243,7 +256,7 @@ export interface EventHooks<Services extends ServiceTypes<Services>> {
     code: Code,
     params: ParamsOf<Services[Code]>,
     onEvent: EventHandler<NoInfer<Value>>,
-    options?: UseEventsOptions<Value>,
+    options?: Lenient<UseEventsOptions<Value>>,
   ): UseEventsResult;
 }
 

@@ -1,4 +1,5 @@
 'use client';
+import type { Lenient } from '@trunkline/proto';
 import { consoleLog, openConnection } from '@trunkline/proto/connect';
 import type { ReactElement } from 'react';
 import { type TrunklineProviderProps, useProvider } from './provider.js';
@@ -26,6 +27,8 @@ export type {
 } from './types.js';
 
 /** Gives the hooks below it one shared connection, which opens after the component has mounted. */
-export function TrunklineProvider(props: TrunklineProviderProps): ReactElement {
+export function TrunklineProvider(
+  props: Lenient<Omit<TrunklineProviderProps, 'children'>> & Pick<TrunklineProviderProps, 'children'>,
+): ReactElement {
   return useProvider(props, openConnection, consoleLog);
 }

@@ -1,4 +1,4 @@
-import { type Connection, type Log, TrunklineError } from '@trunkline/proto';
+import { type Connection, type Lenient, type Log, TrunklineError } from '@trunkline/proto';
 import type { ConnectOptions } from '@trunkline/proto/browser';
 import {
   createContext,
@@ -17,11 +17,13 @@ import { ClientSource } from './client-source.js';
 import { Login } from './login.js';
 import { userOf } from './token-user.js';
 
+type Optional<Options> = { readonly [Name in keyof Options]?: Options[Name] | undefined };
+
 /**
  * Props of `TrunklineProvider`. A change of `address`, `client` or a string `token` replaces the connection. The other
  * options are read when the connection opens.
  */
-export interface TrunklineProviderProps extends Omit<ConnectOptions, 'signal' | 'timeoutMs'> {
+export interface TrunklineProviderProps extends Optional<Omit<ConnectOptions, 'signal' | 'timeoutMs'>> {
   /** A WebSocket address, a path on the page's own server, or a list of these. Default: `/trunkline`. */
   readonly address?: string | readonly string[] | undefined;
   /** An existing client to use instead of connecting. The application closes it. */
@@ -36,6 +38,9 @@ export interface TrunklineProviderProps extends Omit<ConnectOptions, 'signal' | 
   /** The components that can use the hooks. */
   readonly children?: ReactNode;
 }
+
+/** The props as the component accepts them. */
+type GivenProps = Lenient<Omit<TrunklineProviderProps, 'children'>> & Pick<TrunklineProviderProps, 'children'>;
 
 const context = /* @__PURE__ */ createContext<ClientSource | undefined>(undefined);
 
@@ -59,10 +64,10 @@ export function useLatest<Value>(value: Value): { readonly current: Value } {
 /** Returns a number for the dependencies of a memo, and the function that changes it. */
 export const useCounter = (): [number, () => void] => useReducer((count: number) => count + 1, 0);
 
-type Open = (address: string | readonly string[], options: ConnectOptions) => Connection;
-type Latest = { readonly current: TrunklineProviderProps };
+type Open = (address: string | readonly string[], options: Lenient<ConnectOptions>) => Connection;
+type Latest = { readonly current: GivenProps };
 
-export function useProvider(props: TrunklineProviderProps, open: Open, defaultLog: Log): ReactElement {
+export function useProvider(props: GivenProps, open: Open, defaultLog: Log): ReactElement {
   const { client, token, onError, children } = props;
   const latest = useLatest(props);
   const [attempt, reconnect] = useCounter();
@@ -84,7 +89,7 @@ export function useProvider(props: TrunklineProviderProps, open: Open, defaultLo
 }
 
 function useLogin(
-  { address, client, token, userClaim }: TrunklineProviderProps,
+  { address, client, token, userClaim }: GivenProps,
   latest: Latest,
   reconnect: () => void,
   defaultLog: Log,

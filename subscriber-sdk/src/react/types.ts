@@ -1,4 +1,4 @@
-import type { TrunklineError } from '@trunkline/proto';
+import type { Lenient, TrunklineError } from '@trunkline/proto';
 import type { Message } from '../message.js';
 import type { SubscribeOptions, TableOptions } from '../options.js';
 import type { GapEvent } from '../subscriptions/subscription.js';
@@ -21,7 +21,7 @@ export interface EarlyData<Data, Given> {
 /** The options of `useTable` that describe its subscription. They can also be passed to `useValue`. */
 export interface UseTableOptions<Value = unknown> extends Omit<TableOptions<Value>, 'signal'> {
   /** Whether to subscribe. While it is false, the hook is `loading` or shows its initial data. Default: true. */
-  readonly enabled?: boolean | undefined;
+  readonly enabled?: boolean;
 }
 
 /** The options of `useValue` that describe its subscription. */
@@ -29,10 +29,10 @@ export type UseValueOptions<Value = unknown> = Omit<UseTableOptions<Value>, 'max
 
 export type GivenRows<Value> = ReadonlyMap<string, Value> | readonly (readonly [key: string, value: Value])[];
 
-export type TableHookOptions<Value> = UseTableOptions<Value> &
+export type TableHookOptions<Value> = Lenient<UseTableOptions<Value>> &
   EarlyData<ReadonlyMap<string, NoInfer<Value>>, GivenRows<NoInfer<Value>>>;
 
-export type ValueHookOptions<Value> = UseValueOptions<Value> & EarlyData<NoInfer<Value>, NoInfer<Value>>;
+export type ValueHookOptions<Value> = Lenient<UseValueOptions<Value>> & EarlyData<NoInfer<Value>, NoInfer<Value>>;
 
 export interface HookState {
   /** Whether the data is current. */
@@ -77,11 +77,11 @@ export type EventHandler<Value> = (event: Value, message: Message) => unknown;
 /** The options of `useEvents`. */
 export interface UseEventsOptions<Value = unknown> extends Pick<SubscribeOptions, 'filter' | 'overflow'> {
   /** Whether the hook begins with the retained events (`kept`, the default) or with the next one (`live`). */
-  readonly start?: 'kept' | 'live' | undefined;
+  readonly start?: 'kept' | 'live';
   /** Whether to subscribe. While it is false, the hook keeps its position. Default: true. */
-  readonly enabled?: boolean | undefined;
+  readonly enabled?: boolean;
   /** Converts a message to its event. Default: `message.json()`. */
-  readonly decode?: ((message: Message) => Value) | undefined;
+  readonly decode?: (message: Message) => Value;
   /** Called when events may have been lost. */
   readonly onGap?: ((gap: GapEvent) => unknown) | undefined;
 }

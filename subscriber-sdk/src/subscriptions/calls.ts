@@ -4,6 +4,7 @@ import {
   hiddenResult,
   incompleteAnswer,
   integer,
+  type Lenient,
   MAX_DELAY,
   onAbort,
   paramsKey,
@@ -253,7 +254,7 @@ export class Calls {
   ) {}
 
   /** @throws TrunklineError OPTION_INVALID, PARAMS_INVALID or ABORTED. */
-  request(code: number, options: RequestOptions): Promise<Message> {
+  request(code: number, options: Lenient<RequestOptions>): Promise<Message> {
     const fields = callFields(code, options);
     const { timeoutMs = DEFAULT_TIMEOUT, signal } = options;
     const timeout = integer('timeoutMs', timeoutMs, 1, MAX_DELAY);

@@ -1,4 +1,4 @@
-import type { TrunklineError } from '@trunkline/proto';
+import type { Lenient, TrunklineError } from '@trunkline/proto';
 import type { Message } from '../message.js';
 import type { SubscribeOptions } from '../options.js';
 import type { EndEvent, GapEvent, StatusEvent, Subscription } from './subscription.js';
@@ -12,7 +12,7 @@ export interface Task {
   /** Parameters for the provider: bytes or any JSON value. */
   readonly params?: unknown;
   /** Further options of the subscription. */
-  readonly options?: Omit<SubscribeOptions, 'params'> | undefined;
+  readonly options?: Omit<SubscribeOptions, 'params'>;
   /** Handles one message. If the method returns a promise, the next message waits for it unless `ordered` is false. */
   onMessage(message: Message): unknown;
   /** Called when the stream becomes live or stale, or the client is disconnected. */
@@ -26,7 +26,7 @@ export interface Task {
 }
 
 /** Routes a subscription's events to the task's methods. */
-export function attachTask(subscription: Subscription, task: Task): void {
+export function attachTask(subscription: Subscription, task: Lenient<Task>): void {
   if (task.onStatus !== undefined) subscription.on('status', (status) => task.onStatus?.(status));
   if (task.onGap !== undefined) subscription.on('gap', (gap) => task.onGap?.(gap));
   if (task.onEnd !== undefined) subscription.on('end', (end) => task.onEnd?.(end));

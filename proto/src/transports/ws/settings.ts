@@ -1,4 +1,5 @@
 import { TrunklineError } from '../../errors.js';
+import type { Lenient } from '../../lenient.js';
 import { conceal } from '../../secrets.js';
 import { type Settings, settingsOf, type TransportOptions, wholeNumber } from '../settings.js';
 
@@ -54,7 +55,11 @@ export interface WsSettings extends Settings {
 }
 
 /** @throws TrunklineError OPTION_INVALID */
-export function wsSettings({ web = {}, strangerBytes = 2 ** 31 - 1, ...options }: WsTransportOptions): WsSettings {
+export function wsSettings({
+  web = {},
+  strangerBytes = 2 ** 31 - 1,
+  ...options
+}: Lenient<WsTransportOptions>): WsSettings {
   const settings = {
     ...settingsOf(options),
     web,

@@ -1,3 +1,4 @@
+import type { Lenient } from '../../lenient.js';
 import type { LinkEvents } from '../../ports.js';
 import type { Address, WebAddress } from '../address.js';
 import { RateLimitedWarnings } from '../rate-limited-warnings.js';
@@ -21,7 +22,7 @@ export class WsTransport extends SocketTransport<WsSettings> {
   protected readonly schemes = ['ws', 'wss'];
 
   /** @throws TrunklineError OPTION_INVALID */
-  constructor(options: WsTransportOptions = {}) {
+  constructor(options: Lenient<WsTransportOptions> = {}) {
     super(wsSettings(options));
   }
 
@@ -56,7 +57,7 @@ export class WsTransport extends SocketTransport<WsSettings> {
 export function acceptUpgrades(
   address: string,
   events: LinkEvents,
-  options: Pick<WsTransportOptions, 'log' | 'strangerMs'>,
+  options: Lenient<Pick<WsTransportOptions, 'log' | 'strangerMs'>>,
 ): Promise<WsAcceptor> {
   const settings = wsSettings({ ...options, strangerBytes: MAX_GREETING });
   return WsAcceptor.open(() => address, events, settings, new RateLimitedWarnings(settings.log));

@@ -1,5 +1,6 @@
 import type { Dealer, Router, SocketOptions } from 'zeromq';
 import { TrunklineError } from '../../errors.js';
+import type { Lenient } from '../../lenient.js';
 import { curveKeyBytes, z85 } from '../keys.js';
 import type { CurveOptions } from '../settings.js';
 import { zeromq } from './library.js';
@@ -7,7 +8,7 @@ import { receiveLoop } from './receive.js';
 import type { ZmqSettings } from './settings.js';
 
 /** @throws TrunklineError OPTION_INVALID */
-export function checkCurve(curve: CurveOptions): void {
+export function checkCurve(curve: Lenient<CurveOptions>): void {
   assertKey(curve.publicKey, 'curve.publicKey');
   assertKey(curve.secretKey, 'curve.secretKey');
   if (typeof curve.serverKey === 'string') assertKey(curve.serverKey, 'curve.serverKey');
@@ -22,7 +23,7 @@ function assertKey(key: unknown, name: string): void {
 
 const domain = 'trunkline';
 
-export function serverSecurity(curve: CurveOptions): SocketOptions<Router> {
+export function serverSecurity(curve: Lenient<CurveOptions>): SocketOptions<Router> {
   return {
     curveServer: true,
     curvePublicKey: curve.publicKey,
@@ -33,7 +34,7 @@ export function serverSecurity(curve: CurveOptions): SocketOptions<Router> {
 }
 
 /** @throws TrunklineError OPTION_INVALID if there is no valid server key for the address. */
-export function clientSecurity(curve: CurveOptions, address: string): SocketOptions<Dealer> {
+export function clientSecurity(curve: Lenient<CurveOptions>, address: string): SocketOptions<Dealer> {
   const { serverKey } = curve;
   const key = typeof serverKey === 'function' ? serverKey(address) : serverKey;
   if (key === undefined && typeof serverKey === 'function') return {};

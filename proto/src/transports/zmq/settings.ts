@@ -1,5 +1,6 @@
 import { isMainThread } from 'node:worker_threads';
 import type { Context } from 'zeromq';
+import type { Lenient } from '../../lenient.js';
 import { type CurveOptions, type Settings, settingsOf, type TransportOptions, wholeNumber } from '../settings.js';
 
 /** @internal */
@@ -25,7 +26,7 @@ export interface ZmqSettings extends Settings {
 }
 
 /** @throws TrunklineError OPTION_INVALID */
-export function zmqSettings(options: ZmqTransportOptions, context: Context): ZmqSettings {
+export function zmqSettings(options: Lenient<ZmqTransportOptions>, context: Context): ZmqSettings {
   const receiveBatches = wholeNumber('receiveBatches', options.receiveBatches ?? 256, 1, 1_000_000);
   return { ...settingsOf(options), receiveBatches, context, polled: !isMainThread };
 }

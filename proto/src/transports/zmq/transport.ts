@@ -1,4 +1,5 @@
 import { TrunklineError } from '../../errors.js';
+import type { Lenient } from '../../lenient.js';
 import type { LinkEvents } from '../../ports.js';
 import { type Address, formatAddress, hostText, isIPv6 } from '../address.js';
 import type { CurveOptions } from '../settings.js';
@@ -29,12 +30,12 @@ const maxSockets = 20_000;
  */
 export class ZmqTransport extends SocketTransport<ZmqSettings> {
   protected readonly schemes = zmqSchemes;
-  #curve: CurveOptions | undefined;
+  #curve: Lenient<CurveOptions> | undefined;
   #guard: KeyGuard | undefined;
   readonly #dialled = new Set<ZmqOutgoingLink>();
 
   /** @throws TrunklineError OPTION_INVALID */
-  constructor(options: ZmqTransportOptions = {}) {
+  constructor(options: Lenient<ZmqTransportOptions> = {}) {
     const { curve, ioThreads } = options;
     if (curve !== undefined) checkCurve(curve);
     // A ZeroMQ context has only one ZAP handler, so a transport with a key allowlist needs its own context.
@@ -57,7 +58,7 @@ export class ZmqTransport extends SocketTransport<ZmqSettings> {
    * @throws TrunklineError OPTION_INVALID if a key is invalid, or if the change would enable or disable CURVE or the
    * allowlist.
    */
-  setCurve(curve: CurveOptions): void {
+  setCurve(curve: Lenient<CurveOptions>): void {
     checkCurve(curve);
     if (this.#curve === undefined || (curve.allowedKeys === undefined) !== (this.#guard === undefined)) {
       throw new TrunklineError(

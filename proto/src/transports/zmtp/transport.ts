@@ -1,3 +1,4 @@
+import type { Lenient } from '../../lenient.js';
 import type { LinkEvents } from '../../ports.js';
 import type { Address } from '../address.js';
 import { type Settings, settingsOf, type TransportOptions } from '../settings.js';
@@ -16,7 +17,7 @@ export class ZmtpTransport extends SocketTransport<Settings> {
   protected readonly schemes = zmqSchemes;
 
   /** @throws TrunklineError OPTION_INVALID */
-  constructor(options: TransportOptions = {}) {
+  constructor(options: Lenient<TransportOptions> = {}) {
     super(settingsOf(options));
   }
 
