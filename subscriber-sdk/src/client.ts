@@ -132,7 +132,7 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
       () => subscriptions.reserve(),
       (request) => subscriptions.release(request),
     );
-    this.#calls = new Calls(subscriptions, connection.context.clock, (code) =>
+    this.#calls = new Calls(subscriptions, connection.context.clock, connection.context.random, (code) =>
       this.#state === 'connected' ? subscriptions.missing.get(code) : connection.missing,
     );
     this.#role = {

@@ -8,6 +8,7 @@ import {
   MAX_DELAY,
   onAbort,
   paramsKey,
+  type Random,
   Timer,
   type TimerOwner,
   TrunklineError,
@@ -249,13 +250,14 @@ export class Calls {
   constructor(
     readonly table: SubscriptionTable,
     readonly clock: Clock,
+    private readonly random: Random,
     /** Returns the reason why requests for a service code are pending, if known. */
     readonly missing: (code: number) => string | undefined,
   ) {}
 
   /** @throws TrunklineError OPTION_INVALID, PARAMS_INVALID or ABORTED. */
   request(code: number, options: Lenient<RequestOptions>): Promise<Message> {
-    const fields = callFields(code, options);
+    const fields = callFields(code, options, this.table.log, this.random);
     const { timeoutMs = DEFAULT_TIMEOUT, signal } = options;
     const timeout = integer('timeoutMs', timeoutMs, 1, MAX_DELAY);
     checkSignal(signal);

@@ -16,6 +16,7 @@ import {
   TrunklineError,
   Type,
   type WaitingEvent,
+  warnOnce,
 } from '@trunkline/proto';
 import { NO_LINE, NO_SERVICE } from '@trunkline/proto/internal/header-values';
 import * as payload from '@trunkline/proto/internal/payload';
@@ -123,7 +124,10 @@ export class SubscriptionTable implements EntryOwner {
       );
     } else if (terms.execution && !session.peerHas('callers')) {
       const text = 'the dispatcher is too old for the option execution: upgrade it to 1.2.0 or later';
-      this.refuseLocally(entry, new TrunklineError('OPTION_INVALID', text));
+      if (terms.isKeyGenerated) {
+        warnOnce(this.log, 'execution', { code }, `calls with equal params may share a run, because ${text}`);
+        session.sendWritten({ type: Type.REQUEST, code }, written);
+      } else this.refuseLocally(entry, new TrunklineError('OPTION_INVALID', text));
     } else session.sendWritten({ type: Type.REQUEST, code }, written);
   }
 

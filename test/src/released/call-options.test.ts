@@ -74,6 +74,7 @@ test('a client refuses to send a key to a dispatcher of 1.1.0, and a relay warns
   provider.provide(1, () => 'answer');
   await using direct = await current.subscribe(centre.address, { log });
   await assert.rejects(direct.request(1, { execution: 'a' }), { code: 'OPTION_INVALID', message: /too old/ });
+  assert.equal((await direct.request(1, { execution: '' })).text(), 'answer');
   assert.equal((await direct.request(1, { trace: traceOf(1) })).text(), 'answer');
   await using relayed = await current.subscribe(edge.address, { log });
   for (const execution of ['a', 'b']) await relayed.request(1, { execution });

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { silentLog } from '@trunkline/proto';
 import { Client, type TypedClient } from '@trunkline/subscriber/core';
 import { relayTo } from '../support/memory-relays.js';
 import { CENTRE, CODE, EDGE, standalone, topologies } from '../support/topologies.js';
@@ -44,10 +45,28 @@ test('calls keep their execution keys and traces across a restart of the dispatc
   );
 });
 
-test('an execution key that is empty, too long or not text is rejected', async () => {
-  const client = (await standalone({})).client();
-  for (const execution of ['', 'k'.repeat(257), '\ud800', 7, null] as string[])
-    await assert.rejects(client.request(CODE, { execution }), { code: 'OPTION_INVALID', message: /execution/ });
+async function callTwiceWith(keys: readonly unknown[]) {
+  const { system, provide, advance } = await standalone({});
+  const runs = await provide();
+  const warnings: string[] = [];
+  const log = { ...silentLog, warn: (_: object, text: string) => void warnings.push(text) };
+  const client = new Client(system.dial(CENTRE), { log });
+  const answers = [...keys, ...keys].map((key) => client.request(CODE, { execution: key as string }));
+  await advance(1000);
+  for (const [index, run] of runs.entries()) run.respond(index, { final: true });
+  await advance(1000);
+  return { answers: (await Promise.all(answers)).map((answer) => answer.json()), warnings };
+}
+
+test('a call with an invalid execution key shares no run, and the client warns once', async () => {
+  const { answers, warnings } = await callTwiceWith(['', 'k'.repeat(257), '\ud800', 42, { id: 'a' }, true]);
+  assert.equal(new Set(answers).size, 12);
+  assert.equal(warnings.length, 1);
+  assert.match(warnings[0]!, /execution must be a well-formed string of 1 to 256 characters/);
+});
+
+test('an execution key of null counts as absent', async () => {
+  assert.deepEqual(await callTwiceWith([null, undefined]), { answers: [0, 0, 0, 0], warnings: [] });
 });
 
 test('a relay refuses a call whose key makes it too large for the upstream dispatcher', async () => {
