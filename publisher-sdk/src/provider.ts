@@ -149,7 +149,8 @@ export class Provider implements AsyncDisposable {
   private readonly log: Log;
   private readonly disposals: (() => Promise<void>)[] = [];
   private observer: SessionObserver | undefined = undefined;
-  private stopping: Stopping | undefined = undefined;
+  /** Not named `stopping`, which programs use for a flag of their own. */
+  private stopCoordinator: Stopping | undefined = undefined;
   private closing: Promise<void> | undefined = undefined;
 
   /** Creates a provider without a connection. Most applications call `connect` or `bind` instead. */
@@ -208,7 +209,7 @@ export class Provider implements AsyncDisposable {
 
   private addRegistration(codes: Codes, handler: Handler, declaresTable: boolean): Provided {
     if (this.state === 'closed') throw new TrunklineError('CLOSED', 'the provider is closed');
-    if (this.stopping !== undefined) throw new TrunklineError('CLOSED', 'the provider is stopping');
+    if (this.stopCoordinator !== undefined) throw new TrunklineError('CLOSED', 'the provider is stopping');
     const registration = this.registrations.add(codes, handler, declaresTable);
     for (const session of this.sessions.values()) session.offer([registration]);
     const { from, to } = registration;
@@ -232,7 +233,7 @@ export class Provider implements AsyncDisposable {
     const count = this.subscriptionsOf(code) + change;
     if (count === 0) this.counts.delete(code);
     else this.counts.set(code, count);
-    this.stopping?.review();
+    this.stopCoordinator?.review();
   }
 
   /** @internal Passes current and future sessions to an observer. It is optional, because released types lack it. */
@@ -468,8 +469,8 @@ export class Provider implements AsyncDisposable {
     const provided = new ProviderSession(session, this.side, timers, clock);
     this.sessions.set(session, provided);
     this.observer?.opened(session);
-    if (this.stopping === undefined) provided.offer(this.registrations.all());
-    else this.stopping.add(provided);
+    if (this.stopCoordinator === undefined) provided.offer(this.registrations.all());
+    else this.stopCoordinator.add(provided);
     this.publishing.open(session);
     if (this.state === 'disconnected') this.move('connected');
   }
@@ -484,9 +485,9 @@ export class Provider implements AsyncDisposable {
   private control(session: Session, type: number, batch: Uint8Array, at: number): boolean {
     if (type === Type.PUBLISHED) return this.publishing.published(session, batch, at);
     if (type === Type.AGAIN) return this.publishing.again(session, batch, at);
-    if (type === Type.WITHDRAW && this.stopping !== undefined) {
+    if (type === Type.WITHDRAW && this.stopCoordinator !== undefined) {
       const provided = this.sessions.get(session);
-      if (provided !== undefined) this.stopping.receiveReport(provided, batch, at);
+      if (provided !== undefined) this.stopCoordinator.receiveReport(provided, batch, at);
       return true;
     }
     if (type === Type.STATUS && this.observer !== undefined) {
@@ -508,7 +509,7 @@ export class Provider implements AsyncDisposable {
     if (provided === undefined) return;
     this.sessions.delete(session);
     this.observer?.lost(session);
-    this.stopping?.lost(provided);
+    this.stopCoordinator?.lost(provided);
     provided.finish(reason);
     provided.discardBacklogs();
     this.publishing.lost(session);
@@ -545,12 +546,12 @@ export class Provider implements AsyncDisposable {
   async stop(options: StopOptions = {}): Promise<void> {
     const timeoutMs = stopTimeout(options, this.log);
     if (this.state === 'closed') return this.close();
-    if (this.stopping === undefined) {
-      this.stopping = new Stopping(this.log, timeoutMs, () => this.close());
-      for (const session of this.sessions.values()) this.stopping.add(session);
-      this.stopping.review();
+    if (this.stopCoordinator === undefined) {
+      this.stopCoordinator = new Stopping(this.log, timeoutMs, () => this.close());
+      for (const session of this.sessions.values()) this.stopCoordinator.add(session);
+      this.stopCoordinator.review();
     }
-    return this.stopping.closed.promise;
+    return this.stopCoordinator.closed.promise;
   }
 
   /**
@@ -574,7 +575,7 @@ export class Provider implements AsyncDisposable {
   }
 
   private async leave(): Promise<void> {
-    this.stopping?.end('close() was called');
+    this.stopCoordinator?.end('close() was called');
     this.finish(new TrunklineError('CLOSED', 'the provider was closed'));
     const cleaning = this.side.cleanups.drained();
     const busy = [...this.sessions.values()].filter(({ backlogs }) => backlogs.size > 0);

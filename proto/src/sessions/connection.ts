@@ -141,7 +141,7 @@ export class Connection implements TimerOwner {
   /** Runs while a call to the token function is pending. */
   private readonly tokenTimer = new Timer(this);
   /** Holds the options and the token of the latest HELLO, which must not show when a program logs its connection. */
-  private readonly secrets: () => { readonly options: ConnectionOptions; token: string };
+  private readonly concealedState: () => { readonly options: ConnectionOptions; token: string };
   private renewal: TokenRenewal | undefined = undefined;
   /** Time of the latest rejected token since the last session. */
   private rejectedAt: number | undefined = undefined;
@@ -173,12 +173,12 @@ export class Connection implements TimerOwner {
   /** The connections that look for another dispatcher to move to, by address index. */
   private readonly scouts: Connection[] = [];
   /** Index of the address at which one has been found, until it is dialed. */
-  private nextIndex: number | undefined = undefined;
+  private nextAddressIndex: number | undefined = undefined;
 
   constructor(options: ConnectionOptions) {
     if (options.addresses.length === 0) throw new TrunklineError('ADDRESS_INVALID', 'no address given');
     const secrets = { options, token: '' };
-    this.secrets = () => secrets;
+    this.concealedState = () => secrets;
     this.events = {
       onOpen: (session) => this.opened(session),
       onControl: (session, type, batch, at) => this.control(session, type, batch, at),
@@ -273,11 +273,11 @@ export class Connection implements TimerOwner {
   }
 
   private get options(): ConnectionOptions {
-    return this.secrets().options;
+    return this.concealedState().options;
   }
 
   private get token(): string {
-    return this.secrets().token;
+    return this.concealedState().token;
   }
 
   private dial(): void {
@@ -414,7 +414,7 @@ export class Connection implements TimerOwner {
     if (this.link === undefined) return;
     const { context, prove } = this.options;
     const nonce = context.random.bytes(8);
-    this.secrets().token = token;
+    this.concealedState().token = token;
     const credentials = { token, ...prove?.(this.address, nonce) };
     // Assign the session before sending HELLO, because a simulated link can reply synchronously.
     this.session = new Session(this.link, context, this.events, nonce, credentials, this.previous);
@@ -446,8 +446,8 @@ export class Connection implements TimerOwner {
     this.refusal = '';
     session?.lost('no reply');
     link?.close();
-    this.index = this.nextIndex ?? (this.index + 1) % addresses.length;
-    this.nextIndex = undefined;
+    this.index = this.nextAddressIndex ?? (this.index + 1) % addresses.length;
+    this.nextAddressIndex = undefined;
     this.dial();
   }
 
@@ -504,7 +504,7 @@ export class Connection implements TimerOwner {
     const takesClients = scout.session?.peerHas('move') || (isStopping && scout.session?.peerHas('leave'));
     void scout.close();
     if (!takesClients || session.state !== 'open') return;
-    this.nextIndex ??= index;
+    this.nextAddressIndex ??= index;
     // A stopping dispatcher ends the session itself, once no work is in progress.
     if (isStopping) session.send({ type: Type.AGAIN, code: NO_SERVICE });
     else session.close('SESSION_LOST', 'the node is cut off from its cluster', true);
@@ -547,7 +547,7 @@ export class Connection implements TimerOwner {
       this.startAttempt();
       this.options.context.timers.start(this.waitingTimer, WAITING_DELAY);
       const { order, addresses } = this.options;
-      if (this.nextIndex !== undefined) {
+      if (this.nextAddressIndex !== undefined) {
         this.nextAddress();
         return;
       }

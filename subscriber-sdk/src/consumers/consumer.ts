@@ -140,7 +140,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   private readonly slice: TimeSlice;
   private life = 0;
   /** The latest `life` whose ignored outcomes have been logged, and the latest whose silence has been. */
-  private readonly warned = { ignored: 0, silence: 0 };
+  private readonly lastWarnedLives = { ignored: 0, silence: 0 };
   private loop: MessageIterator<QueueMessage> | undefined = undefined;
   /** Reason why the consumer ended. */
   private endedBy: TrunklineError | undefined = undefined;
@@ -322,15 +322,15 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   }
 
   private warnOfLostSession({ life, sequence }: QueueMessage): void {
-    if (this.state === 'ended' || life <= this.warned.ignored) return;
-    this.warned.ignored = life;
+    if (this.state === 'ended' || life <= this.lastWarnedLives.ignored) return;
+    this.lastWarnedLives.ignored = life;
     const text = `the outcome of message ${sequence} is ignored: its session has ended. The same applies to the other jobs of that session. See the dispatcher's log for the cause`;
     this.side.log.warn({ code: this.code }, text);
   }
 
   private warnOfSilence(life: number, silence: number): void {
-    if (this.state === 'ended' || life <= this.warned.silence) return;
-    this.warned.silence = life;
+    if (this.state === 'ended' || life <= this.lastWarnedLives.silence) return;
+    this.lastWarnedLives.silence = life;
     const what = `an outcome that followed ${silence} ms of silence may be lost`;
     const remedy =
       "If a job blocks the event loop, move it to a thread or raise the dispatcher's session.patience, which applies regardless of ackTimeout";
