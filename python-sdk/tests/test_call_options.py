@@ -1,7 +1,9 @@
 """Execution keys and trace contexts (PROTOCOL.md §32)."""
 
 import asyncio
+import dataclasses
 import itertools
+import pickle
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -79,5 +81,14 @@ def test_invalid_and_oversized_trace_values_are_dropped(address, n):
             assert client.request(PLAIN + n, trace={**PARENT, "tracestate": state}).json() == PARENT
 
 
-def test_a_trace_is_no_part_of_the_identity_of_a_request():
-    assert {Request(1, b"", trace=TRACE)} == {Request(1, b"")}
+def test_a_trace_is_no_field_of_a_request(address, n):
+    def describe(request):
+        plain = Request(PLAIN + n, b"")
+        assert dataclasses.astuple(request) == (PLAIN + n, b"")
+        assert list(dataclasses.asdict(request)) == list(Request.__match_args__) == ["code", "params_bytes"]
+        assert {request, pickle.loads(pickle.dumps(request))} == {plain}
+        return [request.trace, plain.trace]
+
+    with sync.connect(address) as client:
+        client.provide(PLAIN + n, raw=True)(describe)
+        assert client.request(PLAIN + n, trace=TRACE).json() == [TRACE, {}]

@@ -205,16 +205,31 @@ class Publication(Outgoing):
     delay: float | None = None
 
 
+class _Traced:
+    """Holds the trace context outside the dataclass fields, which programs unpack with `astuple`."""
+
+    __slots__ = ("_trace",)
+
+    @property
+    def trace(self) -> Mapping[str, str]:
+        """The `traceparent` and `tracestate` of the call that opened the stream. Empty if it had none."""
+        return getattr(self, "_trace", {})
+
+
 @dataclass(frozen=True, slots=True)
-class Request:
+class Request(_Traced):
     """The argument of a handler that is registered with `raw=True`."""
 
     code: int
     params_bytes: bytes
-    trace: Mapping[str, str] = field(default_factory=dict, kw_only=True, compare=False, repr=False)
-    """The `traceparent` and `tracestate` of the call that opened the stream. Empty if it had none."""
 
     @property
     def params(self) -> Any:
         """The params parsed as JSON, or `None` if there are none. Raises PARAMS_INVALID if they are not JSON."""
         return decode_params(self.params_bytes)
+
+
+def traced_request(code: int, params_bytes: bytes, trace: Mapping[str, str]) -> Request:
+    request = Request(code, params_bytes)
+    object.__setattr__(request, "_trace", trace)
+    return request

@@ -9,7 +9,7 @@ from ._cleanups import Cleanups
 from ._connection import ConnectOptions
 from ._errors import MAX_U32, TrunklineError, check_integer, check_seconds, log
 from ._handlers import Handler
-from ._messages import Request
+from ._messages import traced_request
 from ._session import Session, decode
 from ._stopping import Stopping
 from ._table_upstream import TableUpstream
@@ -168,7 +168,7 @@ class Provider:
             self,
             self._session,
             route,
-            Request(route.code, request.params, trace=trace_of(request)),
+            traced_request(route.code, request.params, trace_of(request)),
             is_table=frame.route.sequence == TABLE,
         )
         upstream.start(handler)
