@@ -90,10 +90,7 @@ export class Drill implements Stage {
     using _costs = watchCosts(system);
     using _problems = watchProblems(system);
     this.begin('start', false);
-    // Nodes of the old release that start together can leave a source with an empty bucket.
-    const startsInTurn = (tier: readonly string[]) => release !== undefined && tier === system.deployment.dispatchers;
-    for (const group of system.tiers.flatMap((tier) => (startsInTurn(tier) ? tier.map((each) => [each]) : [tier])))
-      await Promise.all(group.map((machine) => system.start(machine, release)));
+    await system.startAll(release);
     system.record({ type: 'finished', workload: 'drill', id: 'start' });
     await this.settle();
     for (const { name, isGraceful, run } of events) {

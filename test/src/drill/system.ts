@@ -179,6 +179,28 @@ export class System implements Disposable {
     await this.spawn(machine, 'python', [pythonTool('python'), script, TOKEN, ...addresses]);
   }
 
+  /** Starts every machine. The dispatchers run the build in `release`. */
+  async startAll(release?: string): Promise<void> {
+    for (const tier of this.tiers) {
+      // A stream would move, with a gap, when a further node reaches its static provider.
+      if (tier.includes('clients')) await this.untilPlantIsReached();
+      // Nodes of the old release that start together can leave a source with an empty bucket.
+      const isInTurn = release !== undefined && tier === this.deployment.dispatchers;
+      for (const group of isInTurn ? tier.map((machine) => [machine]) : [tier])
+        await Promise.all(group.map((machine) => this.start(machine, release)));
+    }
+  }
+
+  private async untilPlantIsReached(): Promise<void> {
+    for (const dispatcher of this.deployment.dispatchers) {
+      const isReached = async () => {
+        const { items } = JSON.parse(await this.api(dispatcher, 'providers'));
+        return (items as { kind: string; up: boolean }[]).every(({ kind, up }) => kind !== 'static' || up);
+      };
+      await until(isReached, `${dispatcher} has reached the plant`, START_LIMIT_MS);
+    }
+  }
+
   /** Waits until every health check passes, so that the next event does not overlap the previous one. */
   async healthy(): Promise<void> {
     const crashed = this.tiers.flat().filter((machine) => this.processes(machine).length === 0);
