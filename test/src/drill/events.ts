@@ -54,6 +54,17 @@ async function serverOf(system: System, node: string): Promise<string> {
   return found.sort((a, b) => b.activeAt - a.activeAt)[0]!.server;
 }
 
+/**
+ * A partition lasts until the servers have replaced their dead routes and elected their leaders. A reset is a partition
+ * too, because the other end keeps each dead route until its pings time out.
+ */
+async function untilNatsHasHealed(system: System): Promise<void> {
+  const routesOf = async (server: string) => JSON.parse(await system.get(server, '8222/routez')).num_routes;
+  const isMeshed = async () => new Set(await Promise.all(NATS_SERVERS.map(routesOf))).size === 1 || sleep(250, false);
+  await until(isMeshed, 'the NATS servers have all their routes', 120_000);
+  await system.untilHealthy(NATS_SERVERS);
+}
+
 async function machinesOf(target: Target, { system, pick }: Stage): Promise<readonly string[]> {
   const { dispatchers, hasPlatform } = system.deployment;
   const home = await homeOf(system);
@@ -110,8 +121,7 @@ function linkEvents(stage: Stage, from: Target, to: Target, stopped: readonly Ar
       await stage.hold(DOWNTIME_MS, stopped);
     }
     hosts.heal();
-    // A partition lasts until the servers have replaced their dead routes and elected their leaders.
-    if (from === 'NATS' && isSilent) await stage.system.untilHealthy(NATS_SERVERS);
+    if (from === 'NATS') await untilNatsHasHealed(stage.system);
   };
   return [
     { name: `silence ${from}-${to}`, isGraceful: false, run: () => disturb(true) },
