@@ -64,6 +64,14 @@ test('recorded events may be lost only around the failure of a node', () => {
   }
 });
 
+test('a partition of NATS may lose recorded events until its end, but a reset of one node may not', () => {
+  const lost = (name: string, second: number) =>
+    broken('replicated', 'queues/http-recorded', [...event(name), [second, 'confirmed', { id: 1, dueMs: 0 }]]);
+  for (const name of ['silence NATS-NATS servers', 'reset NATS-NATS servers'])
+    assert.deepEqual([lost(name, 90), lost(name, 109), lost(name, 130)], [1, 0, 1], name);
+  assert.equal(lost('reset home-NATS servers', 100), 1);
+});
+
 test('a restart allows status 503 until the exit, and no connection until the start', () => {
   const failed = (second: number, error: string) =>
     broken('single', 'push/http-post', [...event('restart dispatcher', 'dispatcher'), ...failure(second, error)]);

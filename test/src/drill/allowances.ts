@@ -100,8 +100,8 @@ const LOSSES: readonly Allowance[] = [
     sentence: 'the response to a post does not wait for the queue',
   },
   { ...LOST_LEASE, during: /: (freeze (home|node|NATS)|silence home-NATS servers)$/, when: onset },
-  // Nodes can also lose their leases at the end of a partition.
-  { ...LOST_LEASE, during: /: silence NATS-NATS servers$/, when: wholeEvent },
+  // Nodes can also lose their leases at the end of a partition. A reset of the routes causes one too.
+  { ...LOST_LEASE, during: /: (silence|reset) NATS-NATS servers$/, when: wholeEvent },
 ];
 
 const COSTS: readonly Allowance[] = [
@@ -119,7 +119,7 @@ const COSTS: readonly Allowance[] = [
   {
     kind: 'overspent',
     workload: /^sources\/poll$/,
-    during: /: silence .*NATS servers$/,
+    during: /: (silence \w+|reset NATS)-NATS servers$/,
     when: wholeEvent,
     // The budget's period.
     lagMs: 60_000,
