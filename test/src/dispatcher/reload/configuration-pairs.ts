@@ -124,7 +124,8 @@ const storageEdits: readonly Edit[] = [
   (dice, { services }) => services.splice(dice.between(0, services.length), 1),
   (dice, settings) => {
     const name = dice.pick(drawable(root).filter((key) => key !== 'services'));
-    settings[name] = drawValue(dice, root[name]!, false);
+    // Every stop waits for the whole `shutdownDelay`.
+    settings[name] = drawValue(dice, root[name]!, name === 'shutdownDelay');
   },
 ];
 
