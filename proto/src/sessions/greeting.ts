@@ -83,6 +83,10 @@ export function knownFeatures(listed: readonly string[]): readonly Feature[] {
 /** The clients that have failed to rebuild a value, and ask for whole values from then on. */
 export const withoutDeltas = new WeakSet<SessionContext>();
 
+/** Whether the session is the link of a relay or a cluster node to the dispatcher from which it gets streams. */
+export const relaysStreams = ({ isRelay, isNodeLink }: SessionContext): boolean =>
+  isRelay === true || isNodeLink === true;
+
 function isListed(feature: Feature, context: SessionContext, { link, isInitiator }: Greeter): boolean {
   if (feature === 'node') return context.isNode === true;
   if (feature === 'move') return isInitiator || (context.isNode === true && context.takesClients?.() === true);
@@ -90,10 +94,9 @@ function isListed(feature: Feature, context: SessionContext, { link, isInitiator
   if (feature === 'post') return context.forwardsPost === true;
   if (feature === 'rpc') return context.callsNode === true;
   if (feature === 'retract') return !isInitiator;
-  if (feature === 'runs') return context.isRelay === true || context.isNodeLink === true;
+  if (feature === 'runs' || feature === 'echo') return relaysStreams(context);
   if (feature === 'parts') return link.needsParts === true;
-  if (feature === 'echo') return context.isRelay === true;
-  if (feature === 'marks') return context.isRelay !== true;
+  if (feature === 'marks') return !relaysStreams(context);
   if (feature === 'delta') return isInitiator && !withoutDeltas.has(context);
   return true;
 }

@@ -20,6 +20,7 @@ import {
   helloBatch,
   knownFeatures,
   type ReleasedFeature,
+  relaysStreams,
   type ShownCredentials,
   welcomeBatch,
   withoutDeltas,
@@ -312,8 +313,8 @@ export class Session extends SendingEnd implements TimerOwner {
   }
 
   private measureTransit(sentAt: number): void {
-    // A relay measures its link with marks of its own, whose answers it could not tell from those of a probe.
-    if (this.context.isRelay === true) return;
+    // A relay or node measures its link with marks of its own, whose answers it could not tell from those of a probe.
+    if (relaysStreams(this.context)) return;
     const now = this.context.clock.now();
     const wasLate = this.isLate;
     this.transit ??= new Transit(sentAt, now);

@@ -43,7 +43,7 @@ export async function rollOut(
   let runs = 0;
   provider.provideCall(2, () => sleep(++runs % 200, 'done'));
 
-  const { port } = await startProxy(t, 'haproxy', ...addresses.values());
+  const { port, output } = await startProxy(t, 'haproxy', ...addresses.values());
   const agent = new Agent({ keepAlive: true, maxSockets: 150, ca: readFileSync(CERTIFICATE), servername: 'localhost' });
   t.after(() => agent.destroy());
   const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
@@ -72,7 +72,7 @@ export async function rollOut(
   }
   await Promise.all(requests);
   t.diagnostic(`${count} pushes, calls and queue posts each: ${failures.length} failed, and ${runs} calls ran`);
-  assert.deepEqual(failures, []);
+  assert.equal(failures.length, 0, `${[...new Set(failures)].join('\n')}\nHAProxy logged:\n${output()}`);
   const [{ messages }] = (await (await first.client({ token })).queues.list()) as unknown as [{ messages: number }];
   assert.equal(messages, count);
 }

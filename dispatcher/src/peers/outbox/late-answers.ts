@@ -1,4 +1,5 @@
 import type { Session } from '@trunkline/proto';
+import { NODE, type Principal } from '../../access/access.js';
 import { Throttle } from '../../access/throttle.js';
 import type { Core } from '../../core/core.js';
 import { MIB } from '../../options/units.js';
@@ -20,6 +21,7 @@ const SWEEP_FROM = 64;
 interface CallingPeer extends PacedPeer {
   readonly session: Session;
   readonly core: Core;
+  readonly principal: Principal;
   readonly paced: PacedPort | undefined;
   readonly waiting: boolean;
   readonly waitingBytes: number;
@@ -27,6 +29,10 @@ interface CallingPeer extends PacedPeer {
   readonly calls: ReadonlyMap<number, number> | undefined;
   outboxOf(member: Subscriber): Outbox;
 }
+
+/** Nodes up to 1.3.0 list `marks`, but after one MARK they miss the answers to their own, and their streams stay stale. */
+const takesMarks = ({ session, principal }: CallingPeer): boolean =>
+  session.link.http === undefined && (session.peerHas('echo') || (session.peerHas('marks') && principal !== NODE));
 
 /**
  * Keeps a slow link from carrying only answers whose callers have left. During a sustained overload, answers are paced,
@@ -97,9 +103,7 @@ export class LateAnswers {
   /** Records that a caller has left although its call had ended here. */
   note(request: number): void {
     const { probe, outbox } = this;
-    const { session } = this.peer;
-    if (session.link.http !== undefined || !(session.peerHas('marks') || session.peerHas('echo'))) return;
-    if (request === this.lastLate) return;
+    if (!takesMarks(this.peer) || request === this.lastLate) return;
     this.lastLate = request;
     probe.countLate(request);
     if (outbox !== undefined) {

@@ -81,6 +81,8 @@ for (const seed of [300_385, 300_413, 300_538, 300_826]) {
     assertAgreement(1, { 'tables that waited a minute for a marker': 1 }, seed));
 }
 
+test('a node still measures its link after the owner has sent a MARK (seed 1759)', () => assertAgreement(1, {}, 1759));
+
 test('an edge trusts the second node of a silent stream once (seed 301116)', () => assertAgreement(1, {}, 301_116));
 
 test('a table is live a minute after the first key of a standby that has returned without any (seed 301432)', () =>
