@@ -56,11 +56,11 @@ export class Drain implements TimerOwner {
 
   /** Adds a closing session's undelivered bytes to the totals. Call once per session. */
   count(peer: Peer): void {
-    const { outbox, waitingBytes, session, requests } = peer;
+    const { lateBytes, waitingBytes, session, requests } = peer;
     // Count the bytes in the socket buffers as undelivered, because they may be lost when the connection closes.
     const taking = requests.size > 0 && session.state === 'open' && this.data.isReading(peer, this.core.now());
     const sent = Math.max(session.link.unsent ?? 0, taking ? session.outstanding : 0);
-    const bytes = waitingBytes + outbox.lateBytes + sent;
+    const bytes = waitingBytes + lateBytes + sent;
     if (bytes === 0) return;
     this.undelivered.sessions++;
     this.undelivered.bytes += bytes;

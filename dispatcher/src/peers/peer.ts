@@ -128,6 +128,8 @@ export class Peer implements TimerOwner {
   provider: Provider | undefined = undefined;
   /** Whether the peer is another dispatcher that relays streams from this one. */
   isDownstream = false;
+  /** Bytes of responses dropped during shutdown because the session had already been sent BYE. */
+  lateBytes = 0;
   /** Whether the session has ended without a BYE message. */
   isLost = false;
   /**

@@ -45,3 +45,7 @@ for (const [seed, what] of [
     assert.equal((await simulate(seed)).failure, undefined);
   });
 }
+
+test('a shutdown counts a response that reaches a throttled subscriber after its BYE (seed 1470)', async () => {
+  assert.equal((await simulate(1470)).failure, undefined);
+});

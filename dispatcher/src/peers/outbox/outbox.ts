@@ -53,8 +53,6 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
   heldBytes = 0;
   /** True once the session has closed or is about to be disconnected. The outbox then discards new messages. */
   ending = false;
-  /** Bytes of responses dropped during shutdown because the session had already been sent BYE. */
-  lateBytes = 0;
   protected readonly snapshots: SnapshotQueue;
   /**
    * Whether snapshots are sent before buffered responses. The order alternates, so that both get a fair share of the
@@ -116,7 +114,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
 
   deliver(member: Recipient, buffer: Uint8Array, start: number, end: number, count: number): void {
     if (this.ending || this.session.state !== 'open') {
-      if (this.session.state === 'leaving') this.lateBytes += end - start;
+      if (this.session.state === 'leaving') member.missAfterBye?.(end - start);
       return;
     }
     if (end - start > this.session.peerMaxMessage) {

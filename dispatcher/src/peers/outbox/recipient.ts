@@ -26,6 +26,8 @@ export interface Recipient {
   conflate(): void;
   /** Counts dropped responses at the moment they are dropped. */
   miss(count: number): void;
+  /** Counts the bytes of responses that a shutdown drops because the session has already been sent BYE. */
+  missAfterBye?(bytes: number): void;
   /** Sends a GAP. `isAll` is true if no further messages are buffered for the subscriber. */
   sendGap(missed: Missed, isAll: boolean): void;
   /** Whether the responses must be sent with `sendDeltas`. */

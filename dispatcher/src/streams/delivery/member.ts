@@ -251,6 +251,10 @@ export class StreamMember extends TrackedRequests implements LaneMember, Subscri
     this.peer.outboxOf(this).deliver(this, buffer, start, end, count);
   }
 
+  missAfterBye(bytes: number): void {
+    this.peer.lateBytes += bytes;
+  }
+
   get takesDeltas(): boolean {
     return this.lane.stream.service.definition.delta === true && this.peer.takesDeltas && this.index >= 0;
   }
