@@ -58,8 +58,9 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
   for (const stream of modules.registry.allStreams()) stream.specialLanes?.sendHeldMessages();
   // Do not send queued requests to providers any more.
   for (const { provider } of peers.values()) if (provider?.isNode === false) provider.pacer.paused = true;
-  // The handover in a cluster has already used part of the time for recordings, and for the calls from before it.
-  const awaitsNodes = () => modules.recorder.isBusy || modules.pushes.router?.isBusy === true;
+  // The handover in a cluster has already used part of the time for recordings, posts and the calls from before it.
+  const awaitsNodes = () =>
+    modules.recorder.isBusy || modules.pushes.router?.isBusy === true || queueMessages.awaitsHome;
   const inFlight = () => hasJobs() || (core.now() < callsUntil && awaitsNodes());
   const working = () => {
     const providers = providersOfCalls(peers.values(), core.now() < callsUntil ? undefined : core.now() - limit);

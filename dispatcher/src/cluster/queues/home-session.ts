@@ -89,6 +89,10 @@ export class HomeSession implements NodeSessionEvents {
     return this.peer.session.link.http !== undefined;
   }
 
+  get hasUnansweredPost(): boolean {
+    return this.isPost && this.answered < this.publishers.published;
+  }
+
   get inFlightCount(): number {
     let count = 0;
     for (const { inFlightCount } of this.consumers.values()) count += inFlightCount;

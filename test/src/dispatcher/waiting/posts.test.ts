@@ -64,6 +64,20 @@ for (const place of PLACES) {
   });
 }
 
+for (const place of PLACES) {
+  test(`a graceful stop completes the posts that wait for a slow ${place}`, async () => {
+    const { server, runtime, post, burst } = await start(place);
+    const replies = Promise.allSettled(await burst(9, post));
+    const stopping = server.dispatcher.stop();
+    await runtime.advance(timeFor(9));
+    assert.deepEqual(
+      (await replies).filter(({ status }) => status === 'rejected'),
+      [],
+    );
+    await stopping;
+  });
+}
+
 for (const place of ['disk', 'link to an owner'] as const) {
   test(`a post that times out behind a slow ${place} keeps its place`, async (t) => {
     const { runtime, received, post, burst } = await start(place);
