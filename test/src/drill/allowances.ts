@@ -43,7 +43,7 @@ const httpTo = (machine: RegExp, workload: RegExp): Allowance[] => [
     when: whileStopping(machine),
     error: /^\S+ 503 /,
     page: 'running.md',
-    sentence: 'Requests get 503.',
+    sentence: 'New requests get 503.',
   },
   {
     kind: 'failed',
