@@ -12,8 +12,6 @@ import { until } from '../../support/wait.js';
 const library = new URL('../../../tools/node_modules/oidc-provider/lib/index.js', import.meta.url);
 const AUDIENCE = 'https://trunkline.example';
 const CLIENTS = ['viewer', 'feed'];
-/** In seconds. A client renews when half of its time is left, so this also lets a session outlast a pause of the test. */
-const CLOCK_TOLERANCE = 5;
 
 type OidcLibrary = { default: new (issuer: string, settings: object) => { callback(): RequestListener } };
 
@@ -69,7 +67,7 @@ export async function runOidcScenario(t: TestContext, lifetime: number): Promise
     audience: AUDIENCE,
     role: 'realm_access.roles',
     jwksRefresh: '250ms',
-    clockTolerance: `${CLOCK_TOLERANCE}s`,
+    clockTolerance: '1s',
   };
   const access = { roles: { viewer: { subscribe: [1] }, feed: { provide: [1] } }, jwt };
   const local = await InProcessDaemon.start(t, [{ code: 1 }], { http: '127.0.0.1:0', access });
@@ -97,9 +95,14 @@ export async function runOidcScenario(t: TestContext, lifetime: number): Promise
   const received: number[] = [];
   subscriber.subscribe(1, {}, (message) => void received.push((message.json() as { number: number }).number));
   const wait = (condition: () => boolean, what: string) => until(condition, what, (lifetime + 10) * 1000);
+  const expiry = () => {
+    const end = (decodeJwt(tokens.at(-1)!).exp! + 1) * 1000;
+    return wait(() => Date.now() > end, "the subscriber's current token expires");
+  };
 
-  await wait(() => tokens.length > 1, 'the subscriber renews its token');
+  await expiry();
   oidc.useKeys(newKey, oldKey);
+  await expiry();
   const proofs = () => [...local.dispatcher.peers.values()].map(({ principal }) => principal.proof);
   const renewed = () => proofs().filter((proof) => proof !== oldToken);
   await wait(() => renewed().every((proof) => decodeProtectedHeader(proof).kid === 'new'), 'the new key is in use');
@@ -108,9 +111,9 @@ export async function runOidcScenario(t: TestContext, lifetime: number): Promise
   oidc.useKeys(newKey);
   await wait(() => bystander.state === 'closed', 'the session with the withdrawn key ends');
   await assert.rejects(connect(local.address, { ...quiet, token: oldToken }), { code: 'UNAUTHENTICATED' });
-  const lastAccepted = (decodeJwt(tokens.at(-1)!).exp! + CLOCK_TOLERANCE) * 1000;
+  const third = expiry();
   scope = long;
-  await wait(() => Date.now() > lastAccepted, "the subscriber's last short-lived token expires");
+  await third;
 
   const newToken = await oidc.logIn('viewer', long);
   await wait(() => renewed().every((proof) => decodeJwt(proof).scope === 'long'), 'the clients have long-lived tokens');
