@@ -313,7 +313,7 @@ export class Session extends SendingEnd implements TimerOwner {
   }
 
   private measureTransit(sentAt: number): void {
-    // A relay or node measures its link with marks of its own, whose answers it could not tell from those of a probe.
+    // Relays and nodes measure link latency themselves. A probe here would consume their MARKED replies.
     if (relaysStreams(this.context)) return;
     const now = this.context.clock.now();
     const wasLate = this.isLate;
