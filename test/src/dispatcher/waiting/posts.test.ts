@@ -11,10 +11,11 @@ const upTo = (count: number): number[] => [...Array(count).keys()];
 /** Time within which this many messages pass the bottleneck, in ms. */
 const timeFor = (count: number): number => (count * 1000) / CAPACITY + 1000;
 
-async function start(place: (typeof PLACES)[number]) {
+async function start(place: (typeof PLACES)[number], more: object = {}) {
   const isPushed = place === 'link to an owner';
   const services = [isPushed ? { code: 1, push: true } : { code: 1, kind: 'queue' }];
-  const system = await (place === 'disk' ? MemorySystem.start : startCluster)(services, { dataDirectory: '/data' });
+  const options = { dataDirectory: '/data', ...more };
+  const system = await (place === 'disk' ? MemorySystem.start : startCluster)(services, options);
   const { server } = system;
   const { runtime, dispatcher, nodeNetwork } = server as MemoryCluster;
   const received: number[] = [];
@@ -77,6 +78,21 @@ for (const place of PLACES) {
     await stopping;
   });
 }
+
+test('a forwarded post that outlasts the drain fails with the advice to retry', async () => {
+  const { server, runtime, post, burst } = await start('link to a home', { drain: '500ms' });
+  const replies = Promise.allSettled(await burst(24, post));
+  let hasStopped = false;
+  void server.dispatcher.stop().then(() => {
+    hasStopped = true;
+  });
+  // A cluster node can wait for `drain` three times, which is less than the backlog of 16 posts needs.
+  await runtime.advance(1500);
+  assert.ok(hasStopped);
+  const errors = (await replies).flatMap((reply) => (reply.status === 'rejected' ? [reply.reason.message] : []));
+  assert.ok(errors.length > 0);
+  for (const error of errors) assert.match(error, /"SHUTTING_DOWN".*may have been stored, so retry with the same id/);
+});
 
 for (const place of ['disk', 'link to an owner'] as const) {
   test(`a post that times out behind a slow ${place} keeps its place`, async (t) => {
