@@ -4,9 +4,10 @@ import { type Continuation, RelayRequest } from '../../protocol/relay/relay-requ
 import type { Upstream } from '../../providers/upstream.js';
 import { NEW_RUN } from '../../streams/delivery/announcements.js';
 import { discardKeys } from '../../streams/retained/outdated-keys.js';
-import { reportLoss, reportUnknownGap } from '../../streams/status/continuity.js';
+import { RingHistory } from '../../streams/retained/ring.js';
+import { reportLoss, reportUnknownGap, servesEvents } from '../../streams/status/continuity.js';
 import type { Stream } from '../../streams/stream.js';
-import { type ClusteredStream, clustered, isOtherTerm } from './clustered-stream.js';
+import { type ClusteredStream, clustered, isOtherTerm, TERM } from './clustered-stream.js';
 
 /** The `lane` of a SHARE message that counts subscribers with the overflow policy `block` instead of group members. */
 export const BLOCKING_LANE = 'block';
@@ -105,6 +106,7 @@ export class NodeRelay extends Relay {
   ): void {
     session.consume(end - start);
     request.hold(end - start);
+    if (request.awaitsSnapshot) request.snapshotBegan(readU53(batch, start + OFFSET.sequence));
     this.messages.pass(request, request.upstream, batch, start, end, count, request.state);
     if (this.held > this.core.context.limits.receiveWindow) request.pause();
   }
@@ -116,6 +118,8 @@ export class NodeRelay extends Relay {
  */
 class NodeRequest extends RelayRequest {
   readonly state: ClusteredStream;
+  /** Whether the first response of a snapshot has yet to arrive. */
+  awaitsSnapshot = false;
   private held = 0;
   private paused = false;
   /** Sequence number after which the request asked to resume. */
@@ -169,12 +173,24 @@ class NodeRequest extends RelayRequest {
       this.stream.ensureContinuity().unknownGapAt = position;
     this.floor = answer && this.requestedAfter > joined ? this.requestedAfter : 0;
     this.reading = snapshot;
+    this.awaitsSnapshot = snapshot;
     this.stale = status === 'stale' && !source;
     // Waiting subscribers are about to be told their start position, so first advance the local stream to the sequence
     // number that the stream's owner node reported.
     if (!snapshot && this.stream.status === 'pending') this.state.skipTo(joined);
     this.joined = joined;
     return 'continued';
+  }
+
+  /**
+   * A snapshot that does not continue the ring may repeat its events, because the new owner can have begun while the old
+   * one was still sending (M-209). The ring then starts over, so that no later snapshot has an event twice.
+   */
+  snapshotBegan(first: number): void {
+    this.awaitsSnapshot = false;
+    const { history } = this.stream;
+    if (!(history instanceof RingHistory) || !servesEvents(this.stream)) return;
+    if (history.firstAbove(first - (first % TERM)) === undefined) history.evictAll();
   }
 
   override received(): void {}
@@ -208,6 +224,7 @@ class NodeRequest extends RelayRequest {
 
   override complete(sequence: number): void {
     this.reading = false;
+    this.awaitsSnapshot = false;
     this.state.snapshotEnded(sequence);
   }
 }

@@ -76,6 +76,14 @@ export class RingHistory extends History implements Ring {
     this.dropped = Math.max(this.dropped, this.evictedUpTo);
   }
 
+  /** @internal Evicts all responses. Snapshots have a gap until the ring is full again. */
+  evictAll(): void {
+    if (this.size === 0) return;
+    while (this.size > 0) this.evictOldest();
+    this.markShortened();
+    if (this.account !== undefined) this.report(this.account, this.footprint);
+  }
+
   discardOldest(): void {
     const oldest = this.firstAbove(0)!;
     if (oldest.isRetained) {
