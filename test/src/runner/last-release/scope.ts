@@ -14,14 +14,15 @@ const NOT_PROMISED = [
 /** These import an internal constant or helper, but most of their tests check promised behavior. */
 const MOSTLY_PROMISED = [
   /^(amqp-clients|monitoring|queues)\//,
-  /^cluster\/admin\./,
+  /^cluster\/(admin|nats-failures)\./,
   /^dispatcher\/access\/(groups|limits|passwords|per-user|permissions|several-roles|user-limits)\./,
   /^dispatcher\/admin\/(failures|lists|service-health|views)\./,
   /^dispatcher\/amqp\/(channel|connection|broker\/(definitions|drain|expiry-and-dead-letters|policies|quorum|slow-start))\./,
-  /^dispatcher\/(config\/(machine|placeholders|queues)|http\/api|memory\/(alarm|rings|streams)|queues\/delays|streams\/params-schema)\./,
+  /^dispatcher\/(config\/(machine|placeholders|queues)|http\/api|memory\/(alarm|rings|streams)|queues\/(delays|read-cost)|streams\/params-schema)\./,
   /^dispatcher\/(params|reload)\//,
-  /^dispatcher\/providers\/failover-after-state\./,
-  /^sources\/(feed-failures|polling|reloads|request-costs|requests|resumption|saved-results|templates|time-templates|unsent-requests|websocket)\./,
+  /^dispatcher\/providers\/(failover-after-state|failover-recovery|overload)\./,
+  /^dispatcher\/waiting\//,
+  /^sources\/(feed-failures|polling|reloads|request-costs|requests|resumption|saved-results|snapshots|templates|time-templates|unsent-requests|websocket)\./,
 ];
 
 const INTERNAL_IMPORT = /^import [^;]*'[^']*\/(dist|internal)[/']/m;
