@@ -123,7 +123,7 @@ export class ProviderSession {
   }
 
   /** Whether the dispatcher supports a protocol extension. */
-  takes(feature: Session['peerFeatures'][number]): boolean {
+  takes(feature: Parameters<Session['peerHas']>[0]): boolean {
     return this.session.peerHas(feature);
   }
 

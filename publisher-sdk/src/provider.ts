@@ -246,7 +246,7 @@ export class Provider implements AsyncDisposable {
   reportSources(sources: readonly payload.SourceFigures[]): void {
     const bytes = payload.sourceReport.encode({ sources: sources.slice(0, payload.MAX_REPORTED_SOURCES) });
     for (const session of this.sessions.keys()) {
-      if (session.peerFeatures.includes('source') && bytes.length < session.peerMaxMessage / 2)
+      if (session.peerHas('source') && bytes.length < session.peerMaxMessage / 2)
         session.send({ type: Type.STATUS, code: NO_SERVICE }, bytes);
     }
   }

@@ -346,10 +346,7 @@ export class Publishing {
               `the message is too large: the dispatcher accepts at most ${max} bytes`,
             ),
           );
-        } else if (
-          (entry.buffer[entry.start + OFFSET.flags]! & Flag.ID) !== 0 &&
-          !session.peerFeatures.includes('ids')
-        ) {
+        } else if ((entry.buffer[entry.start + OFFSET.flags]! & Flag.ID) !== 0 && !session.peerHas('ids')) {
           const message = 'the dispatcher cannot deduplicate by id: upgrade the dispatcher, or publish without an id';
           this.settle(entry)?.failed(new TrunklineError('OPTION_INVALID', message));
         } else if (session.credit <= keep) {

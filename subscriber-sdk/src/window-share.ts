@@ -254,7 +254,7 @@ export class SharedWindow implements TimerOwner {
 
   /** Whether the dispatcher can throttle a single subscription or consumer (the FLOW message). */
   get canPause(): boolean {
-    return this.session.peerFeatures.includes('flow');
+    return this.session.peerHas('flow');
   }
 
   /**

@@ -192,7 +192,7 @@ export class ClusterNode implements Cluster {
     if (homes().main === undefined || owners.find(code)?.kind === 'service') return false;
     const { session } = peer;
     if (isNode(peer)) return homes().isStandby && (session.decode(payload.request, batch, at)?.window ?? 0) > 0;
-    if (!session.peerFeatures.includes('verbs')) return registry.service(code) === undefined;
+    if (!session.peerHas('verbs')) return registry.service(code) === undefined;
     return (session.decode(payload.request, batch, at)?.window ?? 0) > 0;
   }
 

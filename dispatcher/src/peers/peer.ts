@@ -182,10 +182,10 @@ export class Peer implements TimerOwner {
     readonly core: Core,
     private readonly currentHold: () => CreditHold | undefined,
   ) {
-    const { link, peerFeatures } = session;
+    const { link } = session;
     const isPage = link.isWebSocket === true || link.http !== undefined;
-    this.paced = isPage && peerFeatures.includes('marks') ? new PacedPort(session, core, this) : undefined;
-    this.takesDeltas = peerFeatures.includes('delta') && !session.isInitiator;
+    this.paced = isPage && session.peerHas('marks') ? new PacedPort(session, core, this) : undefined;
+    this.takesDeltas = session.peerHas('delta') && !session.isInitiator;
     this.outbox = new Outbox(this.port, core, currentHold);
     this.since = Math.floor(core.now());
   }

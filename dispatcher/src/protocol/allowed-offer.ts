@@ -24,7 +24,7 @@ export function allowedOffer(peer: Peer, offer: OfferedCodes): OfferedCodes {
   if (refused.length === 0) return { codes: offer.codes, ranges };
   const { code, message } = peer.forbidden('provide', refused[0]!.from);
   const more = refused.length > 1 ? ` and ${refused.length - 1} more of the offered codes` : '';
-  if (peer.session.peerFeatures.includes('notice')) {
+  if (peer.session.peerHas('notice')) {
     const fields = { ranges: refused.flatMap(({ from, to }) => [from, to]), code, message: message + more };
     peer.session.send({ type: Type.NOTICE, code: NO_SERVICE }, payload.notice.encode(fields));
   }

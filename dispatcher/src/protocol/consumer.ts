@@ -69,7 +69,7 @@ export class Consumer implements MemberPort, QueueReader, Contender {
 
   get respondedAt(): number | undefined {
     const { session } = this.peer;
-    return session.peerFeatures.includes('handback') ? session.lastReceived : undefined;
+    return session.peerHas('handback') ? session.lastReceived : undefined;
   }
 
   get inFlightCount(): number {
@@ -99,12 +99,12 @@ export class Consumer implements MemberPort, QueueReader, Contender {
     if (time === this.lastTime) return;
     this.lastTime = time;
     const { code, line, peer, member } = this;
-    if (!peer.session.peerFeatures.includes('timestamp')) return;
+    if (!peer.session.peerHas('timestamp')) return;
     peer.session.send({ type: Type.TIMESTAMP, code, line, sequence: member.group.queue.host.dateOf(time) });
   }
 
   scheduled(sequence: number): void {
-    if (!this.peer.session.peerFeatures.includes('recall')) return;
+    if (!this.peer.session.peerHas('recall')) return;
     this.passed ??= new Ranges();
     this.passed.add(sequence, sequence);
   }
@@ -126,7 +126,7 @@ export class Consumer implements MemberPort, QueueReader, Contender {
 
   recall(ranges: readonly Range[]): void {
     const { session } = this.peer;
-    if (!this.accepted || ranges.length === 0 || !session.peerFeatures.includes('recall')) return;
+    if (!this.accepted || ranges.length === 0 || !session.peerHas('recall')) return;
     const { code, line } = this;
     for (let at = 0; at < ranges.length; at += MAX_RECALLED) {
       const pairs = ranges.slice(at, at + MAX_RECALLED).flatMap(({ first, last }) => [first, last]);
@@ -137,13 +137,13 @@ export class Consumer implements MemberPort, QueueReader, Contender {
   askToHandBack(): void {
     const { code, line } = this;
     const { session } = this.peer;
-    if (!session.peerFeatures.includes('handback')) return;
+    if (!session.peerHas('handback')) return;
     session.send({ type: Type.RECALL, code, line }, payload.recall.encode({ handBack: true }));
   }
 
   lost(count: number, first: number, last: number, reason: string): void {
     // Clients without the `recall` feature do not understand a GAP with a count of 0.
-    if (count === 0 && !this.peer.session.peerFeatures.includes('recall')) return;
+    if (count === 0 && !this.peer.session.peerHas('recall')) return;
     if (!this.accepted) {
       const { early } = this;
       this.early = { count: early.count + count, first: early.first ?? first, last, reason };

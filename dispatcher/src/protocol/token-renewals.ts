@@ -16,13 +16,13 @@ export class TokenRenewals {
   ) {}
 
   opened(peer: Peer): void {
-    if (peer.principal.expires !== undefined && peer.session.peerFeatures.includes('renew')) this.sendExpiry(peer);
+    if (peer.principal.expires !== undefined && peer.session.peerHas('renew')) this.sendExpiry(peer);
   }
 
   /** Handles RENEW. A renewal counts as a new session for the rate limits, because it costs as much to verify. */
   receive(peer: Peer, batch: Uint8Array, at: number): void {
     const { session, core, principal } = peer;
-    if (peer.login === undefined || !session.peerFeatures.includes('renew')) {
+    if (peer.login === undefined || !session.peerHas('renew')) {
       session.countFault('unexpected');
       return;
     }

@@ -39,7 +39,7 @@ interface OfferedList {
  * (PROTOCOL.md §18.1). The offers stay registered, because a reload may add the service.
  */
 export function noticeUnusedOffers({ session }: Peer, provider: Provider, offer: OfferedList, use: CodeUse): void {
-  if (!session.peerFeatures.includes('notice')) return;
+  if (!session.peerHas('notice')) return;
   const found = nothingFound();
   for (const code of offer.codes) found.get(useOf(code, provider, use))!.push({ from: code, to: code });
   for (const range of offer.ranges) found.get(useWithin(range, use))!.push(range);
@@ -55,7 +55,7 @@ export function noticeChangedOffers(
   before: CodeUse,
   now: CodeUse,
 ): void {
-  if (!session.peerFeatures.includes('notice')) return;
+  if (!session.peerHas('notice')) return;
   const found = nothingFound();
   for (const code of offer.codes) {
     const reason = useOf(code, provider, now);
@@ -65,7 +65,7 @@ export function noticeChangedOffers(
     const reason = useWithin(range, now);
     if (reason !== useWithin(range, before)) found.get(reason)!.push(range);
   }
-  if (!session.peerFeatures.includes('known')) found.delete(USED);
+  if (!session.peerHas('known')) found.delete(USED);
   notify(session, found);
 }
 

@@ -334,8 +334,7 @@ export class Upstream extends Timer {
       return;
     }
     const { session } = this.provider;
-    const sequence =
-      stream.isTable && session?.peerFeatures.includes('load') ? UpstreamRequest.TABLE : UpstreamRequest.PLAIN;
+    const sequence = stream.isTable && session?.peerHas('load') ? UpstreamRequest.TABLE : UpstreamRequest.PLAIN;
     const { trace } = stream;
     const written = payload.writeUpstream(stream.params);
     session?.sendWritten(
@@ -537,8 +536,7 @@ export class Upstream extends Timer {
       const { stream, generation } = this;
       this.provider.cancels++;
       const { session } = this.provider;
-      const sequence =
-        mayHang && session?.peerFeatures.includes('detach') ? UpstreamCancel.DETACHED : UpstreamCancel.PLAIN;
+      const sequence = mayHang && session?.peerHas('detach') ? UpstreamCancel.DETACHED : UpstreamCancel.PLAIN;
       session?.send({ type: Type.CANCEL, code: stream.code, line: stream.line, generation, sequence });
     }
     const { waiting } = this.share;

@@ -9,7 +9,6 @@ import type { Provider } from '../providers/provider.js';
 import { ForwardingTable } from '../table/forwarding-table.js';
 import type { ServiceDefinition } from '../table/service.js';
 import { adoptService, dropRetained } from './adopt-service.js';
-import { ParallelCalls } from './answers/parallel-calls.js';
 import { fateOf } from './fate.js';
 import type { Placement } from './placement.js';
 import { UnreadStreams } from './pushed.js';
@@ -17,6 +16,7 @@ import { Service, type ServiceOwner } from './services.js';
 import { reviewFailover } from './status/failover.js';
 import { Notices } from './status/notices.js';
 import { Stream } from './stream.js';
+import { ParallelCalls } from './undeclared/parallel-calls.js';
 
 /** Sequence numbers that are set aside for the further responses of a detached stream in a cluster. */
 const DETACHED_RESPONSES = 2 ** 16;

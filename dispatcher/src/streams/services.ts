@@ -10,16 +10,16 @@ import { changedFields } from '../table/configuration-diff.js';
 import type { ServiceDefinition } from '../table/service.js';
 import { AnswerCache } from './answers/answer-cache.js';
 import { RelayedRuns } from './answers/numbering.js';
-import type { ParallelCalls } from './answers/parallel-calls.js';
 import { Leftovers } from './linger.js';
 import type { Placement } from './placement.js';
 import { chooseProviders } from './provider-choice.js';
 import type { UnreadStreams } from './pushed.js';
-import { Markings } from './retained/inference.js';
 import { ServiceTotals } from './service-totals.js';
 import type { SourceHealth } from './status/source-health.js';
 import { upstreamEvents } from './status/upstream-events.js';
 import type { Stream } from './stream.js';
+import { Markings } from './undeclared/inference.js';
+import type { ParallelCalls } from './undeclared/parallel-calls.js';
 
 const NO_PROVIDERS: readonly Provider[] = [];
 

@@ -4,7 +4,6 @@ import type { Provider } from '../providers/provider.js';
 import { type Ending, type Missing, Upstream, type UpstreamOwner } from '../providers/upstream.js';
 import { AnswerLog } from './answers/answer-log.js';
 import { abandon, closeAbandoned, hasDeclaredRun, isAbandoned, servesCalls } from './answers/declared-calls.js';
-import type { ParallelCalls } from './answers/parallel-calls.js';
 import { endAll, loadMessage } from './delivery/announcements.js';
 import { BROADCAST, Lane, type LaneOptions, laneKey, type SpecialLane } from './delivery/lane.js';
 import type { StreamMember } from './delivery/member.js';
@@ -27,6 +26,7 @@ import { missingOf } from './status/notices.js';
 import { type OutageWatch, watchOutage } from './status/outage.js';
 import type { SourceHealth } from './status/source-health.js';
 import type { StreamStatus } from './status/stream-status.js';
+import type { ParallelCalls } from './undeclared/parallel-calls.js';
 
 /** Rarely used stream state, allocated lazily to keep typical streams small. */
 class StreamExtras {

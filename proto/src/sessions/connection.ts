@@ -551,7 +551,7 @@ export class Connection implements TimerOwner {
         this.nextAddress();
         return;
       }
-      if (!this.single && (order === 'shuffled' || (order === undefined && session.peerFeatures.includes('node')))) {
+      if (!this.single && (order === 'shuffled' || (order === undefined && session.peerHas('node')))) {
         this.fastFailovers = addresses.length - 2;
         this.nextAddress();
         return;

@@ -350,7 +350,7 @@ export class Session extends SendingEnd implements TimerOwner {
   /** Reading and writing heartbeats would otherwise take most of the CPU time that a subscribing page costs. */
   private grantPause(): void {
     const { incoming } = this;
-    if (!this.peerFeatures.includes('pause') || !incoming.isLatest || this.events.mayPause?.(this) !== true) return;
+    if (!this.peerHas('pause') || !incoming.isLatest || this.events.mayPause?.(this) !== true) return;
     const pauseMs = this.liveness.pause();
     if (pauseMs === 0) return;
     this.isPaused = true;
@@ -436,7 +436,7 @@ export class Session extends SendingEnd implements TimerOwner {
     this.peer = { instance: copyOf(peer.instance), name: peer.name.slice(0, MAX_NAME) };
     this.peerMaxMessage = peer.maxMessage;
     this.peerFeatures = knownFeatures(peer.features ?? NO_FEATURES) as readonly ReleasedFeature[];
-    if (this.peerFeatures.includes('parts')) this.link.useParts?.();
+    if (this.peerHas('parts')) this.link.useParts?.();
     const { timers } = this.context;
     this.creditLimit = peer.credit;
     this.credit = peer.credit;

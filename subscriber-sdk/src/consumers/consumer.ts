@@ -535,7 +535,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     const { share, session } = this.target!;
     const messages = this.waiting.take();
     for (const { length } of messages) share.consume(length);
-    if (!session.peerFeatures.includes('recall') || (stop && !session.peerFeatures.includes('flow'))) return;
+    if (!session.peerHas('recall') || (stop && !session.peerHas('flow'))) return;
     this.settlements.handBack(
       messages.map(({ sequence }) => sequence),
       stop,

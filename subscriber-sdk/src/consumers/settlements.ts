@@ -170,7 +170,7 @@ export class Settlements implements Flushable {
     }
     const { session, line } = target;
     const { begun, received } = this.progress;
-    if (calls.length === 0 && begun !== this.reported && session.peerFeatures.includes('recall')) {
+    if (calls.length === 0 && begun !== this.reported && session.peerHas('recall')) {
       session.send(
         { type: Type.EXTEND, code: this.code, line },
         payload.settle.encode({ begun, received, reportsIdle: true }),

@@ -117,7 +117,7 @@ export class SubscriptionTable implements EntryOwner {
     if (length > session.peerMaxMessage) {
       const text = `the request is ${length} bytes, but the dispatcher accepts at most ${session.peerMaxMessage}`;
       this.refuseLocally(entry, new TrunklineError('MESSAGE_TOO_LARGE', text));
-    } else if (terms.removals && !session.peerFeatures.includes('tables')) {
+    } else if (terms.removals && !session.peerHas('tables')) {
       this.refuseLocally(
         entry,
         new TrunklineError('OPTION_INVALID', 'the dispatcher is too old for tables and the option removals'),
@@ -133,7 +133,7 @@ export class SubscriptionTable implements EntryOwner {
 
   /** Reports that a call has outlasted a caller, so that the dispatcher lets no later caller join it. */
   detach({ code, request }: SubscriptionEntry): void {
-    if (this.session?.peerFeatures.includes('detach')) this.session.send({ type: Type.DETACH, code, line: request });
+    if (this.session?.peerHas('detach')) this.session.send({ type: Type.DETACH, code, line: request });
   }
 
   /** A number that is the same for all messages that leave together, or 0 without a session. */
@@ -186,7 +186,7 @@ export class SubscriptionTable implements EntryOwner {
   open(session: Session, window: SharedWindow): void {
     this.session = session;
     this.window = window;
-    this.exact = session.peerFeatures.includes('position');
+    this.exact = session.peerHas('position');
     for (const entry of [...this.entries.values()]) this.send(entry);
   }
 

@@ -1,8 +1,8 @@
 import type { Keep } from '@trunkline/dispatcher';
 import { type Clock, DataMessage, readU32 } from '@trunkline/proto';
 import type { Ending } from '../../../dispatcher/dist/providers/upstream.js';
-import { ParallelCalls } from '../../../dispatcher/dist/streams/answers/parallel-calls.js';
 import { Stream } from '../../../dispatcher/dist/streams/stream.js';
+import { ParallelCalls } from '../../../dispatcher/dist/streams/undeclared/parallel-calls.js';
 import { patch } from './patch.js';
 import type { Body } from './scenario.js';
 

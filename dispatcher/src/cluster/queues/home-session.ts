@@ -113,7 +113,7 @@ export class HomeSession implements NodeSessionEvents {
 
   private notify({ code, fields: { request } }: RemoteConsumer): void {
     const { session } = this.peer;
-    if (!session.peerFeatures.includes('again')) return;
+    if (!session.peerHas('again')) return;
     const notice = {
       ranges: [request, request],
       code: 'DISCONNECTED',

@@ -58,7 +58,7 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
   /** Sends the consumer's REQUEST to the node that stores the queue, if that node is connected. */
   sendRequest(): void {
     const { session } = this.home;
-    if (this.fields.selector && session?.peerFeatures.includes('selector') === false) {
+    if (this.fields.selector && session?.peerHas('selector') === false) {
       // An older node would ignore the selector, and deliver messages that the client's role may not see.
       const message = `node ${this.home.node} must be upgraded before a role with a filter can join a group of queue ${this.code}`;
       this.forget();
@@ -118,7 +118,7 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
   /** Returns a RECALL that asks the client for its prefetched messages, or undefined if there is no need for one. */
   takeRecall(): Uint8Array | undefined {
     const { code, line, peer } = this;
-    if (!this.hasNewDeliveries || !peer.session.peerFeatures.includes('handback')) return undefined;
+    if (!this.hasNewDeliveries || !peer.session.peerHas('handback')) return undefined;
     this.hasNewDeliveries = false;
     return singleMessage({ type: Type.RECALL, code, line }, payload.recall.encode({ handBack: true }));
   }

@@ -63,7 +63,7 @@ export class RemotePublishers {
   private miss(publisher: RemotePublisher): void {
     if (publisher.state === 'passing') publisher.state = 'missed';
     const { session } = this.peer;
-    if (publisher.notified || !session.peerFeatures.includes('again')) return;
+    if (publisher.notified || !session.peerHas('again')) return;
     publisher.notified = true;
     this.notify(publisher, 'DISCONNECTED');
   }
@@ -120,7 +120,6 @@ export const unavailableMessage = (node: string, code: number): string =>
  * @param request The consumer's request ID, or 0 for a publisher.
  */
 export function sendAgain({ session }: Peer, { code, line }: { code: number; line: number }, request: number): void {
-  if (session.peerFeatures.includes('again'))
-    session.send({ type: Type.AGAIN, code, line }, payload.again.encode({ request }));
+  if (session.peerHas('again')) session.send({ type: Type.AGAIN, code, line }, payload.again.encode({ request }));
   else session.close('SESSION_LOST', `lost the session with the home node of queue ${code}`, true);
 }

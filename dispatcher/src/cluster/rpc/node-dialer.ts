@@ -48,7 +48,7 @@ export class NodeDialer {
     const attempt = { route, connection, since: context.clock.now(), hasFailed: false };
     this.attempts.push(attempt);
     connection.addRole({
-      onOpen: (session) => this.answered(attempt, !session.peerFeatures.includes('node')),
+      onOpen: (session) => this.answered(attempt, !session.peerHas('node')),
       onLost: (reason) => this.answered(attempt, reason.code === 'UNAUTHENTICATED'),
       onControl: () => false,
       onData: () => false,

@@ -133,7 +133,7 @@ export class NodeLink {
   private isMisdirected({ address, closedBy, session, state }: Connection): boolean {
     const { addresses } = this.lease;
     if (addresses.length < 2 || address !== addresses[0]) return false;
-    return state === 'open' ? session?.peerFeatures.includes('node') === false : closedBy?.code === 'UNAUTHENTICATED';
+    return state === 'open' ? session?.peerHas('node') === false : closedBy?.code === 'UNAUTHENTICATED';
   }
 
   private endTrial(): void {

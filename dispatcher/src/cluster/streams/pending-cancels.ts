@@ -37,7 +37,7 @@ export class PendingCancels implements TimerOwner {
     for (const provider of providers) {
       const { session, cancels, cancelsRead } = provider;
       if (session === undefined || cancelsRead >= cancels) continue;
-      const answers = session.peerFeatures.includes('sync');
+      const answers = session.peerHas('sync');
       if (answers) session.send({ type: Type.SYNC, line: NO_LINE, sequence: cancels });
       this.awaited.push({
         provider,

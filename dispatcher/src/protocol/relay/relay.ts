@@ -86,8 +86,8 @@ export class Relay implements RelayPort {
   opened(peer: Peer): void {
     this.peer = peer;
     const { session } = peer;
-    if (session.peerFeatures.includes('marks')) this.delay = new LinkDelay(session, () => this.delayChanged());
-    if (session.peerFeatures.includes('relay')) session.send({ type: Type.ROUTES });
+    if (session.peerHas('marks')) this.delay = new LinkDelay(session, () => this.delayChanged());
+    if (session.peerHas('relay')) session.send({ type: Type.ROUTES });
   }
 
   get isLate(): boolean {
@@ -146,7 +146,7 @@ export class Relay implements RelayPort {
     const stream = streamOf(upstream);
     const { code, params, needsRemovals, trace } = stream;
     // The upstream dispatcher may filter by this relay's role. A value that leaves that filter must leave the table.
-    const removals = needsRemovals && session.peerFeatures.includes('tables');
+    const removals = needsRemovals && session.peerHas('tables');
     const terms = {
       ...TERMS,
       overflow: this.overflowOf(upstream),
@@ -165,27 +165,27 @@ export class Relay implements RelayPort {
   lacksRemovals(upstream: Upstream): boolean {
     const request = this.requests.get(upstream.generation);
     if (request === undefined || request.hasRemovals || !request.isFiltered) return false;
-    return streamOf(upstream).needsRemovals && this.peer?.session.peerFeatures.includes('tables') === true;
+    return streamOf(upstream).needsRemovals && this.peer?.session.peerHas('tables') === true;
   }
 
   /** Repeats a request to fetch its snapshot again. Returns false if the upstream dispatcher does not support that. */
   private requestSnapshot(request: RelayRequest): boolean {
     const { session } = this.peer!;
-    const isSupported = session.peerFeatures.includes('tables');
+    const isSupported = session.peerHas('tables');
     if (isSupported) this.sendRequest(session, request, FROM_KEPT);
     return isSupported;
   }
 
   sendIdle({ generation, stream }: Upstream, isIdle: boolean): void {
     const { session } = this.peer ?? {};
-    if (!session?.peerFeatures.includes('idle') || !this.requests.has(generation)) return;
+    if (!session?.peerHas('idle') || !this.requests.has(generation)) return;
     const sequence = isIdle ? StreamUse.IDLE : StreamUse.IN_USE;
     session.send({ type: Type.IDLE, code: stream.code, line: generation, sequence });
   }
 
   sendDetach({ generation, stream }: Upstream): void {
     const { session } = this.peer ?? {};
-    if (session?.peerFeatures.includes('detach') && this.requests.has(generation))
+    if (session?.peerHas('detach') && this.requests.has(generation))
       session.send({ type: Type.DETACH, code: stream.code, line: generation });
   }
 
@@ -412,7 +412,7 @@ export class Relay implements RelayPort {
     request.staleReason = answer.reason || SOURCE_SILENT;
     if (answer.status === 'stale' && answer.source) reportSource(stream, upstream, answer.reason ?? '', answer.silent);
     // An older dispatcher says neither whether responses are missing nor how it retains them.
-    const acceptance = session.peerFeatures.includes('tables')
+    const acceptance = session.peerHas('tables')
       ? { answer: answer.answer === true, partial: answer.partial === true, table: answer.table === true }
       : { partial: joined > 0 && !answer.resumed };
     if (isNew) joinUpstream(stream, acceptance, request.origin);

@@ -57,7 +57,7 @@ export class Runner {
 
   /** Whether the runner saves its state, lifts pauses and accepts invalidations. */
   get savesState(): boolean {
-    return this.peer.session.peerFeatures.includes('saved');
+    return this.peer.session.peerHas('saved');
   }
 
   /** Whether the runner cannot confirm anything. Its grants have then expired or were dropped with the session. */

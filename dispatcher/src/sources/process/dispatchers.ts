@@ -56,7 +56,7 @@ class Link {
   membership: Sharing['membership'] = 'none';
 }
 
-const savesState = ({ peerFeatures }: Session) => peerFeatures.includes('saved');
+const savesState = (session: Session) => session.peerHas('saved');
 
 /** Reports a runner's sources and their state to its dispatchers, and receives their grants (PROTOCOL.md §30). */
 export class Dispatchers implements Sharing {
@@ -115,7 +115,7 @@ export class Dispatchers implements Sharing {
     const { runner, state, reporter } = this;
     // An older dispatcher holds no election.
     for (const session of this.links.keys()) {
-      if (state !== 'running' || session.peerFeatures.includes('runners')) continue;
+      if (state !== 'running' || session.peerHas('runners')) continue;
       for (const [id, stake] of reporter.stakes) {
         stake.grants.set(session, Number.POSITIVE_INFINITY);
         adoptResults(stake, undefined, true);
@@ -129,11 +129,11 @@ export class Dispatchers implements Sharing {
     }
     const { sources, claims: all } = reporter.report();
     for (const [session, link] of this.links) {
-      if (!session.peerFeatures.includes('source')) continue;
+      if (!session.peerHas('source')) continue;
       const claims = savesState(session) ? this.withRecords(all, link, session) : all.map(forOlder);
       const answers = Math.min(link.answers + 1, ...link.unconfirmed) - 1;
       const closing = state === 'closed';
-      const election = session.peerFeatures.includes('runners') && { runner, claims, time, answers, closing };
+      const election = session.peerHas('runners') && { runner, claims, time, answers, closing };
       const bytes = payload.sourceReport.encode({ ...election, sources });
       const fits = bytes.length < session.peerMaxMessage / 2;
       session.send(

@@ -9,7 +9,7 @@ import type { Stream } from '../stream.js';
 // A call is a request whose client waits for one result. A shutdown waits for calls, but not for subscriptions.
 
 /** Whether the client marks its calls. Older clients send a call as a subscription with the start position LIVE. */
-const marksCalls = ({ session }: Peer): boolean => session.peerFeatures.includes('calls');
+const marksCalls = ({ session }: Peer): boolean => session.peerHas('calls');
 
 function mayBeUnmarkedCall(peer: Peer, { from }: payload.Start): boolean {
   // An older node chooses the start position itself.

@@ -7,9 +7,9 @@ import type { Upstream } from '../../providers/upstream.js';
 import { StreamMember } from '../delivery/member.js';
 import { refetch } from '../status/source-health.js';
 import type { Stream } from '../stream.js';
+import { isRelayed } from '../undeclared/parallel-calls.js';
 import { hasOnlyCalls } from './calls.js';
 import { servesCalls } from './declared-calls.js';
-import { isRelayed } from './parallel-calls.js';
 
 /** A caller that leaves sooner than this, in ms, and reports no timeout, has merely lost interest. */
 const MIN_WAIT = 1000;
@@ -19,7 +19,7 @@ const MIN_WAIT = 1000;
  */
 const MIN_AGE = 10_000;
 
-const takesDetach = ({ session }: Peer): boolean => session.peerFeatures.includes('detach');
+const takesDetach = ({ session }: Peer): boolean => session.peerHas('detach');
 
 /** Called before a request is removed without a result. */
 export function callerLeaves(peer: Peer, request: number): void {
@@ -76,7 +76,7 @@ function mayDetach(stream: Stream): boolean {
   if (stream.isDetached || stream.pinned || !stream.served || stream.service.definition.push) return false;
   // An older owner node cannot serve two streams of one request to the same node.
   const [upstream] = stream.upstreams;
-  return !stream.isNumberedElsewhere || upstream!.provider.session?.peerFeatures.includes('detach') === true;
+  return !stream.isNumberedElsewhere || upstream!.provider.session?.peerHas('detach') === true;
 }
 
 /** Detaches a stream that a provider is working on, and notifies the clients that share calls themselves. */

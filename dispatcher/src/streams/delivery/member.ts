@@ -358,29 +358,29 @@ export class StreamMember extends TrackedRequests implements LaneMember, Subscri
 
   /** Whether the client supports the fields that describe answers (PROTOCOL.md §28.1). */
   get takesAnswers(): boolean {
-    return this.peer.session.peerFeatures.includes('answers');
+    return this.peer.session.peerHas('answers');
   }
 
   /** Whether the subscriber is a relay or cluster node that keeps a copy of the stream's state (PROTOCOL.md §28.4). */
   get isRelay(): boolean {
-    return this.peer.isDownstream && this.peer.session.peerFeatures.includes('tables');
+    return this.peer.isDownstream && this.peer.session.peerHas('tables');
   }
 
   /** Whether the client is notified when the retained state is complete (PROTOCOL.md §31). */
   get takesLoad(): boolean {
     const { session, isDownstream } = this.peer;
     const followsState = isDownstream || this.lane.stream.isAskedForRemovals || session.link.http !== undefined;
-    return followsState && session.peerFeatures.includes('load');
+    return followsState && session.peerHas('load');
   }
 
   /** Whether the client supports POSITION messages and GAP messages addressed to a single request. */
   get takesPositions(): boolean {
-    return this.peer.session.peerFeatures.includes('position');
+    return this.peer.session.peerHas('position');
   }
 
   /** Whether the client supports the fields that describe a stream's source (PROTOCOL.md §26). */
   get takesSource(): boolean {
-    return this.peer.session.peerFeatures.includes('source');
+    return this.peer.session.peerHas('source');
   }
 
   /**

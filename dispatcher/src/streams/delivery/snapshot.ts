@@ -1,12 +1,12 @@
 import { LoadPhase, messageKey, OFFSET, payload, readU53, Type, writeU32 } from '@trunkline/proto';
 import { hashOf } from '../../core/hash.js';
-import { sendsOnlyChanges } from '../retained/inference.js';
 import { lacksRemovals } from '../retained/outdated-keys.js';
 import type { ResponseSource } from '../retained/response-source.js';
 import { isTombstone } from '../retained/tombstones.js';
 import { servesEvents } from '../status/continuity.js';
 import { acceptedStatus, reportsSilence } from '../status/stream-status.js';
 import type { Stream } from '../stream.js';
+import { sendsOnlyChanges } from '../undeclared/inference.js';
 import { NOWHERE } from './announcements.js';
 import { handlerLossAt } from './handler-failures.js';
 import { groupOf, type Lane, type SpecialLane } from './lane.js';

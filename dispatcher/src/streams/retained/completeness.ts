@@ -5,7 +5,7 @@ import { announceLoad, relaysOf } from '../delivery/announcements.js';
 import { outdateKeys } from '../status/continuity.js';
 import { refetch } from '../status/source-health.js';
 import type { Stream } from '../stream.js';
-import { type InferenceEvents, InferredLoad, SETTLED_AFTER, sendsOnlyChanges } from './inference.js';
+import { type InferenceEvents, InferredLoad, SETTLED_AFTER, sendsOnlyChanges } from '../undeclared/inference.js';
 import { Load } from './load.js';
 import { initialStateLoaded, lastStateLoaded } from './outdated-keys.js';
 

@@ -183,7 +183,7 @@ function lacksProvider({ service: { placement }, code }: Stream, upstream: Upstr
 }
 
 function takesNotices(session: Session): boolean {
-  return session.peerFeatures.includes('notice');
+  return session.peerHas('notice');
 }
 
 /** Adds the pending request IDs of the stream's dispatchers or clients to `sessions`. */

@@ -2,8 +2,8 @@
 import type { Session } from '@trunkline/proto';
 import type { Provider } from '../../providers/provider.js';
 import type { Upstream } from '../../providers/upstream.js';
-import { sendsOnlyChanges } from '../retained/inference.js';
 import type { Stream } from '../stream.js';
+import { sendsOnlyChanges } from '../undeclared/inference.js';
 
 /**
  * How far a run has come with its initial state.

@@ -13,7 +13,8 @@ for (const [who, principal, peerFeatures, from, isCall] of [
   ['a node that marks its calls', NODE, ['calls'], LIVE, false],
 ] as const) {
   test(`a shutdown ${isCall ? 'waits' : 'does not wait'} for an unmarked request of ${who}`, () => {
-    const peer = { principal, session: { peerFeatures }, calls: new Map<number, number>() };
+    const session = { peerHas: (feature: string) => peerFeatures.some((each) => each === feature) };
+    const peer = { principal, session, calls: new Map<number, number>() };
     noteCall(peer as never, { request: 1, start: { from } } as never);
     assert.equal(peer.calls.has(1), isCall);
   });

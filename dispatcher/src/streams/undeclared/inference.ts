@@ -4,9 +4,9 @@
 import { Timer } from '@trunkline/proto';
 import type { Upstream } from '../../providers/upstream.js';
 import { LOAD_WAIT } from '../options.js';
+import { Load, type LoadEvents } from '../retained/load.js';
+import { initialStateLoaded } from '../retained/outdated-keys.js';
 import type { Stream } from '../stream.js';
-import { Load, type LoadEvents } from './load.js';
-import { initialStateLoaded } from './outdated-keys.js';
 
 /**
  * `loadWait` is counted in this number of steps. Each new key restarts it, up to `MAX_STEPS` in all.
@@ -119,7 +119,7 @@ export class InferredLoad extends Load {
     if (this.isAnnounced) return true;
     const { relay, session } = this.upstream.provider;
     // An older SDK does not report that its handler has returned, so an empty table would be awaited forever.
-    if (!this.stream.isTable || relay !== undefined || session?.peerFeatures.includes('load') !== true) return false;
+    if (!this.stream.isTable || relay !== undefined || session?.peerHas('load') !== true) return false;
     return this.marking === 'called' || (this.marking === 'implied' && !this.hasReturned);
   }
 

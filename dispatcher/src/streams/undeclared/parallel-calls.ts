@@ -1,15 +1,16 @@
 // A call that has outlasted a caller may hang or merely be slow, and nothing tells the two apart. So the request gets a
 // new call while the old one continues, and a call that succeeds also answers the later ones (PROTOCOL.md §32).
+// Released services depend on these rules. Add none: a service that they do not suit should declare `serves`.
 
 import { OFFSET, readU32, readU53, Timer, type TimerOwner } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 import { type Ending, isSuccess } from '../../providers/upstream.js';
+import { replayAnswer } from '../answers/answer-cache.js';
+import { AnswerLog } from '../answers/answer-log.js';
+import { warnOfCancelledCall } from '../answers/call-warnings.js';
+import { hasCall, hasOnlyCalls } from '../answers/calls.js';
+import { lastResult } from '../answers/results.js';
 import type { Stream } from '../stream.js';
-import { replayAnswer } from './answer-cache.js';
-import { AnswerLog } from './answer-log.js';
-import { warnOfCancelledCall } from './call-warnings.js';
-import { hasCall, hasOnlyCalls } from './calls.js';
-import { lastResult } from './results.js';
 
 /** Number of calls that continue without callers of their own. The second serves if the oldest hangs. */
 const KEPT_CALLS = 2;
