@@ -2,7 +2,7 @@ import { payload, type Session, Timer, type TimerOwner, Type } from '@trunkline/
 import type { Core } from '../core/core.js';
 import type { Provider } from '../providers/provider.js';
 import type { Upstream } from '../providers/upstream.js';
-import { isRunningCall } from '../streams/answers/running-calls.js';
+import { isRunningCall } from '../streams/answers/call-rules.js';
 import { streamOf } from '../streams/status/upstream-events.js';
 
 /** Interval for checking the running calls, in ms. Polling keeps the end of an ordinary call free of this work. */

@@ -28,7 +28,7 @@ const SERVICE_MINIMUM = 8;
 const RESERVE = 64;
 
 const traits: QueueTraits<Upstream> = {
-  isCall: (upstream) => upstream.events.isCall(upstream),
+  isCall: (upstream) => upstream.events.mayBeReordered(upstream),
   since: ({ stream }) => stream.since,
   isWaiting: ({ state }) => state === 'queued',
 };

@@ -65,8 +65,8 @@ export interface UpstreamOwner {
 
 /** Handles the events of upstream subscriptions. One object serves all streams, which keeps them small. */
 export interface UpstreamEvents {
-  /** Whether only callers wait for the stream. */
-  isCall(upstream: Upstream): boolean;
+  /** Whether an overloaded request queue may serve the request out of turn. */
+  mayBeReordered(upstream: Upstream): boolean;
   /** The request has left the provider's queue. */
   requested(upstream: Upstream): void;
   /**

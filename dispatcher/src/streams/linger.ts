@@ -1,8 +1,8 @@
 import { Timer, Type } from '@trunkline/proto';
 import type { StreamUsage } from '../core/users.js';
 import type { Ending, Upstream } from '../providers/upstream.js';
+import { hasDeclaredRun, mayYield, servesCalls } from './answers/call-rules.js';
 import { warnOfYieldingRun } from './answers/call-warnings.js';
-import { hasDeclaredRun, mayYield, servesCalls } from './answers/declared-calls.js';
 import type { StreamMember } from './delivery/member.js';
 import type { Stream } from './stream.js';
 

@@ -1,5 +1,5 @@
 import { dateOf, type Moment, paramsText } from '../../core/columns.js';
-import { hasOnlyCalls } from '../../streams/answers/calls.js';
+import { hasOnlyCalls } from '../../streams/answers/call-rules.js';
 import { OVERLOAD_REMEDIES } from '../../streams/outcomes/overload.js';
 import { UNANSWERED_AFTER } from '../../streams/outcomes/request-progress.js';
 import type { Service } from '../../streams/services.js';

@@ -1,5 +1,5 @@
 import type { Provider } from '../../providers/provider.js';
-import { servesCalls } from '../../streams/answers/declared-calls.js';
+import { servesCalls } from '../../streams/answers/call-rules.js';
 import type { Stream } from '../../streams/stream.js';
 import type { KnownNodes } from '../membership/known-nodes.js';
 import type { NodeLinks } from './node-links.js';

@@ -1,9 +1,7 @@
 import { Timer, type TimerOwner } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 import type { Upstream } from '../../providers/upstream.js';
-import { hasCall } from '../../streams/answers/calls.js';
-import { servesCalls } from '../../streams/answers/declared-calls.js';
-import { isRunningCall } from '../../streams/answers/running-calls.js';
+import { hasCall, isRunningCall, servesCalls } from '../../streams/answers/call-rules.js';
 import type { Stream } from '../../streams/stream.js';
 import { requestHash } from '../membership/owner-table.js';
 import { joinedRanges, MAX_RANGES } from '../membership/served-codes.js';

@@ -1,5 +1,4 @@
-import { hasCall } from '../../streams/answers/calls.js';
-import { endsWithAnswer } from '../../streams/answers/running-calls.js';
+import { endsWithAnswer, hasCall } from '../../streams/answers/call-rules.js';
 import type { Placement } from '../../streams/placement.js';
 import { providerLost } from '../../streams/status/stream-status.js';
 import type { Stream } from '../../streams/stream.js';

@@ -5,7 +5,7 @@ import type { ProviderSessions } from '../../protocol/provider-sessions.js';
 import type { RelayRouting } from '../../protocol/relay/relay.js';
 import type { Provider } from '../../providers/provider.js';
 import type { Upstream } from '../../providers/upstream.js';
-import { servesCalls } from '../../streams/answers/declared-calls.js';
+import { servesCalls } from '../../streams/answers/call-rules.js';
 import type { Placement } from '../../streams/placement.js';
 import type { Recorder } from '../../streams/recorder.js';
 import type { Registry } from '../../streams/registry.js';

@@ -16,7 +16,7 @@ import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import type { RelayPort } from '../../providers/provider.js';
 import type { Ending, Missing, Upstream } from '../../providers/upstream.js';
-import { hasCall, hasOnlyCalls } from '../../streams/answers/calls.js';
+import { isForwardedAsCall } from '../../streams/answers/call-rules.js';
 import { detachedUpstream } from '../../streams/answers/detaching.js';
 import { warnOnce } from '../../streams/provider-choice.js';
 import { keysMarked, responsesLost } from '../../streams/retained/completeness.js';
@@ -151,7 +151,7 @@ export class Relay implements RelayPort {
       ...TERMS,
       overflow: this.overflowOf(upstream),
       removals,
-      call: hasCall(stream) && hasOnlyCalls(stream),
+      call: isForwardedAsCall(stream),
       execution: stream.execution,
     };
     if (terms.execution !== '' && !session.peerHas('callers'))

@@ -5,11 +5,9 @@ import type { Provider } from '../../providers/provider.js';
 import type { Upstream } from '../../providers/upstream.js';
 import { StreamMember } from '../delivery/member.js';
 import type { Stream } from '../stream.js';
+import { isAwaited, marksCalls } from './call-rules.js';
 
-// A call is a request whose client waits for one result. A shutdown waits for calls, but not for subscriptions.
-
-/** Whether the client marks its calls. Older clients send a call as a subscription with the start position LIVE. */
-const marksCalls = ({ session }: Peer): boolean => session.peerHas('calls');
+// Tracks the calls of each session. A shutdown waits for calls, but not for subscriptions.
 
 function mayBeUnmarkedCall(peer: Peer, { from }: payload.Start): boolean {
   // An older node chooses the start position itself.
@@ -23,32 +21,6 @@ export function noteCall(peer: Peer, { request, call, start }: payload.Request):
   // The departure of another dispatcher, or of a reader of retained values, says nothing about the call.
   const isCaller = call === true && start.from === payload.StartFrom.LIVE && !peer.isDownstream;
   peer.calls.set(request, isCaller ? peer.core.roughNow() : Number.POSITIVE_INFINITY);
-}
-
-/** The request of an older client counts only until the first response, because it may be an endless subscription. */
-const isAwaited = (peer: Peer, stream: Stream): boolean => marksCalls(peer) || stream.messagesIn === 0;
-
-/** Whether a client is waiting for the stream's result. */
-export function hasCall(stream: Stream): boolean {
-  for (const { members } of stream.allLanes()) {
-    for (const member of members) {
-      const { peer } = member;
-      if (peer.calls === undefined || !isAwaited(peer, stream)) continue;
-      for (const request of member.requests()) if (peer.calls.has(request)) return true;
-    }
-  }
-  return false;
-}
-
-/** Whether all requests of a stream are calls, apart from those of one subscriber. */
-export function hasOnlyCalls(stream: Stream, except?: StreamMember): boolean {
-  for (const { members } of stream.allLanes()) {
-    for (const member of members) {
-      if (member === except) continue;
-      for (const request of member.requests()) if (member.peer.calls?.has(request) !== true) return false;
-    }
-  }
-  return true;
 }
 
 /** Whether a provider is working on a peer's call, or on its first answer to one of the peer's requests. */

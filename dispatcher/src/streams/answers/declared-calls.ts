@@ -4,19 +4,7 @@ import type { Peer } from '../../peers/peer.js';
 import type { Provider } from '../../providers/provider.js';
 import type { StreamMember } from '../delivery/member.js';
 import type { Stream } from '../stream.js';
-
-export const servesCalls = ({ service }: Stream): boolean => service.definition.serves === 'calls';
-
-/** Whether a handler that this dispatcher has called is running the stream's declared call. */
-export const hasDeclaredRun = (stream: Stream): boolean =>
-  servesCalls(stream) && stream.upstreams.some(({ isDeclaredRun }) => isDeclaredRun);
-
-/** Whether nobody waits for a declared call, here or behind a relay. */
-export const isAbandoned = (stream: Stream): boolean => servesCalls(stream) && stream.linger?.isUnused === true;
-
-/** A handler may ignore its cancellation, so a run that counts toward `concurrency` does not yield at other limits. */
-export const mayYield = (stream: Stream): boolean =>
-  stream.service.definition.concurrency === undefined || !hasDeclaredRun(stream);
+import { hasDeclaredRun, isAbandoned } from './call-rules.js';
 
 /** Called when the last caller has left. */
 export function abandon(stream: Stream, last: StreamMember): void {

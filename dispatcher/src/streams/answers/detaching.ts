@@ -8,8 +8,7 @@ import { StreamMember } from '../delivery/member.js';
 import { refetch } from '../status/source-health.js';
 import type { Stream } from '../stream.js';
 import { isRelayed } from '../undeclared/parallel-calls.js';
-import { hasOnlyCalls } from './calls.js';
-import { servesCalls } from './declared-calls.js';
+import { mayDetachAsCall, servesCalls } from './call-rules.js';
 
 /** A caller that leaves sooner than this, in ms, and reports no timeout, has merely lost interest. */
 const MIN_WAIT = 1000;
@@ -37,7 +36,7 @@ export function callOutlasted(peer: Peer, request: number): void {
   const member = peer.requests.get(request);
   if (!(member instanceof StreamMember)) return;
   const { stream } = member.lane;
-  if (!mayDetach(stream) || !isCall(stream, member)) return;
+  if (!mayDetach(stream) || !mayDetachAsCall(stream, member)) return;
   // Later callers join a declared call, but the queue of its provider still needs the report.
   if (!servesCalls(stream)) {
     if (!isRelayed(stream) && !stream.service.owner.parallelCallsOf(stream).outlasted(waitOf(peer, request, stream)))
@@ -55,14 +54,9 @@ function waitOf({ calls, core }: Peer, request: number, stream: Stream): number 
 
 /** Handles an upstream dispatcher's report that it has detached the stream. */
 export function detachedUpstream(stream: Stream, upstream: Upstream): void {
-  if (isCall(stream, undefined)) detach(stream);
+  if (mayDetachAsCall(stream)) detach(stream);
   // Subscribers must not stay on an upstream stream that others no longer join.
   else if (!stream.isDetached) refetch(stream, upstream, 'subscribing again, because a caller has timed out');
-}
-
-/** Whether a stream is working towards a result, as opposed to an endless stream that subscribers must keep sharing. */
-function isCall(stream: Stream, reporter: StreamMember | undefined): boolean {
-  return stream.answerLog !== undefined || hasOnlyCalls(stream, reporter?.peer.isDownstream ? reporter : undefined);
 }
 
 /** Confirms to a client that the callers it has added to a request so far would have joined the same stream here. */

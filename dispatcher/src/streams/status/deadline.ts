@@ -1,8 +1,7 @@
 // The service option `deadline`, which fails a call or load that hangs.
 
 import type { Ending, Upstream } from '../../providers/upstream.js';
-import { hasOnlyCalls } from '../answers/calls.js';
-import { servesCalls } from '../answers/declared-calls.js';
+import { hasOnlyCalls, servesCalls } from '../answers/call-rules.js';
 import type { Stream } from '../stream.js';
 
 /** Returns the failure of an upstream subscription whose deadline has passed, unless it has done its work. */

@@ -1,6 +1,6 @@
 // The service option `"serves": "events"`: a new run of a handler misses the events before it (PROTOCOL.md §39).
 import type { Upstream } from '../../providers/upstream.js';
-import { hasOnlyCalls } from '../answers/calls.js';
+import { hasOnlyCalls } from '../answers/call-rules.js';
 import { NEW_RUN } from '../delivery/announcements.js';
 import { warnOnce } from '../provider-choice.js';
 import type { Stream } from '../stream.js';

@@ -2,7 +2,7 @@ import { Timer, type TimerOwner } from '@trunkline/proto';
 import type { Provider } from '../../providers/provider.js';
 import { type Ending, isSuccess, type Upstream } from '../../providers/upstream.js';
 import { backoffDelay } from '../../queues/index.js';
-import { hasCall, hasOnlyCalls } from '../answers/calls.js';
+import { failsWithoutRetry } from '../answers/call-rules.js';
 import { retryBackoff } from '../options.js';
 import type { Stream } from '../stream.js';
 import { reportLoss } from './continuity.js';
@@ -28,7 +28,6 @@ interface Report {
 }
 
 const isLate = ({ provider }: Upstream): boolean => provider.relay?.isLate === true;
-const isCall = (stream: Stream): boolean => hasCall(stream) && hasOnlyCalls(stream);
 const shortened = (reason: string): string => reason.slice(0, MAX_REASON).toWellFormed();
 
 /**
@@ -353,9 +352,9 @@ export function isRetried(stream: Stream, upstream: Upstream, ending: Ending): b
   const { service, completeness, failover, source } = stream;
   const { code, retryable } = ending;
   // A handler that starts during an outage is likely to fail, whereas the one that it replaces would have recovered.
-  if (source !== undefined && !isCall(stream) && source.returnsAfter(upstream, ending)) return true;
+  if (source !== undefined && !failsWithoutRetry(stream) && source.returnsAfter(upstream, ending)) return true;
   if (retryable === true && (service.definition.retry !== undefined || upstream.servedBy === 'table')) return true;
-  if (failover?.isCausedByOutage && !isCall(stream)) return retryable === true || FAILURES.includes(code);
+  if (failover?.isCausedByOutage && !failsWithoutRetry(stream)) return retryable === true || FAILURES.includes(code);
   // A refetch follows a gap closely, when the source is likely to be still down. It must not end a stream that worked.
   return completeness?.isRefetching === true && upstream.servedBy === 'handler' && FAILURES.includes(code);
 }

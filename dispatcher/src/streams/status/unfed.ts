@@ -1,4 +1,4 @@
-import { hasCall } from '../answers/calls.js';
+import { hasCall } from '../answers/call-rules.js';
 import { endPush, takesPosts } from '../pushed.js';
 import type { Stream } from '../stream.js';
 import { SHUTDOWN_REASON } from './stream-status.js';

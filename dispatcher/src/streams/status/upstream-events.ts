@@ -1,8 +1,8 @@
 // How a stream reacts to the events of its upstream subscriptions: status, failover, retry and completion.
 
 import { type Ending, isSuccess, type Upstream, type UpstreamEvents } from '../../providers/upstream.js';
+import { hasCall, mayBeReordered } from '../answers/call-rules.js';
 import { warnOfMissingResponse } from '../answers/call-warnings.js';
-import { hasCall, hasOnlyCalls } from '../answers/calls.js';
 import { closeAbandoned } from '../answers/declared-calls.js';
 import { endsBeforeSubscriber } from '../answers/numbering.js';
 import { noteOverload } from '../outcomes/overload.js';
@@ -22,11 +22,7 @@ export const streamOf = ({ stream }: Upstream): Stream => stream as Stream;
 const joinsProviders = (stream: Stream): boolean => stream.service.sendHandler.joins === true;
 
 export const upstreamEvents: UpstreamEvents = {
-  isCall(upstream) {
-    const stream = streamOf(upstream);
-    // A detached stream without subscribers is kept for the callers of later calls.
-    return !stream.pinned && (stream.members > 0 || stream.isDetached) && hasOnlyCalls(stream);
-  },
+  mayBeReordered: (upstream) => mayBeReordered(streamOf(upstream)),
 
   requested(upstream) {
     if (upstream.share.waiting.isOverloaded) noteOverload(streamOf(upstream), upstream);

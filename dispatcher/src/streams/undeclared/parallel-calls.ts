@@ -7,8 +7,8 @@ import type { Core } from '../../core/core.js';
 import { type Ending, isSuccess } from '../../providers/upstream.js';
 import { replayAnswer } from '../answers/answer-cache.js';
 import { AnswerLog } from '../answers/answer-log.js';
+import { hasCall, hasOnlyCalls } from '../answers/call-rules.js';
 import { warnOfCancelledCall } from '../answers/call-warnings.js';
-import { hasCall, hasOnlyCalls } from '../answers/calls.js';
 import { lastResult } from '../answers/results.js';
 import type { Stream } from '../stream.js';
 

@@ -1,0 +1,93 @@
+// Decides which streams are treated as calls. A call is a request whose client waits for one result, but a stream can
+// have both callers and subscribers, so each decision has its own rule. `call-rules.test.ts` has them in one table.
+import type { Peer } from '../../peers/peer.js';
+import type { Upstream } from '../../providers/upstream.js';
+import type { StreamMember } from '../delivery/member.js';
+import type { Stream } from '../stream.js';
+
+// ---- Who reads the stream ----
+
+/** Whether the client marks its calls. Older clients send a call as a subscription with the start position LIVE. */
+export const marksCalls = ({ session }: Peer): boolean => session.peerHas('calls');
+
+/** The request of an older client counts only until the first response, because it may be an endless subscription. */
+export const isAwaited = (peer: Peer, stream: Stream): boolean => marksCalls(peer) || stream.messagesIn === 0;
+
+/** Whether a client is waiting for the stream's result. */
+export function hasCall(stream: Stream): boolean {
+  for (const { members } of stream.allLanes()) {
+    for (const member of members) {
+      const { peer } = member;
+      if (peer.calls === undefined || !isAwaited(peer, stream)) continue;
+      for (const request of member.requests()) if (peer.calls.has(request)) return true;
+    }
+  }
+  return false;
+}
+
+/** Whether all requests of a stream are calls, apart from those of one subscriber. */
+export function hasOnlyCalls(stream: Stream, except?: StreamMember): boolean {
+  for (const { members } of stream.allLanes()) {
+    for (const member of members) {
+      if (member === except) continue;
+      for (const request of member.requests()) if (member.peer.calls?.has(request) !== true) return false;
+    }
+  }
+  return true;
+}
+
+function hasDirectCaller(stream: Stream): boolean {
+  for (const { members } of stream.allLanes()) {
+    for (const member of members) {
+      for (const request of member.requests()) if (Number.isFinite(member.peer.calls?.get(request))) return true;
+    }
+  }
+  return false;
+}
+
+// ---- What the service declares ----
+
+export const servesCalls = ({ service }: Stream): boolean => service.definition.serves === 'calls';
+
+/** Whether a handler that this dispatcher has called is running the stream's declared call. */
+export const hasDeclaredRun = (stream: Stream): boolean =>
+  servesCalls(stream) && stream.upstreams.some(({ isDeclaredRun }) => isDeclaredRun);
+
+/** Whether nobody waits for a declared call, here or behind a relay. */
+export const isAbandoned = (stream: Stream): boolean => servesCalls(stream) && stream.linger?.isUnused === true;
+
+/** A handler may ignore its cancellation, so a run that counts toward `concurrency` does not yield at other limits. */
+export const mayYield = (stream: Stream): boolean =>
+  stream.service.definition.concurrency === undefined || !hasDeclaredRun(stream);
+
+// ---- Decisions ----
+
+/** Whether the service's options say that the stream ends with an answer, whoever reads it. */
+export const endsWithAnswer = (stream: Stream): boolean => servesCalls(stream) || stream.answerLog !== undefined;
+
+/** Whether a provider's subscription is a call that would run twice if it moved (PROTOCOL.md §41). */
+export function isRunningCall(stream: Stream, upstream: Upstream): boolean {
+  if (!upstream.isAtHandler) return false;
+  if (endsWithAnswer(stream) || stream.isDetached) return true;
+  if (stream.linger?.isUnused) return false;
+  // Another dispatcher marks its request as a call if a read of the value has opened it, and then keeps the stream.
+  const hasState = stream.isTable || (stream.history?.isState && stream.history.hasValues);
+  return hasState ? hasDirectCaller(stream) : hasCall(stream);
+}
+
+/** Whether a stream is working towards a result, as opposed to an endless stream that subscribers must keep sharing. */
+export function mayDetachAsCall(stream: Stream, reporter?: StreamMember): boolean {
+  return stream.answerLog !== undefined || hasOnlyCalls(stream, reporter?.peer.isDownstream ? reporter : undefined);
+}
+
+/** Whether a failure goes to the callers, where a stream with a subscriber would be requested again. */
+export const failsWithoutRetry = (stream: Stream): boolean => hasCall(stream) && hasOnlyCalls(stream);
+
+/** Whether a relay or node marks its upstream request as a call. */
+export const isForwardedAsCall = failsWithoutRetry;
+
+/** Whether an overloaded request queue may serve the stream out of turn. */
+export function mayBeReordered(stream: Stream): boolean {
+  // A detached stream without subscribers is kept for the callers of later calls.
+  return !stream.pinned && (stream.members > 0 || stream.isDetached) && hasOnlyCalls(stream);
+}
