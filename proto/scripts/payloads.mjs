@@ -9,7 +9,7 @@ const FREQUENT = ['Cancel', 'Accepted', 'Status', 'Gap', 'Published', 'Settle'];
 /** Fields of protocol extensions, which a decoded payload has only if they are set. */
 const OPTIONAL = {
   Share: ['unresponsive'],
-  Upstream: ['traceparent', 'tracestate'],
+  Upstream: ['traceparent', 'tracestate', 'execution'],
   Accepted: ['answer', 'partial', 'table', 'loading', 'position', 'copy', 'events', 'silent', 'state'],
   Status: ['restart', 'report', 'silent', 'accepts'],
   End: ['hidden'],

@@ -23,6 +23,7 @@ export const errorCodes = {
   HANDLER_FAILED: 'the handler threw or rejected',
   COMPLETED: 'the stream completed',
   EXITED: "the provider's command exited",
+  OUTCOME_UNKNOWN: 'the command may or may not have run',
   NOT_HELD: 'the message is not held by this consumer',
   QUEUE_FULL: 'the queue is full',
   STORE_FULL: 'the disk that holds the store is full',
@@ -49,8 +50,14 @@ export const errorCodes = {
   STATE_INVALID: 'the operation is not allowed in the current state',
 } as const;
 
-/** Machine-readable code of a `TrunklineError`. */
-export type ErrorCode = keyof typeof errorCodes;
+/**
+ * Machine-readable code of a `TrunklineError`. The type omits `OUTCOME_UNKNOWN`, so that exhaustive checks written for
+ * earlier releases still compile. Test for that code with `isOutcomeUnknown`.
+ */
+export type ErrorCode = Exclude<keyof typeof errorCodes, 'OUTCOME_UNKNOWN'>;
+
+/** @internal */
+export const OUTCOME_UNKNOWN = 'OUTCOME_UNKNOWN' as ErrorCode;
 
 /**
  * The error type of all Trunkline packages. Branch on `code` and `retryable`, because `message` is meant for humans and
@@ -101,6 +108,11 @@ export class TrunklineError extends Error {
       },
     });
   }
+}
+
+/** Whether a value is an error with the code `OUTCOME_UNKNOWN`, which means that a command may or may not have run. */
+export function isOutcomeUnknown(error: unknown): boolean {
+  return error instanceof TrunklineError && error.code === OUTCOME_UNKNOWN;
 }
 
 /**

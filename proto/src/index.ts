@@ -2,7 +2,16 @@ export { integer, shown, text } from './checks.js';
 export { claimAt } from './claim-at.js';
 export { closest } from './closest.js';
 export { Emitter, type EventMap, isThenable } from './emitter.js';
-export { type ErrorCode, errorCodes, hiddenResult, incompleteAnswer, knownCode, TrunklineError } from './errors.js';
+export {
+  type ErrorCode,
+  errorCodes,
+  hiddenResult,
+  incompleteAnswer,
+  isOutcomeUnknown,
+  knownCode,
+  OUTCOME_UNKNOWN,
+  TrunklineError,
+} from './errors.js';
 export { type FaultListener, reportFault } from './fault.js';
 export { Fifo } from './fifo.js';
 export type * from './globals.js';

@@ -47,12 +47,13 @@ export const FEATURES = [
   'runs',
   'stop',
   'rpc',
+  'commands',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 /** The features in the released type of `Session.peerFeatures`, which must not widen. Test others with `peerHas`. */
 export type ReleasedFeature = Exclude<
   Feature,
-  'callers' | 'move' | 'leave' | 'post' | 'retract' | 'echo' | 'runs' | 'stop' | 'rpc'
+  'callers' | 'move' | 'leave' | 'post' | 'retract' | 'echo' | 'runs' | 'stop' | 'rpc' | 'commands'
 >;
 
 /** The session that sends a HELLO or WELCOME. */

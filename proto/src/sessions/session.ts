@@ -82,6 +82,11 @@ export class Session extends SendingEnd implements TimerOwner {
   admission: object | undefined = undefined;
   readonly faults: FaultCounters = {};
   bytesIn = 0;
+  /**
+   * @internal The request ID from which on the dispatcher has read no command, or 0 if that is unknown. The client learns
+   * it from BYE (PROTOCOL.md §43.2).
+   */
+  firstUnreadCommand = 0;
 
   private readonly incoming: Incoming;
   private helloWait: number;
@@ -374,6 +379,7 @@ export class Session extends SendingEnd implements TimerOwner {
   private receiveBye(batch: Uint8Array, at: number): void {
     const bye = this.decode(payload.bye, batch, at);
     if (bye === undefined) return;
+    this.firstUnreadCommand = readU53(batch, at + OFFSET.sequence);
     // Flush first, because a peer that has sent BYE still processes in-flight messages.
     this.flush();
     const code = knownCode(bye.code, 'CLOSED');
@@ -521,7 +527,8 @@ export class Session extends SendingEnd implements TimerOwner {
 
   private sendBye(code: ErrorCode, message: string, retryable: boolean): void {
     this.flush();
-    this.link.send(singleMessage({ type: Type.BYE }, payload.bye.encode({ code, message, retryable })));
+    const header = { type: Type.BYE, sequence: this.firstUnreadCommand };
+    this.link.send(singleMessage(header, payload.bye.encode({ code, message, retryable })));
   }
 
   /** Flushes, sends BYE and ends the session. Does nothing if the session is already closed. */

@@ -32,6 +32,13 @@ export const UpstreamCancel = {
   DETACHED: 1,
 } as const;
 
+/** The `sequence` of a provider's REFUSED (§43.3). */
+export const UpstreamRefusal = {
+  PLAIN: 0,
+  /** No handler has been called for the command. */
+  NOT_STARTED: 1,
+} as const;
+
 /** The `sequence` of a provider's WITHDRAW (§41). */
 export const Withdrawal = {
   PLAIN: 0,

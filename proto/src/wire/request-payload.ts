@@ -58,6 +58,8 @@ interface RequestFields extends Partial<Trace> {
   call?: boolean;
   state?: boolean;
   execution?: string;
+  command?: boolean;
+  origin?: Uint8Array;
 }
 const requestFields = codec<RequestFields>('Request', {
   request: 0,
@@ -77,6 +79,8 @@ const requestFields = codec<RequestFields>('Request', {
   execution: '',
   traceparent: '',
   tracestate: '',
+  command: false,
+  origin: none,
 });
 /** @internal */
 export interface Request extends RequestFields {
@@ -184,7 +188,16 @@ function readField(fields: Request, tag: number): void {
   else if (tag === 0x60 && reader.varint() !== 0) fields.removals = true;
   else if (tag === 0x68 && reader.varint() !== 0) fields.call = true;
   else if (tag === 0x70 && reader.varint() !== 0) fields.state = true;
+  else if (tag === 0x7a) fields.execution = readExecution();
+  else if (tag === 0x90 && reader.highFlag()) fields.command = true;
   else reader.odd = true;
+}
+
+/** The generated codec handles an empty key, which counts as none. */
+function readExecution(): string {
+  const execution = reader.text();
+  if (execution === '') reader.odd = true;
+  return execution;
 }
 
 /**
@@ -201,6 +214,8 @@ export interface Terms {
   readonly call?: boolean;
   readonly state?: boolean;
   readonly execution?: string;
+  readonly command?: boolean;
+  readonly origin?: Uint8Array;
 }
 
 /**
@@ -213,8 +228,9 @@ export function writeRequest(request: number, params: Uint8Array | string, terms
     .flag(0x60, terms.removals === true)
     .flag(0x68, terms.call === true)
     .flag(0x70, terms.state === true)
-    .text(0x7a, terms.execution ?? '');
-  if (!writer.odd) return inScratch();
+    .text(0x7a, terms.execution ?? '')
+    .highFlag(0x90, terms.command === true);
+  if (!writer.odd && terms.origin === undefined) return inScratch();
   const bytes = typeof params === 'string' ? keyBytes(params) : params;
   return whole(requestFields.encode({ ...terms, request, params: bytes, start }));
 }
@@ -270,11 +286,13 @@ export const request: Codec<Request> = {
       .flag(0x60, value.removals === true)
       .flag(0x68, value.call === true)
       .flag(0x70, value.state === true)
-      .text(0x7a, value.execution ?? '');
-    return writer.odd || value.traceparent || value.tracestate ? requestFields.encode(value) : writer.done();
+      .text(0x7a, value.execution ?? '')
+      .highFlag(0x90, value.command === true);
+    const isRare = writer.odd || value.traceparent || value.tracestate || value.origin;
+    return isRare ? requestFields.encode(value) : writer.done();
   },
   decode(bytes) {
-    const { selector, removals, call, state, execution, traceparent, tracestate, ...common } =
+    const { selector, removals, call, state, execution, traceparent, tracestate, command, origin, ...common } =
       requestFields.decode(bytes);
     // Most requests have none of these fields, and keep the shape that the fast decoder creates.
     const fields = {
@@ -286,6 +304,8 @@ export const request: Codec<Request> = {
       ...(execution && { execution }),
       ...(traceparent && { traceparent }),
       ...(tracestate && { tracestate }),
+      ...(command && { command }),
+      ...(origin !== undefined && origin.length > 0 && { origin }),
     };
     const given = fields.start as unknown as trunkline.Start.$Properties | undefined;
     if (given === undefined) return { ...fields, start: KEPT };
@@ -352,29 +372,34 @@ export const upstream: Codec<generated.Upstream> = {
  * character per byte.
  * @internal
  */
-export function writeUpstream(key: string): Written {
-  writer.begin().text(0x0a, key, true);
-  return writer.odd ? whole(generated.upstream.encode({ params: keyBytes(key) })) : inScratch();
+export function writeUpstream(key: string, execution = ''): Written {
+  writer.begin().text(0x0a, key, true).text(0x22, execution);
+  return writer.odd ? whole(generated.upstream.encode({ params: keyBytes(key), execution })) : inScratch();
 }
 
 /**
  * Decodes a request from the dispatcher to a provider, returning the params as a string with one character per byte.
  * @internal
  */
-export const upstreamKey: Readable<{ key: string; trace?: Trace }> = {
+export const upstreamKey: Readable<{ key: string; trace?: Trace; execution?: string }> = {
   decode(bytes) {
-    const { params, traceparent, tracestate } = generated.upstream.decode(bytes);
-    const key = paramsKey(params);
-    return traceparent ? { key, trace: { traceparent, ...(tracestate && { tracestate }) } } : { key };
+    const { params, traceparent, tracestate, execution } = generated.upstream.decode(bytes);
+    return {
+      key: paramsKey(params),
+      ...(traceparent && { trace: { traceparent, ...(tracestate && { tracestate }) } }),
+      ...(execution && { execution }),
+    };
   },
   read: readUpstreamKey,
 };
 
 function readUpstreamKey(batch: Uint8Array, start: number, end: number): { key: string } | undefined {
   reader.begin(batch, start, end);
-  const fields = { key: '' };
+  const fields: { key: string; execution?: string } = { key: '' };
   while (reader.more) {
-    if (reader.tag() === 0x0a) fields.key = reader.key();
+    const tag = reader.tag();
+    if (tag === 0x0a) fields.key = reader.key();
+    else if (tag === 0x22) fields.execution = readExecution();
     else reader.odd = true;
   }
   return reader.finish(fields);
