@@ -1,14 +1,10 @@
 import { Fifo } from '@trunkline/proto';
-import { BacklogForecast } from './backlog-forecast.js';
-import { OverloadLease } from './overload-lease.js';
-import { StallDetector } from './stall-detector.js';
+import { OverloadDetector, type Tolerances } from './overload-detector.js';
 
-/** The order changes once this many of the last `OUTCOMES` calls have timed out. One would reorder patient batches. */
-const TIMEOUTS = 8;
-const OUTCOMES = 32;
 /** Equal timeouts arrive with some jitter, so a call outwaits them only by this factor plus this many ms. */
 const JITTER_FACTOR = 1.02;
 const JITTER = 20;
+const TOLERANCES: Tolerances = { together: 0, withJitter: (timeout) => timeout * JITTER_FACTOR + JITTER };
 
 /** What an `OverloadQueue` needs to know about its items. */
 export interface QueueTraits<Item> {
@@ -28,8 +24,6 @@ interface Overload<Item> {
   readonly ordered: Fifo<Item>;
   /** The oldest calls, which were passed over because they could no longer finish in time. */
   readonly late: Fifo<Item>;
-  forecast: BacklogForecast;
-  readonly lease: OverloadLease;
 }
 
 /**
@@ -49,16 +43,11 @@ export class OverloadQueue<Item> {
   private overload: Overload<Item> | undefined = undefined;
   /** The running calls that have started since the queue was last empty, with the times of arrival and start. */
   private readonly running = new Map<Item, { readonly since: number; readonly startedAt: number }>();
-  private outcomes = 0;
-  /** The timeouts among the last outcomes. */
-  private timeouts: { readonly outcome: number; readonly waited: number }[] = [];
-  private lastTimeoutAt = Number.NEGATIVE_INFINITY;
+  /** Its window counts outcomes. */
+  private readonly detector = new OverloadDetector(TOLERANCES);
   private lastAbandonedAt = Number.NEGATIVE_INFINITY;
-  private readonly stalls = new StallDetector();
   /** The `patience` at the last answer, or 0 for the order of arrival. */
   private patienceAtAnswer = 0;
-  /** The calls that have arrived before this time were delayed by a stall, so their timeouts do not count. */
-  private stalledUntil = Number.NEGATIVE_INFINITY;
 
   constructor(private readonly traits: QueueTraits<Item>) {}
 
@@ -90,9 +79,9 @@ export class OverloadQueue<Item> {
     return other !== undefined && traits.since(other) <= since ? other : oldest;
   }
 
-  private nextCall({ late, forecast }: Overload<Item>, now: number): Item {
+  private nextCall({ late }: Overload<Item>, now: number): Item {
     const { items, traits } = this;
-    const wait = forecast.tolerableWait(now, this.size);
+    const wait = this.detector.forecast!.tolerableWait(now, this.size);
     while (wait > 0 && items.size > 0 && now - traits.since(items.peek()!) > wait) late.push(items.shift()!);
     if (items.size === 0) return late.at(late.size - 1)!;
     return items.at(wait > 0 ? 0 : items.size - 1)!;
@@ -108,16 +97,15 @@ export class OverloadQueue<Item> {
       this.running.set(item, { since: traits.since(item), startedAt: now });
   }
 
-  private takeUnderOverload({ ordered, late, forecast, lease }: Overload<Item>, item: Item, now: number): void {
+  private takeUnderOverload({ ordered, late }: Overload<Item>, item: Item, now: number): void {
     const { items } = this;
     const first = [items, ordered, late].find((list) => list.peek() === item);
     const newest = items.size > 0 ? items : late;
     if (first !== undefined) first.shift();
     else newest.remove(newest.size - 1, 1);
     if (!this.traits.isWaiting(item)) return;
-    forecast.started(now, this.size, first === undefined || late.size > 0);
-    const isOver = lease.expires(now) || forecast.isOver(now);
-    if (isOver && ordered.size === 0) this.restoreOrder(late);
+    const end = this.detector.started(now, this.size, first === undefined || late.size > 0);
+    if (end !== undefined && ordered.size === 0) this.restoreOrder(late);
   }
 
   private restoreOrder(late: Fifo<Item>): void {
@@ -136,7 +124,7 @@ export class OverloadQueue<Item> {
 
   /** Records the first reply to an item. A call that continues after it can still time out. */
   answered(item: Item): void {
-    if (this.isRunning(item)) this.outcomes++;
+    if (this.isRunning(item)) this.detector.count(1);
   }
 
   /** Records that a caller has reported a timeout. */
@@ -144,13 +132,13 @@ export class OverloadQueue<Item> {
     if (!this.isRunning(item)) return;
     const { since, startedAt } = this.running.get(item)!;
     this.running.delete(item);
-    this.stalls.timedOut(now - startedAt);
+    const { detector } = this;
+    if (!detector.timedOut(since, now - startedAt)) return;
     // After a pause of either process, timeouts arrive together and late, and would raise the required wait.
-    if (since < this.stalledUntil || (this.overload !== undefined && now === this.lastTimeoutAt)) return;
-    this.lastTimeoutAt = now;
-    this.timeouts.push({ outcome: ++this.outcomes, waited: now - since });
-    this.timeouts = this.timeouts.filter(({ outcome }) => outcome > this.outcomes - OUTCOMES);
-    if (this.timeouts.length === TIMEOUTS) this.serveNewestFirst(now);
+    if (!detector.separate(now) && this.overload !== undefined) return;
+    detector.count(1);
+    const evidence = detector.blame({ waited: now - since }, now);
+    if (evidence !== undefined) this.serveNewestFirst(evidence.patience);
   }
 
   /**
@@ -168,16 +156,13 @@ export class OverloadQueue<Item> {
   finished(item: Item, now: number): void {
     if (!this.isRunning(item)) return;
     const duration = now - this.running.get(item)!.startedAt;
-    this.overload?.forecast.finished(duration);
     this.running.delete(item);
-    if (this.stalls.answered(duration, now)) this.endStall(now);
+    if (this.detector.answered(duration, now, this.detector.forecast)) this.endStall();
     this.patienceAtAnswer = this.overload?.patience ?? 0;
   }
 
-  private endStall(now: number): void {
+  private endStall(): void {
     const { overload, patienceAtAnswer } = this;
-    this.stalledUntil = now;
-    this.timeouts.length = 0;
     if (overload === undefined) return;
     overload.patience = patienceAtAnswer;
     if (patienceAtAnswer === 0 && overload.ordered.size === 0) this.restoreOrder(overload.late);
@@ -193,22 +178,17 @@ export class OverloadQueue<Item> {
   }
 
   /** If the calls that have outwaited the others are too many as well, their timeouts raise the required wait. */
-  private serveNewestFirst(now: number): void {
-    // The median ignores a few hung calls of patient callers.
-    const median = this.timeouts.map(({ waited }) => waited).sort((a, b) => a - b)[TIMEOUTS / 2]!;
-    this.timeouts = [];
-    const forecast = new BacklogForecast(median, now);
+  private serveNewestFirst(patience: number): void {
     if (this.overload === undefined) {
-      this.overload = { patience: 0, ordered: new Fifo(), late: new Fifo(), forecast, lease: new OverloadLease(now) };
+      this.overload = { patience: 0, ordered: new Fifo(), late: new Fifo() };
       for (const item of this.items.take()) this.push(item);
     }
-    this.overload.forecast = forecast;
-    this.overload.patience = Math.max(this.overload.patience, median * JITTER_FACTOR + JITTER);
+    this.overload.patience = Math.max(this.overload.patience, patience);
   }
 
   private reset(): void {
     this.overload = undefined;
     if (this.running.size > 0) this.running.clear();
-    this.timeouts.length = 0;
+    this.detector.reset();
   }
 }

@@ -1,14 +1,9 @@
 import type { Clock } from '@trunkline/proto';
-import { BacklogForecast } from '../../core/backlog-forecast.js';
-import { OverloadLease } from '../../core/overload-lease.js';
-import { StallDetector } from '../../core/stall-detector.js';
+import { median, OverloadDetector, type Tolerances } from '../../core/overload-detector.js';
 import { drawTicket } from './line.js';
 import type { Outlet } from './outlet.js';
 import type { SourceStatistics } from './source.js';
 
-/** A queue is overloaded once clients have abandoned this many of the last `STARTS` started requests. */
-const LOSSES = 8;
-const STARTS = 32;
 /** The queue is not to blame for a loss if the client has spent less than this share of its time in it. */
 const MIN_QUEUED_SHARE = 1 / 8;
 /** Clients that leave within this time count once, so that a cancelled batch is no overload, in ms. */
@@ -16,6 +11,10 @@ const TOGETHER = 5;
 /** Equal timeouts are reported with some jitter. A request outwaits them by twice the observed one, within these ms. */
 const MIN_JITTER = 20;
 const MAX_JITTER = 150;
+const TOLERANCES: Tolerances = {
+  together: TOGETHER,
+  withJitter: (timeout, spread) => timeout + Math.min(MAX_JITTER, Math.max(MIN_JITTER, 2 * spread)),
+};
 
 /** The wait of one item. Times are clock values in ms. */
 interface Wait {
@@ -27,8 +26,6 @@ interface Wait {
   leftAt: number;
   started: { readonly at: number; readonly backlog: number; readonly isInTime: boolean } | undefined;
 }
-
-const median = (values: number[]): number => values.sort((a, b) => a - b)[values.length >> 1]!;
 
 /**
  * Keeps an overloaded queue from giving every turn to a client that is about to give up.
@@ -48,16 +45,10 @@ export class Triage<Item> {
   private readonly deserted = new Set<Item>();
   /** The range of waits for which an item is set aside, in ms. */
   private overload: { readonly from: number; readonly to: number } | undefined = undefined;
-  private forecast: BacklogForecast | undefined = undefined;
-  private lease: OverloadLease | undefined = undefined;
+  /** Its window counts starts. */
+  private readonly detector = new OverloadDetector<{ readonly waited: number; readonly queued: number }>(TOLERANCES);
   /** Whether the next review ends the overload. A start may occur while the queue is being iterated. */
   private isOver = false;
-  private losses: { readonly start: number; readonly queued: number; readonly stayed: number }[] = [];
-  private lostAt = Number.NEGATIVE_INFINITY;
-  private readonly stalls = new StallDetector();
-  /** The items that have arrived before this time were delayed by a stall, so their losses do not count. */
-  private stalledUntil = Number.NEGATIVE_INFINITY;
-  private starts = 0;
   /** Number of times that the queue has emptied or recovered. */
   private backlog = 0;
 
@@ -142,25 +133,20 @@ export class Triage<Item> {
     const { now } = this;
     const isInTime = now - wait.since < this.tolerableWait;
     this.delete(item);
-    const { forecast } = this;
+    const { detector } = this;
+    const { forecast } = detector;
     const [outlet] = wait.outlets;
-    if (outlet !== undefined) outlet.onAnswered = () => this.answered(this.now - now, forecast);
-    if (forecast !== undefined) {
-      forecast.started(now, this.wanted, this.setAside.size > 0);
-      this.isOver ||= this.lease!.expires(now) || (forecast.isOver(now) && this.deserted.size === 0);
+    if (outlet !== undefined) {
+      outlet.onAnswered = () => {
+        if (detector.answered(this.now - now, this.now, forecast)) this.isOver = this.isOverloaded;
+      };
     }
+    const end = detector.started(now, this.wanted, this.setAside.size > 0);
+    this.isOver ||= end === 'expired' || (end === 'recovered' && this.deserted.size === 0);
     if (isSpare || this.waits.size === 0) return;
-    this.starts++;
+    detector.count(1);
     wait.started = { at: now, backlog: this.backlog, isInTime };
     if (wait.outlets.size === 0) this.lose(wait);
-  }
-
-  private answered(duration: number, forecast: BacklogForecast | undefined): void {
-    forecast?.finished(duration);
-    if (!this.stalls.answered(duration, this.now)) return;
-    this.stalledUntil = this.now;
-    this.losses = [];
-    this.isOver = this.overload !== undefined;
   }
 
   delete(item: Item): void {
@@ -181,11 +167,9 @@ export class Triage<Item> {
   }
 
   private reset(): void {
-    this.lease = undefined;
     this.isOver = false;
     this.overload = undefined;
-    this.forecast = undefined;
-    this.losses = [];
+    this.detector.reset();
     this.backlog++;
   }
 
@@ -195,7 +179,7 @@ export class Triage<Item> {
   }
 
   private get tolerableWait(): number {
-    return this.forecast?.tolerableWait(this.now, this.wanted) ?? 0;
+    return this.detector.forecast?.tolerableWait(this.now, this.wanted) ?? 0;
   }
 
   private get now(): number {
@@ -216,27 +200,21 @@ export class Triage<Item> {
   private lose({ since, leftAt, started }: Wait): void {
     const stayed = leftAt - since;
     const queued = Math.min(stayed, started!.at - since);
-    this.stalls.timedOut(stayed - queued);
-    if (since < this.stalledUntil || queued <= stayed * MIN_QUEUED_SHARE) return;
-    if (Math.abs(leftAt - this.lostAt) < TOGETHER) {
+    const { detector } = this;
+    if (!detector.timedOut(since, stayed - queued) || queued <= stayed * MIN_QUEUED_SHARE) return;
+    if (!detector.separate(leftAt)) {
       // Departures are reported in rounds, so at a high rate, their starts must count once too.
-      this.starts--;
+      detector.count(-1);
       return;
     }
-    this.lostAt = leftAt;
     const { from = Number.POSITIVE_INFINITY, to = 0 } = this.overload ?? {};
     // A start from before the last adjustment says nothing about the current range.
     if (queued >= from && queued < to && !started!.isInTime) return;
-    this.losses = this.losses.filter(({ start }) => start > this.starts - STARTS);
-    if (this.losses.push({ start: this.starts, queued, stayed }) < LOSSES) return;
-    const losses = this.losses.splice(0);
-    const timeout = median(losses.map((loss) => loss.stayed));
-    const spread = Math.max(...losses.map((loss) => Math.abs(loss.stayed - timeout)));
-    this.lease ??= new OverloadLease(this.now);
-    this.forecast = new BacklogForecast(timeout, this.now);
+    const evidence = detector.blame({ waited: stayed, queued }, this.now);
+    if (evidence === undefined) return;
     this.overload = {
-      from: Math.min(from, median(losses.map((loss) => loss.queued)) / 2),
-      to: Math.max(to, timeout + Math.min(MAX_JITTER, Math.max(MIN_JITTER, 2 * spread))),
+      from: Math.min(from, median(evidence.timeouts.map((loss) => loss.queued)) / 2),
+      to: Math.max(to, evidence.patience),
     };
     for (const item of this.deserted) this.queue.delete(item);
     this.parts.statistics.overloaded(this.limits);
