@@ -50,7 +50,7 @@ function defaultsOf(service: ServiceInput, input: ConfigurationInput): ServiceOp
 
 function buildService(service: ServiceInput, defaults: ServiceOptionsInput): ServiceDefinition {
   const inherited = { ...defaults, ...service, limits: { ...defaults.limits, ...service.limits } };
-  const { code, name, kind, source, providers, record, push, serves, concurrency, ...options } = liveEntry.read(
+  const { code, name, kind, source, providers, record, push, serves, concurrency, order, ...options } = liveEntry.read(
     inherited as In<typeof liveEntry>,
   );
   return {
@@ -64,6 +64,7 @@ function buildService(service: ServiceInput, defaults: ServiceOptionsInput): Ser
     ...(push && { push, providers: [] }),
     ...(serves && { serves }),
     ...(concurrency && { concurrency }),
+    ...(order && { order }),
     ...(record && { record: buildRecord(record, options.params) }),
   };
 }

@@ -18,7 +18,7 @@ import type { Path } from './problems.js';
 import type { ReferencedFiles } from './referenced-files.js';
 import { RelayTokenCheck } from './relays.js';
 import { configurationFile, kindOptions } from './schema.js';
-import { checkServes } from './serves-rules.js';
+import { checkOrder, checkServes } from './serves-rules.js';
 
 /** @internal */
 export interface RuleOptions {
@@ -73,6 +73,7 @@ export function checkRules(document: JsonDocument, options: RuleOptions, files: 
   for (const owner of owners) {
     if (isQueue(owner)) continue;
     checkServes(document, owner.at, owner.options, defaults.options);
+    checkOrder(document, owner.at, owner.options, defaults.options);
     checkCombinations(document, owner, defaults, asDictionary(root.session));
   }
 }

@@ -1,4 +1,4 @@
-// The rules of the service option `serves`.
+// The rules of the service options `serves` and `order`.
 import { asDictionary, asList, type Dictionary, own } from '../options/json.js';
 import { parseDuration } from '../options/units.js';
 import type { JsonDocument } from './document.js';
@@ -55,5 +55,22 @@ export function checkServes(document: JsonDocument, at: Path, service: Dictionar
     document.warn(
       at,
       'a move by "failoverAfter" loses events without a gap; set "serves": "events", unless the next provider sends them again',
+    );
+}
+
+export function checkOrder(document: JsonDocument, at: Path, service: Dictionary, defaults: Dictionary): void {
+  if (own(service, 'order') !== 'arrival') return;
+  const path = [...at, 'order'];
+  if (own(service, 'push') === true)
+    document.report(path, 'a pushed service has no provider; remove "order" or "push"');
+  else if (own(service, 'source') !== undefined)
+    document.report(
+      path,
+      'a source schedules the requests of all its services itself; remove "order", or use a provider',
+    );
+  else if (hasOnlyRelays(own({ ...defaults, ...service }, 'providers')))
+    document.warn(
+      path,
+      'this service has only relays, so set "order" at the dispatcher to which the providers connect',
     );
 }

@@ -114,6 +114,16 @@ export class OverloadQueue<Item> {
     this.reset();
   }
 
+  /** Returns to the order of arrival and forgets the running calls. Called when `isCall` has become false for all items. */
+  endOverload(): void {
+    const { items, overload, traits } = this;
+    if (overload !== undefined) {
+      const all = [...overload.late.take(), ...items.take(), ...overload.ordered.take()];
+      for (const item of all.sort((a, b) => traits.since(a) - traits.since(b))) items.push(item);
+    }
+    this.reset();
+  }
+
   /** Removes the items for which `wanted` returns false. */
   retain(wanted: (item: Item) => boolean): void {
     this.items.retain(wanted);

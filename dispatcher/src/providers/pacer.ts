@@ -106,6 +106,7 @@ export class Pacer {
 
   /** Applies the current options of a share's service, also to its running and queued requests. */
   configure(share: ServiceShare): void {
+    if (share.service.definition.order === 'arrival') share.waiting.endOverload();
     const { concurrency, serves } = share.service.definition;
     const servesCalls = serves === 'calls';
     if (this.unlimited || (concurrency === share.concurrency && servesCalls === share.servesCalls)) return;

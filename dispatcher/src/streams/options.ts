@@ -224,6 +224,10 @@ export const ownServiceOptions = {
     1_000_000,
     'With `"serves": "calls"`, the maximum number of [running calls](calls.md#limiting-concurrent-calls) per provider and dispatcher. It replaces `requestWindow` for the service.',
   ),
+  order: choice(
+    ['arrival'],
+    '`"arrival"` sends calls to each provider [in order of arrival](calls.md#keeping-calls-in-order), even under overload. Without it, an overloaded service serves its newest calls first.',
+  ),
   record: shorthand(
     'the service code of a queue, or {"queue": CODE, "params": [PARAMS, …]}, or the same with "exchange": NAME and "vhost": NAME',
     'The queue or exchange in which the responses are also [recorded](configuration.md#recording).',

@@ -30,6 +30,8 @@ export interface ServiceDefinition extends Omit<Options, 'providers'> {
   readonly serves?: 'calls' | 'events';
   /** Maximum number of declared calls that run at one provider. */
   readonly concurrency?: number;
+  /** Set if an overload must not reorder the calls. */
+  readonly order?: 'arrival';
   /** The queue or exchange into which responses are recorded, if any. */
   readonly record?: RecordDefinition;
 }

@@ -88,6 +88,7 @@ export const isForwardedAsCall = failsWithoutRetry;
 
 /** Whether an overloaded request queue may serve the stream out of turn. */
 export function mayBeReordered(stream: Stream): boolean {
+  if (stream.service.definition.order === 'arrival') return false;
   // A detached stream without subscribers is kept for the callers of later calls.
   return !stream.pinned && (stream.members > 0 || stream.isDetached) && hasOnlyCalls(stream);
 }
