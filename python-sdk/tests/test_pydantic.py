@@ -3,17 +3,31 @@
 import asyncio
 import contextlib
 import threading
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from decimal import Decimal
-from typing import Annotated, Any
+from typing import Annotated, Any, Generic, Literal, TypeVar
 
 import fastapi
 import pytest
 from fastapi import FastAPI
-from pydantic import BaseModel, ConfigDict, Field, RootModel, SecretStr
+from pydantic import (
+    AliasChoices,
+    AliasPath,
+    BaseModel,
+    ConfigDict,
+    Field,
+    RootModel,
+    SecretStr,
+    computed_field,
+    model_validator,
+)
+from pydantic.alias_generators import to_camel
 from support import KEYED, PLAIN, QUEUE, forever, in_loop, until
 from test_models import call, received
+from test_undeclared_fields import check_params, check_response
+from typing_extensions import TypeAliasType, TypedDict
 
 import trunkline
 from trunkline import TrunklineError
@@ -220,3 +234,102 @@ async def test_a_table_takes_models_as_params_and_rows(address, n):
         async with client.table(KEYED + n, {"sku": "a", "price": "1.10"}) as seen:
             await seen.ready()
             assert seen == {"a": {"sku": "a", "price": "1.10"}}
+
+
+T = TypeVar("T")
+Many = TypeAliasType("Many", list[T], type_params=(T,))
+
+
+class User(BaseModel):
+    user_name: str = "ada"
+
+
+class Stored(User):
+    secret: str = "x"
+
+
+class Camel(User, alias_generator=to_camel):
+    @computed_field
+    def secret(self) -> str:
+        return "x"
+
+
+class Open(User, extra="allow"):
+    pass
+
+
+class Hidden(User):
+    secret: str = Field("x", exclude=True)
+
+
+class Box(BaseModel, Generic[T]):
+    item: T
+
+
+class Tree(BaseModel):
+    kind: Literal["tree"] = "tree"
+    children: "Sequence[Annotated[Tree | Leaf, Field(discriminator='kind')]]" = ()
+
+
+class Leaf(Stored):
+    kind: Literal["leaf"]
+
+
+class Row(TypedDict):
+    user_name: str
+
+
+class Aliased(BaseModel, populate_by_name=True):
+    size: int = Field(1, validation_alias=AliasChoices("n", AliasPath("page", "size")))
+
+
+class Migrated(User):
+    @model_validator(mode="before")
+    @classmethod
+    def rename(cls, data):
+        return {"user_name": data["old"]}
+
+
+SHORT, FULL = {"user_name": "ada"}, {"user_name": "ada", "secret": "x"}
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        (User, Stored(), SHORT),
+        (User, FULL, SHORT),
+        (User, Camel(), {"userName": "ada"}),
+        (User, Open(secret="x"), SHORT),
+        (User, Hidden(), SHORT),
+        (Hidden, FULL, SHORT),
+        (Open, FULL, FULL),
+        (Row, Stored(), SHORT),
+        (Many[User | None], [Stored(), None], [SHORT, None]),
+        (Box[User], Box(item=Stored()), {"item": SHORT}),
+        (Box[User], Box[User](item=Stored()), {"item": SHORT}),
+        (RootModel[list[User]], [Stored()], [SHORT]),
+        (Tree, {"children": [{"kind": "tree", "secret": "x"}]}, {"children": [{"kind": "tree"}]}),
+    ],
+)
+def test_fields_beyond_the_return_type(caplog, case):
+    check_response(caplog, *case)
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        (User, FULL, "secret"),
+        (Open, FULL, None),
+        (Camel, Camel(), None),
+        (Camel, SHORT, "user_name"),
+        (list[Aliased], [{"n": 1}, {"size": 1}, {"page": {"size": 1}}], None),
+        (Migrated, {"old": "ada"}, None),
+        (Box[Row], {"item": FULL}, "secret"),
+        (Box[dict[str, tuple[User, ...]]], {"item": {"a": [SHORT, FULL]}}, "secret"),
+        (RootModel[list[User]], [FULL], "secret"),
+        (Tree, {"children": [{"kind": "leaf", "secret": "x"}]}, None),
+        (Tree, {"children": [{"kind": "tree", "secret": "x"}]}, "secret"),
+    ],
+)
+def test_ignored_params(caplog, case):
+    check_params(caplog, *case)

@@ -1,5 +1,7 @@
+import copy
 import functools
 import gc
+import pickle
 import traceback
 import types
 
@@ -42,3 +44,14 @@ def test_the_error_for_an_address_has_no_credentials(form):
     with pytest.raises(trunkline.TrunklineError, match="address") as raised:
         trunkline.sync.connect(form.format(TOKEN))
     assert TOKEN not in "".join(traceback.format_exception(raised.value))
+
+
+def test_a_logged_or_serialized_message_has_only_its_own_data(address, n):
+    with trunkline.sync.connect(address) as client:
+        client.publish_many(QUEUE + n, ["other", trunkline.Publication("mine", key="k"), "other"])
+        with client.consumer(QUEUE + n, group="g") as jobs:
+            _, job, _ = (jobs.receive() for _ in range(3))
+            for text in (repr(job), repr(pickle.dumps(job)), repr(pickle.dumps(copy.deepcopy(job)))):
+                assert "mine" in text and "other" not in text
+            assert pickle.loads(pickle.dumps(job)).key == "k"
+            copy.copy(job).ack()

@@ -4,7 +4,7 @@ import asyncio
 import threading
 
 import pytest
-from support import PATIENCE, PLAIN, forever, in_loop, until
+from support import PATIENCE, PLAIN, QUEUE, forever, in_loop, until
 
 import trunkline
 import trunkline.sync
@@ -93,3 +93,23 @@ def test_a_blocking_stop_waits_for_the_close_except_in_a_handler(address, n):
         waiter.join(PATIENCE)
         assert states == ["closed"]
         old.stop()
+
+
+@pytest.mark.parametrize("concurrency", [1, 2])
+def test_a_discarded_acknowledgement_is_logged(address, n, caplog, concurrency):
+    with trunkline.sync.connect(address) as client:
+        client.publish(QUEUE + n, "job")
+        client.consume(QUEUE + n, lambda _: client.stop(), group="g", concurrency=concurrency)
+    assert caplog.text.count(f"queue {QUEUE + n}: stop() discards the acknowledgements") == 1
+
+
+@pytest.mark.parametrize("is_settled", [False, True])
+@in_loop
+async def test_stop_warns_only_of_unsettled_messages(address, n, caplog, is_settled):
+    async with trunkline.connect(address) as client, client.consumer(QUEUE + n, group="g") as jobs:
+        await client.publish_many(QUEUE + n, ["taken", "prefetched"])
+        job = await jobs.receive()
+        if is_settled:
+            await job.ack()
+        await client.stop()
+    assert ("jobs: 1, first message: 1" in caplog.text) != is_settled

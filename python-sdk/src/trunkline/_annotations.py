@@ -42,13 +42,14 @@ def _own_annotations(kind: type) -> dict[str, Any]:
     return inspect.get_annotations(kind)
 
 
-def _resolve(annotation: object, names: Mapping[str, object], place: str) -> Any:
+def _resolve(annotation: object, names: Mapping[str, object], place: str | None) -> Any:
     holder = types.SimpleNamespace(__annotations__={"value": annotation})
     try:
         # Separate locals keep `typing` from reusing what the same name meant in another module.
         return typing.get_type_hints(holder, {**_USUAL_NAMES, **names}, {}, include_extras=True)["value"]
     except Exception as error:
-        log.warning("%s is not checked or converted, because its type cannot be resolved: %s", place, error)
+        if place is not None:
+            log.warning("%s is not checked or converted, because its type cannot be resolved: %s", place, error)
         return Any
 
 
@@ -68,12 +69,25 @@ def bound_keywords(function: Any) -> set[str]:
     return {*function.keywords, *bound_keywords(function.func)} if isinstance(function, functools.partial) else set()
 
 
-def parameter_types(function: Callable[..., object], parameters: Mapping[str, inspect.Parameter]) -> dict[str, Any]:
+def _scope_of(function: Callable[..., object]) -> tuple[dict[str, object], str]:
+    """Returns the names that the annotations of a function can use, and its own name."""
     function = underlying(function)
     names = dict(getattr(function, "__globals__", {}))
     with contextlib.suppress(TypeError, ValueError):
         names |= inspect.getclosurevars(function).nonlocals
-    title = getattr(function, "__qualname__", "a handler")
+    return names, getattr(function, "__qualname__", "a handler")
+
+
+def return_type(function: Callable[..., object], *, warns: bool) -> Any:
+    annotation = signature_of(function, follow_wrapped=True).return_annotation
+    if annotation is inspect.Signature.empty:
+        return Any
+    names, title = _scope_of(function)
+    return _resolve(annotation, names, f"the result of {title}" if warns else None)
+
+
+def parameter_types(function: Callable[..., object], parameters: Mapping[str, inspect.Parameter]) -> dict[str, Any]:
+    names, title = _scope_of(function)
     return {
         name: _resolve(each.annotation, names, f"the param {name!r} of {title}")
         for name, each in parameters.items()
@@ -81,7 +95,7 @@ def parameter_types(function: Callable[..., object], parameters: Mapping[str, in
     }
 
 
-def _field_type(kind: type, name: str) -> Any:
+def field_type(kind: type, name: str) -> Any:
     base = next((each for each in kind.__mro__ if name in _own_annotations(each)), kind)
     names = {**getattr(sys.modules.get(base.__module__), "__dict__", {}), base.__name__: base}
     names |= {each.__name__: each for each in getattr(base, "__type_params__", ())}
@@ -92,11 +106,11 @@ def _field_type(kind: type, name: str) -> Any:
 
 def field_types(kind: type) -> dict[str, Any]:
     """Returns the types of the fields that the constructor of a dataclass takes."""
-    return {field.name: _field_type(kind, field.name) for field in dataclasses.fields(kind) if field.init}
+    return {field.name: field_type(kind, field.name) for field in dataclasses.fields(kind) if field.init}
 
 
 def named_tuple_types(kind: Any) -> list[Any]:
-    return [_field_type(kind, name) for name in kind._fields]
+    return [field_type(kind, name) for name in kind._fields]
 
 
 def typed_dict_fields(kind: Any) -> dict[str, tuple[Any, bool]]:

@@ -259,7 +259,9 @@ class Client:
     def _registrar(self, codes: range, *, raw: bool, takes_table: bool) -> Callable[[Function], Function]:
         def register(function: Function) -> Function:
             self._check_open()
-            self._router.provider.register(Handler(codes, function, raw=raw, takes_table=takes_table))
+            provider = self._router.provider
+            handler = Handler(codes, function, raw=raw, takes_table=takes_table, is_strict=provider.has_strict_models)
+            provider.register(handler)
             return function
 
         return register
@@ -339,6 +341,10 @@ class Client:
 
     async def _close_after(self, stopping: Stopping, timeout: float | None) -> None:
         await stopping.wait(timeout)
+        # The warning cannot wait for the acknowledgements, because the event loop may be gone by then.
+        for reader in self._router.requests.readers:
+            if isinstance(reader, Deliveries):
+                reader.warn_of_unsettled()
         await self.close()
 
     async def _stopped(self) -> None:

@@ -32,6 +32,19 @@ class DeliveredMessage(Message):
         self._source = source
         self._delivery = delivery
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Serializes a plain `Message`, because the consumer leads to all the other messages of the client."""
+        return Message, (self._header, self._meta, self.body)
+
+    def __copy__(self) -> Self:
+        """A shallow copy can still be settled."""
+        other = object.__new__(type(self))
+        state: Any = object.__getstate__(self)
+        for part in state:
+            for name, value in (part or {}).items():
+                setattr(other, name, value)
+        return other
+
     @property
     def id(self) -> str | None:
         """The ID that the publisher gave the message."""

@@ -239,6 +239,14 @@ class Deliveries(Reader):
             self._hand_back()
         self.changed.set()
 
+    def warn_of_unsettled(self) -> None:
+        if self._held:
+            text = (
+                "queue %d: stop() discards the acknowledgements of running jobs, which may run again: "
+                "stop the consumer before the client (jobs: %d, first message: %d)"
+            )
+            log.warning(text, self.code, len(self._held), min(self._held))
+
     async def close_when_finished(self) -> None:
         """Closes a stopping consumer once its handlers have returned and its messages are settled."""
         self.table.owner.check()

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Annotated, Any, get_origin
 
 from . import _pydantic
-from ._annotations import bound_keywords, parameter_types, signature_of
+from ._annotations import bound_keywords, parameter_types, return_type, signature_of
 from ._errors import TrunklineError, check_callable, is_async, read_flag, warn_once
 from ._messages import Request
 from ._mismatch import MismatchError
@@ -20,10 +20,19 @@ from ._models import (
     is_union,
     warn_if_unconverted,
 )
+from ._undeclared import UndeclaredFields
 
 
 class Handler:
-    def __init__(self, codes: range, function: Callable[..., object], *, raw: bool, takes_table: bool = False) -> None:
+    def __init__(
+        self,
+        codes: range,
+        function: Callable[..., object],
+        *,
+        raw: bool,
+        takes_table: bool = False,
+        is_strict: bool = False,
+    ) -> None:
         check_callable("the handler", function)
         self.codes = codes
         self.takes_table = takes_table
@@ -32,6 +41,7 @@ class Handler:
         self.marked_codes: set[int] = set()
         # When a call that stopped late was last logged, by log level.
         self.logged_at: dict[int, float] = {}
+        self.undeclared = UndeclaredFields(lambda: return_type(function, warns=is_strict), is_strict=is_strict)
         self._function = function
         self._raw = read_flag("raw", raw)
         signature = signature_of(function, follow_wrapped=not raw)
@@ -82,7 +92,9 @@ class Handler:
         if not isinstance(params, dict):
             raise TrunklineError("PARAMS_INVALID", "the params must be a JSON object")
         if self._model is not None and self._is_whole_model(self._model, params):
-            return functools.partial(self._function, **{self._model: self._to_model(self._model, params)})
+            model = self._to_model(self._model, params)
+            self.undeclared.check_param(request.code, self._model, self._hints[self._model], params)
+            return functools.partial(self._function, **{self._model: model})
         params = {self._aliases.get(name, name): value for name, value in params.items()}
         if reserved := self._reserved.intersection(params):
             raise TrunklineError("PARAMS_INVALID", f"got an unexpected keyword argument {min(reserved)!r}")
@@ -92,6 +104,8 @@ class Handler:
             raise TrunklineError("PARAMS_INVALID", str(error)) from None
         defaults = {name: self._default_of(name) for name in self._fields if name not in params}
         arguments = {name: self._check(name, value) for name, value in params.items()}
+        for name in self._converted.intersection(params):
+            self.undeclared.check_param(request.code, name, self._hints[name], params[name])
         return functools.partial(self._function, **defaults, **arguments)
 
     def _default_of(self, name: str) -> object:

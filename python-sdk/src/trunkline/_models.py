@@ -53,7 +53,7 @@ _FROM_TEXT: dict[object, Callable[[str], object]] = {
 
 def field_names(kind: Any) -> Collection[str] | None:
     """Returns the fields of a dataclass, a Pydantic model or an optional union of these, or `None` for other types."""
-    origin = get_origin(kind := _unwrap(kind, annotated=True)) or kind
+    origin = get_origin(kind := unwrap(kind, annotated=True)) or kind
     if origin in _UNIONS:
         members = [field_names(each) for each in get_args(kind) if each is not types.NoneType]
         return None if None in members else {name for names in members for name in names or ()}
@@ -63,7 +63,7 @@ def field_names(kind: Any) -> Collection[str] | None:
 
 
 def is_union(hint: Any) -> bool:
-    return get_origin(_unwrap(hint, annotated=True)) in _UNIONS
+    return get_origin(unwrap(hint, annotated=True)) in _UNIONS
 
 
 def to_json(value: object) -> object:
@@ -101,7 +101,7 @@ def with_json_keys(mapping: Mapping[Any, object]) -> dict[object, object]:
     return converted
 
 
-def _unwrap(hint: Any, *, annotated: bool = False) -> Any:
+def unwrap(hint: Any, *, annotated: bool = False) -> Any:
     """Returns the type behind a NewType or a `type` statement, and optionally behind Annotated."""
     while True:
         if isinstance(hint, typing.NewType):
@@ -116,7 +116,7 @@ def _unwrap(hint: Any, *, annotated: bool = False) -> Any:
 
 def _parts_of(hint: Any, outer: tuple[object, ...] = ()) -> Iterator[Any]:
     """Yields a type and, recursively, its type arguments."""
-    yield (hint := _unwrap(hint))
+    yield (hint := unwrap(hint))
     origin = get_origin(hint)
     if hint not in outer and origin is not Literal:
         for each in get_args(hint)[:1] if origin is Annotated else get_args(hint):
@@ -140,24 +140,24 @@ def has_typed_collection(hint: Any) -> bool:
     def is_collection(part: Any) -> bool:
         origin = get_origin(part) or part
         if origin in _DICTS:
-            return any(_unwrap(key, annotated=True) not in (str, Any) for key in get_args(part)[:1])
-        return origin in (set, frozenset, tuple) or _is_typed_dict(origin) or _is_named_tuple(origin)
+            return any(unwrap(key, annotated=True) not in (str, Any) for key in get_args(part)[:1])
+        return origin in (set, frozenset, tuple) or is_typed_dict(origin) or is_named_tuple(origin)
 
     return any(map(is_collection, _parts_of(hint)))
 
 
-def _is_typed_dict(kind: object) -> bool:
+def is_typed_dict(kind: object) -> bool:
     # `typing.is_typeddict` does not recognize the TypedDict of typing_extensions, which Pydantic requires.
     return isinstance(kind, type) and hasattr(kind, "__required_keys__")
 
 
-def _is_named_tuple(kind: object) -> bool:
+def is_named_tuple(kind: object) -> bool:
     return isinstance(kind, type) and issubclass(kind, tuple) and hasattr(kind, "_fields")
 
 
 def fits_outermost(value: object, hint: Any) -> bool:
     """Checks a JSON value against the outermost type of an annotation. Types that JSON lacks are not checked."""
-    hint = _unwrap(hint, annotated=True)
+    hint = unwrap(hint, annotated=True)
     origin = get_origin(hint) or hint
     if origin in _UNIONS:
         return any(fits_outermost(value, each) for each in get_args(hint))
@@ -172,7 +172,7 @@ def from_json(value: Any, hint: Any, variables: Mapping[object, Any] = types.Map
 
     `variables` has the type arguments of the enclosing generic dataclass.
     """
-    hint = _unwrap(variables.get(hint, Any) if isinstance(hint, TypeVar) else hint)
+    hint = unwrap(variables.get(hint, Any) if isinstance(hint, TypeVar) else hint)
     origin, parts = get_origin(hint) or hint, get_args(hint)
     if hint is Any or hint is object:
         return value
@@ -191,15 +191,15 @@ def from_json(value: Any, hint: Any, variables: Mapping[object, Any] = types.Map
         key, item = parts or (Any, Any)
         return {_from_key(name, key): _within(name, each, item, variables) for name, each in value.items()}
     if isinstance(origin, type) and dataclasses.is_dataclass(origin):
-        return _from_object(value, origin, _type_arguments(hint, variables))
-    if _is_typed_dict(origin):
-        return _from_typed_dict(value, origin, _type_arguments(hint, variables))
-    if _is_named_tuple(origin):
-        return _from_named_tuple(value, origin, _type_arguments(hint, variables))
+        return _from_object(value, origin, type_arguments(hint, variables))
+    if is_typed_dict(origin):
+        return _from_typed_dict(value, origin, type_arguments(hint, variables))
+    if is_named_tuple(origin):
+        return _from_named_tuple(value, origin, type_arguments(hint, variables))
     return _from_simple(value, hint)
 
 
-def _type_arguments(hint: Any, variables: Mapping[object, Any]) -> dict[object, Any]:
+def type_arguments(hint: Any, variables: Mapping[object, Any]) -> dict[object, Any]:
     """Returns the values of the type variables of a class and its bases."""
     origin = get_origin(hint) or hint
     arguments = [variables.get(each, each) if isinstance(each, TypeVar) else each for each in get_args(hint)]
@@ -207,7 +207,7 @@ def _type_arguments(hint: Any, variables: Mapping[object, Any]) -> dict[object, 
     inherited: dict[object, Any] = {}
     for base in vars(origin).get("__orig_bases__", origin.__bases__):
         if isinstance(get_origin(base) or base, type) and base is not object:
-            inherited |= _type_arguments(base, own)
+            inherited |= type_arguments(base, own)
     return inherited | own
 
 
@@ -275,8 +275,8 @@ def _from_union(value: object, hint: Any, variables: Mapping[object, Any]) -> ob
     fits: list[tuple[Any, object]] = []
     members = [each for each in get_args(hint) if value is None or each is not types.NoneType]
     # A TypedDict takes every dictionary, so the first of several would warn of a value that fits another.
-    if sum(map(_is_typed_dict, members)) > 1:
-        members = [dict if _is_typed_dict(each) else each for each in members]
+    if sum(map(is_typed_dict, members)) > 1:
+        members = [dict if is_typed_dict(each) else each for each in members]
     # An exact match comes first, so that `float | int` keeps an integer.
     for each in sorted(members, key=lambda each: each is not type(value) or each is str):
         try:
@@ -335,13 +335,16 @@ def _from_list(value: Any, hint: Any, variables: Mapping[object, Any]) -> object
     return items if origin in _LISTS else origin(items)
 
 
+def is_required(field: dataclasses.Field[Any]) -> bool:
+    return field.init and field.default is dataclasses.MISSING and field.default_factory is dataclasses.MISSING
+
+
 def _from_object(value: Any, kind: Any, variables: Mapping[object, Any]) -> object:
     """Ignores unknown fields, so that senders can add fields."""
     _expect(isinstance(value, dict), kind)
-    hints = _field_types(kind)
+    hints = cached_field_types(kind)
     for each in dataclasses.fields(kind):
-        has_default = each.default is not dataclasses.MISSING or each.default_factory is not dataclasses.MISSING
-        if each.init and each.name not in value and not has_default:
+        if each.name not in value and is_required(each):
             raise MismatchError("is missing", (each.name,))
     fields = {name: _within(name, value[name], hint, variables) for name, hint in hints.items() if name in value}
     try:
@@ -363,7 +366,7 @@ def _is_sent_as(value: object, received: object) -> bool:
 
 
 def _from_named_tuple(value: Any, kind: Any, variables: Mapping[object, Any]) -> object:
-    hints = _named_tuple_types(kind)
+    hints = cached_named_tuple_types(kind)
     _expect(isinstance(value, list) and len(hints) - len(kind._field_defaults) <= len(value) <= len(hints), kind)
     return kind(*(_within(index, each, hints[index], variables) for index, each in enumerate(value)))
 
@@ -371,8 +374,8 @@ def _from_named_tuple(value: Any, kind: Any, variables: Mapping[object, Any]) ->
 def _from_typed_dict(value: Any, kind: Any, variables: Mapping[object, Any]) -> object:
     """Returns the dictionary unchanged, as 1.0.0 did, and warns of the keys that do not have their declared type."""
     _expect(isinstance(value, dict), kind)
-    for name, (hint, is_required) in _typed_dict_fields(kind).items():
-        if not (_is_already(value[name], hint, variables) if name in value else not is_required):
+    for name, (hint, required) in cached_typed_dict_fields(kind).items():
+        if not (_is_already(value[name], hint, variables) if name in value else not required):
             warn_once(
                 f"the key {name!r} of {kind.__qualname__} is missing or not of type {_name_of(hint)}, and is passed "
                 "unconverted: use a dataclass or a Pydantic model to convert and check it"
@@ -401,6 +404,6 @@ def ignored_fields(model: object, given: Iterable[str]) -> set[str]:
     return set(given).difference(_pydantic.input_names(model) or field_names(type(model)) or ())
 
 
-_field_types = functools.lru_cache(1024)(field_types)
-_typed_dict_fields = functools.lru_cache(1024)(typed_dict_fields)
-_named_tuple_types = functools.lru_cache(1024)(named_tuple_types)
+cached_field_types = functools.lru_cache(1024)(field_types)
+cached_typed_dict_fields = functools.lru_cache(1024)(typed_dict_fields)
+cached_named_tuple_types = functools.lru_cache(1024)(named_tuple_types)

@@ -82,6 +82,8 @@ class Request(Payload):
     execution: str = ""
     traceparent: str = ""
     tracestate: str = ""
+    command: bool = False
+    origin: bytes = b""
 
 
 @dataclass
@@ -89,6 +91,7 @@ class Upstream(Payload):
     params: bytes = b""
     traceparent: str = ""
     tracestate: str = ""
+    execution: str = ""
 
 
 @dataclass

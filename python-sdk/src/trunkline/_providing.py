@@ -7,7 +7,7 @@ from . import _cancellation
 from . import _payloads as payloads
 from ._cleanups import Cleanups
 from ._connection import ConnectOptions
-from ._errors import MAX_U32, TrunklineError, check_integer, check_seconds, log
+from ._errors import MAX_U32, TrunklineError, check_flag, check_integer, check_seconds, log
 from ._handlers import Handler
 from ._messages import traced_request
 from ._session import Session, decode
@@ -46,6 +46,7 @@ class Provider:
         seconds = math.inf if timeout in (None, math.inf) else check_seconds("cleanup_timeout", timeout)
         # Without the option, a request stays unanswered while its handler waits.
         self.cleanups = Cleanups(seconds, reports_stale="cleanup_timeout" in options)
+        self.has_strict_models = check_flag("strict_models", options.get("strict_models"))
         self._session: Session | None = None
         self._by_code: dict[int, Handler] = {}
         self._by_range: list[Handler] = []

@@ -33,11 +33,48 @@ def is_model(kind: object) -> bool:
     return isinstance(kind, type) and hasattr(kind, "__pydantic_validator__")
 
 
+def _fields(kind: object) -> Any:
+    return getattr(kind, "__pydantic_fields__", None) or getattr(kind, "model_fields", {})
+
+
+def _config(kind: object) -> Any:
+    return getattr(kind, "model_config", None) or getattr(kind, "__pydantic_config__", {})
+
+
+@functools.lru_cache(1024)
+def sent_fields(kind: Any) -> Mapping[str, tuple[str, Any]]:
+    """Returns the key and the type of each field that a model sends, by the field's name."""
+    own = {name: each for name, each in _fields(kind).items() if not each.exclude}
+    fields = {name: (each.serialization_alias or name, each.annotation) for name, each in own.items()}
+    computed = kind.__pydantic_decorators__.computed_fields
+    return fields | {name: (each.info.alias or name, each.info.return_type) for name, each in computed.items()}
+
+
+def declared_fields(kind: Any) -> Iterator[tuple[list[str], Any, bool]]:
+    """Yields the name and aliases of each field that a model sends, its type, and whether it is required."""
+    if hasattr(kind, "model_rebuild"):
+        # A model that has never been instantiated can have unresolved forward references.
+        kind.model_rebuild(raise_errors=False, _parent_namespace_depth=0)
+    for name, (sent, hint) in sent_fields(kind).items():
+        field = _fields(kind).get(name)
+        alias = getattr(field, "validation_alias", None)
+        read = [each for each in getattr(alias, "choices", [alias]) if isinstance(each, str)]
+        yield [name, sent, *read], hint, field is not None and field.is_required()
+
+
+def sends_other_keys(kind: Any) -> bool:
+    return _config(kind).get("extra") == "allow" or bool(kind.__pydantic_decorators__.model_serializers)
+
+
+def core_schema(hint: Any) -> Any:
+    return _adapter(hint).core_schema
+
+
 def input_names(model: object) -> set[str]:
     """Returns the names under which a Pydantic model reads its input, or nothing for another value."""
     kind = type(model)
     names = set(getattr(model, "__pydantic_fields_set__", ()))
-    for name, field in (getattr(kind, "__pydantic_fields__", None) or getattr(kind, "model_fields", {})).items():
+    for name, field in _fields(kind).items():
         choices = getattr(field.validation_alias, "choices", [field.validation_alias or name])
         names.update(getattr(each, "path", [each])[0] for each in choices)
     return names
@@ -94,10 +131,10 @@ def _find_losses(hint: Any, seen: set[type]) -> Iterator[str]:
     if not is_model(hint) or hint in seen:
         return
     seen.add(hint)
-    config = getattr(hint, "model_config", None) or getattr(hint, "__pydantic_config__", {})
+    config = _config(hint)
     serializers = hint.__pydantic_decorators__.field_serializers.values()
     customized = {name for each in serializers for name in each.info.fields}
-    for name, field in (getattr(hint, "__pydantic_fields__", None) or getattr(hint, "model_fields", {})).items():
+    for name, field in _fields(hint).items():
         if field.exclude:
             continue
         place, sent = f"the field {hint.__qualname__}.{name}", field.serialization_alias or name

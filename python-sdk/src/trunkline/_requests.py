@@ -4,7 +4,7 @@ import asyncio
 import time
 import weakref
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Self
 
@@ -201,6 +201,10 @@ class RequestTable:
         self._last_id = 0
         self.flow = FlowControl()
         self.is_closed = False
+
+    @property
+    def readers(self) -> Iterable[Reader]:
+        return self._readers.values()
 
     def add(self, reader: Reader) -> None:
         while reader.id == 0 or reader.id in self._readers:

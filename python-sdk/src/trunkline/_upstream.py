@@ -218,14 +218,20 @@ class Upstream:
         if isinstance(result, AsyncIterable):
             if worker is not None:
                 worker.close()
-            await self._stream(result, _encode)
+            await self._stream(result, self._encode_yielded)
         elif isinstance(result, Iterator) and worker is not None:
             self._generator_worker = worker
-            await self._stream(worker.iterate(result, _encode), None)
-        elif isinstance(answer := _encode(result), Content):
+            await self._stream(worker.iterate(result, self._encode_yielded), None)
+        elif isinstance(answer := self._encode_returned(result), Content):
             await self._respond(answer._replace(flags=answer.flags | FINAL))
         else:
             raise TypeError(f"a handler must yield {type(result).__name__} instead of returning it")
+
+    def _encode_returned(self, value: object) -> Output:
+        return _encode(self.handler.undeclared.check_response(self.route.code, value, is_yielded=False))
+
+    def _encode_yielded(self, value: object) -> Output:
+        return _encode(self.handler.undeclared.check_response(self.route.code, value, is_yielded=True))
 
     async def _stream(self, values: AsyncIterable[Any], encode: Callable[[object], Output] | None) -> None:
         # The request is accepted when the generator first waits or yields, so an exception before that refuses it.

@@ -17,7 +17,9 @@ test('the Python SDK passes mypy --strict', tools, async (t) => {
 test('the Python SDK passes its pytest suite', tools, (t) => pytest(t, pythonTool('pytest')));
 
 // newest-python.long.ts runs the whole suite.
-const VERSION_DEPENDENT = ['pydantic', 'models', 'lifetimes'].map((name) => `tests/test_${name}.py`);
+const VERSION_DEPENDENT = ['pydantic', 'models', 'undeclared_fields', 'lifetimes'].map(
+  (name) => `tests/test_${name}.py`,
+);
 
 test(
   'the Python SDK passes its tests of models and cleanup on the newest Python, with Pydantic',

@@ -1,0 +1,211 @@
+"""Finds and removes the fields of a value that its type does not declare.
+
+A shape is the part of a type that matters for this. It is built once, so that a call inspects no annotations.
+"""
+
+import dataclasses
+import enum
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any
+
+from . import _pydantic
+from ._models import to_json
+
+_JSON_TYPES = (dict, list, tuple, str, int, float, type(None))
+
+
+class Search:
+    """The state of one pass over a value."""
+
+    def __init__(self, *, removes: bool) -> None:
+        self.removes = removes
+        # Pairs of a model's name and a field that it lacks.
+        self.found: set[tuple[str, object]] = set()
+        # Without these results, nested unions would take exponential time. Each entry keeps its value's ID in use.
+        self.choices: dict[tuple[int, Shape], tuple[object, object, set[tuple[str, object]]]] = {}
+
+
+class Shape:
+    """A type without fields, and the base of the other shapes."""
+
+    # The JSON types that can stand for this one in a union.
+    forms: tuple[type, ...] = ()
+    has_fields = False
+
+    def __init__(self, kind: object = None) -> None:
+        self.kind = kind
+
+    def apply(self, value: Any, search: Search) -> object:
+        """Returns a value with the same JSON form, apart from removed fields. Never changes `value`."""
+        return value
+
+    def fits(self, plain: Any) -> bool:
+        return True
+
+    def members(self) -> Sequence["Shape"]:
+        return (self,)
+
+
+# A type that may have any fields.
+ANY = Shape()
+ANY.forms = (object,)
+
+
+def _plain(value: object) -> Any:
+    return value if isinstance(value, _JSON_TYPES) else to_json(value)
+
+
+class Reference(Shape):
+    """Stands for a recursive type while that is being built, or for the root of the RootModel `kind`."""
+
+    has_fields = True
+    target = ANY
+
+    def apply(self, value: Any, search: Search) -> object:
+        return value if type(value) is self.kind else self.target.apply(value, search)
+
+    def members(self) -> Sequence[Shape]:
+        return self.target.members()
+
+
+class Items(Shape):
+    """A list, set or tuple. `first` has the shapes of a tuple's fixed positions."""
+
+    forms = (list, tuple)
+
+    def __init__(self, rest: Shape, first: Sequence[Shape] = ()) -> None:
+        super().__init__()
+        self._rest, self._first = rest, first
+        self.has_fields = any(each.has_fields for each in (rest, *first))
+
+    def apply(self, value: Any, search: Search) -> object:
+        if not self.has_fields or not isinstance(value := _plain(value), list | tuple):
+            return value
+        first = [shape.apply(each, search) for shape, each in zip(self._first, value, strict=False)]
+        return first + [self._rest.apply(each, search) for each in value[len(first) :]]
+
+
+class Values(Shape):
+    """A dictionary with any keys."""
+
+    forms = (dict,)
+
+    def __init__(self, item: Shape) -> None:
+        super().__init__()
+        self._item = item
+        self.has_fields = item.has_fields
+
+    def apply(self, value: Any, search: Search) -> object:
+        if not self.has_fields or not isinstance(value := _plain(value), dict):
+            return value
+        return {key: self._item.apply(each, search) for key, each in value.items()}
+
+
+@dataclasses.dataclass
+class Field:
+    # The name and the aliases.
+    names: Collection[str]
+    shape: Shape = ANY
+    is_required: bool = False
+    literals: Sequence[object] = ()
+
+    def fits(self, plain: Mapping[str, object]) -> bool:
+        given = [_literal(plain[name]) for name in self.names if name in plain]
+        if not given:
+            return not self.is_required
+        return not self.literals or given[0] in map(_literal, self.literals)
+
+
+def _literal(value: object) -> object:
+    return value.value if isinstance(value, enum.Enum) else value
+
+
+class Record(Shape):
+    """A dataclass, a Pydantic model or a TypedDict. An open one allows further keys."""
+
+    forms = (dict,)
+    has_fields = True
+
+    def __init__(self, kind: object, fields: Sequence[Field], *, is_open: bool = False) -> None:
+        super().__init__(kind)
+        self._title = getattr(kind, "__name__", "a TypedDict")
+        self._fields = fields
+        self._is_open = is_open
+        self._names = {name for each in fields for name in each.names}
+        self._nested = {name: each.shape for each in fields for name in each.names if each.shape.has_fields}
+        # Pydantic itself serializes the fields of a model by their declared types.
+        self._exact = kind if _pydantic.is_model(kind) or not self._nested else None
+
+    def fits(self, plain: Any) -> bool:
+        return all(each.fits(plain) for each in self._fields)
+
+    def apply(self, value: Any, search: Search) -> object:
+        if (kind := type(value)) is self._exact:
+            return value
+        if not isinstance(plain := _plain(value), dict):
+            return plain
+        extra, nested = set() if self._is_open else plain.keys() - self._names, self._nested
+        if plain is not value and _pydantic.is_model(kind):
+            extra, nested = self._compare_model(kind, plain, extra)
+        if extra:
+            search.found.update((self._title, name) for name in extra)
+            if search.removes:
+                plain = {name: each for name, each in plain.items() if name not in extra}
+        if not nested:
+            return plain
+        return {name: nested[name].apply(each, search) if name in nested else each for name, each in plain.items()}
+
+    def _compare_model(self, kind: type, plain: dict[str, Any], extra: set[str]) -> tuple[set[str], dict[str, Shape]]:
+        """Matches the fields of another Pydantic model, which may send a declared field under its own alias."""
+        declared = _pydantic.sent_fields(self.kind) if _pydantic.is_model(self.kind) else {}
+        nested = dict(self._nested)
+        for name, (sent, hint) in _pydantic.sent_fields(kind).items():
+            if name in self._names:
+                extra.discard(sent)
+                is_same = name in declared and declared[name][1] == hint
+                nested[sent] = ANY if is_same else self._nested.get(name, ANY)
+            elif sent in plain and sent not in self._names:
+                extra.add(sent)
+        return extra, nested
+
+
+class Choice(Shape):
+    """A union. An instance belongs to its nearest class, and another value to the member that keeps most of it."""
+
+    def __init__(self, members: Sequence[Shape]) -> None:
+        super().__init__()
+        self._members = members
+        self.has_fields = any(each.has_fields for each in members)
+
+    def members(self) -> Sequence[Shape]:
+        return [each for member in self._members for each in member.members()]
+
+    def apply(self, value: Any, search: Search) -> object:
+        if not self.has_fields or value is None:
+            return value
+        members = self.members()
+        for base in type(value).__mro__:
+            if candidates := [each for each in members if each.kind is base]:
+                break
+        else:
+            value = _plain(value)
+            candidates = [each for each in members if isinstance(value, each.forms)]
+            if len(candidates) > 1:
+                candidates = [each for each in candidates if each.fits(value)] or candidates
+        if len(candidates) > 1:
+            return self._apply_best(candidates, value, search)
+        return candidates[0].apply(value, search) if candidates else value
+
+    def _apply_best(self, candidates: Sequence[Shape], value: object, search: Search) -> object:
+        if (key := (id(value), self)) not in search.choices:
+            before, results = search.found, []
+            for each in candidates:
+                search.found = set()
+                results.append((value, each.apply(value, search), search.found))
+                if not search.found:
+                    break
+            search.found = before
+            search.choices[key] = min(results, key=lambda each: len(each[2]))
+        _, result, found = search.choices[key]
+        search.found |= found
+        return result
