@@ -13,11 +13,11 @@ import {
   OFFSET,
   readU32,
   readU53,
-  typeName,
   writeHeader,
 } from './header.js';
 import { readJson, writeJson } from './json.js';
 import { type JsonLoss, jsonLoss } from './json-losses.js';
+import { loggedMessage, serializedMessage } from './logged-message.js';
 import { decodeMeta, EMPTY_META, encodeMeta, isTimed, type Meta } from './meta.js';
 import { MetaWriter } from './meta-writer.js';
 import { isWellFormed } from './text.js';
@@ -176,8 +176,18 @@ export class DataMessage {
 
   /** Returns the fields that `console.log` shows. */
   [INSPECT](): object {
-    const { code, line, sequence, generation, flags, body } = this;
-    return { type: typeName(this.type), code, line, sequence, generation, flags, body };
+    return loggedMessage(this);
+  }
+
+  static {
+    // The fields include the whole batch. A declared method would break subclasses and test doubles.
+    Object.defineProperty(DataMessage.prototype, 'toJSON', {
+      value(this: DataMessage) {
+        return serializedMessage(this);
+      },
+      configurable: true,
+      writable: true,
+    });
   }
 
   /** Total size of the message including its header, in bytes. */

@@ -34,7 +34,7 @@ test('a message can be logged and cloned without exposing its session', async ()
   assert.equal(message!.key, 'ACME');
   assert.match(inspect(message, { depth: 9 }), /^\{\s+type: 'RESPONSE',\s+code: 100,[^{}]+sequence: 7,[^{}]+\}$/);
   assert.deepEqual(Object.keys(structuredClone(message!)), ['batch', 'at']);
-  assert.deepEqual(Object.keys(JSON.parse(JSON.stringify(message))), ['batch', 'at']);
+  assert.match(JSON.stringify(message), /^\{"type":"RESPONSE",[^{}]+"key":"ACME","body":"body"\}$/);
   await subscription.unsubscribe();
 });
 

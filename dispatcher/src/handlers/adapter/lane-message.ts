@@ -44,6 +44,15 @@ export class LazyMessage implements LaneMessage {
     return this.decoded;
   }
 
+  /** Keeps the other messages in `buffer` out of logs. */
+  toJSON(): object {
+    return { ...JSON.parse(JSON.stringify(this.data)), ...(this.removed && { removed: true }) };
+  }
+
+  [Symbol.for('nodejs.util.inspect.custom')](): object {
+    return this.toJSON();
+  }
+
   get key(): string {
     return this.data.key;
   }
