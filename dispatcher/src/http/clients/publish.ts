@@ -1,24 +1,22 @@
-import { createHash, type Hash } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import {
   bodyStart,
   decodeJson,
-  encodeMeta,
   Flag,
   joinBytes,
   knownCode,
   MAX_MESSAGE_ID,
   type Meta,
-  OFFSET,
   payload,
   singleMessage,
   TrunklineError,
   Type,
-  writeU32,
 } from '@trunkline/proto';
 import { UNTRACKED_PUBLISHER } from '../../protocol/queue-messages.js';
+import { EXTENSION_BYTES, exactOf, type Fingerprint, withFingerprint } from '../../queues/publish/fingerprint.js';
 import { type PublishedLine, publishedLine } from '../json-lines/index.js';
 import { withoutByteOrderMark } from '../query.js';
+import { LinesHash, messageFingerprint } from './content-hash.js';
 import type { LocalSession, SessionListener } from './local-session.js';
 import { invalidOption, type Options } from './options.js';
 import { pooledMessage } from './pooled-bytes.js';
@@ -84,15 +82,6 @@ export function contentOf(bytes: Uint8Array, json: boolean): PublishedLine {
   return { body, json };
 }
 
-/** Starts the hash of a request's or message's content. It omits the TTL and delay, which a retry may recompute. */
-function contentHash({ key = '', tag = '', attrs = {}, contentType = '' }: Partial<Meta>): Hash {
-  const meta = encodeMeta({ key, tag, attrs, contentType });
-  return createHash('sha256').update(`${meta.length}:`).update(meta);
-}
-
-/** Returns the fingerprint by which a queue tells a retry from a reused ID (PROTOCOL.md §24.2). */
-const fingerprintOf = (hash: Hash): number => hash.digest().readUInt32BE() || 1;
-
 /** The messages of one request. Each is encoded before any is sent, so an invalid line stores nothing. */
 export class Publication implements SessionListener {
   /** The sequence number of each message, or null while the message is not known to be stored. */
@@ -128,29 +117,35 @@ export class Publication implements SessionListener {
   /** @throws TrunklineError BODY_INVALID, META_INVALID or MESSAGE_TOO_LARGE. */
   async parseLines(body: Buffer, meta: Partial<Meta>): Promise<void> {
     // Lines with an ID derived from the request's share the fingerprint of the whole request.
-    const hash = meta.id === undefined ? undefined : contentHash(meta);
-    const derived: Uint8Array[] = [];
+    const hash = meta.id === undefined ? undefined : new LinesHash(meta);
+    const derived: number[] = [];
     await eachLine(body, (bytes, number) => {
       const line = publishedLine(bytes);
-      hash?.update(bytes).update('\n');
+      hash?.add(bytes, line?.attrs);
       if (line === undefined) return;
       const { body: _body, json: _json, ...own } = line;
       if (hash !== undefined && own.id === undefined) {
-        derived.push(this.append(line, { ...meta, ...own, id: `${meta.id}:${number}` }));
+        derived.push(this.messages.length);
+        this.append(line, { ...meta, ...own, id: `${meta.id}:${number}` });
         this.leading ||= this.messages.length;
       } else this.add(line, { ...meta, ...own });
     });
     if (hash === undefined) return;
-    const fingerprint = fingerprintOf(hash);
-    for (const message of derived) writeU32(message, OFFSET.generation, fingerprint);
+    const fingerprint = hash.finish();
+    for (const index of derived) this.setFingerprint(index, fingerprint);
   }
 
   /** Adds a message. If it has an ID, it gets the fingerprint of its own content. */
   private add(content: PublishedLine, meta: Partial<Meta>): void {
     const message = this.append(content, meta);
     if (meta.id === undefined) return;
-    const hash = contentHash(meta).update(message.subarray(bodyStart(message, 0)));
-    writeU32(message, OFFSET.generation, fingerprintOf(hash));
+    this.setFingerprint(this.messages.length - 1, messageFingerprint(meta, message.subarray(bodyStart(message, 0))));
+  }
+
+  private setFingerprint(index: number, fingerprint: Fingerprint): void {
+    const message = this.messages[index]!;
+    const hasRoom = message.length + EXTENSION_BYTES <= this.session.maxMessage;
+    this.messages[index] = withFingerprint(message, hasRoom ? fingerprint : exactOf(fingerprint));
   }
 
   private append({ body, json }: PublishedLine, meta: Partial<Meta>): Uint8Array {

@@ -96,6 +96,14 @@ export function jsonLine(text: string): string | undefined {
 /** Returns the source text of a top-level field of a JSON object. The input must be valid JSON. */
 export function fieldText(object: string, name: string): string | undefined {
   let found: string | undefined;
+  eachField(object, (member, start, end) => {
+    if (member === name) found = object.slice(start, end).trim();
+  });
+  return found;
+}
+
+/** Visits the top-level fields of a valid JSON object, with the range of each value and the whitespace around it. */
+export function eachField(object: string, visit: (name: string, start: number, end: number) => void): void {
   let member: string | undefined;
   let depth = 0;
   let start = 0;
@@ -109,12 +117,11 @@ export function fieldText(object: string, name: string): string | undefined {
     } else if (char === '{' || char === '[') depth++;
     else if (depth === 1 && char === ':') start = at + 1;
     else if (depth === 1 && (char === ',' || char === '}')) {
-      if (member === name) found = object.slice(start, at).trim();
+      if (member !== undefined) visit(member, start, at);
       member = undefined;
     }
     if (char === '}' || char === ']') depth--;
   }
-  return found;
 }
 
 const unescaped = (text: string): string => (text.includes('\\') ? JSON.parse(`"${text}"`) : text);

@@ -1,7 +1,16 @@
-import { Fifo, MAX_DELAY, MAX_MESSAGE_ID, OFFSET, readU32, Timer } from '@trunkline/proto';
+import { Fifo, MAX_DELAY, MAX_MESSAGE_ID, readU32, Timer } from '@trunkline/proto';
 import type { Queue } from '../queue.js';
 import { RecordReader, RecordWriter } from '../storage/record-bytes.js';
 import { metaOf } from '../storage/stored-message.js';
+import {
+  exactOf,
+  type Fingerprint,
+  fingerprintOf,
+  matches,
+  readFingerprint,
+  untracedOf,
+  withoutExtension,
+} from './fingerprint.js';
 import type { Confirm, Publisher, PublishRefusal } from './publisher.js';
 
 /** Heap size of a remembered ID without its characters, and of an `IdBlock` without its IDs, in bytes. */
@@ -9,6 +18,8 @@ const ID_BYTES = 96;
 const BLOCK_BYTES = 256;
 /** Additional heap size of an ID that has a fingerprint, in bytes. */
 const FINGERPRINT_BYTES = 64;
+/** Additional heap size of a fingerprint with two hashes, in bytes. */
+const PAIR_BYTES = 72;
 /** Minimum interval between the timer events that discard expired IDs, in ms. */
 const MIN_SWEEP = 1000;
 
@@ -19,7 +30,7 @@ export interface IdBlock {
   readonly ids: string[];
   readonly sequences: number[];
   /** The fingerprints by index in `ids`, with 0 for none. Undefined if no message has one. */
-  fingerprints: number[] | undefined;
+  fingerprints: Fingerprint[] | undefined;
   state: 'committing' | 'stored' | 'failed';
 }
 
@@ -37,7 +48,7 @@ class PendingId implements Confirm {
   constructor(
     private readonly owner: MessageIds,
     private readonly id: string,
-    readonly fingerprint: number,
+    readonly fingerprint: Fingerprint,
     private readonly confirm: Confirm,
   ) {}
 
@@ -72,7 +83,7 @@ class PendingId implements Confirm {
  */
 export class MessageIds {
   private readonly sequences = new Map<string, number>();
-  private readonly fingerprints = new Map<string, number>();
+  private readonly fingerprints = new Map<string, Fingerprint>();
   private readonly pending = new Map<string, PendingId>();
   /** The stored blocks of IDs, oldest first. The first `forgotten` IDs of the oldest block have expired. */
   private readonly blocks = new Fifo<IdBlock>();
@@ -100,15 +111,17 @@ export class MessageIds {
     this.evict();
     for (let at = 0, number = first; at < bytes.length; at += readU32(bytes, at), number++) {
       const { id } = metaOf(bytes, at) ?? {};
-      const fingerprint = publisher === undefined ? readU32(bytes, at + OFFSET.generation) : 0;
+      const fingerprint = publisher === undefined ? readFingerprint(bytes, at) : 0;
       const target = id === undefined ? confirm : this.admit(id, fingerprint, number, confirm);
       if (target === undefined) continue;
-      queue.publishBuffer.publish(publisher, bytes, at, at + readU32(bytes, at), 1, number, target);
+      const buffer = typeof fingerprint === 'number' ? bytes : withoutExtension(bytes, at);
+      const start = buffer === bytes ? at : 0;
+      queue.publishBuffer.publish(publisher, buffer, start, start + readU32(buffer, start), 1, number, target);
     }
   }
 
   /** Returns the callback with which to publish a new message, or undefined if the message must not be published. */
-  private admit(id: string, fingerprint: number, number: number, confirm: Confirm): Confirm | undefined {
+  private admit(id: string, fingerprint: Fingerprint, number: number, confirm: Confirm): Confirm | undefined {
     const original = this.pending.get(id) ?? this.sequences.get(id);
     if (fingerprint !== 0 && this.conflicts(id, fingerprint))
       this.queue.publishBuffer.reject(confirm, number, conflict(id));
@@ -126,9 +139,9 @@ export class MessageIds {
     return undefined;
   }
 
-  private conflicts(id: string, fingerprint: number): boolean {
+  private conflicts(id: string, fingerprint: Fingerprint): boolean {
     const original = this.pending.get(id)?.fingerprint ?? this.fingerprints.get(id) ?? 0;
-    return original !== 0 && original !== fingerprint;
+    return original !== 0 && !matches(original, fingerprint);
   }
 
   confirmDuplicate(confirm: Confirm, number: number, sequence: number): void {
@@ -137,7 +150,7 @@ export class MessageIds {
   }
 
   /** Adds an ID to the commit that is being assembled. */
-  assigned(id: string, sequence: number, fingerprint: number): IdBlock {
+  assigned(id: string, sequence: number, fingerprint: Fingerprint): IdBlock {
     this.open ??= { time: this.queue.time(), ids: [], sequences: [], fingerprints: undefined, state: 'committing' };
     if (fingerprint !== 0) this.open.fingerprints ??= this.open.ids.map(() => 0);
     this.open.ids.push(id);
@@ -251,21 +264,28 @@ export class MessageIds {
   }
 }
 
+const isPair = (fingerprint: Fingerprint): boolean => typeof fingerprint !== 'number';
+
 function sizeOf({ ids, fingerprints }: IdBlock): number {
   const each = ID_BYTES + (fingerprints === undefined ? 0 : FINGERPRINT_BYTES);
-  return ids.reduce((sum, id) => sum + each + id.length, BLOCK_BYTES);
+  const pairs = fingerprints?.filter(isPair).length ?? 0;
+  return ids.reduce((sum, id) => sum + each + id.length, BLOCK_BYTES + pairs * PAIR_BYTES);
 }
 
 /**
  * Starts the text of a record's last entry if that entry lists the fingerprints. The entry repeats the previous sequence
  * number, which no ID does. Versions without fingerprints read it as one more ID, so the store format is unchanged.
+ * The untraced hashes follow the exact ones, where releases up to 1.4.0 ignore them.
  */
 const FINGERPRINTS_MARK = '\0';
 
 function encodeIds({ time, ids, sequences, fingerprints }: IdBlock): Uint8Array {
   const writer = new RecordWriter().integer(1).integer(time);
   for (const [index, id] of ids.entries()) writer.integer(sequences[index]! - (sequences[index - 1] ?? 0)).text(id);
-  if (fingerprints !== undefined) writer.integer(0).text(FINGERPRINTS_MARK + fingerprints.join(' '));
+  if (fingerprints !== undefined) {
+    const hashes = fingerprints.map(exactOf).concat(fingerprints.some(isPair) ? fingerprints.map(untracedOf) : []);
+    writer.integer(0).text(FINGERPRINTS_MARK + hashes.join(' '));
+  }
   return writer.finish();
 }
 
@@ -280,7 +300,9 @@ export function decodeIds(bytes: Uint8Array): IdBlock {
   do {
     const [step, text] = [reader.integer(), reader.text()];
     if (step === 0 && block.ids.length > 0) {
-      block.fingerprints = text.slice(FINGERPRINTS_MARK.length).split(' ').map(Number);
+      const hashes = text.slice(FINGERPRINTS_MARK.length).split(' ').map(Number);
+      const count = block.ids.length;
+      block.fingerprints = hashes.slice(0, count).map((exact, index) => fingerprintOf(exact, hashes[count + index]));
     } else {
       block.sequences.push((block.sequences.at(-1) ?? 0) + step);
       block.ids.push(text);

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { QueueMessage } from '@trunkline/subscriber';
 import { RawHttp, requestText } from '../../../support/raw-http.js';
+import { traceOf } from '../../../support/traces.js';
 import { until } from '../../../support/wait.js';
 import { failure, Site } from './site.js';
 
@@ -71,6 +72,40 @@ test('an ID that returns with other content is refused, also after a restart, bu
     site.url = site.local.dispatcher.httpAddress!;
   }
 });
+
+for (const [whose, query, own] of [
+  ['its own ID', '', { id: 'k' }],
+  ["the request's ID", '?id=k', {}],
+] as const) {
+  test(`a line with ${whose} is a duplicate if only its trace context differs, also after a restart`, async (t) => {
+    for (const [rest, indent] of [
+      [undefined, 0],
+      [{ user: 'é,"}' }, 1],
+    ] as const) {
+      const site = await start(t);
+      const post = async (attrs: object | undefined, body: object = traceOf(1)) => {
+        const line = JSON.stringify({ attrs, ...own, body }, null, indent).replace(/\n */g, ' ');
+        const { status, text } = await site.post(`/queues/orders${query}`, `{"id":"first"}\n${line}\n`, LINES);
+        return [status, JSON.parse(text).sequences[1]];
+      };
+      const retries = [
+        { ...rest, ...traceOf(1) },
+        { ...traceOf(2), ...rest, tracestate: 'a=1,b=2' },
+        { ...rest },
+        rest,
+      ];
+      for (let run = 0; run < 2; run++) {
+        for (const attrs of retries) assert.deepEqual(await post(attrs), [201, 2]);
+        assert.deepEqual(await post({ user: 'other', ...traceOf(1) }), [422, null]);
+        assert.deepEqual(await post(retries[0], traceOf(2)), [422, null]);
+        await site.local.daemon.stop();
+        await site.local.run();
+        site.url = site.local.dispatcher.httpAddress!;
+      }
+      assert.deepEqual({ ...(await stored(site, 2))[1]!.attrs }, retries[0]);
+    }
+  });
+}
 
 test('a forgotten ID can be used for other content', async (t) => {
   const site = await Site.start(t, [{ code: 21, kind: 'queue', storage: 'memory', deduplication: { maxIds: 1 } }]);
