@@ -29,7 +29,7 @@ import type { PublishMessage } from './publish-many.js';
 import { knownToPublish, type PublishOptions } from './publish-options.js';
 import { Publishing } from './publishing.js';
 import { type Codes, type Registration, Registrations } from './registrations.js';
-import { type StopOptions, Stopping, stopTimeout } from './stopping.js';
+import { type StopOptions, Stopping, stopPolicy, stopTimeout } from './stopping.js';
 import type { Handler, Subscription } from './subscription.js';
 import { tableHandler } from './table-call.js';
 
@@ -547,7 +547,7 @@ export class Provider implements AsyncDisposable {
     const timeoutMs = stopTimeout(options, this.log);
     if (this.state === 'closed') return this.close();
     if (this.stopCoordinator === undefined) {
-      this.stopCoordinator = new Stopping(this.log, timeoutMs, () => this.close());
+      this.stopCoordinator = new Stopping(this.log, timeoutMs, () => this.close(), stopPolicy(options));
       for (const session of this.sessions.values()) this.stopCoordinator.add(session);
       this.stopCoordinator.review();
     }

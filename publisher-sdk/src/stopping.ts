@@ -22,6 +22,24 @@ export interface StopOptions {
   readonly timeoutMs?: number | undefined;
 }
 
+/** @internal How `trunkline provide` stops. */
+export interface StopPolicy {
+  /** With `reports`, the provider closes as soon as the dispatchers have said which calls that cuts off. */
+  readonly waitsFor: 'calls' | 'reports';
+  /** Replaces the warning. */
+  onCutOff(calls: number, services: readonly number[]): void;
+}
+
+const policies = new WeakMap<StopOptions, StopPolicy>();
+
+/** @internal Attaches a policy to the options of `stop`, whose public type has no field for it. */
+export function withStopPolicy(options: StopOptions, policy: StopPolicy): StopOptions {
+  policies.set(options, policy);
+  return options;
+}
+
+export const stopPolicy = (options: StopOptions): StopPolicy | undefined => policies.get(options);
+
 /** With the 5 seconds of `close`, this fits into the 30 seconds that Kubernetes allows by default. */
 const STOP_TIMEOUT = 20_000;
 /** Interval for checking the handlers of a dispatcher that does not report running calls, in milliseconds. */
@@ -62,13 +80,14 @@ export class Stopping {
     private readonly log: Log,
     private readonly timeoutMs: number,
     private readonly close: () => Promise<void>,
+    private readonly policy?: StopPolicy,
   ) {}
 
   add(peer: ProviderSession): void {
     if (this.state === 'over') return;
     this.reports.set(peer, undefined);
     if (peer.session.peerHas('stop')) peer.session.send({ type: Type.WITHDRAW, sequence: Withdrawal.STOP });
-    else this.log.warn({ method: 'stop' }, UNSUPPORTED);
+    else if (this.policy?.waitsFor !== 'reports') this.log.warn({ method: 'stop' }, UNSUPPORTED);
     if (this.timers !== undefined) return;
     this.timers = peer.timers;
     if (Number.isFinite(this.timeoutMs)) this.timers.start(this.timeout, this.timeoutMs);
@@ -99,11 +118,15 @@ export class Stopping {
   private check(): void {
     if (this.state === 'over') return;
     this.state = 'waiting';
-    const isBusy = [...this.reports].some(([peer, report]) =>
-      peer.session.peerHas('stop') ? report?.count !== 0 : runningHandlers(peer).count > 0,
-    );
+    const isBusy = [...this.reports].some(([peer, report]) => this.waitsFor(peer, report));
     if (isBusy) this.timers!.start(this.poll, POLL_MS);
     else this.end('');
+  }
+
+  private waitsFor(peer: ProviderSession, report: RunningCalls | undefined): boolean {
+    const isReporting = peer.session.peerHas('stop');
+    if (this.policy?.waitsFor === 'reports') return isReporting && report === undefined && peer.subscriptions.size > 0;
+    return isReporting ? report?.count !== 0 : runningHandlers(peer).count > 0;
   }
 
   /** Ends the wait and closes the provider. `cause` explains why any remaining calls are cut off. */
@@ -124,7 +147,8 @@ export class Stopping {
     const calls = running.reduce((sum, { count }) => sum + count, 0);
     if (calls === 0) return;
     const services = [...new Set(running.flatMap(({ codes }) => codes))];
-    this.log.warn({ calls, services }, `stop() has cut off running calls, which may run again: ${cause}`);
+    if (this.policy !== undefined) this.policy.onCutOff(calls, services);
+    else this.log.warn({ calls, services }, `stop() has cut off running calls, which may run again: ${cause}`);
   }
 }
 

@@ -1,6 +1,7 @@
 import { CommandService } from '@trunkline/dispatcher/internal/commands';
 import { TrunklineError } from '@trunkline/proto';
 import { type BindOptions, bind, type Codes, connect, type Provider } from '@trunkline/publisher';
+import { withStopPolicy } from '@trunkline/publisher/internal/stopping';
 import { addressesOf, connectionOptions, connectOptions, processOptions } from '../client.js';
 import { type Command, type Input, integerOf } from '../command.js';
 import { allowedKeysOf, pairOf } from '../curve.js';
@@ -9,6 +10,8 @@ import { printError, stdout } from '../output.js';
 import { onSignal } from '../signals.js';
 
 const DEFAULT_KILL = 5000;
+/** Maximum wait for the dispatcher to report the running calls, without `--drain`, in ms. */
+const REPORT_TIMEOUT = 1000;
 
 export const provide: Command = {
   name: 'provide',
@@ -23,6 +26,7 @@ export const provide: Command = {
       help: 'listen on this address instead, for a dispatcher that lists it as a static provider',
     },
     everywhere: { help: 'connect to all addresses at once (the nodes of one cluster)' },
+    drain: { value: 'DURATION', help: 'at SIGTERM or SIGINT, let running calls finish for up to this time' },
     'timeout-kill': {
       value: 'DURATION',
       help: 'delay between SIGTERM and SIGKILL when stopping a command (default: 5s)',
@@ -52,6 +56,9 @@ Commands stop when this process exits. After a SIGKILL, a /bin/sh watchdog in a 
 Processes that leave their process group are not tracked.
 If several processes provide the same code, the send handler of the service chooses between them.
 
+SIGTERM and SIGINT cut off running calls with a warning. With --drain, the provider takes no new requests and answers
+the running calls first. A further SIGINT ends that wait.
+
 Exit codes: 0 after SIGINT or SIGTERM, 1 session closed permanently by the dispatcher, 2 invalid command line.`,
   run,
 };
@@ -63,13 +70,16 @@ async function run(input: Input): Promise<number> {
   const service = new CommandService({ command, args }, input.duration('timeout-kill') ?? DEFAULT_KILL);
   const killAll = () => service.killAll();
   process.on('exit', killAll);
+  // npm can deliver SIGTERM twice, which must not end the drain.
+  const ignore = () => {};
+  if (input.text('drain') !== undefined) process.on('SIGTERM', ignore);
   const abort = new AbortController();
   const off = onSignal(() => abort.abort());
   try {
     return await serve(input, codes, service, abort.signal);
   } finally {
     await service.close();
-    process.off('exit', killAll);
+    process.off('exit', killAll).off('SIGTERM', ignore);
     off();
   }
 }
@@ -87,6 +97,7 @@ function codesOf(text: string): Codes {
 }
 
 async function serve(input: Input, codes: Codes, service: CommandService, signal: AbortSignal): Promise<number> {
+  const drainMs = input.duration('drain');
   const provider = await open(input, signal);
   if (provider === undefined) return Exit.OK;
   provider.on('error', (error) => printError(`${error.code}: ${error.message}`));
@@ -104,8 +115,22 @@ async function serve(input: Input, codes: Codes, service: CommandService, signal
   provider.provide(codes, service.handle);
   stdout.line(`-- providing ${input.operands[0]} at ${provider.address ?? provider.connection!.address}`);
   const exit = await closed;
-  await provider.close();
+  await stop(provider, drainMs);
   return exit;
+}
+
+/** Only the dispatcher knows which streams are calls, so it is asked even without `--drain`. */
+async function stop(provider: Provider, drainMs: number | undefined): Promise<void> {
+  const remedy = drainMs === undefined ? 'use --drain to let calls finish' : 'the drain has ended too early';
+  const onCutOff = (calls: number, services: readonly number[]) =>
+    printError(
+      `cut off ${calls} running ${calls === 1 ? 'call' : 'calls'} of service ${services.join(', ')}: ${remedy}`,
+    );
+  const waitsFor = drainMs === undefined ? 'reports' : 'calls';
+  const close = () => void provider.close();
+  if (drainMs !== undefined) process.once('SIGINT', close);
+  await provider.stop(withStopPolicy({ timeoutMs: drainMs ?? REPORT_TIMEOUT }, { waitsFor, onCutOff }));
+  process.off('SIGINT', close);
 }
 
 /** Builds the options for `--bind`. In this mode, the connecting dispatcher must present the token. */
