@@ -10,8 +10,10 @@ export const Exit = {
   USAGE: 2,
   /** The dispatcher or the provider rejected the request. */
   REFUSED: 3,
-  /** No response arrived within the timeout. */
+  /** No response arrived within the timeout, or a command has not started. */
   TIMEOUT: 4,
+  /** A command may or may not have run. */
+  UNKNOWN: 5,
 } as const;
 
 /** An error that ends a command with an exit code. The message is printed unless it is empty. */

@@ -16,6 +16,7 @@ import type { Modules } from './modules.js';
 import type { Peer } from './peers/peer.js';
 import { receiveFlow } from './protocol/flow.js';
 import { isPassive } from './protocol/passive-peers.js';
+import { commandIn } from './protocol/subscriptions.js';
 import { reviewGroups } from './streams/delivery/member.js';
 
 /** Once a shutdown has ignored a session's publishes to this many queues, it ignores all of them. */
@@ -24,7 +25,7 @@ const MAX_IGNORED_QUEUES = 1024;
 /** Passes the events and messages of each session to the modules that handle them. */
 export class MessageRouter {
   readonly events: SessionEvents = {
-    onOpen: (session) => this.modules.renewals.opened(this.modules.peerTable.opened(session)),
+    onOpen: (session) => this.opened(session),
     onControl: (session, type, batch, at) => this.control(session.owner as Peer, type, batch, at),
     onData: (session, batch, start, end, count) => this.data(session.owner as Peer, batch, start, end, count),
     onCredit: (session) => this.credit(session.owner as Peer),
@@ -39,6 +40,13 @@ export class MessageRouter {
   constructor(private readonly modules: Modules) {}
 
   // ---- Sessions ----
+
+  private opened(session: Session): void {
+    const { peerTable, registry, renewals } = this.modules;
+    const peer = peerTable.opened(session);
+    registry.commands.receipts.opened(peer);
+    renewals.opened(peer);
+  }
 
   private credit(peer: Peer): void {
     const { clustering, queueMessages } = this.modules;
@@ -68,6 +76,7 @@ export class MessageRouter {
   private closed(session: Session, reason: TrunklineError): void {
     const {
       peers,
+      registry,
       relays,
       sourceRunners,
       queueMessages,
@@ -84,6 +93,7 @@ export class MessageRouter {
     queueMessages.blocked.closed(peer);
     if (reason.code === 'SHUTTING_DOWN') drain?.count(peer);
     if (!reason.retryable) subscriptions.closed(peer);
+    registry.commands.receipts.closed(peer, reason.retryable && registry.hasCommands);
     peerTable.closed(peer, reason);
     clustering.closed(peer, reason.code === 'SESSION_LOST');
     const { provider } = peer;
@@ -220,7 +230,7 @@ export class MessageRouter {
     if (peer.revocation !== undefined) return;
     const code = readU32(batch, at + OFFSET.code);
     const isQueue = code !== 0 && (this.modules.isQueue(code) || clustering.mayBeRemoteQueue(peer, code, batch, at));
-    if (core.isDraining && this.defers(peer, code, isQueue)) {
+    if (core.isDraining && this.defers(peer, code, isQueue) && commandIn(batch, at) === undefined) {
       if (!isQueue && peer.isDownstream) subscriptions.defer(peer, code, payload.requestId(batch, at));
       return;
     }
@@ -228,10 +238,15 @@ export class MessageRouter {
     const refused = peer.countRequest();
     if (refused !== undefined) {
       const { message, retryable } = refused;
-      peer.refuse(code, payload.requestId(batch, at), { code: 'LIMIT_EXCEEDED', message, retryable }, 'rateLimit');
+      subscriptions.refuse(peer, batch, at, { code: 'LIMIT_EXCEEDED', message, retryable }, 'rateLimit');
       return;
     }
-    if (code === 0) answerAdmin(admin, peer, batch, at);
+    if ((code === 0 || isQueue) && commandIn(batch, at) !== undefined)
+      subscriptions.refuse(peer, batch, at, {
+        code: 'OPTION_INVALID',
+        message: `${code} is not a service that serves commands`,
+      });
+    else if (code === 0) answerAdmin(admin, peer, batch, at);
     else if (isQueue) queueMessages.request(peer, batch, at);
     else subscriptions.request(peer, batch, at, clustering.admissionFor(peer));
   }

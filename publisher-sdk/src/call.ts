@@ -12,7 +12,8 @@ import type { Handler, Subscription } from './subscription.js';
 export type CallHandler = (call: ProvidedCall) => unknown;
 
 /** The provider's side of a call, which any number of callers may share. */
-export interface ProvidedCall<Params = unknown> extends Pick<Subscription, 'code' | 'paramsBytes' | 'trace'> {
+export interface ProvidedCall<Params = unknown>
+  extends Pick<Subscription, 'code' | 'paramsBytes' | 'trace' | 'execution'> {
   /**
    * The params parsed as JSON. Undefined if the request has no params.
    * @throws TrunklineError PARAMS_INVALID if the params are not JSON.
@@ -48,6 +49,10 @@ class Call implements ProvidedCall {
 
   get trace(): Subscription['trace'] {
     return this.#subscription.trace;
+  }
+
+  get execution(): string | undefined {
+    return this.#subscription.execution;
   }
 
   get signal(): AbortSignal {

@@ -22,7 +22,13 @@ import {
   type WaitingEvent,
   writeHeader,
 } from '@trunkline/proto';
-import { NO_LINE, NO_SERVICE, UpstreamCancel, UpstreamRequest } from '@trunkline/proto/internal/header-values';
+import {
+  NO_LINE,
+  NO_SERVICE,
+  UpstreamCancel,
+  UpstreamRefusal,
+  UpstreamRequest,
+} from '@trunkline/proto/internal/header-values';
 import { type Backlog, Backlogs } from './backlogs.js';
 import type { Cleanups } from './cleanups.js';
 import { ProviderSubscription } from './provider-subscription.js';
@@ -342,12 +348,14 @@ export class ProviderSession {
     before?.finish(new TrunklineError('ABORTED', 'the dispatcher resubscribed'));
     const registration = this.side.find(code);
     if (registration === undefined) {
-      this.notProvided({ code, line, generation });
+      const isCommand = request.execution !== undefined;
+      this.notProvided({ code, line, generation }, isCommand ? UpstreamRefusal.NOT_STARTED : UpstreamRefusal.PLAIN);
       return;
     }
     const isTable = readU53(batch, at + OFFSET.sequence) === UpstreamRequest.TABLE;
     const subscription = new ProviderSubscription(this, registration, code, line, generation, request.key, isTable);
     subscription.trace = request.trace;
+    subscription.execution = request.execution;
     this.subscriptions.set(line, subscription);
     this.side.counted(code, 1);
     this.side.cleanups.start(subscription);
@@ -467,13 +475,13 @@ export class ProviderSession {
     }
   }
 
-  private notProvided({ code, line, generation }: Addressed): void {
+  notProvided({ code, line, generation }: Addressed, sequence: number = UpstreamRefusal.PLAIN): void {
     const bytes = payload.refused.encode({
       code: 'NOT_PROVIDED',
       message: `no handler for service ${code}`,
       retryable: true,
     });
-    this.session.send({ type: Type.REFUSED, code, line, generation }, bytes);
+    this.session.send({ type: Type.REFUSED, code, line, generation, sequence }, bytes);
   }
 
   report(error: TrunklineError): void {

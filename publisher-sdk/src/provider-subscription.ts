@@ -9,6 +9,7 @@ import {
   keyBytes,
   type Lenient,
   LoadPhase,
+  paramsKey,
   payload,
   shown,
   singleMessage,
@@ -86,6 +87,7 @@ export class ProviderSubscription implements Subscription {
   }
 
   trace: Subscription['trace'] = undefined;
+  execution: string | undefined = undefined;
   private state: State = 'starting';
   private reason: TrunklineError | undefined = undefined;
   private cleanup: (() => unknown) | undefined = undefined;
@@ -141,9 +143,10 @@ export class ProviderSubscription implements Subscription {
     return decodeParams(this.paramsBytes);
   }
 
-  /** Identifies the request across sessions. */
+  /** Identifies the request across sessions. A command is like no other, so it waits for no earlier handler. */
   get identity(): string {
-    return `${this.code}:${this.key}`;
+    if (this.execution === undefined) return `${this.code}:${this.key}`;
+    return `command ${this.line} ${this.generation} ${paramsKey(this.peer.session.nonce)}`;
   }
 
   get over(): boolean {

@@ -576,11 +576,16 @@ export class Provider implements AsyncDisposable {
 
   private async leave(): Promise<void> {
     this.stopCoordinator?.end('close() was called');
+    const commands = [...this.sessions.values()].flatMap(({ subscriptions }) =>
+      [...subscriptions.values()].filter(({ execution }) => execution !== undefined),
+    );
     this.finish(new TrunklineError('CLOSED', 'the provider was closed'));
     const cleaning = this.side.cleanups.drained();
     const busy = [...this.sessions.values()].filter(({ backlogs }) => backlogs.size > 0);
     if (busy.length > 0) await Promise.all(busy.map((session) => session.flushed()));
     for (const session of this.sessions.values()) session.offer(this.registrations.all(), Type.WITHDRAW);
+    // The dispatcher awaits a reply to each command, and a shared connection stays open.
+    for (const command of commands) command.peer.notProvided(command);
     if (cleaning !== undefined) await cleaning;
     this.sessions.clear();
     this.side.cleanups.close();

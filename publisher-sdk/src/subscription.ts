@@ -63,6 +63,11 @@ export interface Subscription {
    * change it.
    */
   readonly trace?: { readonly traceparent: string; readonly tracestate?: string } | undefined;
+  /**
+   * The key of a command, which is the same when its caller repeats it. Different users can choose equal keys. Undefined
+   * for any other request.
+   */
+  readonly execution?: string | undefined;
   /** A number that increases each time the dispatcher requests this stream again. */
   readonly generation: number;
   /** Whether the subscription has ended, so that no more responses can be sent. */

@@ -1,5 +1,5 @@
 // Entry point for browsers and bundlers. It has the same exports as `index.ts` and imports no Node.js module.
-export { type ErrorCode, type Lenient, TrunklineError } from '@trunkline/proto';
+export { type ErrorCode, isOutcomeUnknown, type Lenient, TrunklineError } from '@trunkline/proto';
 export {
   type ConnectCurve,
   type ConnectOptions,
@@ -12,6 +12,7 @@ export {
   type ClientEvents,
   type ClientOptions,
   type ClientState,
+  type CommandOptions,
   type ConsumeOptions,
   Consumer,
   type ConsumerEvents,
@@ -19,6 +20,7 @@ export {
   Consumption,
   type ConsumptionEvents,
   type ConsumptionState,
+  command,
   type EndEvent,
   type ExtendOptions,
   type GapEvent,

@@ -23,7 +23,7 @@ import { ConsumerTable } from './consumers/consumer-table.js';
 import { QueueAdmin } from './consumers/queue-admin.js';
 import { Events } from './events.js';
 import { hold, Message, release, settle } from './message.js';
-import type { ConsumeOptions, RequestOptions, SubscribeOptions, TableOptions } from './options.js';
+import type { CommandOptions, ConsumeOptions, RequestOptions, SubscribeOptions, TableOptions } from './options.js';
 import { checkSignal, consumeFields, knownToRequest, requestFields, tableFields } from './options.js';
 import { Sender } from './sender.js';
 import { Calls } from './subscriptions/calls.js';
@@ -80,6 +80,12 @@ export let latestOf: <Value>(
   params: unknown,
   options: Lenient<TableOptions<Value>>,
 ) => Table<Value>;
+
+/**
+ * Names the method behind `command`. A declared method would break released subclasses and test doubles. The symbol is
+ * shared, because the client may come from another copy of the SDK.
+ */
+export const SEND_COMMAND = Symbol.for('trunkline.command');
 
 const clients = new WeakMap<Connection, Client>();
 
@@ -213,6 +219,12 @@ export class Client extends Events<ClientEvents> implements AsyncDisposable {
   static {
     logOf = (client) => client.log;
     latestOf = (client, code, params, options) => client.#openTable(code, params, options, true);
+    Object.defineProperty(Client.prototype, SEND_COMMAND, {
+      value(this: Client, code: number, options: Lenient<CommandOptions>) {
+        this.#assertOpen();
+        return this.#calls.command(code, options);
+      },
+    });
   }
 
   #openTable<Value>(

@@ -1,5 +1,6 @@
 // The exports that do not depend on Node.js. The caller supplies the client's connection.
 export { Client, type ClientEvents, type ClientOptions, type ClientState } from './client.js';
+export { command } from './command.js';
 export {
   Consumer,
   type ConsumerEvents,
@@ -18,7 +19,14 @@ export { type RedriveOptions, type RedriveResult, redriveInSteps } from './consu
 export { Consumption, type ConsumptionEvents, type ConsumptionState } from './deprecated.js';
 export type { MessageIterator } from './iterator.js';
 export { Message } from './message.js';
-export type { ConsumeOptions, RequestOptions, StartOption, SubscribeOptions, TableOptions } from './options.js';
+export type {
+  CommandOptions,
+  ConsumeOptions,
+  RequestOptions,
+  StartOption,
+  SubscribeOptions,
+  TableOptions,
+} from './options.js';
 export type { MessageHandler } from './subscriptions/delivery.js';
 export {
   type AcceptedEvent,

@@ -1,4 +1,4 @@
-export { type ErrorCode, type Lenient, TrunklineError } from '@trunkline/proto';
+export { type ErrorCode, isOutcomeUnknown, type Lenient, TrunklineError } from '@trunkline/proto';
 export {
   type ConnectCurve,
   type ConnectOptions,
@@ -12,6 +12,7 @@ export {
   type ClientEvents,
   type ClientOptions,
   type ClientState,
+  type CommandOptions,
   type ConsumeOptions,
   Consumer,
   type ConsumerEvents,
@@ -19,6 +20,7 @@ export {
   Consumption,
   type ConsumptionEvents,
   type ConsumptionState,
+  command,
   type EndEvent,
   type ExtendOptions,
   type GapEvent,

@@ -275,13 +275,27 @@ export interface RequestOptions {
   readonly signal?: AbortSignal;
 }
 
-export const knownToRequest = new KnownOptions<RequestOptions>('request', {
+/** Options of `command()`. */
+export interface CommandOptions extends Pick<RequestOptions, 'params' | 'trace'> {
+  /**
+   * The command's key, of 1 to 256 characters, which the handler receives. While the dispatcher keeps the outcome, the
+   * same user's repeated key gets it again. Default: a random UUID.
+   */
+  readonly execution?: string;
+  /** Timeout for the answer, in milliseconds (1..2^31-1). It should exceed `maxWait` plus `deadline`. Default: 30,000. */
+  readonly timeoutMs?: number;
+  /** Aborting this signal ends the wait, but does not cancel a command that has started. */
+  readonly signal?: AbortSignal;
+}
+
+const requestOptions = {
   params: true,
   execution: true,
   trace: true,
   timeoutMs: true,
   signal: true,
-});
+} as const;
+export const knownToRequest = new KnownOptions<RequestOptions>('request', requestOptions);
 
 export interface RequestTerms extends payload.Terms {
   readonly trace?: payload.Trace | undefined;
@@ -345,6 +359,29 @@ export function callFields(code: number, options: Lenient<RequestOptions>, log: 
     terms: tolerantCallTerms(options, log, random),
     start: LIVE,
   };
+}
+
+/** @throws TrunklineError OPTION_INVALID or PARAMS_INVALID. */
+export function commandFields(code: number, options: Lenient<CommandOptions>, random: Random): RequestFields {
+  integer('code', code, 1, MAX_U32);
+  checkObject(options, true);
+  // A warning would not do: a misspelled key, or params in place of the options, must not lead to a write.
+  const unknown = Object.keys(options).find((name) => !Object.hasOwn(requestOptions, name));
+  if (unknown !== undefined) {
+    const known = Object.keys(requestOptions).join(', ');
+    throw new TrunklineError('OPTION_INVALID', `command has no option ${JSON.stringify(unknown)}: use ${known}`);
+  }
+  const terms = callTerms({ execution: options.execution ?? randomUuid(random), trace: options.trace });
+  return { code, params: packParams(options.params), terms: { ...terms, command: true }, start: LIVE };
+}
+
+/** Returns a UUID of version 4. Browsers have `crypto.randomUUID` only on secure pages. */
+function randomUuid(random: Random): string {
+  const bytes = random.bytes(16);
+  bytes[6] = (bytes[6]! & 0x0f) | 0x40;
+  bytes[8] = (bytes[8]! & 0x3f) | 0x80;
+  const digits = Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
+  return digits.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
 }
 
 /**

@@ -43,7 +43,7 @@ type WithParams<Options, Service extends ServiceType> = Omit<Options, 'params'> 
     : { readonly params: ParamsOf<Service> });
 
 /** The arguments after the code. The options may be omitted only if the params may. */
-type Arguments<Options, Service extends ServiceType, Rest extends unknown[] = []> =
+export type Arguments<Options, Service extends ServiceType, Rest extends unknown[] = []> =
   undefined extends ParamsOf<Service>
     ? [options?: WithParams<Options, Service>, ...Rest]
     : [options: WithParams<Options, Service>, ...Rest];

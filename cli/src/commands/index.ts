@@ -29,6 +29,7 @@ import { redrive } from './redrive.js';
 import { reload } from './reload.js';
 import { request } from './request.js';
 import { restore } from './restore.js';
+import { sendCommand } from './send-command.js';
 import { sharing } from './sharing.js';
 import { sources } from './sources.js';
 import { sub } from './sub.js';
@@ -52,6 +53,7 @@ export const groups: readonly CommandGroup[] = [
     entries: [
       { command: sub, example: `trunkline sub 1001 --params '{"symbol":"ACME"}' --filter 'body.price > 100.0'` },
       { command: request, example: `trunkline request 2001 --params '{"id":7}'` },
+      { command: sendCommand, example: `trunkline command 2002 --params '{"item":"boots"}'` },
       { command: provide, example: 'trunkline provide 3001 -- tail -F logs/{file}' },
       { command: sources, example: 'trunkline sources --config trunkline.json' },
     ],

@@ -1,11 +1,11 @@
 import { bytesText } from '@trunkline/dispatcher/words';
-import { type ErrorCode, type Lenient, printableLines } from '@trunkline/proto';
+import type { ErrorCode, Lenient } from '@trunkline/proto';
 import type { Client, EndEvent, Message, RequestOptions } from '@trunkline/subscriber/core';
+import { type Format, formatOf, formatOptions } from '../answer-format.js';
 import { ByteBuffer } from '../byte-buffer.js';
 import { connectionOptions, openClient, refusalOf } from '../client.js';
 import type { Command, Input } from '../command.js';
 import { Exit, Failure, forwardedExit, interruptedBy } from '../exit.js';
-import { messageJson, readableBody } from '../json.js';
 import { printError, stdout } from '../output.js';
 import { onSignal } from '../signals.js';
 import { gapText, QUIET_MS } from '../watch.js';
@@ -13,7 +13,6 @@ import { gapText, QUIET_MS } from '../watch.js';
 const DEFAULT_TIMEOUT = 30_000;
 /** Maximum size of the output collected from a stream's responses, in bytes. */
 const MAX_ANSWER_BYTES = 64 * 1024 * 1024;
-const LINE_FEED = 0x0a;
 
 export const request: Command = {
   name: 'request',
@@ -24,8 +23,7 @@ export const request: Command = {
     params: { value: 'JSON', help: 'request params; the code and params identify the stream' },
     execution: { value: 'KEY', help: 'share a run only with concurrent requests that have the same key' },
     timeout: { value: 'DURATION', help: 'timeout for connecting and receiving the response (default: 30s)' },
-    json: { help: 'print the response with its metadata, like sub --json' },
-    raw: { help: 'write the body unchanged, without a final newline' },
+    ...formatOptions,
     ...connectionOptions,
   },
   details: `Prints the body of the final response. If the stream ends without a final response, as with \`trunkline provide\`,
@@ -64,22 +62,6 @@ Exit codes: 1 stream ended without a response, 3 request rejected, 4 timeout,
     }
   },
 };
-
-type Format = (message: Message, output: ByteBuffer) => void;
-
-function formatOf(input: Input): Format {
-  if (input.flag('raw') && input.flag('json')) throw new Failure(Exit.USAGE, '--raw and --json cannot be combined');
-  if (input.flag('raw')) return (message, output) => output.write(message.body);
-  if (input.flag('json')) return (message, output) => output.write(`${messageJson(message)}\n`);
-  return writeLine;
-}
-
-/** Writes a message body. Control characters are escaped on a terminal, which would otherwise interpret them. */
-function writeLine(message: Message, output: ByteBuffer): void {
-  const { body } = message;
-  output.write(process.stdout.isTTY ? printableLines(readableBody(message)) : body);
-  if (body.at(-1) !== LINE_FEED) output.write('\n');
-}
 
 /** Collects the result of a request: the final response, or all responses if the stream ends without a final one. */
 class ResultCollector {

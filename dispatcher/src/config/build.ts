@@ -3,7 +3,7 @@ import type { Files, In, Out } from '../options/option.js';
 import { ParamsSchema } from '../params/params-schema.js';
 import { keepOfSource } from '../sources/build.js';
 import { sourceProviders } from '../sources/definitions.js';
-import { pushDefaults, type ServiceOptionsInput } from '../streams/options.js';
+import { MAX_WAIT, pushDefaults, type ServiceOptionsInput } from '../streams/options.js';
 import type { Configuration, ConfiguredQueue } from '../table/configuration.js';
 import { settings } from '../table/options.js';
 import { relayName } from '../table/relay-name.js';
@@ -43,6 +43,10 @@ function byProviderAddress({ defaults, services }: ConfigurationInput, key: 'tok
 function defaultsOf(service: ServiceInput, input: ConfigurationInput): ServiceOptionsInput {
   const { defaults = {} } = input;
   if (service.push === true) return { ...pushDefaults, ...defaults, upstream: 'one', cache: '0s' };
+  if (service.serves === 'commands') {
+    const { retry, failoverAfter, cache, keep, sendHandler, ...inherited } = defaults;
+    return { ...inherited, ...(sendHandler && sendHandler !== 'all' && { sendHandler }), upstream: 'each' };
+  }
   if (service.source === undefined) return defaults;
   const providers = sourceProviders(input.cluster !== undefined);
   return { retry: true, ...defaults, keep: keepOfSource(service.source), providers };
@@ -50,9 +54,8 @@ function defaultsOf(service: ServiceInput, input: ConfigurationInput): ServiceOp
 
 function buildService(service: ServiceInput, defaults: ServiceOptionsInput): ServiceDefinition {
   const inherited = { ...defaults, ...service, limits: { ...defaults.limits, ...service.limits } };
-  const { code, name, kind, source, providers, record, push, serves, concurrency, order, ...options } = liveEntry.read(
-    inherited as In<typeof liveEntry>,
-  );
+  const { code, name, kind, source, providers, record, push, serves, concurrency, order, maxWait, ...options } =
+    liveEntry.read(inherited as In<typeof liveEntry>);
   return {
     ...code,
     name: name ?? String(service.code),
@@ -63,6 +66,7 @@ function buildService(service: ServiceInput, defaults: ServiceOptionsInput): Ser
     ...options,
     ...(push && { push, providers: [] }),
     ...(serves && { serves }),
+    ...(serves === 'commands' && { maxWait: maxWait ?? MAX_WAIT }),
     ...(concurrency && { concurrency }),
     ...(order && { order }),
     ...(record && { record: buildRecord(record, options.params) }),

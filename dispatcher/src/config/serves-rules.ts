@@ -4,17 +4,20 @@ import { parseDuration } from '../options/units.js';
 import type { JsonDocument } from './document.js';
 import type { Path } from './problems.js';
 
-const NEEDS_DEADLINE =
-  'a declared call continues without its callers, so it needs a time limit; add "deadline", such as "30s"';
+const NEEDS_DEADLINE = 'continues without its callers, so it needs a time limit; add "deadline", such as "30s"';
 
 const isPositive = (duration: unknown): boolean => (parseDuration(duration) ?? 0) > 0;
 
 const keepsState = (keep: unknown): boolean =>
   keep === 'last' || keep === 'lastPerKey' || own(asDictionary(keep), 'lastPerKey') !== undefined;
 
+const lacksDeadline = (options: Dictionary): boolean => parseDuration(own(options, 'deadline') ?? '0s') === 0;
+
+const isRelay = (provider: unknown): boolean => own(asDictionary(provider), 'kind') === 'dispatcher';
+
 function hasOnlyRelays(providers: unknown): boolean {
   const list = asList(providers);
-  return list.length > 0 && list.every((entry) => own(asDictionary(entry), 'kind') === 'dispatcher');
+  return list.length > 0 && list.every(isRelay);
 }
 
 /** Returns why a service cannot be declared to serve calls or events, or undefined if it can. */
@@ -24,14 +27,46 @@ function conflictOf(options: Dictionary, kind: 'calls' | 'events'): string | und
     return `a source ${kind === 'calls' ? 'has its own timeouts and limits' : 'reports its own gaps'}; remove "serves" or "source"`;
   if (keepsState(own(options, 'keep')))
     return `the service keeps a state, not ${kind}; remove "serves", or set "keep" to "none" or {"ring": N}`;
-  if (kind === 'calls') return parseDuration(own(options, 'deadline') ?? '0s') === 0 ? NEEDS_DEADLINE : undefined;
+  if (kind === 'calls') return lacksDeadline(options) ? `a declared call ${NEEDS_DEADLINE}` : undefined;
   if (isPositive(own(options, 'cache'))) return 'events cannot be cached; remove "serves", or set "cache" to "0s"';
   return undefined;
+}
+
+/** The options that commands cannot have, with the test for a value that is in effect, and the reason. */
+const NOT_FOR_COMMANDS: readonly [name: string, applies: (value: unknown) => boolean, reason: string][] = [
+  ['retry', (value) => value !== false, 'a command is never repeated'],
+  ['failoverAfter', isPositive, 'a command is never repeated'],
+  ['sendHandler', (value) => value === 'all', 'a command goes to one provider'],
+  ['cache', isPositive, 'a command never gets the answer to another one'],
+  ['keep', (value) => value !== 'none', 'a command has no late subscribers'],
+  ['record', () => true, 'commands cannot be recorded, so publish from the handler'],
+  ['push', (value) => value === true, 'a command needs a provider'],
+  ['source', () => true, 'a source repeats its requests'],
+  ['upstream', (value) => value !== 'each', 'each node sends commands to its own providers'],
+];
+
+function checkCommands(document: JsonDocument, at: Path, service: Dictionary, options: Dictionary): void {
+  for (const [name, applies, reason] of NOT_FOR_COMMANDS) {
+    const value = own(service, name);
+    if (value !== undefined && applies(value)) document.report([...at, name], `${reason}; remove "${name}"`);
+  }
+  if (asList(own(options, 'providers')).some(isRelay))
+    document.report(
+      [...at, 'serves'],
+      'relays do not forward commands; remove the dispatchers from "providers", or let callers connect to them',
+    );
+  if (lacksDeadline(options)) document.report([...at, 'serves'], `a command ${NEEDS_DEADLINE}`);
 }
 
 export function checkServes(document: JsonDocument, at: Path, service: Dictionary, defaults: Dictionary): void {
   const options = { ...defaults, ...service };
   const serves = own(service, 'serves');
+  if (serves === 'commands') {
+    checkCommands(document, at, service, options);
+    return;
+  }
+  if (own(service, 'maxWait') !== undefined)
+    document.report([...at, 'maxWait'], 'this option applies only to commands; remove it, or set "serves": "commands"');
   const conflict = conflictOf(options, serves === 'calls' ? serves : 'events');
   const isRelayed = hasOnlyRelays(own(options, 'providers'));
   if (serves !== 'calls' && own(service, 'concurrency') !== undefined) {

@@ -145,7 +145,8 @@ export class ClientAdmission implements Admission {
       throw new TrunklineError('RETURN_HANDLER_NOT_ALLOWED', `return must be one of ${returnHandlers.join(', ')}`);
     }
     // Such a handler could skip the last response, and the call would return an earlier one.
-    const isBypassed = fields.call === true && ADAPTED in service.returnHandler(requested)!;
+    const isBypassed =
+      fields.command === true || (fields.call === true && ADAPTED in service.returnHandler(requested)!);
     const returnHandler = isBypassed ? BROADCAST : requested;
     if (returnHandler === BROADCAST && fields.filter === '' && role.filterFor('subscribe', code, fields.key) === '')
       return PLAIN;

@@ -46,6 +46,7 @@ export class OfferMessages {
       this.refuseOffer(peer);
       return;
     }
+    if (!isDynamic) this.registry.staticOffers.add(provider, codes, ranges);
     if (peer.provider === undefined) {
       peer.provider = provider;
       this.onUp(provider, peer.session);
@@ -76,6 +77,7 @@ export class OfferMessages {
       if (provider === undefined) return;
       const { codes, ranges } = allowedOffer(peer, offer);
       this.registry.offers.remove(provider, codes, ranges);
+      this.registry.staticOffers.remove(provider, codes, ranges);
       this.registry.withdrawn(provider, codes, ranges);
     });
   }

@@ -9,11 +9,12 @@ import {
   readU53,
   Type,
 } from '@trunkline/proto';
-import { StaleKind } from '@trunkline/proto/internal/header-values';
+import { StaleKind, UpstreamRefusal } from '@trunkline/proto/internal/header-values';
 import type { Core } from '../core/core.js';
 import { CreditHold, type CreditTaker } from '../peers/outbox/credit-hold.js';
 import type { Peer } from '../peers/peer.js';
 import { isSuccess, type Upstream } from '../providers/upstream.js';
+import { unknownOutcome } from '../streams/commands/command.js';
 import { keysMarked, responsesLost } from '../streams/retained/completeness.js';
 import { ensureSource, reportSource } from '../streams/status/source-health.js';
 import { forwardLiveReport } from '../streams/status/stream-status.js';
@@ -173,7 +174,8 @@ export class ProviderMessages {
     if (upstream === undefined) return;
     upstream.answerReceived(peer.session.lastReceived);
     const stream = streamOf(upstream);
-    responsesLost(stream, upstream, () => ensureSource(stream).gap(peer.session.lastReceived));
+    if (stream.command !== undefined) stream.command.responsesLost();
+    else responsesLost(stream, upstream, () => ensureSource(stream).gap(peer.session.lastReceived));
   }
 
   /** Handles LOAD, which follows the provider's answer to the request (PROTOCOL.md §31). */
@@ -206,7 +208,10 @@ export class ProviderMessages {
     const fields = upstream && peer.session.decode(payload.refused, batch, at);
     if (upstream === undefined || fields === undefined) return;
     if (fields.code === 'NOT_PROVIDED') {
-      upstream.notProvided();
+      const { command } = streamOf(upstream);
+      if (command === undefined) upstream.notProvided();
+      else if (readU53(batch, at + OFFSET.sequence) === UpstreamRefusal.NOT_STARTED) command.returned();
+      else streamOf(upstream).end(unknownOutcome(`its provider has reported: ${fields.message}`));
       return;
     }
     const { message, retryable } = fields;

@@ -182,6 +182,7 @@ export class ProviderSessions {
 
   down(provider: Provider, cause: 'left' | 'lost'): void {
     this.registry.offers.forget(provider);
+    this.registry.staticOffers.forget(provider);
     provider.stop?.close();
     provider.session = undefined;
     provider.updateSources([]);

@@ -3,6 +3,7 @@ import type { Revocation } from '../access/audit.js';
 import type { PrincipalHolder } from '../access/live-principals.js';
 import type { AccessRole } from '../access/role.js';
 import type { Peer } from '../peers/peer.js';
+import { unknownOutcome } from '../streams/commands/command.js';
 import { revoke } from '../streams/delivery/announcements.js';
 import { groupOf } from '../streams/delivery/lane.js';
 import { StreamMember } from '../streams/delivery/member.js';
@@ -35,7 +36,7 @@ export class SessionAccess implements PrincipalHolder {
       const { code, message } = role.allowsStream(member.code, member.params)
         ? peer.forbiddenGroup('subscribe', member.code, member.lane.options.group)
         : peer.forbidden('subscribe', member.code);
-      revoke(member, { code, message });
+      revoke(member, member.lane.stream.command === undefined ? { code, message } : unknownOutcome(message));
     });
   }
 }

@@ -3,9 +3,13 @@ import { RelayCancel, StreamUse } from '@trunkline/proto/internal/header-values'
 import { NODE } from '../access/access.js';
 import type { Core } from '../core/core.js';
 import type { FormerPeers } from '../peers/former-peers.js';
-import type { Peer } from '../peers/peer.js';
+import type { Peer, Refusal } from '../peers/peer.js';
 import { noteCall } from '../streams/answers/calls.js';
 import { callerLeaves, callOutlasted, confirmCallers } from '../streams/answers/detaching.js';
+import { type Attempt, Command } from '../streams/commands/command.js';
+import { checkKind } from '../streams/commands/commands.js';
+import { KeyedCall, keyedCallId } from '../streams/commands/keyed-call.js';
+import { replayOutcome } from '../streams/commands/replay.js';
 import { groupOf, type Lane, type LaneOptions } from '../streams/delivery/lane.js';
 import { StreamMember } from '../streams/delivery/member.js';
 import { noteMirror } from '../streams/delivery/new-keys.js';
@@ -31,6 +35,25 @@ import { UserLimits } from './user-limits.js';
 const MAX_EPOCH = 64;
 /** Maximum length of a group name, in characters. */
 const MAX_NAME = 256;
+
+interface IncomingRequest {
+  readonly peer: Peer;
+  readonly code: number;
+  readonly fields: payload.KeyedRequest;
+  readonly admission: Admission;
+  /** Set if the request is a command. */
+  readonly attempt: Attempt | undefined;
+}
+
+/** Returns the fields of a REQUEST if it is a well-formed command. */
+export function commandIn(batch: Uint8Array, at: number): payload.Request | undefined {
+  try {
+    const fields = payload.readPayload(payload.request, batch, at);
+    return fields.command ? fields : undefined;
+  } catch {
+    return undefined;
+  }
+}
 
 /** Handles REQUEST and CANCEL from subscribers. */
 export class Subscriptions {
@@ -59,16 +82,31 @@ export class Subscriptions {
     if (fields === undefined) return;
     this.core.counters.requests++;
     const code = readU32(batch, at + OFFSET.code);
+    const { commands } = this.registry;
+    const attempt = fields.command ? commands.arrived(peer, code, fields) : undefined;
+    if (fields.command && attempt === undefined) return;
     try {
-      this.subscribe(peer, code, fields, admission);
+      this.subscribe({ peer, code, fields, admission, attempt });
     } catch (error) {
       if (!(error instanceof TrunklineError)) throw error;
       const { message, retryable, position } = error;
+      const cause = { code: error.code, message, retryable, position };
+      const refusal = attempt === undefined ? cause : commands.refusalOf(attempt, cause);
       const service = this.registry.service(code);
       if (service !== undefined) service.totals.refused++;
-      if (peer.principal !== NODE) service?.totals.outcomes.fail(this.core.roughNow(), error.code);
-      peer.refuse(code, fields.request, { code: error.code, message, retryable, position });
+      if (peer.principal !== NODE) service?.totals.outcomes.fail(this.core.roughNow(), refusal.code);
+      peer.refuse(code, fields.request, refusal);
     }
+  }
+
+  /** Refuses a REQUEST without looking at its service. */
+  refuse(peer: Peer, batch: Uint8Array, at: number, refusal: Refusal, by?: 'rateLimit'): void {
+    const { commands } = this.registry;
+    const code = readU32(batch, at + OFFSET.code);
+    const fields = commandIn(batch, at);
+    const attempt = fields && commands.arrived(peer, code, fields);
+    if (fields === undefined) peer.refuse(code, payload.requestId(batch, at), refusal, by);
+    else if (attempt !== undefined) peer.refuse(code, attempt.request, commands.refusalOf(attempt, refusal), by);
   }
 
   /** Lets a relay take a request to another upstream dispatcher, because this one is stopping. */
@@ -132,7 +170,8 @@ export class Subscriptions {
     member.lane.stream.ensureLinger().setIdle(member, readU53(batch, at + OFFSET.sequence) !== StreamUse.IN_USE);
   }
 
-  private subscribe(peer: Peer, code: number, fields: payload.KeyedRequest, admission: Admission): void {
+  private subscribe(incoming: IncomingRequest): void {
+    const { peer, code, fields, admission, attempt } = incoming;
     const { request, start } = fields;
     if (request === 0) throw new TrunklineError('REQUEST_INVALID', 'the request ID must not be 0');
     if (start.epoch.length > MAX_EPOCH) throw new TrunklineError('REQUEST_INVALID', 'the epoch is too long');
@@ -156,25 +195,78 @@ export class Subscriptions {
         `${code} is a live service: read it with subscribe() or trunkline sub`,
       );
     }
+    checkKind(peer, service, attempt !== undefined);
     fields.key = admission.streamParams(service, fields);
-    this.enter(peer, service, code, fields, admission);
-  }
-
-  private enter(peer: Peer, service: Service, code: number, fields: payload.KeyedRequest, admission: Admission): void {
-    const { request, start } = fields;
     const overflow = admission.admit(peer, service, code, fields);
     const options = admission.laneOptions(peer, service, fields, code);
-    if (peer.principal.role.hasLimits) this.limitUser(peer, service, code, fields, options);
+    if (peer.principal.role.hasLimits) this.limitUser(incoming, service, options);
+    if (attempt === undefined) this.enterStream(incoming, service, overflow, options);
+    else this.enterCommand(incoming, service, overflow, options);
+  }
+
+  private enterStream(incoming: IncomingRequest, service: Service, overflow: Overflow, options: LaneOptions): void {
+    const { peer, code, fields } = incoming;
+    const id = fields.execution && keyedCallId(peer, service, code, fields);
+    const outcome = id && fields.origin ? this.registry.commands.outcomes.find(id) : undefined;
+    if (outcome?.params === fields.key) {
+      replayOutcome(this.enterReplay(incoming, service, overflow, options), outcome);
+      return;
+    }
     const stream = this.stream(peer, service, code, fields);
+    const waits = stream.status === 'pending';
+    countRequest(stream, service);
+    const member = this.enter(incoming, stream, overflow, options);
+    if (id) {
+      stream.keyedCall ??= new KeyedCall();
+      stream.keyedCall.add(id);
+    }
+    if (stream.members === 1 && !stream.served) stream.assign();
+    this.reply(member, fields, waits);
+  }
+
+  private enterCommand(incoming: IncomingRequest, service: Service, overflow: Overflow, options: LaneOptions): void {
+    const { peer, code, fields } = incoming;
+    const attempt = incoming.attempt!;
+    const { commands } = this.registry;
+    if (!this.core.lines.makeRoom()) throw tooManyStreams(service);
+    const known = commands.admit(service, attempt, fields.key);
+    if (known === undefined) {
+      const stream = this.open(peer, service, code, fields);
+      service.totals.opened++;
+      this.enter(incoming, stream, overflow, options);
+      commands.begin(stream, attempt);
+    } else if (known instanceof Command) {
+      service.totals.shared++;
+      this.reply(this.enter(incoming, known.stream, overflow, options), fields, known.stream.status === 'pending');
+    } else {
+      replayOutcome(this.enterReplay(incoming, service, overflow, options), known);
+    }
+  }
+
+  /** Opens a stream for a kept outcome. It closes at once, so `maxStreams` does not apply. */
+  private enterReplay(incoming: IncomingRequest, service: Service, overflow: Overflow, options: LaneOptions): Stream {
+    if (!this.core.lines.makeRoom()) throw tooManyStreams(service);
+    const stream = this.registry.openDetached(service, incoming.code, incoming.fields.key);
+    service.totals.shared++;
+    this.enter(incoming, stream, overflow, options);
+    return stream;
+  }
+
+  /** Adds a request to a stream's subscribers. */
+  private enter(
+    { peer, fields, admission }: IncomingRequest,
+    stream: Stream,
+    overflow: Overflow,
+    options: LaneOptions,
+  ): StreamMember {
+    const { request, start } = fields;
     const other = stream.findLane(options)?.find(peer);
     const variant = other === undefined ? '' : this.variantBeside(other, overflow, request);
     if (fields.removals) stream.askForRemovals();
     noteResumption(stream, peer, start);
-    countRequest(stream, service);
     const lane = this.lane(stream, variant === '' ? options : { ...options, variant });
     if (options.filter !== undefined && (fields.call || peer.isDownstream)) stream.specialLanes!.tracksResult = true;
-    const waits = stream.status === 'pending';
-    const pending = waits ? copyStart(start) : undefined;
+    const pending = stream.status === 'pending' ? copyStart(start) : undefined;
     let member = lane.find(peer);
     if (member === undefined) {
       member = new (memberClass(lane, admission.Member))(peer, lane, overflow, request, pending);
@@ -189,20 +281,23 @@ export class Subscriptions {
     if (peer.principal !== NODE) member.track(request, firstStage(peer, fields));
     noteCall(peer, fields);
     noteMirror(member, fields);
-    if (stream.members === 1 && !stream.served) stream.assign();
+    return member;
+  }
+
+  /** @param waits Whether the stream was pending when the request joined it. */
+  private reply(member: StreamMember, { request, start }: payload.Request, waits: boolean): void {
+    const { stream } = member.lane;
     if (!waits) stream.answer(member, request, start);
     else this.registry.notices.join(stream, member, request);
   }
 
-  private limitUser(
-    peer: Peer,
-    service: Service,
-    code: number,
-    fields: payload.KeyedRequest,
-    options: LaneOptions,
-  ): void {
+  private limitUser({ peer, code, fields, attempt }: IncomingRequest, service: Service, options: LaneOptions): void {
     const group = groupOf(options, service.returnHandler(options.returnHandler)?.snapshots === false);
-    const find = () => this.registry.find(code, fields.key, executionOf(service, fields));
+    const { registry } = this;
+    const find = () =>
+      attempt === undefined
+        ? registry.find(code, fields.key, executionOf(service, fields))
+        : registry.commands.streamOf(attempt);
     this.userLimits.admitSubscription(peer, { code, params: fields.key, group }, find);
   }
 
@@ -274,14 +369,18 @@ export class Subscriptions {
     const existing = this.registry.find(code, params, execution);
     if (hasLine && existing !== undefined) return existing;
     checkMemoryFor(service);
-    if (hasLine && (service.streams < service.definition.limits.maxStreams || this.reclaimStream(peer, service))) {
-      const stream = this.registry.open(service, code, params, execution);
-      if (fields.traceparent !== undefined) stream.trace = validTrace(fields.traceparent, fields.tracestate);
-      return stream;
-    }
-    throw new TrunklineError('LIMIT_EXCEEDED', `service ${service.definition.name} has too many streams`, {
-      retryable: true,
-    });
+    if (!hasLine) throw tooManyStreams(service);
+    return this.open(peer, service, code, fields);
+  }
+
+  private open(peer: Peer, service: Service, code: number, fields: payload.KeyedRequest): Stream {
+    if (service.streams >= service.definition.limits.maxStreams && !this.reclaimStream(peer, service))
+      throw tooManyStreams(service);
+    const stream = fields.command
+      ? this.registry.openDetached(service, code, fields.key)
+      : this.registry.open(service, code, fields.key, executionOf(service, fields));
+    if (fields.traceparent !== undefined) stream.trace = validTrace(fields.traceparent, fields.tracestate);
+    return stream;
   }
 
   // The next two methods free what departed clients hold until a limit is no longer reached. They are separate methods
@@ -307,6 +406,9 @@ export class Subscriptions {
     }
   }
 }
+
+const tooManyStreams = ({ definition }: Service): TrunklineError =>
+  new TrunklineError('LIMIT_EXCEEDED', `service ${definition.name} has too many streams`, { retryable: true });
 
 /**
  * Returns the key that gives a call its own stream. A service with `cache` declares that equal requests have equal answers.

@@ -1,6 +1,7 @@
 import { Fifo, Timer, type TimerOwner } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 import { OverloadQueue, type QueueTraits } from '../core/overload-queue.js';
+import { declaresRuns } from '../table/service.js';
 import { NOT_PENDING, type Upstream, type UpstreamOwner } from './upstream.js';
 
 /** Minimum number of cancelled requests that triggers their removal from the send queue. */
@@ -107,8 +108,8 @@ export class Pacer {
   /** Applies the current options of a share's service, also to its running and queued requests. */
   configure(share: ServiceShare): void {
     if (share.service.definition.order === 'arrival') share.waiting.endOverload();
-    const { concurrency, serves } = share.service.definition;
-    const servesCalls = serves === 'calls';
+    const { concurrency } = share.service.definition;
+    const servesCalls = declaresRuns(share.service.definition);
     if (this.unlimited || (concurrency === share.concurrency && servesCalls === share.servesCalls)) return;
     this.addTotals(share, -1);
     share.concurrency = concurrency;

@@ -13,7 +13,7 @@ import { StaleKind, UpstreamCancel, UpstreamRequest } from '@trunkline/proto/int
 import { exponentialDelay } from '../core/backoff.js';
 import type { Core } from '../core/core.js';
 import type { ProbeListener } from '../handlers/handlers.js';
-import type { ServiceDefinition } from '../table/service.js';
+import { declaresRuns, type ServiceDefinition } from '../table/service.js';
 import type { ServiceShare } from './pacer.js';
 import type { Provider } from './provider.js';
 
@@ -38,6 +38,13 @@ export interface Ending {
 export const isSuccess = ({ code, exit = 0 }: Pick<Ending, 'code' | 'exit'>): boolean =>
   code === 'COMPLETED' || (code === 'EXITED' && exit === 0);
 
+/** A command as seen by its upstream subscription. */
+export interface UpstreamCommand {
+  readonly key: string;
+  /** Returns true only once. The command then counts as started. */
+  start(): boolean;
+}
+
 /** A stream as seen by its upstream subscriptions: it supplies the request and receives the responses. */
 export interface UpstreamOwner {
   readonly core: Core;
@@ -46,6 +53,7 @@ export interface UpstreamOwner {
   /** The stream's params, with one character per byte. */
   readonly params: string;
   readonly execution: string;
+  readonly command: UpstreamCommand | undefined;
   readonly trace: payload.Trace | undefined;
   readonly isTable: boolean;
   readonly isDetached: boolean;
@@ -124,6 +132,10 @@ function relayOverhead({ execution }: UpstreamOwner): number {
   return RELAY_OVERHEAD + Math.max(0, new TextEncoder().encode(execution).length - SHORT_EXECUTION);
 }
 
+/** A code unit of a command's key takes up to three bytes, and so does the start of its field. */
+const providerOverhead = ({ command }: UpstreamOwner): number =>
+  PARAMS_OVERHEAD + (command === undefined ? 0 : 3 * (command.key.length + 1));
+
 /** Returns the exponential backoff from `resendAfter` to `resendCap`, plus up to 20% jitter, in ms. */
 export function requestBackoff({ core, service }: UpstreamOwner, attempts: number): number {
   const { resendAfter, resendCap } = service.definition;
@@ -197,9 +209,9 @@ export class Upstream extends Timer {
     return this.state === 'requested' || this.state === 'live' || this.state === 'stale';
   }
 
-  /** Whether a handler is running a call of a service with `"serves": "calls"`. Its deadline then ends it at the latest. */
+  /** Whether a handler is running a declared call or a command. Its deadline then ends it at the latest. */
   get isDeclaredRun(): boolean {
-    return this.stream.service.definition.serves === 'calls' && this.isAtHandler && this.deadlineTimer?.active === true;
+    return declaresRuns(this.stream.service.definition) && this.isAtHandler && this.deadlineTimer?.active === true;
   }
 
   private get core(): Core {
@@ -292,7 +304,7 @@ export class Upstream extends Timer {
       this.core.context.timers.start(this, 0);
       return;
     }
-    if (this.sent) this.core.counters.resends++;
+    if (this.sent && this.stream.command === undefined) this.core.counters.resends++;
     this.lastActivity = Math.ceil(this.core.now());
     this.send(Type.REQUEST);
     this.stream.service.demand?.requested(this);
@@ -304,7 +316,7 @@ export class Upstream extends Timer {
   /** The reason why the request cannot be sent to the provider, or undefined if it can be sent. */
   private get obstacle(): Ending | undefined {
     const { label, relay, session } = this.provider;
-    const overhead = relay === undefined ? PARAMS_OVERHEAD : relayOverhead(this.stream);
+    const overhead = relay === undefined ? providerOverhead(this.stream) : relayOverhead(this.stream);
     if (HEADER_BYTES + overhead + this.stream.params.length > (session?.peerMaxMessage ?? 0)) {
       return { code: 'MESSAGE_TOO_LARGE', message: `the request exceeds the maximum message size of ${label}` };
     }
@@ -313,6 +325,7 @@ export class Upstream extends Timer {
 
   /** Sends a PROBE. A provider that has lost the subscription recreates it from the PROBE (protocol rule 5). */
   probe(): void {
+    if (this.stream.command !== undefined) return;
     this.attempts++;
     this.core.counters.probes++;
     this.provider.probes++;
@@ -334,9 +347,12 @@ export class Upstream extends Timer {
       return;
     }
     const { session } = this.provider;
+    const { command } = stream;
+    // Any REQUEST or PROBE can start a handler, so this is what keeps a command from running twice.
+    if (command !== undefined && (session?.state !== 'open' || !command.start())) return;
     const sequence = stream.isTable && session?.peerHas('load') ? UpstreamRequest.TABLE : UpstreamRequest.PLAIN;
     const { trace } = stream;
-    const written = payload.writeUpstream(stream.params);
+    const written = payload.writeUpstream(stream.params, command?.key);
     session?.sendWritten(
       { type, code: stream.code, line: stream.line, generation, sequence },
       trace === undefined ? written : payload.writeTracedUpstream(written, trace, session.peerMaxMessage),

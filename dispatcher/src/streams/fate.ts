@@ -16,10 +16,14 @@ export interface Adoption {
   readonly mustFetch: boolean;
 }
 
-/** A stream ends if it `missesPosts`: a changed schema may give other params to the posts that were meant for it. */
-type Fate = Adoption | 'missesPosts';
+/**
+ * A stream ends if it `missesPosts`: a changed schema may give other params to the posts that were meant for it. A
+ * command ends if its service is now of an `otherKind`.
+ */
+type Fate = Adoption | 'missesPosts' | 'otherKind';
 
 export function fateOf(stream: Stream, before: ServiceDefinition | undefined, next: ServiceDefinition): Fate {
+  if (stream.command !== undefined && next.serves !== 'commands') return 'otherKind';
   return missesPosts(stream, before, next) ? 'missesPosts' : adoptionOf(stream, next);
 }
 

@@ -202,6 +202,9 @@ export const serviceOptions = {
     .convert(unlessZero),
 };
 
+/** Default of the option `maxWait`, in ms. */
+export const MAX_WAIT = 5000;
+
 /** Options that a live service cannot inherit from `defaults`. */
 export const ownServiceOptions = {
   params: plain<object>(
@@ -216,13 +219,16 @@ export const ownServiceOptions = {
     'Whether backends [post the responses over HTTP](push.md), in place of a provider. The defaults of `keep` and `linger` are then `{"ring": 1000}` and `"1m"`.',
   ).having({ defaultText: '`false`' }),
   serves: choice(
-    ['calls', 'events'],
-    '`"calls"` gives each request [one run](calls.md#one-run-per-request), which continues without callers until it ends or the required `deadline` passes. `"events"` declares that providers [send events](providers.md#events), so that each restart or failover of a handler is reported as a gap.',
+    ['calls', 'events', 'commands'],
+    '`"calls"` gives each request [one run](calls.md#one-run-per-request), which continues without callers until it ends or the required `deadline` passes. `"events"` declares that providers [send events](providers.md#events), so that each restart or failover of a handler is reported as a gap. `"commands"` declares [writes](commands.md), which Trunkline never starts twice, and also requires `deadline`.',
   ),
+  maxWait: duration(
+    'With `"serves": "commands"`, the time within which a command must [start](commands.md#order-and-overload). Otherwise it fails with a retryable error.',
+  ).having({ defaultText: '`"5s"`' }),
   concurrency: integer(
     1,
     1_000_000,
-    'With `"serves": "calls"`, the maximum number of [running calls](calls.md#limiting-concurrent-calls) per provider and dispatcher. It replaces `requestWindow` for the service.',
+    'With `"serves": "calls"` or `"commands"`, the maximum number of [running calls](calls.md#limiting-concurrent-calls) per provider and dispatcher. It replaces `requestWindow` for the service.',
   ),
   order: choice(
     ['arrival'],

@@ -9,6 +9,8 @@ import type { Provider } from '../providers/provider.js';
 import { ForwardingTable } from '../table/forwarding-table.js';
 import type { ServiceDefinition } from '../table/service.js';
 import { adoptService, dropRetained } from './adopt-service.js';
+import { OTHER_KIND } from './commands/command.js';
+import { Commands } from './commands/commands.js';
 import { fateOf } from './fate.js';
 import type { Placement } from './placement.js';
 import { UnreadStreams } from './pushed.js';
@@ -30,6 +32,12 @@ const OTHER_PARAMS = {
 /** Registry of all services by code, and of all streams by service code and params (protocol rule 1). */
 export class Registry implements ServiceOwner {
   readonly offers = new Offers();
+  /** @internal */
+  readonly staticOffers = new Offers();
+  /** @internal */
+  readonly commands: Commands;
+  /** @internal Whether any service serves commands. */
+  hasCommands = false;
   /** Called after a stream has closed. */
   onStreamClosed: (stream: Stream) => void = () => {};
   /** Receives the responses of recorded services. Assigned by `Recorder`. */
@@ -56,6 +64,7 @@ export class Registry implements ServiceOwner {
     private readonly provider: (address: string) => Provider,
   ) {
     this.notices = new Notices(core);
+    this.commands = new Commands(core);
     this.unread = new UnreadStreams(core);
     this.table = new ForwardingTable(definitions);
     for (const definition of definitions) this.services.set(nameOf(definition), this.create(definition));
@@ -63,6 +72,7 @@ export class Registry implements ServiceOwner {
   }
 
   private indexServices(definitions: readonly ServiceDefinition[]): void {
+    this.hasCommands = definitions.some(({ serves }) => serves === 'commands');
     this.byDefinition = new Map(definitions.map((definition) => [definition, this.services.get(nameOf(definition))!]));
   }
 
@@ -105,17 +115,30 @@ export class Registry implements ServiceOwner {
   open(service: Service, code: number, params: string, execution = ''): Stream {
     const stream = new Stream(service, code, params);
     if (execution !== '') stream.execution = execution;
+    this.add(stream);
+    if (this.parallel.size > 0) this.parallel.get(requestOf(stream))?.add(stream);
+    return stream;
+  }
+
+  /** @internal Creates a stream that `find` does not return, for a command or a kept outcome. They stay in order of arrival. */
+  openDetached(service: Service, code: number, params: string): Stream {
+    const stream = new Stream(service, code, params);
+    stream.isDetached = true;
+    this.add(stream);
+    return stream;
+  }
+
+  private add(stream: Stream): void {
+    const { service, code, params } = stream;
     let byParams = this.streams.get(code);
     if (byParams === undefined) {
       byParams = new TextMap();
       this.streams.set(code, byParams);
     }
-    byParams.set(sharedKey(params, execution), stream);
+    byParams.set(keyOf(stream), stream);
     service.streams++;
     this.core.memory.paramsBytes += params.length;
     service.totals.enter(stream);
-    if (this.parallel.size > 0) this.parallel.get(requestOf(stream))?.add(stream);
-    return stream;
   }
 
   /** @internal */
@@ -144,7 +167,8 @@ export class Registry implements ServiceOwner {
     const key = keyOf(stream);
     if (byParams?.get(key) !== stream) return;
     byParams.delete(key);
-    if (stream.isDetached) this.detached.delete(stream);
+    if (stream.command !== undefined) this.commands.closed(stream.command);
+    else if (stream.isDetached) this.detached.delete(stream);
     if (byParams.size === 0) this.streams.delete(stream.code);
     stream.service.streams--;
     this.core.memory.paramsBytes -= stream.params.length;
@@ -162,6 +186,7 @@ export class Registry implements ServiceOwner {
     this.notices.close();
     for (const stream of [...this.allStreams()]) stream.close();
     for (const service of this.services.values()) service.close();
+    this.commands.outcomes.close();
   }
 
   get streamCount(): number {
@@ -213,6 +238,12 @@ export class Registry implements ServiceOwner {
     this.core.bulkTasks.each(this.streamsIn(codes, ranges), (stream) => {
       const upstream = stream.upstreamOf(provider);
       if (upstream === undefined) return;
+      if (stream.command !== undefined) {
+        // For a command that has been sent, only the provider knows whether it has started.
+        if (stream.command.isWaiting && !stream.service.candidates(stream.code).includes(provider))
+          upstream.lose('provider withdrew');
+        return;
+      }
       // After a withdrawal, a static provider keeps its streams, because it may offer the service code again. A dynamic
       // provider keeps a stream only if one of its remaining offers covers the code.
       if (!stream.service.serves(stream.code, provider)) upstream.lose('provider withdrew');
@@ -251,7 +282,7 @@ export class Registry implements ServiceOwner {
 
   /** Replaces the forwarding table. Streams of unchanged services are not affected. Returns the removed codes. */
   replace(definitions: readonly ServiceDefinition[], handlers: Handlers): string[] {
-    const previous = this.table;
+    const { table: previous, hasCommands: hadCommands } = this;
     this.table = new ForwardingTable(definitions);
     this.handlers = handlers;
     const wanted = new Map(definitions.map((definition) => [nameOf(definition), definition]));
@@ -269,7 +300,7 @@ export class Registry implements ServiceOwner {
     this.indexServices(definitions);
     // A range must not keep the answers of a code that has its own entry now, because that entry may be removed again.
     for (const service of this.services.values()) service.answers?.keepCodes((code) => this.service(code) === service);
-    this.core.bulkTasks.each(this.allStreams(), (stream) => {
+    const adopt = (stream: Stream) => {
       const service = this.service(stream.code);
       if (service === undefined) {
         // Another cluster node may still have the service.
@@ -281,8 +312,12 @@ export class Registry implements ServiceOwner {
       const fate = fateOf(stream, before, service.definition);
       if (!sameValue(before?.params, service.definition.params)) stream.hasOlderParams = true;
       if (fate === 'missesPosts') stream.end(OTHER_PARAMS);
+      else if (fate === 'otherKind') stream.end(OTHER_KIND);
       else adoptService(stream, service, fate, rehandled);
-    });
+    };
+    // Ending a command frees its place for the next one, which would start only to be ended too.
+    if (hadCommands) this.core.bulkTasks.each(this.commands.waiting(), adopt);
+    this.core.bulkTasks.each(this.allStreams(), adopt);
     return removed;
   }
 }

@@ -49,6 +49,15 @@ const OUTCOMES = {
       `${counted(count, 'stream keeps', 'streams keep')} params that the new schema would complete or reject, and will end with PARAMS_INVALID if the source needs other ones`,
   ],
   pushed: ['ended', (count) => `${counted(count, 'stream ends', 'streams end')}, because the params of posts change`],
+  commands: [
+    'ended',
+    (count) => `${counted(count, 'command ends', 'commands end')}, with OUTCOME_UNKNOWN if already started`,
+  ],
+  notCommands: [
+    'warning',
+    (count) =>
+      `${counted(count, 'stream is', 'streams are')} still open, but the service will refuse all further requests except commands`,
+  ],
   modes: [
     'warning',
     (count) =>
@@ -173,6 +182,8 @@ function outcomeOf(
   const { code, service, upstreams } = stream;
   const fate = fateOf(stream, service.definition, next);
   if (fate === 'missesPosts') return 'pushed';
+  if (fate === 'otherKind' || (stream.command?.isWaiting === false && fate.outdated.length > 0)) return 'commands';
+  if (next.serves === 'commands' && service.definition.serves !== 'commands') return 'notCommands';
   if (stream.isPushed && !next.push) {
     const hasProvider = next.providers !== 'dynamic' || sources.reserved.has(code) || offers.of(code).length > 0;
     return hasProvider ? 'moved' : 'unpushed';

@@ -10,6 +10,7 @@ import { changedFields } from '../table/configuration-diff.js';
 import type { ServiceDefinition } from '../table/service.js';
 import { AnswerCache } from './answers/answer-cache.js';
 import { RelayedRuns } from './answers/numbering.js';
+import type { Commands } from './commands/commands.js';
 import { Leftovers } from './linger.js';
 import type { Placement } from './placement.js';
 import { chooseProviders } from './provider-choice.js';
@@ -29,6 +30,10 @@ export interface ServiceOwner {
   readonly placement: Placement | undefined;
   /** @internal */
   readonly unread: UnreadStreams;
+  /** @internal */
+  readonly commands: Commands;
+  /** @internal The codes for which static providers have a handler. */
+  readonly staticOffers: Offers;
   /** Returns the stream that a new request joins. */
   find(code: number, params: string): Stream | undefined;
   /** Makes equal requests open another stream. */
@@ -174,10 +179,16 @@ export class Service {
 
   /** Returns the providers that take new requests for a service code, in order of preference. */
   candidates(code: number, without: readonly Provider[] = NO_PROVIDERS): readonly Provider[] {
-    const all = this.definition.providers === 'dynamic' ? this.offers.of(code) : this.staticProviders;
+    const all = this.definition.providers === 'dynamic' ? this.offers.of(code) : this.staticProvidersOf(code);
     const [first] = all;
     if (all.length === 1) return first!.takesRequests && !without.includes(first!) ? all : [];
     return all.filter((provider) => provider.takesRequests && !without.includes(provider));
+  }
+
+  /** A command is sent only once, so it waits until a static provider has offered its code. */
+  private staticProvidersOf(code: number): readonly Provider[] {
+    if (this.definition.serves !== 'commands') return this.staticProviders;
+    return this.staticProviders.filter((provider) => this.owner.staticOffers.hasOffered(provider, code));
   }
 
   /** Whether an entry accepts the provider for the code, regardless of its connection state. */

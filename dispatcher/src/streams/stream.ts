@@ -5,6 +5,8 @@ import { type Ending, type Missing, Upstream, type UpstreamOwner } from '../prov
 import { AnswerLog } from './answers/answer-log.js';
 import { hasDeclaredRun, isAbandoned, servesCalls } from './answers/call-rules.js';
 import { abandon, closeAbandoned } from './answers/declared-calls.js';
+import { type Command, mayAssign } from './commands/command.js';
+import type { KeyedCall } from './commands/keyed-call.js';
 import { endAll, loadMessage } from './delivery/announcements.js';
 import { BROADCAST, Lane, type LaneOptions, laneKey, type SpecialLane } from './delivery/lane.js';
 import type { StreamMember } from './delivery/member.js';
@@ -43,6 +45,8 @@ class StreamExtras {
   isDetached = false;
   isPushed = false;
   execution = '';
+  command: Command | undefined = undefined;
+  keyedCall: KeyedCall | undefined = undefined;
   trace: payload.Trace | undefined = undefined;
   parallel: ParallelCalls | undefined = undefined;
   /** Whether the service's params schema has changed since the stream's params were completed. */
@@ -211,6 +215,24 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   set execution(execution: string) {
     this.ensureExtras().execution = execution;
+  }
+
+  /** @internal */
+  get command(): Command | undefined {
+    return this.extras?.command;
+  }
+
+  set command(command: Command | undefined) {
+    this.ensureExtras().command = command;
+  }
+
+  /** @internal */
+  get keyedCall(): KeyedCall | undefined {
+    return this.extras?.keyedCall;
+  }
+
+  set keyedCall(keyedCall: KeyedCall | undefined) {
+    this.ensureExtras().keyedCall = keyedCall;
   }
 
   /** @internal The trace context of the request that opened the stream. */
@@ -411,6 +433,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
    * are used only if no other is available. A new stream whose answer is cached completes and closes instead.
    */
   assign(without?: readonly Provider[]): void {
+    const { command } = this;
+    if ((command !== undefined || this.service.definition.serves === 'commands') && !mayAssign(this)) return;
     if (isAbandoned(this)) {
       closeAbandoned(this);
       return;
@@ -425,6 +449,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     else if (this.source?.isBackingOff || this.service.answers?.serve(this)) return;
     for (const provider of remote ?? this.service.choose(this, without)) {
       if (this.upstreamOf(provider) === undefined) this.append(new Upstream(this, provider));
+      if (command !== undefined) break;
     }
     const { unserved, owner } = this.service;
     if (this.upstream === undefined) {
@@ -520,10 +545,11 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /** Receives consecutive responses from a provider, writes their sequence numbers in place, and delivers them. */
   receive(buffer: Uint8Array, start: number, end: number, count: number): void {
-    for (let at = start; at < end; at += readU32(buffer, at)) writeU53(buffer, at + OFFSET.sequence, ++this.sequence);
     const { totals, definition, owner } = this.service;
     totals.received += count;
     totals.receivedBytes += end - start;
+    if (this.extras?.command?.holdsBack(buffer, start, end)) return;
+    for (let at = start; at < end; at += readU32(buffer, at)) writeU53(buffer, at + OFFSET.sequence, ++this.sequence);
     if (definition.record !== undefined && this.status !== 'pending') owner.record(this, buffer, start, end);
     this.deliver(buffer, start, end, count);
   }
@@ -533,6 +559,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     const { history, extras, service } = this;
     extras?.answerLog?.add(buffer, start, end, count, service.definition.limits.maxKept);
     extras?.parallel?.received(this, buffer, start, end);
+    extras?.keyedCall?.received(buffer, start, end);
     const tracksKeys = extras !== undefined && (extras.isAskedForRemovals || extras.special?.tracksKeys === true);
     const replaced: Replaced | undefined = tracksKeys && this.isTable ? [] : undefined;
     const forgotten = history?.add(buffer, start, end, this.core.memory.retained, replaced) ?? 0;
@@ -624,7 +651,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /** Ends the stream and notifies all its subscribers (protocol rules 2 and 10). */
   end(ending: Ending): void {
-    endAll(this, ending);
+    endAll(this, this.command?.ended(ending) ?? ending);
     // Close the stream now. Otherwise it would stay open without subscribers for the `linger` time.
     this.close();
   }

@@ -27,7 +27,9 @@ export interface ServiceDefinition extends Omit<Options, 'providers'> {
   /** Set if the responses are posted over HTTP. `providers` is then empty. */
   readonly push?: true;
   /** What the providers are declared to send. */
-  readonly serves?: 'calls' | 'events';
+  readonly serves?: 'calls' | 'events' | 'commands';
+  /** Time within which a command must start. */
+  readonly maxWait?: number;
   /** Maximum number of declared calls that run at one provider. */
   readonly concurrency?: number;
   /** Set if an overload must not reorder the calls. */
@@ -35,6 +37,9 @@ export interface ServiceDefinition extends Omit<Options, 'providers'> {
   /** The queue or exchange into which responses are recorded, if any. */
   readonly record?: RecordDefinition;
 }
+
+/** Whether each request has one run, which continues without callers. A command is a declared call with further rules. */
+export const declaresRuns = ({ serves }: ServiceDefinition): boolean => serves === 'calls' || serves === 'commands';
 
 /** @internal */
 export interface RecordDefinition {

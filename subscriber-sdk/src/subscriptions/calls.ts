@@ -14,7 +14,15 @@ import {
   TrunklineError,
 } from '@trunkline/proto';
 import { type Message, separate } from '../message.js';
-import { callFields, checkSignal, type RequestFields, type RequestOptions } from '../options.js';
+import {
+  type CommandOptions,
+  callFields,
+  checkSignal,
+  commandFields,
+  type RequestFields,
+  type RequestOptions,
+} from '../options.js';
+import { PendingCommand } from './pending-command.js';
 import { type Accepted, type GapEvent, isSuccess, type SubscriptionInput } from './subscription.js';
 import { JOINED_LATE, type SubscriptionEntry } from './subscription-entry.js';
 import type { SubscriptionTable } from './subscription-table.js';
@@ -54,6 +62,7 @@ class Waiter implements TimerOwner {
 
 /** A request that is in progress, with everybody who waits for it. It needs none of the buffers of a `Subscription`. */
 class Call implements SubscriptionInput {
+  origin: Uint8Array | undefined = undefined;
   private readonly waiters = new Set<Waiter>();
   /** Replaced if the request is sent again. */
   private entry!: SubscriptionEntry;
@@ -79,7 +88,8 @@ class Call implements SubscriptionInput {
     this.state = 'pending';
     this.last = undefined;
     this.doubt = undefined;
-    this.entry = table.add(this.fields);
+    // The outcome of a keyed call is kept under its request ID.
+    this.entry = table.add(this.fields, this.origin && this.entry.request);
     this.entry.makeCall();
     this.entry.attach(this, undefined);
     this.askedIn = table.batch;
@@ -258,10 +268,14 @@ export class Calls {
   /** @throws TrunklineError OPTION_INVALID, PARAMS_INVALID or ABORTED. */
   request(code: number, options: Lenient<RequestOptions>): Promise<Message> {
     const fields = callFields(code, options, this.table.log, this.random);
-    const { timeoutMs = DEFAULT_TIMEOUT, signal } = options;
-    const timeout = integer('timeoutMs', timeoutMs, 1, MAX_DELAY);
-    checkSignal(signal);
-    return this.shared(sharingKey(fields), fields).wait(fields, timeout, signal);
+    const timeout = timeoutOf(options);
+    return this.shared(sharingKey(fields), fields).wait(fields, timeout, options.signal);
+  }
+
+  /** Commands are never merged in the client. @throws TrunklineError OPTION_INVALID, PARAMS_INVALID or ABORTED. */
+  command(code: number, options: Lenient<CommandOptions>): Promise<Message> {
+    const fields = commandFields(code, options, this.random);
+    return new PendingCommand(this, fields, timeoutOf(options)).send(options.signal);
   }
 
   /** Returns the call that a new caller joins, and starts one if necessary. */
@@ -280,6 +294,13 @@ export class Calls {
   stopSharing(call: Call): void {
     if (this.calls.get(call.key) === call) this.calls.delete(call.key);
   }
+}
+
+/** @throws TrunklineError OPTION_INVALID, or ABORTED if the caller has given up already. */
+function timeoutOf({ timeoutMs = DEFAULT_TIMEOUT, signal }: Lenient<RequestOptions>): number {
+  const timeout = integer('timeoutMs', timeoutMs, 1, MAX_DELAY);
+  checkSignal(signal);
+  return timeout;
 }
 
 /** Params have one character per byte, so they cannot contain the separator before the execution key. */

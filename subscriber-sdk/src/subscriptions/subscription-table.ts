@@ -77,8 +77,8 @@ export class SubscriptionTable implements EntryOwner {
   }
 
   /** Registers a subscription. The caller calls `send` once it is ready to handle replies. */
-  add(fields: RequestFields): SubscriptionEntry {
-    const entry = new SubscriptionEntry(this, this.freeRequest(), fields, this.unanswered.add());
+  add(fields: RequestFields, request = this.freeRequest()): SubscriptionEntry {
+    const entry = new SubscriptionEntry(this, request, fields, this.unanswered.add());
     this.entries.set(entry.request, entry);
     return entry;
   }
@@ -110,7 +110,9 @@ export class SubscriptionTable implements EntryOwner {
   send(entry: SubscriptionEntry): void {
     const { session } = this;
     if (session === undefined || entry.over) return;
-    const { request, code, params, terms } = entry;
+    const { request, code, params, input } = entry;
+    const hasKey = entry.terms.execution && input.subscription === undefined;
+    const terms = hasKey && input.origin !== undefined ? { ...entry.terms, origin: input.origin } : entry.terms;
     let written = payload.writeRequest(request, params, terms, entry.start(this.exact));
     if (terms.trace !== undefined) written = payload.writeTracedRequest(written, terms.trace, session.peerMaxMessage);
     const length = HEADER_BYTES + written.length;
@@ -122,13 +124,19 @@ export class SubscriptionTable implements EntryOwner {
         entry,
         new TrunklineError('OPTION_INVALID', 'the dispatcher is too old for tables and the option removals'),
       );
+    } else if (terms.command && !session.peerHas('commands')) {
+      const text = 'the dispatcher is too old for commands: upgrade it to 1.5.0 or later';
+      this.refuseLocally(entry, new TrunklineError('OPTION_INVALID', text));
     } else if (terms.execution && !session.peerHas('callers')) {
       const text = 'the dispatcher is too old for the option execution: upgrade it to 1.2.0 or later';
       if (terms.isKeyGenerated) {
         warnOnce(this.log, 'execution', { code }, `calls with equal params may share a run, because ${text}`);
         session.sendWritten({ type: Type.REQUEST, code }, written);
       } else this.refuseLocally(entry, new TrunklineError('OPTION_INVALID', text));
-    } else session.sendWritten({ type: Type.REQUEST, code }, written);
+    } else {
+      if (hasKey && session.peerHas('commands')) input.origin ??= session.nonce;
+      session.sendWritten({ type: Type.REQUEST, code }, written);
+    }
   }
 
   /** Reports that a call has outlasted a caller, so that the dispatcher lets no later caller join it. */
@@ -151,7 +159,7 @@ export class SubscriptionTable implements EntryOwner {
   private refuseLocally(entry: SubscriptionEntry, error: TrunklineError): void {
     this.remove(entry, false);
     // Refuse in a microtask, so that the caller of `subscribe` can add listeners first.
-    Promise.resolve().then(() => entry.input.refused(error));
+    Promise.resolve().then(() => (entry.terms.command ? entry.input.dropped(error, true) : entry.input.refused(error)));
   }
 
   /** Removes a subscription from the table. If `notify` is true, CANCEL is sent to the dispatcher. */
@@ -221,12 +229,17 @@ export class SubscriptionTable implements EntryOwner {
   }
 
   lost(reason: string): void {
+    const { nonce, firstUnreadCommand = 0 } = this.session ?? {};
     this.stopDelay();
     this.session = undefined;
     this.missing.clear();
     this.lines.clear();
     const entries = [...this.entries.values()];
-    for (const entry of entries) entry.detach();
+    for (const entry of entries) {
+      entry.detach();
+      const isUnread = entry.terms.command && firstUnreadCommand > 0 && entry.request >= firstUnreadCommand;
+      if (isUnread && entry.input.origin === nonce) entry.input.origin = undefined;
+    }
     for (const entry of entries) {
       entry.reportGap();
       if (!entry.over) entry.input.disconnected(reason);
@@ -453,6 +466,11 @@ export class SubscriptionTable implements EntryOwner {
     // Handle a refusal that matches no subscription. If this client issued the request ID, the subscription has since
     // been cancelled, so ignore the refusal. Otherwise, leave the message to a provider that shares the connection.
     if (entry === undefined) return answer.request > 0 && answer.request <= this.lastRequest;
+    if (entry.terms.command && answer.code === 'SHUTTING_DOWN' && answer.retryable) {
+      // The command has not started, so the next session carries it as a new one.
+      entry.input.origin = undefined;
+      return true;
+    }
     this.remove(entry, false);
     const { message, retryable, position } = answer;
     const more = { retryable, position: position === 0 ? undefined : position };

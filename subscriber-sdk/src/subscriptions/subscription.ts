@@ -122,6 +122,8 @@ export interface SubscriptionEvents extends ReadingEvents<SubscriptionState> {
 export interface SubscriptionInput {
   /** Undefined for a call, which never holds on to flow-control credit and so is never reported as slow. */
   readonly subscription?: Subscription;
+  /** For a command or keyed call that has been sent, the nonce of the session that first carried it (PROTOCOL.md §43.2). */
+  origin?: Uint8Array | undefined;
   accepted(answer: Accepted, state: 'live' | 'stale', reason: string): void;
   message(message: Message, sequence: number, generation: number): void;
   /** Called at the end of a snapshot of `count` responses. */

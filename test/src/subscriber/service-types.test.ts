@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Daemon } from '@trunkline/dispatcher';
 import type { ServiceTypes } from '@trunkline/proto';
 import { bind, connect as connectProvider, type Provider, response, type TypedProvider } from '@trunkline/publisher';
-import { type Client, connect, type TypedClient } from '@trunkline/subscriber';
+import { Client, command, connect, type Message, type TypedClient } from '@trunkline/subscriber';
 import { quiet } from '../support/in-process-daemon.js';
 
 interface Services {
@@ -46,6 +46,25 @@ test('without a type argument, the clients have their usual types', async () => 
   provider.provide(1, ({ params }) => params);
   assert.deepEqual((await client.request(1, { params: same })).json(), same);
 });
+
+/** A released subclass may have a member of this name. */
+class Terminal extends Client {
+  command = 'ls';
+}
+
+export async function commandTypes(client: TypedClient<Services>, plain: Client, subclass: Terminal, code: number) {
+  const price: number = (await command(client, 1, { params: { symbol: 'ACME' }, execution: undefined })).json().price;
+  await command(client, 2);
+  // @ts-expect-error unknown code
+  await command(client, 4);
+  // @ts-expect-error missing params
+  await command(client, 1);
+  // @ts-expect-error wrong params
+  await command(client, 1, { params: { symbol: 1 } });
+  await command(subclass, code);
+  const untyped = await command(plain, code, { params: price });
+  return true satisfies Same<typeof untyped, Message>;
+}
 
 export function subscriberTypes(client: TypedClient<Services>): Client {
   const params = { symbol: 'ACME' };

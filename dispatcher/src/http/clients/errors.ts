@@ -1,4 +1,4 @@
-import { type ErrorCode, errorCodes, knownCode, payload, TrunklineError } from '@trunkline/proto';
+import { type ErrorCode, errorCodes, knownCode, OUTCOME_UNKNOWN, payload, TrunklineError } from '@trunkline/proto';
 import { isOversizedParams } from '../../protocol/admission.js';
 import { statusOf } from '../responses.js';
 
@@ -11,6 +11,7 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   CONFIG_INVALID: 500,
   HANDLER_FAILED: 502,
   EXITED: 502,
+  [OUTCOME_UNKNOWN]: 502,
   CLOSED: 503,
   NOT_PROVIDED: 503,
   QUEUE_FULL: 503,
@@ -27,11 +28,17 @@ const INVALID_RESPONSES: readonly ErrorCode[] = ['BODY_INVALID', 'META_INVALID']
 export function clientStatus(error: TrunklineError): number {
   if (isOversizedParams(error)) return 413;
   if (error instanceof SessionError && INVALID_RESPONSES.includes(error.code)) return 502;
-  return statuses[error.code] ?? statusOf(error.code);
+  const status = statuses[error.code] ?? statusOf(error.code);
+  // Clients and proxies retry these, but a handler that passes on the error of a nested call has started.
+  const invitesRetry = status === 429 || status > 502;
+  return error instanceof CommandError && !error.retryable && invitesRetry ? 502 : status;
 }
 
 /** An error that the dispatcher has sent to the session of an HTTP request. */
 export class SessionError extends TrunklineError {}
+
+/** The same for a command. */
+export class CommandError extends SessionError {}
 
 /** Whether the request itself is wrong, as opposed to its credentials, its rate or the state of the dispatcher. */
 export function isInvalidRequest(error: TrunklineError): boolean {

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type Meta, paramsKey, payload, TrunklineError, Type } from '@trunkline/proto';
 import type { Principal } from '../../access/access.js';
@@ -7,6 +7,7 @@ import type { MemoryAccount } from '../../memory/accounts.js';
 import type { Peer } from '../../peers/peer.js';
 import { ClientAdmission, overflowOfPage, unknownService } from '../../protocol/admission.js';
 import { validTrace } from '../../protocol/trace-context.js';
+import { checkKind } from '../../streams/commands/commands.js';
 import { StreamMember } from '../../streams/delivery/member.js';
 import type { Service } from '../../streams/services.js';
 import { HttpAuthentication } from '../authentication.js';
@@ -16,6 +17,7 @@ import { HTTP_LINGER } from '../options.js';
 import { canonicalParams } from '../query.js';
 import { type HttpLimits, HttpResponder, tokenOf } from '../responses.js';
 import { type AnswerCall, AnswerResponses } from './answer-response.js';
+import { CommandAnswer } from './command-answer.js';
 import { cookieToken } from './cookie.js';
 import { DirectCalls, lingerAfterValue } from './direct-calls.js';
 import { CALL_OVER, clientStatus, errorFields, isInvalidRequest, SessionError } from './errors.js';
@@ -326,6 +328,7 @@ export class HttpClients implements StreamServices {
    */
   private checkAdmission({ peer, code, service }: OpenCall, message: Uint8Array): void {
     if (service === undefined) throw unknownService(code);
+    checkKind(peer, service, false);
     const { core } = this.dispatcher;
     const admission = new ClientAdmission(core, { maxSubscriptions: 1 });
     const fields = payload.readPayload(payload.keyedRequest, message, 0);
@@ -380,9 +383,10 @@ export class HttpClients implements StreamServices {
     const from = isValue ? payload.StartFrom.KEPT : payload.StartFrom.LIVE;
     const start = { from, sequence: 0, epoch: NO_EPOCH };
     const filter = options.text('filter').trim();
-    const execution = isValue ? '' : executionOf(call.request);
+    const command = !isValue && service?.definition.serves === 'commands';
+    const execution = isValue ? '' : executionOf(call.request, command);
     const { traceparent, tracestate } = call.request.headers;
-    const fields = { request: 1, params, filter, start, call: true, execution };
+    const fields = { request: 1, params, filter, start, call: true, execution, command };
     const message = requestMessage(session, code, fields, validTrace(traceparent, tracestate));
     // A lingering stream that retains nothing would make the next caller wait for a change.
     if (isValue && service?.definition.keep.mode !== 'none') {
@@ -395,7 +399,7 @@ export class HttpClients implements StreamServices {
           hasOwnFilter: filter !== '',
           waitsForMatch: options.text('timeout') !== '',
         })
-      : new RequestAnswer(session, request);
+      : new (command ? CommandAnswer : RequestAnswer)(session, request);
     try {
       this.answers.send(single, await result);
     } finally {
@@ -467,9 +471,11 @@ export class HttpClients implements StreamServices {
   }
 }
 
-/** Returns the execution key for an Idempotency-Key, which can have any length and may be a quoted string. */
-function executionOf({ headers }: IncomingMessage): string {
+/** Returns the execution key for an Idempotency-Key, which may be a quoted string. That of a call can have any length. */
+function executionOf({ headers }: IncomingMessage, isCommand: boolean): string {
   const key = String(headers['idempotency-key'] ?? '').replace(/^"(.*)"$/, '$1');
+  // An empty header is refused, because its sender relies on a key that it has failed to set.
+  if (isCommand) return headers['idempotency-key'] === undefined ? randomUUID() : key;
   return key && createHash('sha256').update(key).digest('base64url');
 }
 

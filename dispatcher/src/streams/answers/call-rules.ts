@@ -2,6 +2,7 @@
 // have both callers and subscribers, so each decision has its own rule. `call-rules.test.ts` has them in one table.
 import type { Peer } from '../../peers/peer.js';
 import type { Upstream } from '../../providers/upstream.js';
+import { declaresRuns } from '../../table/service.js';
 import type { StreamMember } from '../delivery/member.js';
 import type { Stream } from '../stream.js';
 
@@ -47,7 +48,7 @@ function hasDirectCaller(stream: Stream): boolean {
 
 // ---- What the service declares ----
 
-export const servesCalls = ({ service }: Stream): boolean => service.definition.serves === 'calls';
+export const servesCalls = ({ service }: Stream): boolean => declaresRuns(service.definition);
 
 /** Whether a handler that this dispatcher has called is running the stream's declared call. */
 export const hasDeclaredRun = (stream: Stream): boolean =>
@@ -56,9 +57,9 @@ export const hasDeclaredRun = (stream: Stream): boolean =>
 /** Whether nobody waits for a declared call, here or behind a relay. */
 export const isAbandoned = (stream: Stream): boolean => servesCalls(stream) && stream.linger?.isUnused === true;
 
-/** A handler may ignore its cancellation, so a run that counts toward `concurrency` does not yield at other limits. */
+/** A handler may ignore its cancellation, so neither a command nor a run that counts toward `concurrency` yields at a limit. */
 export const mayYield = (stream: Stream): boolean =>
-  stream.service.definition.concurrency === undefined || !hasDeclaredRun(stream);
+  (stream.service.definition.concurrency === undefined && stream.command === undefined) || !hasDeclaredRun(stream);
 
 // ---- Decisions ----
 
@@ -88,7 +89,7 @@ export const isForwardedAsCall = failsWithoutRetry;
 
 /** Whether an overloaded request queue may serve the stream out of turn. */
 export function mayBeReordered(stream: Stream): boolean {
-  if (stream.service.definition.order === 'arrival') return false;
+  if (stream.command !== undefined || stream.service.definition.order === 'arrival') return false;
   // A detached stream without subscribers is kept for the callers of later calls.
   return !stream.pinned && (stream.members > 0 || stream.isDetached) && hasOnlyCalls(stream);
 }

@@ -23,11 +23,12 @@ export function noteCall(peer: Peer, { request, call, start }: payload.Request):
   peer.calls.set(request, isCaller ? peer.core.roughNow() : Number.POSITIVE_INFINITY);
 }
 
-/** Whether a provider is working on a peer's call, or on its first answer to one of the peer's requests. */
+/** Whether a provider is working on a peer's call, or on its first answer to one of the peer's requests, or a command waits. */
 export function awaitsProvider(peer: Peer): boolean {
   for (const member of peer.requests.values()) {
     if (!(member instanceof StreamMember)) continue;
     const { stream } = member.lane;
+    if (stream.command !== undefined) return true;
     if (stream.messagesIn > 0) continue;
     if (stream.upstreams.some((each) => each.state === 'requested' && each.provider.up && !each.isUnserved))
       return true;

@@ -10,11 +10,17 @@ function mayBeResult(buffer: Uint8Array, at: number): boolean {
   return flags !== Flag.REMOVED || bodyStart(buffer, at) < at + readU32(buffer, at);
 }
 
-/** Returns a copy of the last of consecutive responses that can be a result. */
-export function lastResult(buffer: Uint8Array, start: number, end: number): Uint8Array | undefined {
+/** Returns the last of consecutive responses that can be a result, without copying. */
+export function findResult(buffer: Uint8Array, start: number, end: number): Uint8Array | undefined {
   let last = -1;
   for (let at = start; at < end; at += readU32(buffer, at)) if (mayBeResult(buffer, at)) last = at;
-  return last < 0 ? undefined : new Uint8Array(buffer.subarray(last, last + readU32(buffer, last)));
+  return last < 0 ? undefined : buffer.subarray(last, last + readU32(buffer, last));
+}
+
+/** Like `findResult`, but returns a copy. */
+export function lastResult(buffer: Uint8Array, start: number, end: number): Uint8Array | undefined {
+  const result = findResult(buffer, start, end);
+  return result && new Uint8Array(result);
 }
 
 /** Whether the lane's filter withholds the last response of its stream. */

@@ -60,12 +60,13 @@ export class Outcomes {
     this.lastMinute.at(now).requests++;
   }
 
-  fail(now: number, code: ErrorCode): void {
+  /** @param isOverdue Whether the error means that no handler has answered in time. */
+  fail(now: number, code: ErrorCode, isOverdue = code === 'TIMEOUT'): void {
     this.failed++;
     this.failedByCode[code] = (this.failedByCode[code] ?? 0) + 1;
     this.lastError = code;
     if (code === 'REFUSED') this.streak = undefined;
-    this.addError(now, code === 'HANDLER_FAILED' ? 'thrown' : code === 'TIMEOUT' ? 'overdue' : undefined);
+    this.addError(now, code === 'HANDLER_FAILED' ? 'thrown' : isOverdue ? 'overdue' : undefined);
   }
 
   leaveUnanswered(now: number): void {

@@ -58,8 +58,9 @@ export function requestEnded(request: RequestProgress, stream: Stream, ending: E
     answer(request, stream);
     return;
   }
-  if (ending.code === 'TIMEOUT') stream.service.totals.lackedProvider = false;
-  stream.service.totals.outcomes.fail(stream.core.roughNow(), ending.code);
+  const isOverdue = ending.code === 'TIMEOUT' || stream.command?.hasFinished === false;
+  if (isOverdue) stream.service.totals.lackedProvider = ending.code === 'NOT_PROVIDED';
+  stream.service.totals.outcomes.fail(stream.core.roughNow(), ending.code, isOverdue);
   request.stage = 'counted';
 }
 

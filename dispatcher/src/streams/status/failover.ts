@@ -318,6 +318,11 @@ function mayMove(stream: Stream, { provider }: Upstream): boolean {
 
 /** Moves a stream away from an upstream subscription that is stale or, with `isWaiting`, has no handler or provider. */
 export function failOver(stream: Stream, upstream: Upstream, isWaiting = false): void {
+  if (stream.command !== undefined) {
+    // A command has one provider at a time, and moves only before its start.
+    if (stream.command.isWaiting && responsiveProviders(stream).length > 0) upstream.lose('provider silent');
+    return;
+  }
   // An unresponsive provider may still be running the call.
   if (upstream.isDeclaredRun && !stream.source?.isDown(upstream)) return;
   if (!mayMove(stream, upstream)) return;

@@ -1,6 +1,7 @@
 import { type ErrorCode, Fifo, payload, type Session, Timer, type TimerOwner, Type } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 import type { Missing, Upstream } from '../../providers/upstream.js';
+import { NOT_FORWARDED } from '../commands/command.js';
 import type { StreamMember } from '../delivery/member.js';
 import type { Stream } from '../stream.js';
 
@@ -133,9 +134,10 @@ class NoticeQueue implements TimerOwner {
   }
 }
 
-/** Describes the error with which a standby has answered the request, here or at an upstream dispatcher. */
+/** Says why a provider that may exist does not serve the request: a standby's error, or the wrong node for a command. */
 function rejectionOf(stream: Stream, missing: Missing): string | undefined {
   if (missing !== 'NOT_PROVIDED') return undefined;
+  if (stream.command !== undefined) return stream.service.owner.placement && NOT_FORWARDED;
   if (stream.failover?.rejection !== undefined) return STANDBY + stream.failover.rejection;
   const [upstream] = stream.upstreams;
   const relayed = upstream?.provider.relay?.noticeTextOf(upstream) ?? '';

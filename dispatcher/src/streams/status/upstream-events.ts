@@ -89,6 +89,10 @@ export const upstreamEvents: UpstreamEvents = {
     stream.core.failures.note('provider', ending.code, stream.code);
     if (hasCall(stream)) warnOfMissingResponse(stream);
     upstream.close(true, true);
+    if (stream.command !== undefined) {
+      stream.end(ending);
+      return;
+    }
     if (!hasCall(stream) && waitsElsewhere(upstream, ending)) return;
     // A call may have side effects, so only the option `retry` repeats it.
     end(upstream, ending, false, stream.isTable || isRetried(stream, upstream, ending));
@@ -123,7 +127,7 @@ function end(upstream: Upstream, ending: Ending, isFinal: boolean, wantsRetry: b
     stream.assign();
     return;
   }
-  const retries = wantsRetry && mayRetry(stream, upstream);
+  const retries = wantsRetry && stream.command === undefined && mayRetry(stream, upstream);
   if (isFinal || (!stream.served && !retries)) {
     // A table that has subscribed since the gap must not complete without the lost responses.
     if (stream.completeness?.hasLoss && stream.isTable && stream.isAskedForRemovals) reportUnknownGap(stream);
@@ -131,7 +135,9 @@ function end(upstream: Upstream, ending: Ending, isFinal: boolean, wantsRetry: b
     if (isSuccess(ending)) service.totals.completedAt = stream.core.roughNow();
     service.answers?.complete(stream, ending);
     stream.parallel?.complete(stream, ending);
-    stream.end(ending);
+    stream.keyedCall?.complete(stream, ending);
+    if (stream.command === undefined) stream.end(ending);
+    else stream.command.finish(ending);
     return;
   }
   if (joinsProviders(stream) && !isSuccess(ending)) breakAnswer(stream);

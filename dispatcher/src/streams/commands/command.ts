@@ -1,0 +1,190 @@
+// One command, from its arrival to its outcome (PROTOCOL.md §43).
+import { Flag, OFFSET, OUTCOME_UNKNOWN, Timer, type TimerOwner } from '@trunkline/proto';
+import { type Ending, isSuccess, type UpstreamCommand } from '../../providers/upstream.js';
+import { lastResult } from '../answers/results.js';
+import { MAX_WAIT } from '../options.js';
+import { SHUTDOWN_REASON } from '../status/stream-status.js';
+import type { Stream } from '../stream.js';
+import { MAX_KEPT_ANSWER, type Outcome } from './kept-outcomes.js';
+import type { Receipt } from './receipts.js';
+import { sendResult } from './replay.js';
+
+/** One request for a command, with its resends. */
+export interface Attempt {
+  /** The service code, the user and the key. */
+  readonly id: string;
+  readonly key: string;
+  /** Undefined for an HTTP request, and for a resend whose first session is unknown. */
+  readonly receipt: Receipt | undefined;
+  readonly request: number;
+  readonly isResend: boolean;
+}
+
+/** Whether an attempt may have started a run of which nothing is known here. */
+export const isUnaccounted = ({ isResend, receipt, request }: Attempt): boolean =>
+  isResend && receipt?.accountsFor(request) !== true;
+
+export const unknownOutcome = (cause: string): Ending => ({
+  code: OUTCOME_UNKNOWN,
+  message: `the command may have run: ${cause}`,
+});
+
+/** The SDKs send such a command again in their next session. */
+export const STOPPING: Ending = { code: 'SHUTTING_DOWN', message: SHUTDOWN_REASON, retryable: true };
+
+export const NOT_FORWARDED =
+  'this node has none, and commands are not forwarded to other nodes, so connect a provider to every node';
+
+const TOO_LARGE: Ending = {
+  code: OUTCOME_UNKNOWN,
+  message: `the command has completed, but its answer was not kept, because it exceeds ${MAX_KEPT_ANSWER / 1024} KiB`,
+};
+
+/**
+ * - waiting: no handler has been called.
+ * - started: a provider has been sent the command.
+ * - interrupted: the same, and responses after the last one have been lost.
+ * - answered: its final response has been delivered.
+ * - finished: the handler has ended in another way.
+ */
+type CommandState = 'waiting' | 'started' | 'interrupted' | 'answered' | 'finished';
+
+export class Command implements UpstreamCommand, TimerOwner {
+  private state: CommandState = 'waiting';
+  /** The last response. */
+  private result: Uint8Array | undefined = undefined;
+  private ending: Ending | undefined = undefined;
+  /** Whether one of the callers must not be told that the command has not run. */
+  hasUnaccounted = false;
+  private wait: Timer | undefined = undefined;
+
+  constructor(
+    readonly stream: Stream,
+    /** The attempt that has opened the stream. */
+    readonly attempt: Attempt,
+  ) {}
+
+  get key(): string {
+    return this.attempt.key;
+  }
+
+  get isWaiting(): boolean {
+    return this.state === 'waiting';
+  }
+
+  /** Whether the outcome is that of the handler, as opposed to a timeout or a loss. */
+  get hasFinished(): boolean {
+    return this.state === 'answered' || this.state === 'finished';
+  }
+
+  private get maxWait(): number {
+    return this.stream.service.definition.maxWait ?? MAX_WAIT;
+  }
+
+  /** Chooses a provider, but not before the earlier commands that a bulk task is moving. */
+  begin(): void {
+    const { stream } = this;
+    const { bulkTasks, context } = stream.core;
+    if (bulkTasks.behind) bulkTasks.after(() => stream.assign());
+    else stream.assign();
+    if (!this.isWaiting || stream.isClosed) return;
+    this.wait = new Timer(this);
+    context.timers.start(this.wait, this.maxWait);
+  }
+
+  start(): boolean {
+    if (!this.isWaiting) return false;
+    this.state = 'started';
+    this.stopWaiting();
+    return true;
+  }
+
+  /** Handles the provider's report that it has called no handler. */
+  returned(): void {
+    const { stream } = this;
+    this.state = 'waiting';
+    const message = `the command has not run, because the provider has withdrawn service ${stream.code}`;
+    stream.end({ code: 'NOT_PROVIDED', message, retryable: true });
+  }
+
+  onTimer(): void {
+    this.stream.end(this.overdue(this.maxWait));
+  }
+
+  /** Explains why the command has not started within `waited` ms. */
+  overdue(waited: number): Ending {
+    const { core, service, code, upstreams } = this.stream;
+    if (core.isDraining) return STOPPING;
+    const [upstream] = upstreams;
+    const start = `the command has not started within ${waited} ms, and will not run`;
+    if (upstream === undefined) {
+      const cause = service.owner.placement === undefined ? '' : `: ${NOT_FORWARDED}`;
+      return { code: 'NOT_PROVIDED', message: `${start}: no provider for service ${code}${cause}`, retryable: true };
+    }
+    const cause = upstream.provider.busy ? 'is not responding' : 'is busy with earlier requests';
+    return { code: 'LIMIT_EXCEEDED', message: `${start}: the provider of service ${code} ${cause}`, retryable: true };
+  }
+
+  /**
+   * Notes consecutive responses, and returns true unless they end the command. Callers get only the last response, so
+   * that one who joins or returns late has missed nothing.
+   */
+  holdsBack(buffer: Uint8Array, start: number, end: number): boolean {
+    const result = lastResult(buffer, start, end);
+    if (result === undefined) return true;
+    this.result = result;
+    this.state = (result[OFFSET.flags]! & Flag.FINAL) === 0 ? 'started' : 'answered';
+    return this.state === 'started';
+  }
+
+  responsesLost(): void {
+    if (this.state === 'started') this.state = 'interrupted';
+  }
+
+  /** Ends the command with the provider's ending. A handler may pass on the retryable error of a call that it has made. */
+  finish(ending: Ending): void {
+    const { stream, state } = this;
+    if (state === 'interrupted' && isSuccess(ending)) {
+      stream.end(unknownOutcome('its last response was lost'));
+      return;
+    }
+    if (state === 'started' && isSuccess(ending)) sendResult(stream, this.result);
+    if (state === 'started' || state === 'interrupted') this.state = 'finished';
+    stream.end(ending.retryable ? { ...ending, retryable: false } : ending);
+  }
+
+  /** Returns what the callers are told when the stream ends. */
+  ended(ending: Ending): Ending {
+    const isKnown = this.isWaiting ? !this.hasUnaccounted : this.hasFinished;
+    this.ending = isKnown || ending.code === OUTCOME_UNKNOWN ? ending : unknownOutcome(ending.message);
+    return this.ending;
+  }
+
+  /** Returns the outcome to keep, or undefined if the key is free again. */
+  close(): Outcome | undefined {
+    this.stopWaiting();
+    if (this.isWaiting) return undefined;
+    const { id, receipt, request } = this.attempt;
+    const { params } = this.stream;
+    const { ending = unknownOutcome('it was cancelled') } = this;
+    const result = isSuccess(ending) ? this.result : undefined;
+    const fits = (result?.length ?? 0) <= MAX_KEPT_ANSWER;
+    return { id, params, result: fits ? result : undefined, ending: fits ? ending : TOO_LARGE, receipt, request };
+  }
+
+  private stopWaiting(): void {
+    if (this.wait !== undefined) this.stream.core.context.timers.stop(this.wait);
+  }
+}
+
+/** Whether a provider may be chosen for a command, or for a stream whose service now serves commands. Otherwise it may end. */
+export function mayAssign(stream: Stream): boolean {
+  const { command, service } = stream;
+  if (stream.isClosed || stream.served) return false;
+  if (command === undefined || service.definition.serves !== 'commands') stream.end(OTHER_KIND);
+  else if (!command.isWaiting)
+    stream.end(unknownOutcome('its provider has disconnected or withdrawn before the answer'));
+  return !stream.isClosed;
+}
+
+export const OTHER_KIND: Ending = { code: 'OPTION_INVALID', message: 'a reload has changed "serves" of the service' };

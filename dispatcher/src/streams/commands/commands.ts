@@ -1,0 +1,124 @@
+// Decides whether a request starts a command, joins one, or gets a kept outcome (PROTOCOL.md §43).
+import { OUTCOME_UNKNOWN, payload, TrunklineError } from '@trunkline/proto';
+import type { Core } from '../../core/core.js';
+import { TextMap } from '../../core/text-map.js';
+import type { Peer, Refusal } from '../../peers/peer.js';
+import { parseProviderName } from '../../table/relay-name.js';
+import type { Service } from '../services.js';
+import type { Stream } from '../stream.js';
+import { type Attempt, Command, isUnaccounted, STOPPING, unknownOutcome } from './command.js';
+import { KeptOutcomes, type Outcome } from './kept-outcomes.js';
+import { Receipts, scopeOf } from './receipts.js';
+
+const NO_RELAYS = 'relays do not forward commands, so connect to the dispatcher of its providers';
+
+/** @throws TrunklineError OPTION_INVALID unless the request is a command exactly if the service serves commands. */
+export function checkKind(peer: Peer, { definition: { serves, name, providers } }: Service, isCommand: boolean): void {
+  if (isCommand === (serves === 'commands')) return;
+  const isRelayed = providers !== 'dynamic' && providers.some((provider) => parseProviderName(provider).isRelay);
+  const text = isCommand
+    ? `does not serve commands: ${isRelayed ? NO_RELAYS : 'set "serves": "commands", or use request()'}`
+    : `serves commands: ${peer.isDownstream ? NO_RELAYS : 'use command(), "trunkline command" or an HTTP POST'}`;
+  throw new TrunklineError('OPTION_INVALID', `service ${name} ${text}`);
+}
+
+/** Adds a resend, or another attempt with the same key, to a command or outcome. */
+function share(known: Command | Outcome, attempt: Attempt): Command | Outcome {
+  const { receipt, request } = attempt;
+  const first = known instanceof Command ? known.attempt : known;
+  if (receipt !== undefined && receipt === first.receipt && request === first.request) return known;
+  if (known instanceof Command && isUnaccounted(attempt)) known.hasUnaccounted = true;
+  // Only the first attempt's receipt learns when the outcome is evicted.
+  receipt?.forget(request);
+  return known;
+}
+
+/** The commands of all services. A reload can move a code to another service, and its keys must still be found. */
+export class Commands {
+  readonly receipts: Receipts;
+  readonly outcomes: KeptOutcomes;
+  /** The commands that wait or run. */
+  private readonly open = new TextMap<Command>();
+
+  constructor(private readonly core: Core) {
+    this.receipts = new Receipts(core);
+    this.outcomes = new KeptOutcomes(core);
+  }
+
+  /**
+   * Notes the arrival of a command. Returns undefined if it must be ignored, because its client has left the session, and
+   * may have been told that the command will not run.
+   */
+  arrived(peer: Peer, code: number, { request, origin, execution: key = '' }: payload.Request): Attempt | undefined {
+    const { session } = peer;
+    const scope = scopeOf(peer);
+    const receipt = this.receipts.find(origin ?? session.nonce);
+    if (session.state !== 'open' || receipt?.arrived(peer, scope) === false) return undefined;
+    if (session.firstUnreadCommand > 0) session.firstUnreadCommand = Math.max(session.firstUnreadCommand, request + 1);
+    // Joining makes one flat string, where a concatenation would keep all its parts for as long as the outcome.
+    return { id: [code, scope, key].join(' '), key, receipt, request, isResend: origin !== undefined };
+  }
+
+  streamOf({ id }: Attempt): Stream | undefined {
+    return this.open.get(id)?.stream;
+  }
+
+  private find({ id }: Attempt): Command | Outcome | undefined {
+    return this.open.get(id) ?? this.outcomes.find(id);
+  }
+
+  /**
+   * Returns the command or outcome that has the attempt's key, or undefined if the attempt may start a command.
+   * @throws TrunklineError to refuse the request.
+   */
+  admit(service: Service, attempt: Attempt, params: string): Command | Outcome | undefined {
+    const { key } = attempt;
+    if (key === '' || key.length > payload.MAX_EXECUTION)
+      throw new TrunklineError(
+        'REQUEST_INVALID',
+        `the key of a command must have 1 to ${payload.MAX_EXECUTION} characters`,
+      );
+    const known = this.find(attempt);
+    if (known !== undefined) {
+      if ((known instanceof Command ? known.stream : known).params === params) return share(known, attempt);
+      throw new TrunklineError(
+        'REQUEST_INVALID',
+        'the key belongs to a command with other params: use a new key for a new command',
+      );
+    }
+    if (isUnaccounted(attempt))
+      throw new TrunklineError(
+        OUTCOME_UNKNOWN,
+        'the connection was lost, and the dispatcher that is now connected has no record of it',
+      );
+    // Like a call, a command can still begin while a node waits for its jobs.
+    const isStopping = service.owner.placement === undefined ? this.core.isDraining : this.core.stopping;
+    if (isStopping) throw new TrunklineError(STOPPING.code, STOPPING.message, STOPPING);
+    return undefined;
+  }
+
+  /** Returns the reply to a refused attempt. An ordinary refusal would say that the command has not run. */
+  refusalOf(attempt: Attempt, refusal: Refusal): Refusal {
+    const mayHaveRun = isUnaccounted(attempt) || (attempt.isResend && this.find(attempt) !== undefined);
+    return mayHaveRun ? unknownOutcome(refusal.message) : refusal;
+  }
+
+  /** Makes a new stream, which has its first caller, a command. */
+  begin(stream: Stream, attempt: Attempt): void {
+    const command = new Command(stream, attempt);
+    stream.command = command;
+    this.open.set(attempt.id, command);
+    command.begin();
+  }
+
+  closed(command: Command): void {
+    this.open.delete(command.attempt.id);
+    const outcome = command.close();
+    if (outcome !== undefined) this.outcomes.add(command.stream.service, outcome);
+  }
+
+  /** Yields the streams of the commands that have not started, oldest first. */
+  *waiting(): Generator<Stream> {
+    for (const command of this.open.values()) if (command.isWaiting) yield command.stream;
+  }
+}

@@ -1,0 +1,113 @@
+// The outcomes of commands and keyed calls. Unlike cached answers, they include errors and outlast a reload.
+import { Timer, type TimerOwner } from '@trunkline/proto';
+import type { Core } from '../../core/core.js';
+import { TextMap } from '../../core/text-map.js';
+import type { AnswerHolder } from '../../memory/read-cache.js';
+import type { Ending } from '../../providers/upstream.js';
+
+/** Time for which an outcome is kept, in ms. */
+export const OUTCOME_LIFETIME = 300_000;
+const MAX_BYTES_PER_SERVICE = 32 * 1024 * 1024;
+/** A larger answer is not kept, so that a few of them cannot displace all other keys. */
+export const MAX_KEPT_ANSWER = 256 * 1024;
+/** Estimated memory overhead of an outcome, in bytes. */
+const OVERHEAD = 400;
+/** Outcomes expire and are evicted in pages, which take those of this many ms, up to this size. */
+const PAGE_SPAN = 1000;
+const PAGE_BYTES = 64 * 1024;
+
+export interface Outcome {
+  readonly id: string;
+  /** With one character per byte. */
+  readonly params: string;
+  /** The last response of a successful run. */
+  readonly result: Uint8Array | undefined;
+  readonly ending: Ending;
+  /** Is notified when the outcome of the request with this ID is no longer kept. */
+  readonly receipt: { forget(request: number): void } | undefined;
+  readonly request: number;
+}
+
+interface Page extends AnswerHolder {
+  readonly owner: ServicePages;
+  readonly outcomes: Outcome[];
+  readonly openUntil: number;
+  bytes: number;
+}
+
+class ServicePages {
+  /** Oldest first. */
+  readonly all = new Set<Page>();
+  newest: Page | undefined = undefined;
+  bytes = 0;
+}
+
+export class KeptOutcomes implements TimerOwner {
+  private readonly byId = new TextMap<Outcome>();
+  private readonly byService = new WeakMap<object, ServicePages>();
+  /** Oldest first. */
+  private readonly pages = new Set<Page>();
+  private readonly timer = new Timer(this);
+
+  constructor(private readonly core: Core) {}
+
+  find(id: string): Outcome | undefined {
+    return this.byId.get(id);
+  }
+
+  add(service: object, outcome: Outcome): void {
+    const { id, params, result, ending } = outcome;
+    const bytes = OVERHEAD + 2 * (id.length + ending.message.length) + params.length + (result?.length ?? 0);
+    const page = this.openPageOf(service);
+    const { owner } = page;
+    this.byId.set(id, outcome);
+    page.outcomes.push(outcome);
+    page.bytes += bytes;
+    owner.bytes += bytes;
+    this.core.memory.cache.resizeAnswer(page, page.bytes);
+    while (owner.bytes > MAX_BYTES_PER_SERVICE) this.remove(owner.all.values().next().value!);
+  }
+
+  private openPageOf(service: object): Page {
+    const now = this.core.roughNow();
+    const owner = this.byService.get(service) ?? new ServicePages();
+    const { newest } = owner;
+    if (newest !== undefined && newest.bytes < PAGE_BYTES && now < newest.openUntil) return newest;
+    const page: Page = { owner, outcomes: [], openUntil: now + PAGE_SPAN, bytes: 0, evict: () => this.remove(page) };
+    this.byService.set(service, owner);
+    owner.newest = page;
+    owner.all.add(page);
+    this.pages.add(page);
+    if (!this.timer.active) this.core.context.timers.start(this.timer, PAGE_SPAN + OUTCOME_LIFETIME);
+    return page;
+  }
+
+  private remove(page: Page): void {
+    const { owner } = page;
+    this.pages.delete(page);
+    owner.all.delete(page);
+    owner.bytes -= page.bytes;
+    if (owner.newest === page) owner.newest = undefined;
+    this.core.memory.cache.resizeAnswer(page, 0);
+    for (const { id, receipt, request } of page.outcomes) {
+      this.byId.delete(id);
+      receipt?.forget(request);
+    }
+  }
+
+  onTimer(): void {
+    for (const page of this.pages) {
+      const left = page.openUntil + OUTCOME_LIFETIME - this.core.now();
+      if (left > 0) {
+        this.core.context.timers.start(this.timer, left);
+        return;
+      }
+      this.remove(page);
+    }
+  }
+
+  close(): void {
+    this.core.context.timers.stop(this.timer);
+    for (const page of this.pages) this.remove(page);
+  }
+}

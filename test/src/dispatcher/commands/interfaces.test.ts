@@ -1,0 +1,118 @@
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { connect as connectProvider, type ProvidedCall, response } from '@trunkline/publisher';
+import { command, connect, isOutcomeUnknown, TrunklineError } from '@trunkline/subscriber';
+import { trunklineInProcess } from '../../support/in-process-command.js';
+import { quiet } from '../../support/in-process-daemon.js';
+import { until } from '../../support/wait.js';
+import { namedToken, SecuredDaemon, SigningKey, trusting } from '../access/secured-daemon.js';
+import { CODE, SERVICE } from './shop.js';
+
+const UNSERVED = CODE + 1;
+const key = new SigningKey();
+
+async function open(t: TestContext) {
+  const roles = {
+    shop: { provide: 'all', admin: ['view'] },
+    buyer: { subscribe: 'all' },
+    blind: { subscribe: 'all', filter: 'tag == "public"' },
+  };
+  const access = {
+    roles,
+    tokens: [namedToken('shop'), namedToken('ada', 'buyer')],
+    jwt: trusting(t, key),
+    anonymous: 'buyer',
+  };
+  const services = [
+    { ...SERVICE, name: 'place', concurrency: 1, maxWait: '1m' },
+    { ...SERVICE, code: UNSERVED, maxWait: '10ms' },
+  ];
+  const daemon = await SecuredDaemon.start(t, services, { access });
+  const { address, dispatcher } = daemon.local;
+  const provider = await connectProvider(address, { ...quiet, token: 'shop' });
+  t.after(() => provider.close());
+  provider.on('error', () => {});
+  const runs: ProvidedCall[] = [];
+  provider.provideCall(CODE, (call) => {
+    const { params, signal } = call;
+    runs.push(call);
+    if (params === 'hang') return new Promise((resolve) => signal.addEventListener('abort', resolve));
+    if (typeof params === 'string') throw new TrunklineError(params as never, 'nested', { retryable: true });
+    return response(runs.length, { tag: 'private' });
+  });
+  await until(() => dispatcher.registry.offers.of(CODE).length > 0, 'the provider is ready');
+  const post = async (params: unknown, headers: object = {}, path = 'place/request') => {
+    const reply = await fetch(`${daemon.url}/services/${path}`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json', ...headers },
+      body: JSON.stringify(params),
+    });
+    const body = JSON.parse(await reply.text());
+    return reply.ok ? body : `${reply.status} ${body.error.code}${body.error.retryable ? ' retryable' : ''}`;
+  };
+  const login = async (token: string) => {
+    const client = await connect(address, { ...quiet, token });
+    t.after(() => client.close());
+    return client;
+  };
+  return { daemon, access, provider, runs, post, login };
+}
+
+test('a key belongs to the kind and name of a credential, over HTTP and in the SDK alike', async (t) => {
+  const { post, login } = await open(t);
+  const jwt = (sub: string, jti = 1) => key.sign({ sub, role: 'buyer', jti });
+  const answers = [];
+  for (const token of ['ada', jwt('ada'), jwt('bob'), '', jwt('ada', 2), '']) {
+    answers.push((await command(await login(token), CODE, { params: {}, execution: 'a' })).json());
+    assert.equal(
+      await post({}, { 'idempotency-key': '"a"', ...(token && { authorization: `Bearer ${token}` }) }),
+      answers.at(-1),
+    );
+  }
+  assert.deepEqual(answers, [1, 2, 3, 4, 2, 4]);
+  const blind = await login(key.sign({ sub: 'ada', role: 'blind' }));
+  await assert.rejects(command(blind, CODE, { params: {}, execution: 'a' }), /filter hides/);
+});
+
+test('over HTTP, only a command that has not started gets a status that invites a retry', async (t) => {
+  const { daemon, post, runs } = await open(t);
+  assert.deepEqual([await post({}), await post({})], [1, 2]);
+  for (const code of ['TIMEOUT', 'LIMIT_EXCEEDED', 'DISCONNECTED']) assert.equal(await post(code), `502 ${code}`);
+  assert.equal(await post('REFUSED'), '422 REFUSED');
+  for (const key of ['', 'x'.repeat(257), runs[0]!.execution])
+    assert.equal(await post([], { 'idempotency-key': key }), '400 REQUEST_INVALID');
+  for (const [method, verb] of [
+    ['GET', 'value'],
+    ['GET', 'stream'],
+    ['HEAD', 'stream'],
+  ] as const)
+    assert.equal((await fetch(`${daemon.url}/services/place/${verb}`, { method })).status, 400);
+  assert.equal(await post({}, {}, `${UNSERVED}/request`), '503 NOT_PROVIDED retryable');
+  assert.equal(await post('hang', {}, 'place/request?timeout=50ms'), '502 OUTCOME_UNKNOWN');
+  await until(() => runs.length === 7, 'the handler hangs');
+  assert.equal(await post({}, {}, 'place/request?timeout=50ms'), '429 LIMIT_EXCEEDED retryable');
+});
+
+test('a running command whose caller loses its permission is unknown', async (t) => {
+  const { daemon, access, login, runs } = await open(t);
+  const rejected = assert.rejects(command(await login('ada'), CODE, { params: 'hang' }), isOutcomeUnknown);
+  await until(() => runs.length === 1, 'the command runs');
+  await daemon.reload({ access: { ...access, roles: { ...access.roles, buyer: { subscribe: [UNSERVED] } } } });
+  await rejected;
+});
+
+test('the exit code of trunkline command says whether a retry is safe', async (t) => {
+  const { daemon, provider, runs } = await open(t);
+  const run = async (code: number, ...args: string[]) => {
+    const cli = trunklineInProcess(t, ['command', `${code}`, '--dispatcher', daemon.local.address, ...args]);
+    return `${await cli.exited} ${cli.out}${cli.err}`;
+  };
+  for (let attempt = 0; attempt < 2; attempt++) assert.match(await run(CODE, '--execution', 'a'), /^0 1\n/);
+  assert.match(await run(CODE), /^0 2\n/);
+  assert.match(await run(CODE, '--params', '"TIMEOUT"'), /^3 .*TIMEOUT: nested/s);
+  assert.match(await run(UNSERVED), /^4 .*will not run/s);
+  const lost = run(CODE, '--params', '"hang"');
+  await until(() => runs.length === 4, 'the command runs');
+  await provider.close();
+  assert.match(await lost, new RegExp(`^5 .*OUTCOME_UNKNOWN.*${runs[3]!.execution}`, 's'));
+});
