@@ -41,6 +41,7 @@ export const provide: Command = {
 the command's process group receives SIGTERM, and SIGKILL after --timeout-kill.
 
   Params     TRUNKLINE_PARAMS holds the params as JSON ({} if there are none) and TRUNKLINE_CODE the service code.
+             For a service with "serves": "commands", TRUNKLINE_EXECUTION holds the execution key.
              {name} in ARGS is replaced by that param, as a single argument and without a shell. Write {{name}}
              for a literal {name}. The request is rejected if a param is missing, or if it starts with "-" and
              could be read as an option. Such values are allowed after a "--" in ARGS. Subscribers choose the

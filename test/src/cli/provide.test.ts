@@ -3,9 +3,11 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { connect, command as sendCommand } from '@trunkline/subscriber';
 import { type DaemonProcess, startDaemon } from '../support/cli-daemon.js';
 import { type CommandOutput, isAlive, type RunningCommand, trunkline } from '../support/command.js';
 import { trunklineInProcess } from '../support/in-process-command.js';
+import { quiet } from '../support/in-process-daemon.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
@@ -250,3 +252,15 @@ async function subscribers(context: TestContext, { address }: DaemonProcess): Pr
   assert.equal(await streams.exited, 0, streams.err);
   return (JSON.parse(streams.out) as { subscribers: number }[])[0]?.subscribers;
 }
+
+test('a program gets the execution key only for a service that serves commands', async (context) => {
+  const daemon = await startDaemon(context, {
+    services: [{ code: 1, serves: 'commands', deadline: '1m' }, { code: 2 }],
+  });
+  await provide(context, daemon, '1-2', [node, '-p', 'process.env.TRUNKLINE_EXECUTION ?? "unset"']);
+  await using client = await connect(daemon.address, quiet);
+  await assert.rejects(sendCommand(client, 1, { execution: 'a\0b' }), { code: 'REFUSED' });
+  const execution = 'order é $7';
+  assert.equal((await sendCommand(client, 1, { execution })).text(), execution);
+  assert.equal((await client.request(2, { execution })).text(), 'unset');
+});

@@ -32,9 +32,10 @@ export class CommandService {
    */
   readonly handle = async (subscription: Subscription): Promise<() => void> => {
     const { command, args } = this.template;
-    const { params, paramsBytes, code } = subscription;
+    const { params, paramsBytes, code, execution } = subscription;
     const json = params === undefined ? undefined : new TextDecoder().decode(paramsBytes);
-    const env = { ...process.env, ...requestVariables(code, json) };
+    // Without a key, this removes an inherited variable.
+    const env = { ...process.env, ...requestVariables(code, json), TRUNKLINE_EXECUTION: execution };
     const running = await this.launcher.start(command, fillArguments(args, params), { env });
     void forward(running, subscription);
     return running.stop;
