@@ -2,7 +2,8 @@
 
 from . import sync
 from ._cancellation import Cancellation, cancellation
-from ._client import Client, connect
+from ._client import Client, command, connect
+from ._commands import execution
 from ._connection import ConnectionState, ConnectOptions
 from ._consuming import Consumer, QueueMessage
 from ._content import Attribute
@@ -53,7 +54,9 @@ __all__ = [
     "TrunklineError",
     "TrunklineTimeoutError",
     "cancellation",
+    "command",
     "connect",
+    "execution",
     "sync",
     "trace_context",
 ]

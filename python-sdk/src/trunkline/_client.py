@@ -8,6 +8,7 @@ from time import monotonic
 from typing import Any, Self, TypeVar, Unpack, overload
 
 from . import _payloads as payloads
+from ._commands import Command
 from ._connection import Connection, ConnectionState, ConnectOptions
 from ._consuming import Consumer, QueueMessage, check_handler
 from ._deliveries import ConsumeOptions, Deliveries
@@ -231,6 +232,10 @@ class Client:
         finally:
             call.close()
 
+    async def _run_command(self, attempt: Command, timeout: float | None) -> Message:
+        self._check_open()
+        return await attempt.run(check_timeout(timeout), lambda: self._connection.problem)
+
     def _explain(self, stream: Stream) -> str:
         if self.address is None:
             return self._connection.problem
@@ -366,6 +371,27 @@ class Client:
 
     async def __aexit__(self, *_: object) -> None:
         await self.close()
+
+
+# A method would conflict with the subclasses and test doubles that have their own `command`.
+async def command(
+    client: Client,
+    code: int,
+    params: object = None,
+    *,
+    timeout: float | None = DEFAULT_REQUEST_TIMEOUT,
+    execution: str | None = None,
+    trace: Mapping[str, str | None] | None = None,
+) -> Message:
+    """Runs a command of a service with `"serves": "commands"` at most once, and returns its answer.
+
+    A retryable error means that the command has not started, and OUTCOME_UNKNOWN that it may have, as when `timeout`
+    seconds pass after it was sent. It may also run after a cancellation. `execution` is its key, by default a UUID.
+    """
+    if not isinstance(client, Client):
+        text = "the client must be from trunkline.connect: use trunkline.sync.command for a blocking one"
+        raise TrunklineError("OPTION_INVALID", text)
+    return await client._run_command(Command(client._router.requests, code, params, execution, trace), timeout)
 
 
 class Connecting:

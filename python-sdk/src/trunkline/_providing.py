@@ -13,9 +13,9 @@ from ._messages import traced_request
 from ._session import Session, decode
 from ._stopping import Stopping
 from ._table_upstream import TableUpstream
-from ._threads import Worker
+from ._threads import StartOrder, Worker
 from ._trace import trace_of
-from ._upstream import Upstream
+from ._upstream import NOT_STARTED, Upstream
 from ._wire import Frame, Route, Type
 
 # Number of ended lines that are remembered (M-69).
@@ -55,6 +55,7 @@ class Provider:
         self._ended: dict[int, int] = {}
         self._credit = asyncio.Event()
         self._threads = 0
+        self._command_order = StartOrder()
         self.stopping: Stopping | None = None
 
     # ---- Registration ----
@@ -85,8 +86,8 @@ class Provider:
             raise TrunklineError("OPTION_INVALID", f"{_describe(codes)} has no handler")
         self._offer(Type.WITHDRAW, handler)
         for upstream in [each for each in self._upstreams.values() if each.handler is handler]:
-            self._not_provided(upstream.route)
-            self._upstreams.pop(upstream.route.line).cancel()
+            self._not_provided(upstream.refusal_route)
+            self._remove(upstream).cancel()
 
     def stop(self) -> Stopping:
         self.stopping = Stopping(self._session, self._upstreams.values())
@@ -142,7 +143,7 @@ class Provider:
         if current is not None and (frame.type == Type.CANCEL or current.route.generation != route.generation):
             if frame.type == Type.CANCEL and frame.route.sequence == DETACHED:
                 current.is_detached = True
-            self._upstreams.pop(route.line).cancel()
+            self._remove(current).cancel()
             current = None
         if frame.type == Type.CANCEL:
             return
@@ -162,7 +163,7 @@ class Provider:
         if request is None or self._session is None:
             return None
         if (handler := self._find(route.code)) is None:
-            self._not_provided(route)
+            self._not_provided(route._replace(sequence=NOT_STARTED) if request.execution else route)
             return None
         kind = TableUpstream if handler.takes_table else Upstream
         upstream = self._upstreams[route.line] = kind(
@@ -171,6 +172,7 @@ class Provider:
             route,
             traced_request(route.code, request.params, trace_of(request)),
             is_table=frame.route.sequence == TABLE,
+            execution=request.execution or None,
         )
         upstream.start(handler)
         return upstream
@@ -180,14 +182,22 @@ class Provider:
     def on_interrupted(self, upstream: Upstream) -> None:
         """Gives up a stream without ending it, so that the dispatcher requests it again (M-66)."""
         if not upstream.is_over:
-            self._not_provided(upstream.route)
-            self._upstreams.pop(upstream.route.line).stop()
+            self._not_provided(upstream.refusal_route)
+            self._remove(upstream).stop()
 
     def on_ended(self, upstream: Upstream) -> None:
-        line = upstream.route.line
-        self._upstreams.pop(line).stop()
-        self._ended.pop(line, None)
-        self._ended[line] = upstream.route.generation
+        self._upstreams.pop(upstream.route.line).stop()
+        self._remember_ended(upstream.route)
+
+    def _remove(self, upstream: Upstream) -> Upstream:
+        """Removes a stream that the dispatcher may request again, unless that would repeat a command."""
+        if upstream.execution and upstream.has_started:
+            self._remember_ended(upstream.route)
+        return self._upstreams.pop(upstream.route.line)
+
+    def _remember_ended(self, route: Route) -> None:
+        self._ended.pop(route.line, None)
+        self._ended[route.line] = route.generation
         if len(self._ended) > MAX_ENDED_LINES:
             del self._ended[next(iter(self._ended))]
 
@@ -195,13 +205,13 @@ class Provider:
         self._credit.clear()
         await self._credit.wait()
 
-    def new_worker(self) -> Worker:
+    def new_worker(self, *, in_order: bool) -> Worker:
         if self._threads >= MAX_THREADS:
             text = f"the provider already runs {MAX_THREADS} blocking handlers"
             log.warning("%s: use an async handler for more streams", text)
             raise TrunklineError("LIMIT_EXCEEDED", text, retryable=True)
         self._threads += 1
-        worker = Worker()
+        worker = Worker(self._command_order if in_order else None)
         worker.exited.add_done_callback(self._on_thread_exit)
         return worker
 

@@ -59,6 +59,8 @@ class Reader(ABC):
         self.table = table
         self.code = code
         self.id = 0
+        # The nonce of the session that first carried the request (PROTOCOL.md §43.2).
+        self.origin = b""
         self.line: Line | None = None
         # The stream's latest sequence number when the request was accepted.
         self.joined = 0
@@ -99,6 +101,9 @@ class Reader(ABC):
     @abstractmethod
     def discard(self) -> None:
         """Drops the buffered messages."""
+
+    def on_refused(self, error: TrunklineError) -> None:
+        self.finish(error)
 
     def on_waiting(self, reason: str) -> None:
         log.warning("the request for service %d is waiting: %s", self.code, reason)
@@ -222,6 +227,7 @@ class RequestTable:
         except TrunklineError as error:
             reader.finish(error)
             return
+        reader.origin = reader.origin or self.session.hello.nonce
         self.session.send(Type.REQUEST, request, Route(reader.code))
         self.flow.on_requested(reader.backlog)
 
@@ -328,7 +334,7 @@ class RequestTable:
         if refused.request == 0:
             log.error("the dispatcher refused the offered service codes: %s", error)
         elif (reader := self._readers.get(refused.request)) is not None:
-            reader.finish(error)
+            reader.on_refused(error)
 
     def _on_notice(self, notice: payloads.Notice) -> None:
         for first, last in pairs(notice.ranges):

@@ -66,6 +66,8 @@ class Session:
         self.credit = 0
         # Data bytes received in this session.
         self.arrived = 0
+        # The request ID from which the dispatcher has read no command, according to its BYE. 0 if it is unknown.
+        self.unread_from = 0
         self._host = host
         self._limit = 0
         self._granted = hello.credit
@@ -206,6 +208,7 @@ class Session:
             self.end(session_lost("the dispatcher has reset the session"))
         elif item.type == Type.BYE:
             if bye := decode(payloads.Bye, item):
+                self.unread_from = item.route.sequence
                 self.flush()
                 self.end(TrunklineError(bye.code or "CLOSED", bye.message, retryable=bye.retryable))
         else:

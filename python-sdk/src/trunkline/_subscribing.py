@@ -32,7 +32,7 @@ from ._position import Position
 from ._requests import Loop, Reader, RequestTable
 from ._session import Session, decode
 from ._trace import trace_fields, with_trace
-from ._wire import Frame, Route, Run, Type
+from ._wire import HEADER_BYTES, Frame, Route, Run, Type
 
 # Events use no credit, so a longer series without a message between is merged into one gap and the latest status.
 MAX_UNREAD_EVENTS = 1024
@@ -298,7 +298,7 @@ class Stream(Reader):
         self._set_status("disconnected", reason)
 
 
-def _check_execution(execution: object) -> str:
+def check_execution(execution: object) -> str:
     key = check_text("execution", execution)
     length = len(key.encode("utf-16-le")) // 2
     # An empty key means no key on the wire, so the call would be shared.
@@ -316,7 +316,7 @@ class Call(Stream):
         super().__init__(table, code, params, {"start": "live"})
         self._request.call = True
         if execution is not None:
-            self._request.execution = _check_execution(execution)
+            self._request.execution = check_execution(execution)
         self._trace = trace_fields(trace)
         self._is_result_hidden = False
 
@@ -325,6 +325,11 @@ class Call(Stream):
             text = "the dispatcher is too old for the option execution: upgrade it to 1.2.0 or later"
             raise TrunklineError("OPTION_INVALID", text)
         request = super().request(session)
+        if request.execution and self.origin and session.supports("commands"):
+            resend = dataclasses.replace(request, origin=self.origin)
+            # The mark is optional for a call, so it must not make the request too large.
+            if HEADER_BYTES + len(resend.encode()) <= session.peer.max_message:
+                request = resend
         return with_trace(request, self._trace, session) if self._trace else request
 
     def detach(self) -> None:

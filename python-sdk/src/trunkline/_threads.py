@@ -30,10 +30,30 @@ def post(loop: asyncio.AbstractEventLoop, callback: Callable[..., object], *args
         loop.call_soon_threadsafe(callback, *args)
 
 
+class StartOrder:
+    """Makes the jobs of several idle workers start in the order of their submission. They then run concurrently."""
+
+    def __init__(self) -> None:
+        self._last = threading.Lock()
+
+    def enqueue(self, job: Callable[[], None]) -> Callable[[], None]:
+        previous, own = self._last, threading.Lock()
+        own.acquire()
+        self._last = own
+
+        def run() -> None:
+            previous.acquire()
+            own.release()
+            job()
+
+        return run
+
+
 class Worker:
     """A thread that runs one job at a time. It starts with the first job, and ends after `close`."""
 
-    def __init__(self) -> None:
+    def __init__(self, order: StartOrder | None = None) -> None:
+        self._order = order
         self._loop = asyncio.get_running_loop()
         self.exited: asyncio.Future[None] = self._loop.create_future()
         self._jobs: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
@@ -41,6 +61,8 @@ class Worker:
         self.is_closing_generator = False
 
     def close(self) -> None:
+        # A later job would never run, and so would block all that follow it.
+        self._order = None
         self._jobs.put(None)
         if not self._is_started:
             self._on_exit()
@@ -54,7 +76,7 @@ class Worker:
             run = contextvars.copy_context().run
             threading.Thread(target=run, args=(self._run,), name="trunkline-handler", daemon=True).start()
             self._is_started = True
-        self._jobs.put(job)
+        self._jobs.put(job if self._order is None else self._order.enqueue(job))
 
     def _run(self) -> None:
         while (job := self._jobs.get()) is not None:

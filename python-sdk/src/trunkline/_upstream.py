@@ -7,7 +7,7 @@ from collections.abc import AsyncGenerator, AsyncIterable, Callable, Iterator
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Literal, TypeAlias
 
-from . import _cancellation, _trace
+from . import _cancellation, _commands, _trace
 from . import _payloads as payloads
 from ._content import FINAL, JSON, REMOVED, SNAPSHOT, SNAPSHOT_END, Content, Meta, encode_body, encode_meta
 from ._errors import TrunklineError, check_integer, log, shorten, warn_once
@@ -29,6 +29,8 @@ MAX_REASON = 256
 MAX_ERROR_MESSAGE = 900
 # The `sequence` of a STATUS that leaves the request subject to the service's deadline.
 NOT_ACCEPTED = 1
+# The `sequence` of a NOT_PROVIDED for a command whose handler has not been called (M-220).
+NOT_STARTED = 1
 WAITING = payloads.Status("stale", "waiting for the previous handler to stop and the new one to start")
 
 Output: TypeAlias = Content | Stale | Live | Gap | SnapshotEnd
@@ -66,14 +68,23 @@ class Upstream:
     """One upstream subscription, and the task that runs its handler."""
 
     def __init__(
-        self, provider: "Provider", session: Session, route: Route, request: Request, *, is_table: bool
+        self,
+        provider: "Provider",
+        session: Session,
+        route: Route,
+        request: Request,
+        *,
+        is_table: bool,
+        execution: str | None,
     ) -> None:
         self.route = route
         self.request = request
+        # The key, if the request is a command.
+        self.execution = execution
         self.is_accepted = False
         self.is_over = False
-        # Whether the handler may hang, so that the next handler of the request does not wait for it.
-        self.is_detached = False
+        # Whether the next handler of the request does not wait for this one, which may hang or is a command.
+        self.is_detached = execution is not None
         self.has_started = False
         self.cancellation = _cancellation.Cancellation()
         # Resolves when the handler's task and threads have ended.
@@ -94,6 +105,10 @@ class Upstream:
     @property
     def is_blocking_generator(self) -> bool:
         return self._generator_worker is not None
+
+    @property
+    def refusal_route(self) -> Route:
+        return self.route._replace(sequence=NOT_STARTED) if self.execution and not self.has_started else self.route
 
     @property
     def may_be_call(self) -> bool:
@@ -181,14 +196,17 @@ class Upstream:
     async def _serve(self) -> None:
         _cancellation.current.set(self.cancellation)
         _trace.current.set(self.request.trace)
+        _commands.current.set(self.execution)
         try:
             call = self.handler.bind(self.request)
-            await self._provider.cleanups.wait_for_previous(self)
-            self.has_started = True
+            if self.execution is None:
+                await self._provider.cleanups.wait_for_previous(self)
             if self.handler.is_async:
+                self.has_started = True
                 await self._run(call, None)
             else:
-                with contextlib.closing(self._provider.new_worker()) as worker:
+                with contextlib.closing(self._provider.new_worker(in_order=bool(self.execution))) as worker:
+                    self.has_started = True
                     self._track(worker.exited)
                     await self._run(call, worker)
             self._end(Type.END, payloads.End("COMPLETED"))
@@ -326,7 +344,8 @@ class Upstream:
     def _fail(self, error: TrunklineError) -> None:
         if self.is_over:
             return
-        if error.code == "NOT_PROVIDED":
+        # Any other refusal of a command would lose its `retryable`.
+        if error.code == "NOT_PROVIDED" or (error.retryable and self.refusal_route.sequence == NOT_STARTED):
             self._provider.on_interrupted(self)
         elif self.is_accepted or error.exit is not None:
             self._end(Type.END, payloads.End(error.code, error.message, error.exit, error.retryable))

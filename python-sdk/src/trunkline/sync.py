@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Siz
 from typing import Any, Self, TypeVar, Unpack, overload
 
 from . import _client, _gevent
+from ._commands import Command
 from ._connection import ConnectionState, ConnectOptions
 from ._consuming import DeliveredMessage, check_handler, check_result, log_failure, run_handlers
 from ._deliveries import ConsumeOptions, Deliveries, Delivery, extend_settlement, nack_settlement
@@ -25,7 +26,7 @@ from ._subscribing import Stream, SubscribeOptions, SubscriptionInfo, deadline_o
 from ._table_state import TableOptions, TableState
 from ._tables import TableView
 
-__all__ = ["Client", "Consumer", "QueueMessage", "Queues", "Subscription", "Table", "connect"]
+__all__ = ["Client", "Consumer", "QueueMessage", "Queues", "Subscription", "Table", "command", "connect"]
 
 V = TypeVar("V")
 
@@ -456,6 +457,30 @@ class Client:
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+
+def command(
+    client: Client,
+    code: int,
+    params: object = None,
+    *,
+    timeout: float | None = _client.DEFAULT_REQUEST_TIMEOUT,
+    execution: str | None = None,
+    trace: Mapping[str, str | None] | None = None,
+) -> Message:
+    """Runs a command of a service with `"serves": "commands"` at most once, and returns its answer.
+
+    A retryable error means that the command has not started, and OUTCOME_UNKNOWN that it may have, as when `timeout`
+    seconds pass after it was sent. It may also run after Ctrl-C. `execution` is its key, by default a UUID.
+    """
+    if not isinstance(client, Client):
+        text = "the client must be from trunkline.sync.connect: use trunkline.command for an asyncio one"
+        raise TrunklineError("OPTION_INVALID", text)
+    attempt = Command(client._client._router.requests, code, params, execution, trace)
+    with contextlib.suppress(LoopStoppedError):
+        return client._loop.wait(lambda: client._client._run_command(attempt, timeout))
+    # The loop has stopped, and only the attempt knows whether it had been sent.
+    return attempt.result()
 
 
 def connect(address: str | Sequence[str], **options: Unpack[ConnectOptions]) -> Client:

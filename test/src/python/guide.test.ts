@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { read } from '../docs/repository.js';
 import { newestPythonTool, requires } from '../support/requirements.js';
+import { serveEveryNode } from './every-node.js';
 import { followGuide } from './guide.js';
 import { start, succeed } from './programs.js';
 
@@ -37,6 +38,11 @@ test(
       assert.match(server.err, /shutdown complete/);
       assert.doesNotMatch(server.err, /Traceback|Warning/);
     });
+
+    const [provide, call] = [commandOf('orders.py'), commandOf('order.py')];
+    await t.test('a provider of commands serves every node that is up', requires('nats-server'), (t) =>
+      serveEveryNode(t, folder, provide, call),
+    );
 
     assert.deepEqual([...untested], []);
   },
