@@ -260,7 +260,7 @@ export interface RequestOptions {
   readonly params?: unknown;
   /**
    * A key of 1 to 256 characters. Concurrent calls with equal params share a run of the handler only if their keys are
-   * equal too, so a unique key opts out of sharing. The key is not stored, and a service with `cache` ignores it.
+   * equal too, so a unique key opts out of sharing. A later call with the key runs again, and a service with `cache` ignores it.
    * An invalid key is replaced with a unique one, with a warning.
    */
   readonly execution?: string;

@@ -48,14 +48,19 @@ export function ServicePage({ route, me }: { readonly route: Route; readonly me:
   const events = useServiceEvents(key);
   if (answer === undefined) return null;
   if (row === undefined) return <p class="empty">Service not found. The configuration may have changed.</p>;
-  const { name, subscribers, streams, stale, lost, messagesIn, messagesOut } = row;
+  const { name, serves, stale, lost } = row;
+  const hasCommands = serves === 'commands';
   const hasCache = row.cache !== 'off';
   return (
     <>
       <section aria-labelledby="title">
         <div class="bar">
           <h2 id="title">
-            {name} <span class="quiet">{codesOf(row)}</span>
+            {name}{' '}
+            <span class="quiet">
+              {codesOf(row)}
+              {hasCommands && ', commands'}
+            </span>
           </h2>
           <a class="button" href={addressOf('streams', { find: `code >= ${from} && code <= ${to}` })}>
             Show streams
@@ -67,13 +72,7 @@ export function ServicePage({ route, me }: { readonly route: Route; readonly me:
         </div>
         <dl class="tiles">
           <RequestTiles row={row} />
-          <Tile label="Subscribers" value={compactText(subscribers)} note={`on ${counted(streams, 'stream')}`} />
-          <Tile label="Sharing" value={sharingText(row)} note={sharingNote(row)} />
-          <Tile
-            label="Calls saved"
-            value={compactText(callsSaved(messagesOut, messagesIn))}
-            note={`of ${counted(messagesOut, 'response')}`}
-          />
+          {hasCommands ? <CommandTiles row={row} /> : <SharingTiles row={row} />}
           {hasCache && <Tile label="Cached answers" value={compactText(row.cachedAnswers)} />}
           <Tile label="Stale streams" value={compactText(stale)} tone={stale > 0 ? 'warning' : undefined} />
           <Tile
@@ -96,7 +95,7 @@ export function ServicePage({ route, me }: { readonly route: Route; readonly me:
         recording={recording}
         events={events}
       />
-      <Sharing from={from} to={to} />
+      {!hasCommands && <Sharing from={from} to={to} />}
     </>
   );
 }
@@ -152,6 +151,36 @@ function Invalidate({ from, to }: { readonly from: number; readonly to: number }
     </>
   );
   return <Action name="Invalidate cache" question={question} run={run} />;
+}
+
+function SharingTiles({ row }: { readonly row: ServiceRow }) {
+  const { subscribers, streams, messagesIn, messagesOut } = row;
+  return (
+    <>
+      <Tile label="Subscribers" value={compactText(subscribers)} note={`on ${counted(streams, 'stream')}`} />
+      <Tile label="Sharing" value={sharingText(row)} note={sharingNote(row)} />
+      <Tile
+        label="Calls saved"
+        value={compactText(callsSaved(messagesOut, messagesIn))}
+        note={`of ${counted(messagesOut, 'response')}`}
+      />
+    </>
+  );
+}
+
+function CommandTiles({ row: { streams, commandsNotStarted, commandsUnknown } }: { readonly row: ServiceRow }) {
+  return (
+    <>
+      <Tile label="Commands" value={compactText(streams)} note="waiting or running" />
+      <Tile label="Not started" value={compactText(commandsNotStarted)} note="since startup" />
+      <Tile
+        label="Unknown outcomes"
+        value={compactText(commandsUnknown)}
+        note="since startup"
+        tone={commandsUnknown > 0 ? 'warning' : undefined}
+      />
+    </>
+  );
 }
 
 interface SharingAnswer {

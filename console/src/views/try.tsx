@@ -1,6 +1,8 @@
+import { command } from '@trunkline/subscriber';
 import { useState } from 'preact/hooks';
+import { Action } from '../action.js';
 import { codesOf } from '../columns.js';
-import { hasToken, root } from '../dispatcher.js';
+import { currentClient, hasToken, root } from '../dispatcher.js';
 import type { GridAnswer } from '../grid.js';
 import { Copy } from '../parts.js';
 import { adjust, type Route } from '../route.js';
@@ -12,8 +14,10 @@ import { LiveOutput } from './watch.js';
 
 /** Maximum number of services to choose from. Any other service can be opened from its own page. */
 const MAX_CHOICES = 500;
+/** Number of bytes of a command's answer that are shown. */
+const MAX_SHOWN = 1000;
 
-/** Subscribes to a service with params from a form, and shows how to do the same from a program. */
+/** Subscribes to a service or sends it a command, with params from a form, and shows how to do the same from a program. */
 export function TryPage({ route }: { readonly route: Route }) {
   const query = { show: 'services', where: 'kind == "live"', sort: 'from', limit: MAX_CHOICES };
   const { answer: services } = useView<GridAnswer<ServiceRow>>(query, '10s');
@@ -55,7 +59,10 @@ export function TryPage({ route }: { readonly route: Route }) {
           {error}
         </p>
       )}
-      {service !== undefined && (
+      {service?.serves === 'commands' && (
+        <CommandTrial key={`${code} ${service.from}`} code={code} fields={service.fields ?? []} />
+      )}
+      {service !== undefined && service.serves !== 'commands' && (
         <Trial
           key={`${code} ${service.from}`}
           code={code}
@@ -73,16 +80,42 @@ interface TrialProps {
   readonly isPushed: boolean;
 }
 
+function paramsOf(fields: readonly ParamsField[], entered: Entered): { params: string; error: string } {
+  try {
+    return { params: enteredParams(fields, entered), error: '' };
+  } catch (failure) {
+    return { params: '', error: (failure as Error).message };
+  }
+}
+
+function CommandTrial({ code, fields }: Omit<TrialProps, 'isPushed'>) {
+  const [entered, setEntered] = useState<Entered>(new Map());
+  const { params, error } = paramsOf(fields, entered);
+  const attempt = { code, params, filter: '', root: root.href, needsToken: hasToken() };
+  const send = async () => {
+    const answer = await command(currentClient()!, code, { params: new TextEncoder().encode(params) });
+    return `Completed. ${new TextDecoder().decode(answer.body.subarray(0, MAX_SHOWN))}${answer.bodyLength > MAX_SHOWN ? '…' : ''}`;
+  };
+  const question = <p>Send a command to service {code}? Its handler makes a real change.</p>;
+  return (
+    <div class="split even">
+      <div class="card form">
+        <ParamsForm fields={fields} entered={entered} onChange={setEntered} />
+        <div class="buttons">
+          {error === '' && <Action name="Send command" question={question} run={send} />}
+          <output class="alarm">{error}</output>
+        </div>
+      </div>
+      <Snippets attempt={{ ...attempt, isCommand: true }} isPushed={false} />
+    </div>
+  );
+}
+
 function Trial({ code, fields, isPushed }: TrialProps) {
   const [entered, setEntered] = useState<Entered>(new Map());
   const [filter, setFilter] = useState('');
   const [started, setStarted] = useState({ params: '', filter: '', on: false });
-  let [params, error] = ['', ''];
-  try {
-    params = enteredParams(fields, entered);
-  } catch (failure) {
-    error = (failure as Error).message;
-  }
+  const { params, error } = paramsOf(fields, entered);
   const start = (event: Event) => {
     event.preventDefault();
     setStarted({ params, filter, on: true });

@@ -13,7 +13,7 @@ import { addConfiguration } from './configuration-metrics.js';
 import { type EventLoopDelay, quantiles } from './event-loop-delay.js';
 import { LabelledMetrics, labelsFor, MAX_LABELS, type Metric, metricsOf, OTHERS } from './labelled-metrics.js';
 import { label, type MetricSample, MetricsText, type MetricType } from './metrics-text.js';
-import { outcomeMetrics } from './outcome-metrics.js';
+import { commandMetrics, outcomeMetrics } from './outcome-metrics.js';
 import { addProblems } from './problem-metrics.js';
 import { QueueMetrics } from './queue-metrics.js';
 import { addReplication } from './replication-metrics.js';
@@ -70,6 +70,7 @@ const serviceMetrics: readonly Metric<Service>[] = [
  */
 export class Metrics {
   private readonly services = new LabelledMetrics('service', serviceMetrics);
+  private readonly commands = new LabelledMetrics('service', commandMetrics);
   private readonly queues = new QueueMetrics();
   private readonly sources = new LabelledMetrics('source', metricsOf(sourceFigures));
 
@@ -105,14 +106,17 @@ export class Metrics {
     const all = [...registry.allServices()];
     const labelOf = labelsFor(all.slice(0, MAX_LABELS).map(({ definition }) => definition.name));
     this.services.begin();
+    this.commands.begin();
     await core.background.each(all.entries(), ([index, service]) => {
       const key = rangeKey(service.definition);
       const own = index < MAX_LABELS ? labelOf(service.definition.name, key) : OTHERS;
       labels.set(key, own);
       this.services.add(own, service, service, this.moment());
+      if (service.definition.serves === 'commands') this.commands.add(own, service, service, this.moment());
       return undefined;
     });
     this.services.write(text);
+    if (registry.hasCommands) this.commands.write(text);
     return labels;
   }
 

@@ -47,3 +47,23 @@ export const outcomeMetrics: readonly Metric<Service>[] = [
   latency('_sum', '', ({ waitedMs }) => waitedMs / 1000),
   latency('_count', '', upTo(LATENCY_BOUNDS.length)),
 ];
+
+/** Only the services that serve commands have these. */
+export const commandMetrics: readonly Metric<Service>[] = [
+  ...(['completed', 'failed', 'not_started', 'unknown'] as const).map(
+    (name): Metric<Service> => [
+      'commands_total',
+      'counter',
+      label('outcome', name),
+      'Commands that have ended, by outcome: completed, failed (in the handler), not_started or unknown.',
+      ({ totals }) => totals.commands[name],
+    ],
+  ),
+  [
+    'command_keys_evicted_total',
+    'counter',
+    '',
+    'Keys of commands that were forgotten within five minutes, for lack of memory.',
+    ({ totals }) => totals.evictedOutcomes,
+  ],
+];

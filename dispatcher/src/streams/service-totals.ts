@@ -16,6 +16,9 @@ export class ServiceTotals {
   shared = 0;
   opened = 0;
   refused = 0;
+  readonly commands = { completed: 0, failed: 0, not_started: 0, unknown: 0 };
+  /** Number of outcomes that were evicted before their time. */
+  evictedOutcomes = 0;
   readonly outcomes = new Outcomes();
   /** Memory that the streams' retained responses take, in bytes. */
   retainedBytes = 0;

@@ -25,6 +25,7 @@ export type ServiceDescription =
       readonly from: number;
       readonly to: number;
       readonly push?: true | undefined;
+      readonly serves?: 'calls' | 'events' | 'commands' | undefined;
       readonly params?: object | undefined;
       readonly fields?: readonly ParamsField[] | undefined;
     }
@@ -56,13 +57,14 @@ export const service: View = {
       return writeJson({ kind: 'queue', name: entry.declaration.name, holdsDeadLetters })!;
     }
     const { definition, paramsSchema } = registry.service(code) ?? invalid(`no service has the code ${code}`);
-    const { name, from, to, push, params } = definition;
+    const { name, from, to, push, serves, params } = definition;
     return writeJson({
       kind: 'live',
       name,
       from,
       to,
       push,
+      serves,
       params,
       fields: paramsSchema && describeFields(paramsSchema.rule),
     })!;

@@ -53,6 +53,9 @@ export const services = {
       (entry) => (isQueue(entry) ? entry.declaration : entry.definition).name,
     ),
     kind: text('"live" or "queue".', (entry) => (isQueue(entry) ? 'queue' : 'live')),
+    serves: text('"calls", "events" or "commands", if the service declares it.', (entry) =>
+      isQueue(entry) ? '' : (entry.definition.serves ?? ''),
+    ),
     streams: integer('Number of streams (distinct requests).', (entry) => (isQueue(entry) ? 0 : entry.streams)),
     subscribers: integer(
       'Number of subscribers, or of consumers for a queue.',
@@ -102,6 +105,14 @@ export const services = {
     requestsUnanswered: counter(
       'Requests whose caller gave up waiting.',
       (entry) => totalsOf(entry).outcomes.unanswered,
+    ),
+    commandsNotStarted: counter(
+      'Commands that ended before a handler started.',
+      (entry) => totalsOf(entry).commands.not_started,
+    ),
+    commandsUnknown: counter(
+      'Commands that started and have no known outcome.',
+      (entry) => totalsOf(entry).commands.unknown,
     ),
     lastError: text(
       'Error code of the last failed request, at one of the nodes.',

@@ -1,3 +1,4 @@
+import { payload } from '@trunkline/proto';
 import type { AccessRole } from '../../access/role.js';
 import { type EmbeddedSchema, embedSchema } from '../../params/embedded-schema.js';
 import type { Configuration } from '../../table/configuration.js';
@@ -74,6 +75,11 @@ function queryParams({ schema, fields }: EmbeddedSchema): ApiObject[] {
   }));
 }
 
+const paramsBody = ({ schema }: EmbeddedSchema): ApiObject => ({
+  description: 'The params.',
+  content: { ...json(schema), ...binary },
+});
+
 /** Describes the paths of one service. `suffix` makes the operation IDs unique. */
 function servicePaths(
   segment: string,
@@ -95,15 +101,41 @@ function servicePaths(
       default: failure,
     },
   };
-  const requestBody = { description: 'The params.', content: { ...json(params.schema), ...binary } };
   return [
     [`/services/${segment}/stream`, { get: stream }],
     [`/services/${segment}/value`, { get: operation('value', 'Returns the current value.', queryParams(params)) }],
     [
       `/services/${segment}/request`,
-      { post: { ...operation('request', 'Returns the final response.', []), requestBody } },
+      { post: { ...operation('request', 'Returns the final response.', []), requestBody: paramsBody(params) } },
     ],
   ];
+}
+
+/** A service of commands has only this path. */
+function commandPaths(segment: string, suffix: string, params: EmbeddedSchema): [string, ApiObject][] {
+  const error = (description: string) => ({ description, content: json(errorSchema) });
+  const notStarted = error('This attempt has not started, and can be repeated.');
+  const key = {
+    ...header(
+      'Idempotency-Key',
+      "Key of the command. For five minutes, the same user's repeated key gets the first outcome.",
+    ),
+    schema: { type: 'string', minLength: 1, maxLength: payload.MAX_EXECUTION },
+  };
+  const post = {
+    operationId: `commandService${suffix}`,
+    summary: 'Sends a command, which starts at most once, and returns its answer.',
+    parameters: [key, ...options('request')],
+    requestBody: paramsBody(params),
+    responses: {
+      ...answer,
+      204: { description: 'The command has completed, and a filter hides its answer.' },
+      429: notStarted,
+      502: error('The handler has failed, or with OUTCOME_UNKNOWN, may have run.'),
+      503: notStarted,
+    },
+  };
+  return [[`/services/${segment}/request`, { post }]];
 }
 
 function pushPath(segment: string, suffix: string, params: EmbeddedSchema, given: ApiObject[]): [string, ApiObject] {
@@ -152,9 +184,10 @@ export function clientPaths(configuration: Configuration, role: AccessRole | und
     ...servicePaths('{service}', '', ANY_PARAMS, [pathParameter('service')]),
     pushPath('{service}', '', ANY_PARAMS, [pathParameter('service')]),
     queuePath('{queue}', '', [pathParameter('queue')]),
-    ...services.flatMap((service) =>
-      servicePaths(segmentOf('subscribe', service.name, service.from), `${service.from}`, schemaOf(service), []),
-    ),
+    ...services.flatMap((service) => {
+      const pathsOf = service.serves === 'commands' ? commandPaths : servicePaths;
+      return pathsOf(segmentOf('subscribe', service.name, service.from), `${service.from}`, schemaOf(service), []);
+    }),
     ...pushed.map((service) =>
       pushPath(segmentOf('subscribe', service.name, service.from), `${service.from}`, schemaOf(service), []),
     ),

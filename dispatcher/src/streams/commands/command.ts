@@ -77,6 +77,14 @@ export class Command implements UpstreamCommand, TimerOwner {
     return this.state === 'answered' || this.state === 'finished';
   }
 
+  /** How a command that has ended is counted. */
+  get verdict(): 'completed' | 'failed' | 'not_started' | 'unknown' {
+    const { ending } = this;
+    if (this.isWaiting) return 'not_started';
+    if (ending === undefined || ending.code === OUTCOME_UNKNOWN) return 'unknown';
+    return isSuccess(ending) ? 'completed' : 'failed';
+  }
+
   private get maxWait(): number {
     return this.stream.service.definition.maxWait ?? MAX_WAIT;
   }

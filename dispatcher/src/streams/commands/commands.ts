@@ -113,6 +113,7 @@ export class Commands {
 
   closed(command: Command): void {
     this.open.delete(command.attempt.id);
+    command.stream.service.totals.commands[command.verdict]++;
     const outcome = command.close();
     if (outcome !== undefined) this.outcomes.add(command.stream.service, outcome);
   }

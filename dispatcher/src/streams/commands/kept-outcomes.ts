@@ -4,6 +4,7 @@ import type { Core } from '../../core/core.js';
 import { TextMap } from '../../core/text-map.js';
 import type { AnswerHolder } from '../../memory/read-cache.js';
 import type { Ending } from '../../providers/upstream.js';
+import type { Service } from '../services.js';
 
 /** Time for which an outcome is kept, in ms. */
 export const OUTCOME_LIFETIME = 300_000;
@@ -40,11 +41,13 @@ class ServicePages {
   readonly all = new Set<Page>();
   newest: Page | undefined = undefined;
   bytes = 0;
+
+  constructor(readonly totals: Service['totals']) {}
 }
 
 export class KeptOutcomes implements TimerOwner {
   private readonly byId = new TextMap<Outcome>();
-  private readonly byService = new WeakMap<object, ServicePages>();
+  private readonly byService = new WeakMap<Service, ServicePages>();
   /** Oldest first. */
   private readonly pages = new Set<Page>();
   private readonly timer = new Timer(this);
@@ -55,7 +58,7 @@ export class KeptOutcomes implements TimerOwner {
     return this.byId.get(id);
   }
 
-  add(service: object, outcome: Outcome): void {
+  add(service: Service, outcome: Outcome): void {
     const { id, params, result, ending } = outcome;
     const bytes = OVERHEAD + 2 * (id.length + ending.message.length) + params.length + (result?.length ?? 0);
     const page = this.openPageOf(service);
@@ -65,21 +68,26 @@ export class KeptOutcomes implements TimerOwner {
     page.bytes += bytes;
     owner.bytes += bytes;
     this.core.memory.cache.resizeAnswer(page, page.bytes);
-    while (owner.bytes > MAX_BYTES_PER_SERVICE) this.remove(owner.all.values().next().value!);
+    while (owner.bytes > MAX_BYTES_PER_SERVICE) this.evict(owner.all.values().next().value!);
   }
 
-  private openPageOf(service: object): Page {
+  private openPageOf(service: Service): Page {
     const now = this.core.roughNow();
-    const owner = this.byService.get(service) ?? new ServicePages();
+    const owner = this.byService.get(service) ?? new ServicePages(service.totals);
     const { newest } = owner;
     if (newest !== undefined && newest.bytes < PAGE_BYTES && now < newest.openUntil) return newest;
-    const page: Page = { owner, outcomes: [], openUntil: now + PAGE_SPAN, bytes: 0, evict: () => this.remove(page) };
+    const page: Page = { owner, outcomes: [], openUntil: now + PAGE_SPAN, bytes: 0, evict: () => this.evict(page) };
     this.byService.set(service, owner);
     owner.newest = page;
     owner.all.add(page);
     this.pages.add(page);
     if (!this.timer.active) this.core.context.timers.start(this.timer, PAGE_SPAN + OUTCOME_LIFETIME);
     return page;
+  }
+
+  private evict(page: Page): void {
+    page.owner.totals.evictedOutcomes += page.outcomes.length;
+    this.remove(page);
   }
 
   private remove(page: Page): void {

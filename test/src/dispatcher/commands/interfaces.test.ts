@@ -116,3 +116,30 @@ test('the exit code of trunkline command says whether a retry is safe', async (t
   await provider.close();
   assert.match(await lost, new RegExp(`^5 .*OUTCOME_UNKNOWN.*${runs[3]!.execution}`, 's'));
 });
+
+test('the metrics count each command once by its outcome, and OpenAPI lists only its POST', async (t) => {
+  const { daemon, provider, post, runs } = await open(t);
+  for (const key of ['a', 'a', 'b']) await post({}, { 'idempotency-key': key });
+  await post('REFUSED');
+  await post({}, {}, `${UNSERVED}/request`);
+  const lost = post('hang');
+  await until(() => runs.length === 4, 'the command runs');
+  await provider.close();
+  await lost;
+  daemon.local.dispatcher.core.memory.cache.evict(Number.POSITIVE_INFINITY);
+  const get = async (path: string, token: string) =>
+    (await fetch(daemon.url + path, { headers: { authorization: `Bearer ${token}` } })).text();
+  assert.deepEqual((await get('/metrics', 'shop')).match(/^trunkline_command.* [1-9]$/gm), [
+    'trunkline_commands_total{service="place",outcome="completed"} 2',
+    'trunkline_commands_total{service="place",outcome="failed"} 1',
+    'trunkline_commands_total{service="place",outcome="unknown"} 1',
+    'trunkline_commands_total{service="1122",outcome="not_started"} 1',
+    'trunkline_command_keys_evicted_total{service="place"} 4',
+  ]);
+  const { paths } = JSON.parse(await get('/openapi.json', 'ada'));
+  assert.deepEqual(
+    Object.keys(paths).filter((path) => path.includes('place')),
+    ['/services/place/request'],
+  );
+  assert.equal(paths['/services/place/request'].post.parameters[0].name, 'Idempotency-Key');
+});
