@@ -59,7 +59,7 @@ function python({ code, params, filter, root, needsToken, isCommand }: Attempt):
   const options = [params && `json.loads(${JSON.stringify(params)})`, filter && `filter=${JSON.stringify(filter)}`];
   const args = [code, ...options.filter(Boolean)].join(', ');
   const use = isCommand
-    ? `print(client.command(${args}).text())`
+    ? `print(trunkline.sync.command(client, ${args}).text())`
     : `with client.subscribe(${args}) as messages:\n        for message in messages:\n            print(message.text())`;
   return `# Requires the Python SDK with its "ws" extra.
 ${params === '' ? '' : 'import json\n'}${needsToken ? 'import os\n' : ''}import trunkline.sync

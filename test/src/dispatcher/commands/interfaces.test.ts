@@ -13,7 +13,7 @@ const key = new SigningKey();
 
 async function open(t: TestContext) {
   const roles = {
-    shop: { provide: 'all', admin: ['view'] },
+    shop: { provide: 'all', admin: ['metrics'] },
     buyer: { subscribe: 'all' },
     blind: { subscribe: 'all', filter: 'tag == "public"' },
   };
