@@ -367,7 +367,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
   closeIfUnused(): void {
     if (this.members > 0 || this.pinned || this.linger?.active) return;
     if (hasDeclaredRun(this)) this.ensureLinger().keep();
-    else if (!this.parallel?.keeps(this)) this.close();
+    else if (this.parallel === undefined) this.close();
+    else this.parallel.closeUnlessKept(this);
   }
 
   get linger(): Linger | undefined {

@@ -25,10 +25,11 @@ function warn({ core, service, code }: Stream, upstream: Upstream | undefined, t
     core.log.warn({ service: service.definition.name, code, provider: upstream.provider.label }, text);
 }
 
-/** Called after `ParallelCalls` has given up a call that it kept for later callers. */
-export function warnOfCancelledCall(stream: Stream, upstream: Upstream | undefined): void {
+/** Called before `ParallelCalls` gives up a call that has outlasted its callers. */
+export function warnOfCancelledCall(stream: Stream): void {
+  const running = stream.upstreams.find(({ isAtHandler }) => isAtHandler);
   if (stream.history?.isState !== true && stream.service.definition.serves === undefined)
-    warn(stream, upstream, CANCELLED);
+    warn(stream, running, CANCELLED);
 }
 
 /** Called when a call has timed out. */

@@ -85,14 +85,16 @@ export class ParallelCalls implements TimerOwner {
     return index < KEPT_CALLS && this.keeping.active && this.streams.slice(index + 1).some(hasCall);
   }
 
+  /** Called for a stream that has no subscribers. */
+  closeUnlessKept(stream: Stream): void {
+    if (this.keeps(stream)) return;
+    if (stream.isDetached) warnOfCancelledCall(stream);
+    stream.close();
+  }
+
   /** Closes the calls that nobody waits for. */
   review(): void {
-    for (const stream of this.streams) {
-      if (!stream.isDetached) continue;
-      const running = stream.upstreams.find(({ isAtHandler }) => isAtHandler);
-      stream.closeIfUnused();
-      if (stream.isClosed) warnOfCancelledCall(stream, running);
-    }
+    for (const stream of this.streams) if (stream.isDetached) stream.closeIfUnused();
   }
 
   onTimer(): void {

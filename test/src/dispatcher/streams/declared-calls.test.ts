@@ -221,3 +221,31 @@ for (const [state, handler] of Object.entries(handlers)) {
     }
   });
 }
+
+for (const [state, handler] of Object.entries(handlers)) {
+  test(`an undeclared call that ${state} is logged when it is cancelled for its only caller`, async () => {
+    for (const options of [{}, CALLS]) {
+      const { system, provide, client, advance } = await standalone(options);
+      await provide(handler);
+      const caller = client();
+      for (let attempt = 0; attempt < 3; attempt++) {
+        void call(caller);
+        await advance(3000);
+        assert.equal(matching(system.warnings, /"serves": "calls" and a "deadline"/), options === CALLS ? 0 : 1);
+      }
+    }
+  });
+}
+
+test('an undeclared call that ends for another caller, and a cancelled subscription, are not logged', async () => {
+  const { system, provide, client, advance } = await standalone({});
+  const runs = await provide(silent);
+  for (const timeoutMs of [2000, 20_000]) void call(client(), 0, timeoutMs);
+  await advance(100);
+  const subscription = client().subscribe(CODE, { params: { id: 1 } });
+  await advance(3000);
+  answer(runs[0]);
+  await subscription.close();
+  await advance(3000);
+  assert.equal(matching(system.warnings, /was cancelled/), 0);
+});
