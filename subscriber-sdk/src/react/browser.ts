@@ -9,7 +9,10 @@ export {
   type EventHooks,
   type Hooks,
   keepPreviousData,
+  type TypedUseCall,
   typedHooks,
+  typedUseCall,
+  useCall,
   useClient,
   useEvents,
   useTable,
@@ -18,6 +21,8 @@ export {
 export type { TrunklineProviderProps } from './provider.js';
 export type {
   TableState,
+  UseCallOptions,
+  UseCallResult,
   UseEventsOptions,
   UseEventsResult,
   UseTableOptions,

@@ -33,10 +33,14 @@ export class ClientSource {
     return [this.opened!, release];
   }
 
-  /** Connects again if the client has failed for good, or if a newer token may overcome a hook's error. */
-  recover(error: TrunklineError | undefined): void {
+  /**
+   * Connects again if the client has failed for good, or if a newer token may overcome a hook's error. Returns a promise
+   * if that depends on the token function.
+   */
+  recover(error: TrunklineError | undefined): Promise<void> | undefined {
     const { opened } = this;
     if (opened instanceof TrunklineError || opened?.state === 'closed') this.replace?.();
-    else if (error?.code === 'FORBIDDEN') this.login.forbidden();
+    else if (error?.code === 'FORBIDDEN') return this.login.forbidden();
+    return undefined;
   }
 }

@@ -13,18 +13,21 @@ import type { Message } from '../message.js';
 import type { TableOptions } from '../options.js';
 import type { Table } from '../table.js';
 import type { ParamsAnd, Parsed, TypedClient } from '../typed-client.js';
+import { CallReader, executionKey } from './call-reader.js';
 import { type Run, startOf } from './early-data.js';
 import { type EventListeners, EventReader } from './event-reader.js';
 import { useClientSource, useCounter, useLatest } from './provider.js';
 import type { Store } from './store.js';
 import { clientStore, type Shape, tableStore, type View } from './stores.js';
 import type {
+  CallHookOptions,
   EarlyData,
   EventHandler,
   EventsState,
   GivenRows,
   TableHookOptions,
   TableState,
+  UseCallResult,
   UseEventsOptions,
   UseEventsResult,
   UseTableOptions,
@@ -96,7 +99,7 @@ function useSubscription<Value, Data, Given>(
   const view = useStore(run.store);
   const error = useLatest(view.error);
   const refetch = useCallback(() => {
-    latest.current.source.recover(error.current);
+    void latest.current.source.recover(error.current);
     retry();
   }, []);
   return useMemo(() => {
@@ -169,6 +172,65 @@ export function useValue<Value>(code: number, params?: unknown, options: ValueHo
 }
 
 /**
+ * Returns the answer to a call, like `client.request`. A failure or timeout is the hook's `error`, and is not retried
+ * until `refetch()`.
+ * @param code Service code.
+ * @param params Parameters for the provider, which are compared by value.
+ */
+export function useCall<Value = unknown>(
+  code: number,
+  params?: unknown,
+  options: CallHookOptions<Value> = {},
+): UseCallResult<Value> {
+  const {
+    enabled = true,
+    initialData,
+    placeholderData,
+    decode = (message) => message.json() as Value,
+    ...terms
+  } = options;
+  const source = useClientSource();
+  const { login } = source;
+  const latest = useLatest({ source, initialData, decode, terms });
+  const [attempt, retry] = useCounter();
+  // Later params keep the key, so that returning to earlier ones does not join a run from before the refetch.
+  const keyOf = useStable(() => (attempt === 0 ? undefined : executionKey()), [attempt]);
+  const committed = useRef<Run<Value | undefined> | undefined>(undefined);
+  const request = JSON.stringify([code, identityOf(params)]);
+  const { start, reader } = useStable(() => {
+    const wanted = { login, request, enabled, initialData, placeholderData };
+    const start = startOf<Value | undefined, Value>(
+      wanted,
+      committed.current,
+      latest.current.initialData,
+      (value) => value,
+    );
+    const send = (client: Client, signal: AbortSignal) =>
+      client.request(code, { ...latest.current.terms, params, signal, ...(keyOf && { execution: keyOf(client) }) });
+    return {
+      start,
+      reader: new CallReader({ send, decode: (message) => latest.current.decode(message) }, start.early),
+    };
+  }, [login, request, enabled, attempt]);
+  const store = useStable(() => reader.store(enabled ? source : undefined), [reader, source]);
+  useInsertionEffect(() => {
+    committed.current = { ...start, store };
+  }, [store]);
+  const view = useStore(store);
+  const error = useLatest(view.error);
+  const refetch = useCallback(() => {
+    const recovery = latest.current.source.recover(error.current);
+    // The call is made only once, so it must wait for a newer token.
+    if (recovery === undefined) retry();
+    else void recovery.then(retry);
+  }, []);
+  return useMemo(() => {
+    const { data: value, origin, ...state } = view;
+    return { value, ...state, isPlaceholderData: origin === 'placeholder', refetch };
+  }, [view]);
+}
+
+/**
  * Calls a handler once for each event of a stream, in order. The hook keeps its position across renders, reconnects and
  * new tokens of the same user, and starts over for another user or other params.
  * @param code Service code.
@@ -205,7 +267,7 @@ export function useEvents<Value = unknown>(
   const state = useStore(store);
   const latest = useLatest({ source, reader, error: state.error });
   const refetch = useCallback(() => {
-    latest.current.source.recover(latest.current.error);
+    void latest.current.source.recover(latest.current.error);
     latest.current.reader.rewindIfCompleted();
     retry();
   }, []);
@@ -263,4 +325,18 @@ export interface EventHooks<Services extends ServiceTypes<Services>> {
 /** Returns the hooks with types that check codes and params against `Services`, and give values the declared type. */
 export function typedHooks<Services extends ServiceTypes<Services>>(): Hooks<Services> & EventHooks<Services> {
   return { useTable, useValue, useEvents, useClient } as unknown as Hooks<Services> & EventHooks<Services>;
+}
+
+/** `useCall` for the services that `Services` declares. */
+export type TypedUseCall<Services extends ServiceTypes<Services>> = <
+  Code extends CodeOf<Services>,
+  Value = Parsed<BodyOf<Services[Code]>>,
+>(
+  code: Code,
+  ...rest: ParamsAnd<CallHookOptions<Value>, Services[Code]>
+) => UseCallResult<Value>;
+
+/** Returns `useCall` with the checks of `typedHooks`. It is separate, so that mocks of that function do not need it. */
+export function typedUseCall<Services extends ServiceTypes<Services>>(): TypedUseCall<Services> {
+  return useCall as unknown as TypedUseCall<Services>;
 }

@@ -8,7 +8,10 @@ export {
   type EventHooks,
   type Hooks,
   keepPreviousData,
+  type TypedUseCall,
   typedHooks,
+  typedUseCall,
+  useCall,
   useClient,
   useEvents,
   useTable,
@@ -17,6 +20,8 @@ export {
 export type { TrunklineProviderProps } from './provider.js';
 export type {
   TableState,
+  UseCallOptions,
+  UseCallResult,
   UseEventsOptions,
   UseEventsResult,
   UseTableOptions,

@@ -146,9 +146,9 @@ export class Login {
   }
 
   /** Connects again if the function has a newer token, which may permit what the current one does not. */
-  forbidden(): void {
-    if (this.userToken === undefined) return;
-    this.nextToken().then(
+  forbidden(): Promise<void> | undefined {
+    if (this.userToken === undefined) return undefined;
+    return this.nextToken().then(
       (token) => this.follow(token, !this.isDoubtful(token)),
       () => {},
     );

@@ -24,7 +24,7 @@ export interface View<Data> extends HookState {
 }
 
 /** Returns the view of a table that has not loaded. An error removes a placeholder, but not the hook's own data. */
-function unloaded<Data>(state: HookState, early: Early<Data> | undefined, partial: () => Data): View<Data> {
+export function unloaded<Data>(state: HookState, early: Early<Data> | undefined, partial: () => Data): View<Data> {
   const hasEnded = state.status === 'ended';
   if (early === undefined || (hasEnded && early.origin === 'placeholder'))
     return { ...state, data: partial(), origin: 'partial' };

@@ -71,6 +71,29 @@ export interface UseTableResult<Value = unknown> extends TableState<Value>, Hook
 /** The result of `useValue`. */
 export interface UseValueResult<Value = unknown> extends ValueState<Value>, HookControls {}
 
+/** The options of `useCall` that describe its request. */
+export interface UseCallOptions<Value = unknown> {
+  /** Whether to call. While it is false, the hook is `loading` or shows its initial data. Default: true. */
+  readonly enabled?: boolean;
+  /** Timeout for the answer, in milliseconds. A change applies to the next call. Default: 30,000. */
+  readonly timeoutMs?: number;
+  /** Converts the answer to its value. Default: `message.json()`. */
+  readonly decode?: (message: Message) => Value;
+}
+
+export type CallHookOptions<Value> = Lenient<UseCallOptions<Value>> & EarlyData<NoInfer<Value>, NoInfer<Value>>;
+
+/** The result of `useCall`. Its status is `loading` or `stale` during a call, and then `ended`. */
+export interface UseCallResult<Value = unknown> extends HookState, HookControls {
+  /** The answer. It is never an earlier response, such as a progress message. */
+  readonly value: Value | undefined;
+  /**
+   * Starts a new run, unless the service has `cache`, and reconnects if the connection has failed. The value stays, as
+   * `stale`, until the answer arrives. The function never changes its identity.
+   */
+  readonly refetch: () => void;
+}
+
 /** Handles one event. If it returns a promise, the next event waits for it. */
 export type EventHandler<Value> = (event: Value, message: Message) => unknown;
 

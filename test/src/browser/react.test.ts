@@ -36,7 +36,7 @@ globalThis.show = (props, hook, ...args) => root.render(
 
 /** Continues the guide's example of typed hooks. */
 const typeChecks = `
-import { keepPreviousData, useTable, type UseTableOptions } from 'trunkline/react';
+import { keepPreviousData, typedUseCall, useTable, type UseTableOptions } from 'trunkline/react';
 // @ts-expect-error missing params
 useValue(1001);
 // @ts-expect-error initial data of another type
@@ -47,6 +47,11 @@ const { useEvents } = typedHooks<Services>();
 useEvents(1001, { symbol: '' }, ({ price }) => price.toFixed()).gaps.toFixed();
 // @ts-expect-error params of another type
 useEvents(1001, { symbol: 1 }, () => {});
+const useCall = typedUseCall<Services>();
+useCall(1001, { symbol: '' }, { timeoutMs: undefined, placeholderData: keepPreviousData }).value?.price.toFixed();
+useCall(1001, { symbol: '' }, { decode: (message) => message.text() }).value?.trim();
+// @ts-expect-error missing params
+useCall(1001);
 const state = { status: 'live', reason: '', error: undefined } as const;
 export const mockedTable: ReturnType<typeof useTable> = { rows: new Map(), ...state };
 export const mockedValue: ReturnType<typeof useValue> = { value: undefined, ...state };
