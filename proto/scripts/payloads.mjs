@@ -10,7 +10,7 @@ const FREQUENT = ['Cancel', 'Accepted', 'Status', 'Gap', 'Published', 'Settle'];
 const OPTIONAL = {
   Share: ['unresponsive'],
   Upstream: ['traceparent', 'tracestate', 'execution'],
-  Accepted: ['answer', 'partial', 'table', 'loading', 'position', 'copy', 'events', 'silent', 'state'],
+  Accepted: ['answer', 'partial', 'table', 'loading', 'position', 'copy', 'events', 'silent', 'state', 'call'],
   Status: ['restart', 'report', 'silent', 'accepts'],
   End: ['hidden'],
 };

@@ -1,11 +1,13 @@
 import {
   aborted,
+  hiddenResult,
   incompleteAnswer,
   keepUnproxied,
   LoadPhase,
   type Log,
   onAbort,
   type SessionContext,
+  sameBytes,
   Timer,
   TrunklineError,
   Waiters,
@@ -15,7 +17,13 @@ import { Events } from './events.js';
 import type { Message } from './message.js';
 import type { TableSettings } from './options.js';
 import { isSameValue } from './same-value.js';
-import { type EndEvent, isSuccess, type Subscription, tableListeners } from './subscriptions/subscription.js';
+import {
+  type CallEvent,
+  type EndEvent,
+  isSuccess,
+  type Subscription,
+  tableListeners,
+} from './subscriptions/subscription.js';
 
 /**
  * Status of a table:
@@ -59,6 +67,7 @@ const LONGEST_DELAY = 30_000;
 const STABLE_AFTER = 10_000;
 /** Time for which a table waits for an end-of-keys marker that the dispatcher does not expect, in milliseconds. */
 const MARK_WAIT = 60_000;
+const NO_SEQUENCE = -1;
 const LOADING = 'waiting for the provider to send the current state';
 const RELOADING = 'waiting for the current state';
 const LOST = 'responses were lost, or the dispatcher does not retain all keys';
@@ -98,6 +107,10 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
   #hasHadGap = false;
   /** Whether a gap has followed the snapshot, so that only another subscription can complete the new state. */
   #isTorn = false;
+  /** For a declared call: whether its last response so far is known to have been received. Otherwise undefined. */
+  #result: 'current' | 'missed' | undefined;
+  /** The position of the latest value, which shows whether a later subscription has missed a response. */
+  #latest: { readonly epoch: Uint8Array; sequence: number } | undefined;
   /** Why the current subscription is not live. Empty if it is. */
   #outage = '';
   /** Why the table ended. */
@@ -231,14 +244,20 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     this.#awaitSnapshot();
     context.timers.stop(this.#retry);
     let hasSnapshot = false;
-    subscription.on('accepted', ({ snapshot, resumed }) => {
+    let isUpToDate = false;
+    subscription.on('accepted', ({ snapshot, resumed, epoch, sequence }) => {
       hasSnapshot = snapshot;
+      const latest = this.#latest;
+      isUpToDate = latest?.sequence === sequence && sameBytes(latest.epoch, epoch);
+      if (!isUpToDate && this.#owner.isLatestOnly) this.#latest = { epoch, sequence: NO_SEQUENCE };
+      this.#result = undefined;
       if (!resumed) this.#startOver();
     });
     subscription.on('snapshot', () => this.#snapshotEnded(hasSnapshot));
     tableListeners.set(subscription, {
       load: (phase, obstacle) => this.#load(phase, obstacle),
       round: (isOpen) => this.#round(isOpen),
+      declaredCall: (event) => this.#declaredCall(event, isUpToDate),
     });
     subscription.on('waiting', ({ code, message }) => {
       this.#setOutage(message);
@@ -262,6 +281,18 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     });
     // Close the previous subscription last, so that the dispatcher keeps the stream and its retained keys.
     void previous?.close();
+  }
+
+  #declaredCall(event: CallEvent, isUpToDate: boolean): void {
+    const hasValue = this.#rows.size + this.#target.size > 0;
+    if (event === 'hidden') {
+      if (hasValue) this.#finish(hiddenResult(), true);
+      return;
+    }
+    // Unless the subscription has joined late, a value that the table holds is from an earlier run.
+    const isMissed = event === 'joinedLate' ? !isUpToDate : hasValue;
+    this.#result = isMissed ? 'missed' : 'current';
+    if (isMissed) this.#latest!.sequence = NO_SEQUENCE;
   }
 
   #startOver(): void {
@@ -309,7 +340,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     const target = this.#target;
     const rows = this.#rows;
     const undecoded = this.#undecoded;
-    if (this.#owner.isLatestOnly && !message.removed) this.#forgetEarlier();
+    if (this.#owner.isLatestOnly && !message.removed) this.#forgetEarlier(message);
     if (undecoded.size > 0) undecoded.delete(key);
     if (message.removed) target.delete(key);
     else {
@@ -336,7 +367,9 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     this.#notify();
   }
 
-  #forgetEarlier(): void {
+  #forgetEarlier({ sequence }: Message): void {
+    this.#latest!.sequence = sequence;
+    if (this.#result === 'missed') this.#result = 'current';
     this.#target.clear();
     this.#undecoded.clear();
     this.#hasGap = false;
@@ -417,7 +450,8 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
   #lost(error?: TrunklineError): void {
     this.#hasGap = true;
     this.#isTorn = this.#hasSnapshot;
-    this.#retryLater();
+    // Another subscription to a declared call could start another run.
+    if (this.#result === undefined) this.#retryLater();
     this.#notify();
     if (error !== undefined) this.report(error);
   }
@@ -428,7 +462,8 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
       this.#setOutage(message);
       this.#retryLater();
     } else if (!isSuccess(end)) this.#finish(new TrunklineError(code, message, { exit }), true);
-    else if (this.#hasGap || !this.#hasSnapshot) this.#finish(incompleteAnswer('history'), true);
+    else if (this.#hasGap || !this.#hasSnapshot || this.#result === 'missed')
+      this.#finish(incompleteAnswer('history'), true);
     else {
       // A stream that has completed has sent its whole state.
       if (!this.#awaitsResponse) this.#showTarget();

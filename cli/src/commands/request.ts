@@ -1,6 +1,12 @@
 import { bytesText } from '@trunkline/dispatcher/words';
-import type { ErrorCode, Lenient } from '@trunkline/proto';
-import type { Client, EndEvent, Message, RequestOptions } from '@trunkline/subscriber/core';
+import { type ErrorCode, type Lenient, sameBytes } from '@trunkline/proto';
+import {
+  type Client,
+  type EndEvent,
+  type Message,
+  type RequestOptions,
+  Subscription,
+} from '@trunkline/subscriber/core';
 import { type Format, formatOf, formatOptions } from '../answer-format.js';
 import { ByteBuffer } from '../byte-buffer.js';
 import { connectionOptions, openClient, refusalOf } from '../client.js';
@@ -13,6 +19,8 @@ import { gapText, QUIET_MS } from '../watch.js';
 const DEFAULT_TIMEOUT = 30_000;
 /** Maximum size of the output collected from a stream's responses, in bytes. */
 const MAX_ANSWER_BYTES = 64 * 1024 * 1024;
+/** Differs from every generation, so that the next response replaces the output. */
+const OUTDATED = -1;
 
 export const request: Command = {
   name: 'request',
@@ -73,6 +81,8 @@ class ResultCollector {
   private responses = 0;
   /** Reason why `output` is incomplete, or an empty string. */
   private missing = '';
+  /** Whether the dispatcher reports a late join itself, as it does for a declared call. */
+  private isDeclared = false;
 
   constructor(client: Client, code: number, { params, execution }: Lenient<RequestOptions>, format: Format) {
     this.write = (message) => format(message, this.output);
@@ -84,12 +94,33 @@ class ResultCollector {
       subscription.on('accepted', ({ sequence, snapshot }) => {
         if (!snapshot) this.joined(sequence);
       });
+      this.followDeclaredCall(subscription);
       subscription.on('gap', (gap) => {
         this.missing = gapText(gap);
       });
       // Ignore `error` events, because the `end` event also reports a rejected request.
       subscription.on('error', () => {});
       subscription.on('end', (end) => this.ended(end).then(resolve, reject));
+    });
+  }
+
+  private followDeclaredCall(subscription: Subscription): void {
+    let { epoch } = subscription;
+    Subscription.onDeclaredCall(subscription, (event) => {
+      if (event === 'hidden') {
+        if (this.responses > 0) this.missing = "the role's filter hides the last response";
+      } else if (event === 'restarted') {
+        this.missing = this.responses > 0 ? 'the provider started over' : '';
+        this.generation = OUTDATED;
+      } else {
+        if (!this.isDeclared && this.responses === 0) this.missing = '';
+        this.isDeclared = true;
+        if (event === 'joinedLate') this.missing = 'the request joined a running call';
+        // After a reconnect, an edge or node continues the same run under another generation.
+        const isNewRun = event === 'joined' && !sameBytes(epoch, subscription.epoch);
+        this.generation = isNewRun ? OUTDATED : subscription.generation;
+        epoch = subscription.epoch;
+      }
     });
   }
 
@@ -120,7 +151,8 @@ class ResultCollector {
 
   /** @param before Number of responses that the stream sent before this request joined. */
   private joined(before: number): void {
-    if (before > 0) this.missing = `the request joined an existing stream and missed ${before} of its responses`;
+    if (before > 0 && !this.isDeclared)
+      this.missing = `the request joined an existing stream and missed ${before} of its responses`;
   }
 
   /** @throws Failure if the stream ended without a result. */

@@ -3,6 +3,7 @@ import type { Principal } from '../access/access.js';
 import { RecentMap } from '../access/recent-map.js';
 import type { Core } from '../core/core.js';
 import { compileJoined, type Filter } from '../filters/index.js';
+import { isReadAsCall } from '../streams/answers/call-rules.js';
 import { BROADCAST } from '../streams/delivery/lane.js';
 import { passes } from '../streams/delivery/visible-keys.js';
 import type { Registry } from '../streams/registry.js';
@@ -56,7 +57,7 @@ export class DirectReads {
   value(reader: Reader, read: Read, linger: number): Found | undefined {
     const stream = this.registry.find(read.code, read.params);
     if (stream?.service !== read.service || stream.status === 'pending' || stream.answerLog !== undefined) return;
-    if (!this.isAllowed(reader, read)) return;
+    if (isReadAsCall(stream) || !this.isAllowed(reader, read)) return;
     const { history, completeness } = stream;
     const filter = this.filterOf(reader, read);
     const message = history?.newestValue(filter);

@@ -13,6 +13,7 @@ import { replayOutcome } from '../streams/commands/replay.js';
 import { groupOf, type Lane, type LaneOptions } from '../streams/delivery/lane.js';
 import { StreamMember } from '../streams/delivery/member.js';
 import { noteMirror } from '../streams/delivery/new-keys.js';
+import { startOf } from '../streams/delivery/snapshot.js';
 import { memberClass } from '../streams/delivery/tracked-lane.js';
 import { checkMemoryFor } from '../streams/memory-shortage.js';
 import { callerTimedOut } from '../streams/outcomes/overload.js';
@@ -266,7 +267,7 @@ export class Subscriptions {
     noteResumption(stream, peer, start);
     const lane = this.lane(stream, variant === '' ? options : { ...options, variant });
     if (options.filter !== undefined && (fields.call || peer.isDownstream)) stream.specialLanes!.tracksResult = true;
-    const pending = stream.status === 'pending' ? copyStart(start) : undefined;
+    const pending = stream.status === 'pending' ? startOf(copyStart(start), fields) : undefined;
     let member = lane.find(peer);
     if (member === undefined) {
       member = new (memberClass(lane, admission.Member))(peer, lane, overflow, request, pending);
@@ -285,9 +286,10 @@ export class Subscriptions {
   }
 
   /** @param waits Whether the stream was pending when the request joined it. */
-  private reply(member: StreamMember, { request, start }: payload.Request, waits: boolean): void {
+  private reply(member: StreamMember, fields: payload.Request, waits: boolean): void {
+    const { request, start } = fields;
     const { stream } = member.lane;
-    if (!waits) stream.answer(member, request, start);
+    if (!waits) stream.answer(member, request, startOf(start, fields));
     else this.registry.notices.join(stream, member, request);
   }
 

@@ -127,6 +127,7 @@ class Accepted(Payload):
     events: bool = False
     silent: bool = False
     state: bool = False
+    call: bool = False
 
 
 @dataclass

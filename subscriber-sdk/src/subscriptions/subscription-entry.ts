@@ -39,6 +39,7 @@ const FLAG_ANSWER = 64;
 const FLAG_LOSS = 128;
 const FLAG_OVERFLOW = 256;
 const FLAG_PARTIAL = 512;
+const FLAG_DECLARED = 1024;
 
 /** The part of the client's subscription table that an individual subscription uses. */
 export interface EntryOwner {
@@ -248,6 +249,18 @@ export class SubscriptionEntry implements SubscriptionOwner {
   /** Handles the report that the provider's handler starts over, which outdates the response that a call has so far. */
   restarted(): void {
     if ((this.flags & FLAG_CALL) !== 0) this.input.gap(HISTORY_LOST);
+    else if ((this.flags & (FLAG_DECLARED | FLAG_ANSWER)) === FLAG_DECLARED) this.input.declaredCall?.('restarted');
+  }
+
+  /** Called after the acceptance has been reported. A cached answer has stricter rules for missed responses. */
+  noteDeclaredCall({ call, answer, partial }: payload.KeyedAccepted): void {
+    this.set(FLAG_DECLARED, call === true && !this.isTable);
+    if ((this.flags & FLAG_DECLARED) !== 0 && !answer) this.input.declaredCall?.(partial ? 'joinedLate' : 'joined');
+  }
+
+  /** A subscriber with a filter of its own has asked for the last response that matches. */
+  reportHiddenResult(): void {
+    if ((this.flags & FLAG_DECLARED) !== 0 && this.terms.filter === '') this.input.declaredCall?.('hidden');
   }
 
   gap(gap: GapEvent): void {

@@ -383,6 +383,7 @@ export class SubscriptionTable implements EntryOwner {
   private end(entry: SubscriptionEntry, error: TrunklineError, isHidden = false): void {
     entry.reportGap();
     if (!entry.over && isSuccess(error)) entry.reportPartialAnswer();
+    if (!entry.over && isHidden) entry.reportHiddenResult();
     if (entry.over) return;
     this.remove(entry, false);
     entry.input.ended((isSuccess(error) && entry.incompleteness) || error, isHidden);
@@ -427,6 +428,7 @@ export class SubscriptionTable implements EntryOwner {
       status === 'stale' ? 'stale' : 'live',
       answer.reason ?? '',
     );
+    entry.noteDeclaredCall(answer);
     if ((entry.line as Line | undefined)?.isBehind) entry.input.behind?.(true);
     if (!snapshot && !entry.over) entry.input.kept(0, position);
   }

@@ -118,6 +118,14 @@ export interface SubscriptionEvents extends ReadingEvents<SubscriptionState> {
   end: readonly [end: EndEvent];
 }
 
+/**
+ * What a subscription has learned about a declared call (PROTOCOL.md §42).
+ * - `joined`, `joinedLate`: it was accepted without or with `partial`.
+ * - `restarted`: the provider's handler starts over.
+ * - `hidden`: the role's filter has withheld the last response.
+ */
+export type CallEvent = 'joined' | 'joinedLate' | 'restarted' | 'hidden';
+
 /** Internal interface through which the subscription table passes messages and events to a subscription. */
 export interface SubscriptionInput {
   /** Undefined for a call, which never holds on to flow-control credit and so is never reported as slow. */
@@ -136,6 +144,7 @@ export interface SubscriptionInput {
   behind?(isBehind: boolean): void;
   /** Called when tombstones begin or cease to precede the rows that replace theirs (PROTOCOL.md §36). */
   round?(isOpen: boolean): void;
+  declaredCall?(event: CallEvent): void;
   /** Called when later callers must not join the request (PROTOCOL.md §32). */
   detached?(): void;
   /** Called when the dispatcher has confirmed the callers that joined up to an outgoing batch. */
@@ -187,7 +196,10 @@ export const isSuccess = ({ code, exit = 0 }: Pick<EndEvent, 'code' | 'exit'>): 
   code === 'COMPLETED' || (code === 'EXITED' && exit === 0);
 
 /** The tables' listeners for the completeness of a stream's state, which are called in order with the events. */
-export const tableListeners = new WeakMap<Subscription, Required<Pick<SubscriptionInput, 'load' | 'round'>>>();
+export const tableListeners = new WeakMap<
+  Subscription,
+  Required<Pick<SubscriptionInput, 'load' | 'round' | 'declaredCall'>>
+>();
 
 const BEHIND = 'the client is more than 5 seconds behind the stream';
 
@@ -274,6 +286,11 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
   /** @internal Whether the responses form an answer, which is of use only as a whole (PROTOCOL.md §28.1). */
   static isAnswer(subscription: Subscription): boolean {
     return #owner in subscription && subscription.#owner.isAnswer === true;
+  }
+
+  /** @internal Follows a declared call, in order with the events of a subscription that is not a table's. */
+  static onDeclaredCall(subscription: Subscription, declaredCall: (event: CallEvent) => void): void {
+    tableListeners.set(subscription, { load: () => {}, round: () => {}, declaredCall });
   }
 
   /** Adds an event listener and returns a function that removes it. */
@@ -448,6 +465,11 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     round(isOpen: boolean): void {
       const table = tableListeners.get(this.subscription);
       if (table !== undefined) this.event(() => table.round(isOpen));
+    }
+
+    declaredCall(event: CallEvent): void {
+      const table = tableListeners.get(this.subscription);
+      if (table !== undefined) this.event(() => table.declaredCall(event));
     }
 
     waiting(waiting: WaitingEvent): boolean {

@@ -25,6 +25,8 @@ export class ValueAnswer extends SingleAnswer {
   private loadingReason = LOADING_REASON;
   /** Whether the responses form an answer, whose value is the last of them. */
   private awaitsEnd = false;
+  /** Whether the stream is a declared call, which has no value but its result. */
+  private isCall = false;
   /** Runs until an answer of a stream that retains its responses is assumed to be endless. */
   private endTimer: NodeJS.Timeout | undefined = undefined;
   private isTable = false;
@@ -63,9 +65,10 @@ export class ValueAnswer extends SingleAnswer {
     this.isTable = accepted.table === true;
     this.isOneKey = this.isTable && selectsOneKey(filter);
     this.isFiltered = filter !== undefined;
-    this.awaitsEnd = accepted.answer === true;
+    this.isCall = accepted.call === true;
+    this.awaitsEnd = this.isCall || accepted.answer === true;
     clearTimeout(this.endTimer);
-    if (this.awaitsEnd && lane?.stream.history !== undefined) this.limitWaitForEnd(lane.stream);
+    if (this.awaitsEnd && !this.isCall && lane?.stream.history !== undefined) this.limitWaitForEnd(lane.stream);
   }
 
   /**
@@ -102,6 +105,7 @@ export class ValueAnswer extends SingleAnswer {
       }
       this.last = message.removed ? [...this.values.values()].at(-1) : message;
       this.isCurrent = !message.snapshot;
+      if (this.isCall && !message.removed) this.doubt = undefined;
     }
     this.decideSoon();
   }
@@ -134,13 +138,16 @@ export class ValueAnswer extends SingleAnswer {
   }
 
   protected override completed(isHidden: boolean): void {
-    if (this.last === undefined && this.doubt !== undefined) this.retryOrFail(this.doubt);
+    if ((this.last === undefined || this.isCall) && this.doubt !== undefined) this.retryOrFail(this.doubt);
     else if (isHidden && this.last !== undefined && !this.request.hasOwnFilter) this.closed(hiddenResult());
     else this.answer();
   }
 
   protected override timedOut(): void {
-    if (this.last !== undefined && !this.isInSnapshot) this.answer('stale');
+    if (this.isCall) {
+      this.detach();
+      this.timeOut('final response');
+    } else if (this.last !== undefined && !this.isInSnapshot) this.answer('stale');
     else if (this.isMissing) this.answer();
     else {
       // A stream that has been accepted may only be quiet, and lingers for the next caller.

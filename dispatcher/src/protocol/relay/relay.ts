@@ -401,6 +401,8 @@ export class Relay implements RelayPort {
     const isNew = stream.status === 'pending';
     const hasEvents = answer.events === true;
     if (hasEvents !== stream.continuity.hasRelayedEvents) stream.ensureContinuity().hasRelayedEvents = hasEvents;
+    const hasCall = answer.call === true;
+    if (hasCall !== stream.continuity.hasRelayedCall) stream.ensureContinuity().hasRelayedCall = hasCall;
     request.line = line;
     this.lines.set(line, request);
     const continuation = request.begin(answer, joined);

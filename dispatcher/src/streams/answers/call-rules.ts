@@ -66,6 +66,9 @@ export const mayYield = (stream: Stream): boolean =>
 /** Whether the service's options say that the stream ends with an answer, whoever reads it. */
 export const endsWithAnswer = (stream: Stream): boolean => servesCalls(stream) || stream.answerLog !== undefined;
 
+/** Whether this or an upstream dispatcher declares a call, whose readers must not take a part of it for the answer. */
+export const isReadAsCall = (stream: Stream): boolean => servesCalls(stream) || stream.continuity.hasRelayedCall;
+
 /** Whether a provider's subscription is a call that would run twice if it moved (PROTOCOL.md §41). */
 export function isRunningCall(stream: Stream, upstream: Upstream): boolean {
   if (!upstream.isAtHandler) return false;

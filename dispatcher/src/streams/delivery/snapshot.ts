@@ -1,5 +1,6 @@
 import { LoadPhase, messageKey, OFFSET, payload, readU53, Type, writeU32 } from '@trunkline/proto';
 import { hashOf } from '../../core/hash.js';
+import { isReadAsCall } from '../answers/call-rules.js';
 import { lacksRemovals } from '../retained/outdated-keys.js';
 import type { ResponseSource } from '../retained/response-source.js';
 import { isTombstone } from '../retained/tombstones.js';
@@ -24,17 +25,28 @@ export const ROLE_HASH_BYTES = 4;
 
 const NO_COPY = new Uint8Array(0);
 
+interface Start extends payload.Start {
+  /** Whether the request needs only the latest values. */
+  readonly state?: boolean;
+}
+
+/** Adds the option `state` to a start position, because requests with and without it can share a subscription. */
+export const startOf = (start: payload.Start, { state }: Pick<payload.Request, 'state'>): Start =>
+  state ? { ...start, state } : start;
+
 /**
  * Accepts a request and sends the earlier responses that it needs (protocol rule 9). Live responses are queued behind
  * the snapshot, so no response is lost or duplicated at the transition.
  * @param isDuplicate Whether the request has been accepted before and needs nothing but another ACCEPTED.
  */
-export function sendSnapshot(member: StreamMember, request: number, start: payload.Start, isDuplicate: boolean): void {
+export function sendSnapshot(member: StreamMember, request: number, start: Start, isDuplicate: boolean): void {
   const { lane, counter, takesPositions } = member;
   const { stream } = lane;
   if (counter !== undefined && counter.joinedAt < 0) counter.start(stream.sequence, lane.delaysResponses);
   const roleFilter = roleFilterOf(member);
   lane.keys?.accepted(roleFilter);
+  // A reader of the latest value must learn whether its role hides the result.
+  if (start.state === true && roleFilter !== '' && isReadAsCall(stream)) stream.specialLanes!.tracksResult = true;
   const copy = copyOf(member, roleFilter);
   const epoch = epochOf(member, roleFilter);
   const source = isDuplicate ? undefined : sourceFor(member, start.from === LIVE);
@@ -54,7 +66,8 @@ export function sendSnapshot(member: StreamMember, request: number, start: paylo
   const joining = { member, request, start, resumption, source, isPartial: isPartial(member, resumption, source) };
   sendAccepted(joining, epoch, copy);
   if (resumption.kind === 'lost' && resumption.loss !== undefined) sendLoss(member, request, resumption.loss);
-  if (hasUnknownGap(joining) || mayHaveMissedEvents(joining)) sendHistoryGap(member, request, NOWHERE);
+  if (hasUnknownGap(joining) || mayHaveMissedEvents(joining) || missesStartOfCall(joining))
+    sendHistoryGap(member, request, NOWHERE);
   if (source !== undefined) member.sendSnapshot(snapshotOf(joining, source, base));
 }
 
@@ -89,7 +102,7 @@ function furthestFor({ lane: { stream }, peer }: StreamMember): number {
 interface Joining {
   readonly member: StreamMember;
   readonly request: number;
-  readonly start: payload.Start;
+  readonly start: Start;
   readonly resumption: Resumption;
   readonly source: ResponseSource | undefined;
   readonly isPartial: boolean;
@@ -122,6 +135,7 @@ function sendAccepted(joining: Joining, epoch: Uint8Array, copy: Uint8Array = NO
     position: positionOf(joining),
     copy,
     events: member.peer.isDownstream && servesEvents(stream),
+    call: isReadAsCall(stream) && takesAnswers && !needsOnlyResult(joining),
     silent: reportsSilence(member),
     state: member.isRelay && !isNode(member) && stream.history?.isState === true && !sendsOnlyChanges(stream),
   });
@@ -150,9 +164,37 @@ function isPartial(member: StreamMember, { kind, after }: Resumption, source: Re
   if (kind === 'duplicate') return false;
   if (missesRestart(member, after)) return true;
   if (answerLog?.isWhole && (source === answerLog || answerLog.count === 0)) return false;
+  if (after === 0 && source === stream.history && retainsWholeCall(stream)) return false;
   if (after === 0) return stream.hasBegun || (member.isRelay && lacksRemovals(stream));
   // A subscriber that resumes from a retained state does not receive the responses that newer ones have replaced.
   return after < stream.sequence && source !== undefined && stream.history?.isState === true;
+}
+
+function retainsWholeCall(stream: Stream): boolean {
+  const { history, continuity, sequence, messagesIn } = stream;
+  if (history === undefined || stream.isTable || stream.answerLog !== undefined || !isReadAsCall(stream)) return false;
+  return !continuity.hasJoinedLate && history.countRetained(0, sequence) === messagesIn;
+}
+
+/** Whether the request is a client's `request()`, or may be that of an older client. */
+const needsOnlyResult = ({ member: { peer }, request, start }: Joining): boolean =>
+  start.from === LIVE && !peer.isDownstream && peer.calls?.has(request) === true;
+
+/** Whether a subscriber needs a gap for the responses that a declared call has had before it joined (PROTOCOL.md §42). */
+function missesStartOfCall(joining: Joining): boolean {
+  const { member, start, resumption, isPartial } = joining;
+  const { stream, isGroup } = member.lane;
+  if (!isPartial || !isReadAsCall(stream) || isGroup) return false;
+  // These rely on `partial`. A gap would fail the callers behind another dispatcher.
+  if (member.peer.isDownstream || needsOnlyResult(joining)) return false;
+  // A reader of a state subscribes again after a gap, which would start another run if this one has just ended.
+  if (start.state === true || stream.isTable) return false;
+  if (resumption.kind === 'lost') return false;
+  if (start.epoch.length === 0) return true;
+  // An edge that keeps only the last response has replaced the others since the subscriber's position.
+  if (resumption.after > 0) return resumption.after + 1 < stream.sequence;
+  // A subscriber reports another epoch as a gap itself, if it knows of a response in either.
+  return resumption.kind === 'fresh' && start.sequence + stream.sequence === 0;
 }
 
 /** Whether the subscriber lacks something that sequence numbers cannot describe. */

@@ -25,6 +25,8 @@ export class Continuity {
   hasUnconfirmedKeys = false;
   /** Whether the upstream dispatcher's service is declared to serve events. */
   hasRelayedEvents = false;
+  /** @internal Whether it is declared to serve calls. */
+  hasRelayedCall = false;
 }
 
 export const CONTINUOUS: Readonly<Continuity> = new Continuity();
