@@ -58,7 +58,7 @@ const httpTo = (machine: RegExp, workload: RegExp): Allowance[] => [
 
 const FAILURES: readonly Allowance[] = [
   ...httpTo(/^dispatcher$/, /\/http-/),
-  ...httpTo(/^edge$/, /^streams\/http-/),
+  ...httpTo(/^edge$/, /^streams\/http-(?!command)/),
   ...httpTo(/^central1$/, /^push\/http-/),
   {
     kind: 'failed',

@@ -30,7 +30,8 @@ export function dispatcherFile(
   );
   const address = (machine: string) => `tcp://${ip(machine)}:${PORTS.sdk}`;
   const relays = CENTRALS.map((central) => ({ address: address(central), kind: 'dispatcher', token: TOKEN }));
-  const relayed = services.map(({ source: _source, serves: _serves, push, ...service }) => ({
+  const relayable = services.filter(({ serves }) => serves !== 'commands');
+  const relayed = relayable.map(({ source: _source, serves: _serves, push, ...service }) => ({
     ...service,
     providers: push ? relays.slice(0, 1) : relays,
   }));

@@ -146,6 +146,7 @@ async function upgrade(system: System): Promise<void> {
   );
   // Adds the options that release 1.2.0 rejects.
   await system.reload();
+  system.announceUpgrade();
 }
 
 /** Makes every client log in again, with a token that expires before it can be renewed. */

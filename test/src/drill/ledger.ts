@@ -44,6 +44,9 @@ export type Fact = { readonly workload: string; readonly id: string } & (
   // A machine gets the signal to stop, or has completed its start.
   | { readonly type: 'stopping' | 'ready' }
   | { readonly type: 'ended'; readonly error?: string; readonly code?: unknown }
+  // An attempt of a command has started a handler, or has failed with a retryable error.
+  | { readonly type: 'executed' }
+  | { readonly type: 'declined'; readonly error: string }
   | { readonly type: 'sampled'; readonly time: number; readonly freshMs: number }
   | { readonly type: 'confirmed'; readonly dueMs: number }
   | { readonly type: 'subscribed'; readonly request: string }

@@ -24,6 +24,22 @@ test('a confirmed message must be processed, and only once during a graceful eve
   assert.equal(kinds(review, confirmed, [2, 'processed'], [3, 'event', { id: 'crash' }], [4, 'processed']), '');
 });
 
+const crash: Step = [1, 'event', { id: 'crash' }];
+
+test('a command must not start twice, even during a crash', () => {
+  assert.equal(kinds(review, crash, [2, 'executed'], [3, 'executed', { id: 'y' }]), '');
+  assert.equal(kinds(review, crash, [2, 'executed'], [3, 'executed', { process: 'q' }]), 'restarted');
+});
+
+test('a command must not start before or after a retryable error, but may with an unknown outcome', () => {
+  assert.equal(kinds(review, crash, [2, 'executed'], [3, 'declined']), 'misreported');
+  assert.equal(kinds(review, crash, [2, 'declined'], [19, 'executed']), 'misreported');
+  assert.equal(kinds(review, crash, [2, 'declined'], [3, 'executed', { id: 'retry' }]), '');
+  const unknown: Step = [3, 'ended', { error: 'OUTCOME_UNKNOWN' }];
+  assert.equal(kinds(review, crash, [2, 'executed'], unknown), '');
+  assert.equal(kinds(review, [2, 'executed'], unknown), 'failed');
+});
+
 test('a gap excuses only the next missing numbers', () => {
   const start: Step[] = [[0, 'opened'], message(1, 7)];
   assert.equal(kinds(review, ...start, message(2, 9)), 'skipped');

@@ -1,4 +1,4 @@
-// The six promises, as functions of the ledger.
+// The seven promises, as functions of the ledger.
 import { append, type Entry, type EntryOf, type Ledger, type Problem } from './ledger.js';
 
 /** The ways to break each promise. */
@@ -15,6 +15,8 @@ export const PROMISES = {
   overspent: '5. Costs are bounded',
   unlisted: '6. The problem list is true',
   lingering: '6. The problem list is true',
+  restarted: '7. A command starts at most once',
+  misreported: '7. A command starts at most once',
 } as const;
 
 export interface Violation {
@@ -180,6 +182,24 @@ export function repeated(ledger: Ledger): Violation[] {
     });
 }
 
+/** Returns the further starts of commands, which no event excuses. */
+export function restarted(ledger: Ledger): Violation[] {
+  return ledger.all('executed').flatMap((entry) => {
+    const first = ledger.history(entry).find(({ type }) => type === 'executed')!;
+    if (first === entry) return [];
+    return violation('restarted', entry, `started at ${first.process}, and again at ${entry.process}`);
+  });
+}
+
+/** Returns the commands that started before or after a retryable error. */
+function misreported(ledger: Ledger): Violation[] {
+  return ledger.all('declined').flatMap((entry) => {
+    const run = ledger.last('executed', entry);
+    if (run === undefined) return [];
+    return violation('misreported', entry, `started at ${run.process}, despite the retryable error ${entry.error}`);
+  });
+}
+
 function overspent(ledger: Ledger): Violation[] {
   return ledger.all('spent').flatMap((entry) => {
     const recent = ledger.history(entry).filter(({ at }) => at <= entry.at && at > entry.at - entry.periodMs);
@@ -290,6 +310,8 @@ export function review(ledger: Ledger): Violation[] {
     ...[...failed(ledger), ...repeated(ledger)].filter((each) => ledger.eventAt(each.at).isGraceful || isDefect(each)),
     ...overspent(ledger),
     ...unlisted(ledger),
+    ...restarted(ledger),
+    ...misreported(ledger),
   ];
 }
 

@@ -1,6 +1,6 @@
 import { allowanceFor } from './allowances.js';
 import { append, type Entry, type Ledger } from './ledger.js';
-import { failed, lost, PROMISES, repeated, seconds, type Violation } from './promises.js';
+import { failed, lost, PROMISES, repeated, restarted, seconds, type Violation } from './promises.js';
 
 interface Interruption {
   readonly workload: string;
@@ -33,7 +33,13 @@ function* interruptions(ledger: Ledger): Iterable<Interruption> {
 
 /** Returns a table with one row per event. */
 export function figures(ledger: Ledger): string {
-  const counted = [lost(ledger), repeated(ledger), ledger.all('gap'), failed(ledger)];
+  const counted = {
+    lost: lost(ledger),
+    twice: [...repeated(ledger), ...restarted(ledger)],
+    gaps: ledger.all('gap'),
+    failed: failed(ledger),
+    cmds: ledger.all('executed'),
+  };
   const waits = new Map<Entry, Interruption[]>();
   // A period of silence begins with the last message before the event.
   for (const each of interruptions(ledger)) append(waits, ledger.eventAt(Math.min(each.at, each.from + 3000)), each);
@@ -42,14 +48,30 @@ export function figures(ledger: Ledger): string {
     const length = (each?: Interruption) => (each === undefined ? '-' : seconds(each.at - each.from));
     return [
       event.id,
-      ...counted.map((list) => String(list.filter(({ at }) => ledger.eventAt(at) === event).length)),
+      ...Object.values(counted).map((list) => String(list.filter(({ at }) => ledger.eventAt(at) === event).length)),
       ...Object.values(COLUMNS).map((name) => length(sorted.find(({ workload }) => workload === name))),
       `${length(sorted[0]).padStart(9)} ${sorted[0]?.workload ?? ''}`,
     ];
   });
-  return [['event', 'lost', 'twice', 'gaps', 'failed', ...Object.keys(COLUMNS), '  longest interruption (s)'], ...rows]
+  return [['event', ...Object.keys(counted), ...Object.keys(COLUMNS), '  longest interruption (s)'], ...rows]
     .map(([name, ...cells]) => name!.padEnd(30) + cells.map((cell) => cell.padStart(7)).join(''))
     .join('\n');
+}
+
+/** Returns one line for each workload of commands. */
+export function commandTotals(ledger: Ledger): string[] {
+  const workloads = new Set(ledger.all('began').map(({ workload }) => workload));
+  const counted = {
+    sent: ledger.all('began'),
+    started: ledger.all('executed'),
+    'retryable errors': ledger.all('declined'),
+    'unknown outcomes': ledger.all('ended').filter(({ code, error }) => `${code} ${error}`.includes('OUTCOME_UNKNOWN')),
+  };
+  const totalsOf = (name: string) =>
+    Object.entries(counted).map(([what, list]) => `${list.filter(({ workload }) => workload === name).length} ${what}`);
+  return [...workloads]
+    .filter((name) => name.endsWith('-command'))
+    .map((name) => `${name}: ${totalsOf(name).join(', ')}`);
 }
 
 /** Returns one line for each event, workload and kind of violation. */

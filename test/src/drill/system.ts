@@ -83,6 +83,11 @@ export class System implements Disposable {
     this.write('expiry', String(time));
   }
 
+  /** Lets the application use the features that the old release lacks. */
+  announceUpgrade(): void {
+    this.write('upgraded', '');
+  }
+
   /** Starts a process, and waits until `probe`, a URL or a port, is served, or else until the process records its start. */
   private async spawn(
     machine: string,
@@ -146,9 +151,11 @@ export class System implements Disposable {
       dispatchers: (isRelay ? tier : nodes).map(this.platform ? dnsName : this.ip),
       ...(this.platform && { balancer: 'localhost' }),
       pushTo: (isRelay ? CENTRALS.slice(0, 1) : dispatchers).map(this.ip),
+      commandsTo: (isRelay ? CENTRALS : dispatchers).map(this.platform ? dnsName : this.ip),
       isCluster: home !== undefined,
       slowJobMs: home === undefined ? 2500 : 5000,
       expiryFile: join(this.folder, 'expiry'),
+      upgradedFile: join(this.folder, 'upgraded'),
     };
   }
 
@@ -181,6 +188,7 @@ export class System implements Disposable {
 
   /** Starts every machine. The dispatchers run the build in `release`. */
   async startAll(release?: string): Promise<void> {
+    if (release === undefined) this.announceUpgrade();
     for (const tier of this.tiers) {
       // A stream would move, with a gap, when a further node reaches its static provider.
       if (tier.includes('clients')) await this.untilPlantIsReached();

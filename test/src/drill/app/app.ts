@@ -38,7 +38,7 @@ const EXPIRED_AFTER_MS = 6000;
 /** The SDKs, addresses and credentials of one process. */
 export class App {
   readonly publisherSdk: typeof import('@trunkline/publisher');
-  private readonly subscriberSdk: typeof import('@trunkline/subscriber');
+  readonly subscriberSdk: typeof import('@trunkline/subscriber');
   /** What the process does on SIGTERM, in parallel. */
   readonly onStop: (() => Promise<unknown>)[] = [];
   private readonly turns = new Map<string, number>();
@@ -63,9 +63,9 @@ export class App {
     return signWithSecret({ sub: role, role, exp: Math.floor(exp / 1000) });
   }
 
-  client(scheme: 'tcp' | 'ws' = 'tcp', role?: string): Promise<Client> {
+  client(scheme: 'tcp' | 'ws' = 'tcp', role?: string, hosts?: readonly string[]): Promise<Client> {
     const port = scheme === 'ws' ? PORTS.http : PORTS.sdk;
-    const direct = this.rotation('client').map((host) => `${scheme}://${host}:${port}`);
+    const direct = this.rotation(`client ${hosts}`, hosts).map((host) => `${scheme}://${host}:${port}`);
     const { balancer } = this.settings;
     const addresses = scheme === 'ws' && balancer ? `wss://${balancer}:${PORTS.https}${BASE_PATH}/trunkline` : direct;
     return this.subscriberSdk.connect(addresses, { token: () => this.token(role) });

@@ -50,23 +50,26 @@ interface CallOptions {
   readonly hosts?: readonly string[];
   /** Runs after each attempt that has failed. */
   onFailure?(): void;
+  /** Whether to try the next dispatcher after a failure. Default: after a failed connection or status 503. */
+  mayRetry?(failure: string): boolean;
 }
 
-/** Makes a call, and tries each further dispatcher once after a failed connection or status 503. */
-export async function call(app: App, path: string, body?: unknown, { hosts, onFailure }: CallOptions = {}) {
+/** Makes a call, and tries each further dispatcher at most once. */
+export async function call(app: App, path: string, body?: unknown, { hosts, onFailure, mayRetry }: CallOptions = {}) {
   const failures: string[] = [];
   for (const host of balance(app, path, hosts)) {
+    let isUnavailable = true;
     try {
       const response = await send(app, host, path, limitOf(path), body);
       const answer = await text(response);
       if (response.statusCode! < 300) return { headers: response.headers, body: JSON.parse(answer) as unknown };
       failures.push(`${host} ${response.statusCode} ${answer.trim().replaceAll('\n', ' ')}`);
-      onFailure?.();
-      if (response.statusCode !== 503) break;
+      isUnavailable = response.statusCode === 503;
     } catch (error) {
       failures.push(`${host} ${error}`);
-      onFailure?.();
     }
+    onFailure?.();
+    if (!(mayRetry?.(failures.at(-1)!) ?? isUnavailable)) break;
   }
   throw new Error(failures.join('\n'));
 }

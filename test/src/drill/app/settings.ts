@@ -23,10 +23,14 @@ export interface Settings {
   readonly dispatchers: readonly string[];
   /** The hosts of the dispatchers that accept pushed events. */
   readonly pushTo: readonly string[];
+  /** The hosts of the dispatchers that accept commands, which relays refuse. */
+  readonly commandsTo: readonly string[];
   /** The host of the load balancer, which takes all HTTP requests and WebSocket sessions. */
   readonly balancer?: string;
   readonly isCluster: boolean;
   readonly slowJobMs: number;
   /** A file with the time at which all tokens expire. */
   readonly expiryFile: string;
+  /** A file that exists once every dispatcher has the current build and its options. */
+  readonly upgradedFile: string;
 }

@@ -2,6 +2,7 @@ import { amqp } from './amqp.js';
 import { archive } from './archive.js';
 import { calls } from './calls.js';
 import { charges } from './charges.js';
+import { commands } from './commands.js';
 import { daily } from './daily.js';
 import { delayed } from './delayed.js';
 import { jobs } from './jobs.js';
@@ -32,4 +33,5 @@ export const WORKLOADS = [
   trades,
   quotes,
   charges,
+  commands,
 ];
