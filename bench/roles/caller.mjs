@@ -1,9 +1,11 @@
 import { loadSystem } from '../lib/system.mjs';
 
 let client;
+let sendsCommands = false;
 let id = 0;
 
-export async function open({ system, url }) {
+export async function open({ system, url, serves }) {
+  sendsCommands = serves === 'commands';
   client = await (await loadSystem(system)).connect(url);
 }
 
@@ -14,7 +16,7 @@ export async function answer() {
 
 /** Keeps `inFlight` requests with distinct params open for `ms`, and returns their number and rate. */
 export async function measure({ inFlight, ms }) {
-  const request = await client.requester();
+  const request = await (sendsCommands ? client.commander() : client.requester());
   const begin = performance.now();
   let count = 0;
   const loop = async () => {

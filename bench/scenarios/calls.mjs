@@ -1,15 +1,20 @@
 import { cpuOf } from '../lib/machine.mjs';
 import { ProcessGroup } from '../lib/process-group.mjs';
 import { interleave, pick } from '../lib/rounds.mjs';
+import trunkline, { STORM } from '../systems/trunkline.mjs';
 
 const IN_FLIGHT = [1, 64];
 const WINDOW = { count: 3, warmMs: 2000, ms: 1000 };
 const QUICK_WINDOW = { count: 3, warmMs: 1000, ms: 300 };
 
-async function open({ name: system }) {
-  const processes = await ProcessGroup.open(system);
+async function open({ name: system, service }) {
+  const processes =
+    service === undefined
+      ? await ProcessGroup.open(system)
+      : new ProcessGroup(trunkline, await trunkline.start({ services: [{ code: STORM, ...service }] }));
   const [provider, caller] = [processes.worker('caller'), processes.worker('caller')];
-  for (const worker of [provider, caller]) await worker.call('open', { system, url: processes.url });
+  for (const worker of [provider, caller])
+    await worker.call('open', { system, url: processes.url, serves: service?.serves });
   await provider.call('answer');
   const pids = [processes.server.pid, provider.pid, caller.pid];
   return { caller, pids, close: () => processes.close() };
@@ -44,4 +49,41 @@ const requests = {
   },
 };
 
-export default [requests];
+const KINDS = [
+  { name: 'trunkline', service: { serves: 'commands', deadline: '20s' } },
+  { name: 'declared', service: { serves: 'calls', deadline: '20s' } },
+  { name: 'undeclared', service: {} },
+];
+
+/** Each kind has its own dispatcher, so that the calls do not pay for collecting the kept outcomes. */
+const commands = {
+  name: 'command',
+  title: 'a command, compared with calls',
+  systems: ['trunkline'],
+  quick: [],
+  async run(bench) {
+    const { count, warmMs, ms } = bench.quick ? QUICK_WINDOW : WINDOW;
+    const kinds = { ...bench, systems: KINDS, rounds: bench.rounds * count };
+    const results = await interleave(kinds, ({ service }) => open({ name: 'trunkline', service }), {
+      async measure({ caller, pids: [dispatcher] }, window) {
+        const byRow = {};
+        for (const inFlight of IN_FLIGHT) {
+          if (window === 0) await caller.call('measure', { inFlight, ms: 2 * warmMs });
+          const { value, seconds } = await cpuOf([dispatcher], () => caller.call('measure', { inFlight, ms }));
+          byRow[inFlight] = { cpuUs: (seconds * 1e6) / value.count };
+        }
+        return byRow;
+      },
+    });
+    return IN_FLIGHT.map((inFlight) => ({
+      name: `command-${inFlight}`,
+      title: `a command, ${inFlight} in flight`,
+      unit: 'µs of dispatcher CPU per request',
+      value: 'cpuUs',
+      better: 'less',
+      results: pick(results, inFlight),
+    }));
+  },
+};
+
+export default [requests, commands];

@@ -78,6 +78,7 @@ const trunkline = {
       answer: (handler) => link.answer(handler),
       answerLater: (handler) => link.answerLater(handler),
       requester: (timeoutMs) => link.requester(timeoutMs),
+      commander: () => link.commander(),
     };
   },
 
@@ -132,6 +133,11 @@ class Link {
   async requester(timeoutMs) {
     const client = await this.client();
     return async (params) => (await client.request(STORM, { params, timeoutMs })).json();
+  }
+
+  async commander() {
+    const [client, { command }] = await Promise.all([this.client(), import('@trunkline/subscriber')]);
+    return async (params) => (await command(client, STORM, { params })).json();
   }
 
   async client() {

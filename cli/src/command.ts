@@ -191,5 +191,6 @@ export const exitHelp = `Exit codes:
   2  invalid command line or configuration file
   3  request rejected; the error code is printed to standard error
   4  timeout (see --timeout)
+  5  the outcome of a command is unknown
   130, 143  the request or publish command was interrupted by SIGINT or SIGTERM before it completed
 If a stream ends with the exit code of a provider's command (EXITED), sub and request exit with that code.`;
