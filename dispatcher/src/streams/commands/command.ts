@@ -35,6 +35,9 @@ export const STOPPING: Ending = { code: 'SHUTTING_DOWN', message: SHUTDOWN_REASO
 export const NOT_FORWARDED =
   'this node has none, and commands are not forwarded to other nodes, so connect a provider to every node';
 
+/** Maximum number of further attempts that a command tracks. The others count as started at once. */
+const MAX_JOINED = 16;
+
 const TOO_LARGE: Ending = {
   code: OUTCOME_UNKNOWN,
   message: `the command has completed, but its answer was not kept, because it exceeds ${MAX_KEPT_ANSWER / 1024} KiB`,
@@ -55,7 +58,9 @@ export class Command implements UpstreamCommand, TimerOwner {
   private result: Uint8Array | undefined = undefined;
   private ending: Ending | undefined = undefined;
   /** Whether one of the callers must not be told that the command has not run. */
-  hasUnaccounted = false;
+  private hasUnaccounted = false;
+  /** The further attempts, which stay free to start if this command never does. */
+  private joined: Attempt[] | undefined = undefined;
   private wait: Timer | undefined = undefined;
 
   constructor(
@@ -98,6 +103,13 @@ export class Command implements UpstreamCommand, TimerOwner {
     if (!this.isWaiting || stream.isClosed) return;
     this.wait = new Timer(this);
     context.timers.start(this.wait, this.maxWait);
+  }
+
+  join(attempt: Attempt): void {
+    if (isUnaccounted(attempt)) this.hasUnaccounted = true;
+    this.joined ??= [];
+    if (this.joined.length < MAX_JOINED) this.joined.push(attempt);
+    else attempt.receipt?.share(attempt.request);
   }
 
   start(): boolean {
@@ -172,6 +184,7 @@ export class Command implements UpstreamCommand, TimerOwner {
   close(): Outcome | undefined {
     this.stopWaiting();
     if (this.isWaiting) return undefined;
+    for (const each of this.joined ?? []) each.receipt?.share(each.request);
     const { id, receipt, request } = this.attempt;
     const { params } = this.stream;
     const { ending = unknownOutcome('it was cancelled') } = this;

@@ -27,9 +27,8 @@ function share(known: Command | Outcome, attempt: Attempt): Command | Outcome {
   const { receipt, request } = attempt;
   const first = known instanceof Command ? known.attempt : known;
   if (receipt !== undefined && receipt === first.receipt && request === first.request) return known;
-  if (known instanceof Command && isUnaccounted(attempt)) known.hasUnaccounted = true;
-  // Only the first attempt's receipt learns when the outcome is evicted.
-  receipt?.forget(request);
+  if (known instanceof Command) known.join(attempt);
+  else receipt?.share(request);
   return known;
 }
 

@@ -7,6 +7,8 @@ import { OUTCOME_LIFETIME } from './kept-outcomes.js';
 
 /** Maximum number of lost sessions whose receipts are kept. */
 const MAX_LOST = 100_000;
+/** Maximum number of repeated keys that a receipt tells apart from the earlier commands of its session. */
+const MAX_SHARED = 64;
 
 /** Identifies the user to whom a session's keys belong. */
 export const scopeOf = ({ principal: { by, name } }: Peer): string => `${by} ${name.length} ${name}`;
@@ -15,6 +17,8 @@ export const scopeOf = ({ principal: { by, name } }: Peer): string => `${by} ${n
 export class Receipt {
   /** The highest request ID that may have started although nothing is found under its key. */
   private forgotten = 0;
+  /** Further such request IDs, oldest first. */
+  private shared: number[] | undefined = undefined;
   /** The ID of the newest session that has carried one of the commands. */
   private carrier = 0;
   private scope: string | undefined = undefined;
@@ -33,9 +37,16 @@ export class Receipt {
     this.forgotten = Math.max(this.forgotten, request);
   }
 
+  /** Notes that a request has the outcome of another attempt, whose eviction only that attempt's receipt learns. */
+  share(request: number): void {
+    if (!this.accountsFor(request)) return;
+    this.shared ??= [];
+    if (this.shared.push(request) > MAX_SHARED) this.forget(this.shared.shift()!);
+  }
+
   /** Whether the command would be found under its key if it had started. */
   accountsFor(request: number): boolean {
-    return request > this.forgotten;
+    return request > this.forgotten && this.shared?.includes(request) !== true;
   }
 }
 

@@ -38,6 +38,32 @@ test('a resend whose outcome has been evicted is unknown, while a later one that
   assert.deepEqual(texts(first, second), ['OUTCOME_UNKNOWN', 'order 2']);
 });
 
+test('repeated keys do not make the waiting commands of a lost session unknown', async () => {
+  const { shop, client } = await open({ concurrency: 1 });
+  const results = ['a', 'b', 'c', 'a', 'c'].map((execution) => send(client, { execution }));
+  await shop.settle();
+  await shop.interrupt(client, 1500);
+  await shop.advance(5000);
+  assert.deepEqual(texts(...results), ['order 1', 'order 2', 'order 3', 'order 1', 'order 3']);
+});
+
+for (const [repeats, after] of [
+  ['joined a run', 0],
+  ['got a kept outcome', 1100],
+] as const) {
+  test(`any number of resends that have ${repeats} are unknown after its eviction`, async () => {
+    const { shop, client } = await open();
+    send(await shop.client(), { execution: 'a' });
+    await shop.advance(after);
+    linkOf(client).peer!.dropping = true;
+    const results = Array.from({ length: 100 }, () => send(client, { execution: 'a' }));
+    await shop.advance(1100);
+    shop.dispatcher.core.memory.cache.evict(Number.POSITIVE_INFINITY);
+    await shop.interrupt(client);
+    assert.deepEqual([new Set(texts(...results)), shop.runs.length], [new Set(['OUTCOME_UNKNOWN']), 1]);
+  });
+}
+
 test('a crash of the dispatcher makes a sent command unknown, but not one that was made offline', async () => {
   const { shop, client } = await open();
   const sent = send(client);
