@@ -349,6 +349,7 @@ export class ProviderSession {
     const registration = this.side.find(code);
     if (registration === undefined) {
       const isCommand = request.execution !== undefined;
+      if (isCommand) this.remember({ line, generation });
       this.notProvided({ code, line, generation }, isCommand ? UpstreamRefusal.NOT_STARTED : UpstreamRefusal.PLAIN);
       return;
     }
@@ -433,6 +434,8 @@ export class ProviderSession {
   forget(subscription: ProviderSubscription): void {
     const { code, line } = subscription;
     if (this.subscriptions.get(line) === subscription) this.subscriptions.delete(line);
+    // However a command has ended, a duplicated batch must not start it again.
+    if (subscription.execution !== undefined) this.remember(subscription);
     this.side.counted(code, -1);
   }
 
@@ -449,7 +452,7 @@ export class ProviderSession {
    * Remembers a subscription that the provider ended, so that a REQUEST that was already in flight does not restart the
    * subscription.
    */
-  remember({ line, generation }: ProviderSubscription): void {
+  remember({ line, generation }: Pick<ProviderSubscription, 'line' | 'generation'>): void {
     if (this.ended.set(line, generation).size < ENDED_LINES) return;
     this.endedEarlier = this.ended;
     this.ended = new Map();

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { TrunklineError } from '@trunkline/proto';
 import { Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import { ClusterSimulation } from '../../sim/cluster.js';
@@ -89,6 +90,36 @@ test('a command that crosses a withdrawal is retryable, and its key stays free',
   await shop.advance(1000);
   assert.deepEqual(texts(crossing, retry), ['NOT_PROVIDED retryable', 'order 1']);
 });
+
+for (const [ending, result, runs] of [
+  ['a refusal', 'REFUSED', 1],
+  ['a withdrawal', 'OUTCOME_UNKNOWN', 1],
+  ['a withdrawal that it crossed', 'NOT_PROVIDED retryable', 0],
+] as const) {
+  test(`a duplicated batch does not start a command after ${ending}`, async (t) => {
+    const shop = await Shop.open();
+    const provider = await shop.worker(() => {});
+    const registration = provider.provideCall(CODE, (call) => {
+      const answer = shop.handler(call);
+      if (ending === 'a refusal') throw new TrunklineError('REFUSED', 'sold out');
+      return answer;
+    });
+    const client = await shop.client();
+    const toProvider = linkOf(provider).peer!;
+    const sent = t.mock.method(toProvider, 'send');
+    linkOf(provider).pause();
+    if (runs === 0) registration.withdraw();
+    const order = send(client);
+    await shop.settle();
+    const batches = sent.mock.calls.map(({ arguments: [batch] }) => batch);
+    registration.withdraw();
+    shop.serve(provider);
+    for (const batch of batches) toProvider.send(batch);
+    linkOf(provider).resume();
+    await shop.advance(100);
+    assert.deepEqual([order.text, shop.runs.length], [result, runs]);
+  });
+}
 
 test('an unresponsive provider keeps its started command, and the queued one moves', async () => {
   const shop = await Shop.open({ concurrency: 1, maxWait: '15s' });
