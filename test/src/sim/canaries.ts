@@ -25,6 +25,7 @@ import { SubscriptionEntry } from '../../../subscriber-sdk/dist/subscriptions/su
 import { SubscriptionTable } from '../../../subscriber-sdk/dist/subscriptions/subscription-table.js';
 import { Violation } from '../support/simulated-runtime.js';
 import { amqpCanaries } from './amqp/canaries.js';
+import { commandCanaries } from './commands/canaries.js';
 import { dropMessages, patch } from './patch.js';
 import { queueCanaries } from './queues/canaries.js';
 import { searchSeeds } from './seed-search.js';
@@ -379,6 +380,7 @@ export const canaries: readonly Canary[] = [
   ...queueCanaries,
   ...amqpCanaries,
   ...streamCanaries,
+  ...commandCanaries,
 ];
 
 const simulations = {

@@ -8,6 +8,7 @@ const USAGE = `usage: npm run sim -- --seeds N [--from S]   run N seeds, startin
        npm run sim -- --canaries            check that injected bugs are detected
 With --streams, each form checks the stream guarantees against their reference model.
 Its seeds from 100001 on have deltas and slow links, and those from 400001 on have events and frozen feeds.
+With --commands, each form checks that commands start at most once.
 With --source KIND, each form checks the contract of sources. KIND is one of:
   ${kinds.join(' ')}`;
 
@@ -26,6 +27,7 @@ function readOptions() {
         trace: { type: 'boolean' },
         canaries: { type: 'boolean' },
         streams: { type: 'boolean' },
+        commands: { type: 'boolean' },
         source: { type: 'string' },
         help: { type: 'boolean' },
       },
@@ -50,6 +52,11 @@ async function chooseSimulation(): Promise<Simulator> {
     const { simulateStreams } = await import('./streams/simulation.js');
     const { streamCanaries } = await import('./streams/canaries.js');
     return { simulate: simulateStreams, command: `${command} --streams`, selected: streamCanaries };
+  }
+  if (values.commands) {
+    const { simulateCommands } = await import('./commands/simulation.js');
+    const { commandCanaries } = await import('./commands/canaries.js');
+    return { simulate: simulateCommands, command: `${command} --commands`, selected: commandCanaries };
   }
   if (values.source === undefined) return { simulate: (await import('./simulation.js')).simulate, command };
   const kind = kinds.find((each) => each === values.source) ?? refuse(`${values.source} is not a kind of source`);

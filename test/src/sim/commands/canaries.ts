@@ -1,0 +1,63 @@
+import { Command } from '../../../../dispatcher/dist/streams/commands/command.js';
+import { Commands } from '../../../../dispatcher/dist/streams/commands/commands.js';
+import { KeptOutcomes, type Outcome } from '../../../../dispatcher/dist/streams/commands/kept-outcomes.js';
+import { Receipt } from '../../../../dispatcher/dist/streams/commands/receipts.js';
+import { PendingCommand } from '../../../../subscriber-sdk/dist/subscriptions/pending-command.js';
+import type { Canary } from '../canaries.js';
+import { patch } from '../patch.js';
+import type { Check } from './checker.js';
+import { simulateCommands } from './simulation.js';
+
+const ignore = () => undefined;
+
+const canary = (name: string, checkers: readonly Check[], breakIt: Canary['break']): Canary => ({
+  name: `${name} (commands)`,
+  checkers,
+  world: simulateCommands,
+  break: breakIt,
+});
+
+export const commandCanaries: readonly Canary[] = [
+  canary('a resend starts without proof that it has not run', ['once'], () =>
+    patch(Commands, 'admit', (_self, original, [service, attempt, params]) =>
+      original(service, { ...(attempt as object), isResend: false }, params),
+    ),
+  ),
+  canary('a receipt does not learn of an eviction', ['once', 'retryable'], () => patch(Receipt, 'forget', ignore)),
+  canary('a delayed request of an earlier session starts', ['once', 'retryable'], () =>
+    patch(Receipt, 'arrived', (_self, original, args) => original(...args) || true),
+  ),
+  canary('a refused resend is retryable', ['retryable'], () =>
+    patch(Commands, 'refusalOf', (_self, _original, [, refusal]) => refusal),
+  ),
+  canary('a started command ends with the error of its stream', ['retryable'], () =>
+    patch(Command, 'ended', (_self, original, [ending]) => original(ending) && ending),
+  ),
+  canary('a client reports its own timeout as retryable', ['retryable'], () =>
+    patch(PendingCommand, 'dropped', (self, original, args) => {
+      self.origin = undefined;
+      return original(...args);
+    }),
+  ),
+  canary('a kept outcome has the answer of another command', ['answers'], () => {
+    let previous: Outcome['result'];
+    return patch(Command, 'close', (_self, original) => {
+      const outcome = original() as Outcome | undefined;
+      previous ??= outcome?.result;
+      return outcome?.result ? { ...outcome, result: previous } : outcome;
+    });
+  }),
+  canary('only a resend finds its key', ['keys'], () =>
+    patch(Commands, 'find', (_self, original, [attempt]) =>
+      (attempt as { isResend: boolean }).isResend ? original(attempt) : undefined,
+    ),
+  ),
+  canary('a command joins the queue after later ones', ['order'], () =>
+    patch(Command, 'begin', (self, original) =>
+      self.attempt.request % 2 === 0 ? original() : queueMicrotask(original),
+    ),
+  ),
+  canary('a resend that never arrived is unknown', ['known'], () => patch(Receipt, 'accountsFor', () => false)),
+  canary('a client ignores an error', ['settled'], () => patch(PendingCommand, 'refused', ignore)),
+  canary('outcomes never expire', ['leaks'], () => patch(KeptOutcomes, 'onTimer', ignore)),
+];

@@ -1,0 +1,109 @@
+import { Dispatcher } from '@trunkline/dispatcher';
+import { type Log, silentLog } from '@trunkline/proto';
+import type { CredentialTools } from '../../../../dispatcher/dist/access/access.js';
+import { joinCluster } from '../../../../dispatcher/dist/join-cluster.js';
+import { configure } from '../../support/memory-dispatcher.js';
+import { SimProcess } from '../../support/simulated-runtime.js';
+import { DATE } from '../access.js';
+import { noHandlers } from '../dispatcher-process.js';
+import { limits } from '../scenario.js';
+import { LEASE, providerAddress } from '../streams/deployment.js';
+import { CODE, DEADLINE, PATIENCE } from './scenario.js';
+import type { CommandSimulation } from './simulation.js';
+
+/** `until` is the expiry in virtual time. The first word of the name is the role. */
+export const tokenOf = (name: string, until = 3_600_000): string => `eyJ.${until}.${name}`;
+
+const credentials: CredentialTools = {
+  sha256: (text) => text,
+  keyText: () => '',
+  hasKey: () => false,
+  async verify(token) {
+    const [, until, name = ''] = token.split('.');
+    return { name, role: name.split('-')[0]!, expires: DATE + Number(until), readAll: () => ({ sub: name }) };
+  },
+};
+
+/** One dispatcher across all its restarts. */
+export class Host {
+  readonly address: string;
+  process!: SimProcess;
+  dispatcher!: Dispatcher;
+  private isRestarting = false;
+
+  constructor(
+    private readonly sim: CommandSimulation,
+    private readonly index: number,
+  ) {
+    this.address = `tcp://127.0.0.1:740${index}`;
+    this.start();
+  }
+
+  private configuration() {
+    const { scenario, settings } = this.sim;
+    const statics = Array.from({ length: scenario.providers }, (_, index) => providerAddress(index));
+    const providers = scenario.hasStaticProviders ? statics : 'dynamic';
+    const service = { code: CODE, serves: 'commands', deadline: `${DEADLINE}ms`, providers, ...settings.options };
+    // With these intervals, a call would be sent again and probed within its deadline.
+    const services = settings.hasService ? [{ ...service, resendAfter: '300ms', probeAfter: '1s' }] : [];
+    const roles = { provider: { provide: 'all' }, caller: { subscribe: settings.isPermitted ? 'all' : [CODE + 1] } };
+    return configure([...services, { code: CODE + 1 }], {
+      listen: [this.address],
+      drain: scenario.profile === 'graceful' ? '5s' : '500ms',
+      session: { heartbeat: '1s', patience: `${PATIENCE}ms` },
+      // The simulated credentials never fetch this URL.
+      access: { roles, jwt: { jwksUrl: 'https://127.0.0.1/keys', clockTolerance: '1ms' } },
+    });
+  }
+
+  private start(): void {
+    const { world, network, leases } = this.sim;
+    const name = `dispatcher-${this.index}`;
+    world.trace(`${name} starts`);
+    this.isRestarting = false;
+    this.process = new SimProcess(world, name, { ...limits, patience: PATIENCE });
+    const log: Log = {
+      ...silentLog,
+      error: (fields, message) => world.fail(new Error(`${name}: ${message}: ${JSON.stringify(fields)}`)),
+    };
+    const members = leases?.members(name, this.process);
+    const node = { node: name, version: '1', listen: [], addresses: [this.address], lease: LEASE, grace: 1000 };
+    this.dispatcher = new Dispatcher({
+      context: this.process.context,
+      transport: network.transport(this.process),
+      configuration: this.configuration(),
+      handlers: noHandlers,
+      log,
+      date: () => DATE + world.now,
+      credentials,
+      ...(members && { joinCluster, cluster: { ...node, members, alone: 'stop' as const } }),
+    });
+    this.dispatcher.start().catch((error) => world.fail(error));
+  }
+
+  restart(how: 'stop' | 'crash', downtime: number): void {
+    const { process, dispatcher, sim } = this;
+    if (this.isRestarting) return;
+    this.isRestarting = true;
+    sim.restart(process, downtime, how === 'stop' ? () => dispatcher.stop() : undefined, () => this.start());
+  }
+
+  reload(): void {
+    const { world } = this.sim;
+    const reload = () => this.isRestarting || this.dispatcher.reload(this.configuration(), noHandlers);
+    world.later(world.dice.between(0, 50), reload, this.process);
+  }
+
+  /** Describes the first thing that the dispatcher still holds for commands, apart from their outcomes. */
+  leftover(): string | undefined {
+    const { registry, core } = this.dispatcher;
+    const counts = {
+      streams: registry.streamCount,
+      lines: core.lines.size,
+      'waiting commands': [...registry.commands.waiting()].length,
+      'retained bytes': core.memory.retained.bytes,
+    };
+    const [what, count] = Object.entries(counts).find(([, each]) => each !== 0) ?? [];
+    return what && `${this.process.name} has ${count} ${what}`;
+  }
+}
