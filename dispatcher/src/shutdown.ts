@@ -59,7 +59,7 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
   for (const stream of modules.registry.allStreams()) stream.specialLanes?.sendHeldMessages();
   // Do not send queued requests to providers any more.
   for (const { provider } of peers.values()) if (provider?.isNode === false) provider.pacer.paused = true;
-  for (const stream of modules.registry.commands.waiting()) stream.end(STOPPING);
+  for (const stream of modules.registry.allStreams()) if (stream.command?.isWaiting) stream.end(STOPPING);
   // The handover in a cluster has already used part of the time for recordings, posts and the calls from before it.
   const awaitsNodes = () =>
     modules.recorder.isBusy || modules.pushes.router?.isBusy === true || queueMessages.awaitsHome;

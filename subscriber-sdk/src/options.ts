@@ -12,6 +12,7 @@ import {
 } from '@trunkline/proto';
 import * as payload from '@trunkline/proto/internal/payload';
 import type { Message } from './message.js';
+import type { Uuids } from './uuids.js';
 
 /**
  * Start position of a subscription.
@@ -362,7 +363,7 @@ export function callFields(code: number, options: Lenient<RequestOptions>, log: 
 }
 
 /** @throws TrunklineError OPTION_INVALID or PARAMS_INVALID. */
-export function commandFields(code: number, options: Lenient<CommandOptions>, random: Random): RequestFields {
+export function commandFields(code: number, options: Lenient<CommandOptions>, uuids: Uuids): RequestFields {
   integer('code', code, 1, MAX_U32);
   checkObject(options, true);
   // A warning would not do: a misspelled key, or params in place of the options, must not lead to a write.
@@ -371,17 +372,8 @@ export function commandFields(code: number, options: Lenient<CommandOptions>, ra
     const known = Object.keys(requestOptions).join(', ');
     throw new TrunklineError('OPTION_INVALID', `command has no option ${JSON.stringify(unknown)}: use ${known}`);
   }
-  const terms = callTerms({ execution: options.execution ?? randomUuid(random), trace: options.trace });
+  const terms = callTerms({ execution: options.execution ?? uuids.next(), trace: options.trace });
   return { code, params: packParams(options.params), terms: { ...terms, command: true }, start: LIVE };
-}
-
-/** Returns a UUID of version 4. Browsers have `crypto.randomUUID` only on secure pages. */
-function randomUuid(random: Random): string {
-  const bytes = random.bytes(16);
-  bytes[6] = (bytes[6]! & 0x0f) | 0x40;
-  bytes[8] = (bytes[8]! & 0x3f) | 0x80;
-  const digits = Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
-  return digits.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
 }
 
 /**

@@ -299,7 +299,7 @@ export class Subscriptions {
     const find = () =>
       attempt === undefined
         ? registry.find(code, fields.key, executionOf(service, fields))
-        : registry.commands.streamOf(attempt);
+        : registry.commands.findOpen(attempt)?.stream;
     this.userLimits.admitSubscription(peer, { code, params: fields.key, group }, find);
   }
 

@@ -316,7 +316,8 @@ export class Registry implements ServiceOwner {
       else adoptService(stream, service, fate, rehandled);
     };
     // Ending a command frees its place for the next one, which would start only to be ended too.
-    if (hadCommands) this.core.bulkTasks.each(this.commands.waiting(), adopt);
+    if (hadCommands)
+      this.core.bulkTasks.each(this.allStreams(), (stream) => stream.command?.isWaiting && adopt(stream));
     this.core.bulkTasks.each(this.allStreams(), adopt);
     return removed;
   }

@@ -22,6 +22,7 @@ import {
   type RequestFields,
   type RequestOptions,
 } from '../options.js';
+import { Uuids } from '../uuids.js';
 import { PendingCommand } from './pending-command.js';
 import { type Accepted, type GapEvent, isSuccess, type SubscriptionInput } from './subscription.js';
 import { JOINED_LATE, type SubscriptionEntry } from './subscription-entry.js';
@@ -256,6 +257,7 @@ export class Calls {
   private readonly calls = new Map<string, Call>();
   /** Number of calls in progress. */
   size = 0;
+  private uuids: Uuids | undefined = undefined;
 
   constructor(
     readonly table: SubscriptionTable,
@@ -274,7 +276,8 @@ export class Calls {
 
   /** Commands are never merged in the client. @throws TrunklineError OPTION_INVALID, PARAMS_INVALID or ABORTED. */
   command(code: number, options: Lenient<CommandOptions>): Promise<Message> {
-    const fields = commandFields(code, options, this.random);
+    this.uuids ??= new Uuids(this.random);
+    const fields = commandFields(code, options, this.uuids);
     return new PendingCommand(this, fields, timeoutOf(options)).send(options.signal);
   }
 

@@ -1,18 +1,18 @@
 // One command, from its arrival to its outcome (PROTOCOL.md §43).
 import { Flag, OFFSET, OUTCOME_UNKNOWN, Timer, type TimerOwner } from '@trunkline/proto';
 import { type Ending, isSuccess, type UpstreamCommand } from '../../providers/upstream.js';
-import { lastResult } from '../answers/results.js';
+import { findResult } from '../answers/results.js';
 import { MAX_WAIT } from '../options.js';
 import { SHUTDOWN_REASON } from '../status/stream-status.js';
 import type { Stream } from '../stream.js';
-import { MAX_KEPT_ANSWER, type Outcome } from './kept-outcomes.js';
+import { MAX_KEPT_ANSWER } from './kept-outcomes.js';
+import type { OutcomeKey } from './key-index.js';
+import type { Outcome } from './outcome-list.js';
 import type { Receipt } from './receipts.js';
 import { sendResult } from './replay.js';
 
-/** One request for a command, with its resends. */
-export interface Attempt {
-  /** The service code, the user and the key. */
-  readonly id: string;
+/** One request for a command, with its resends. The ID consists of the service code, the user and the key. */
+export interface Attempt extends OutcomeKey {
   readonly key: string;
   /** Undefined for an HTTP request, and for a resend whose first session is unknown. */
   readonly receipt: Receipt | undefined;
@@ -150,10 +150,11 @@ export class Command implements UpstreamCommand, TimerOwner {
    * that one who joins or returns late has missed nothing.
    */
   holdsBack(buffer: Uint8Array, start: number, end: number): boolean {
-    const result = lastResult(buffer, start, end);
+    const result = findResult(buffer, start, end);
     if (result === undefined) return true;
-    this.result = result;
     this.state = (result[OFFSET.flags]! & Flag.FINAL) === 0 ? 'started' : 'answered';
+    // A final response ends the command while its batch is still valid.
+    this.result = this.state === 'answered' ? result : new Uint8Array(result);
     return this.state === 'started';
   }
 
@@ -185,12 +186,12 @@ export class Command implements UpstreamCommand, TimerOwner {
     this.stopWaiting();
     if (this.isWaiting) return undefined;
     for (const each of this.joined ?? []) each.receipt?.share(each.request);
-    const { id, receipt, request } = this.attempt;
+    const { receipt, request } = this.attempt;
     const { params } = this.stream;
     const { ending = unknownOutcome('it was cancelled') } = this;
     const result = isSuccess(ending) ? this.result : undefined;
     const fits = (result?.length ?? 0) <= MAX_KEPT_ANSWER;
-    return { id, params, result: fits ? result : undefined, ending: fits ? ending : TOO_LARGE, receipt, request };
+    return { params, result: fits ? result : undefined, ending: fits ? ending : TOO_LARGE, receipt, request };
   }
 
   private stopWaiting(): void {

@@ -1,13 +1,14 @@
 // Decides whether a request starts a command, joins one, or gets a kept outcome (PROTOCOL.md §43).
 import { OUTCOME_UNKNOWN, payload, TrunklineError } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
-import { TextMap } from '../../core/text-map.js';
 import type { Peer, Refusal } from '../../peers/peer.js';
 import { parseProviderName } from '../../table/relay-name.js';
 import type { Service } from '../services.js';
 import type { Stream } from '../stream.js';
 import { type Attempt, Command, isUnaccounted, STOPPING, unknownOutcome } from './command.js';
-import { KeptOutcomes, type Outcome } from './kept-outcomes.js';
+import { KeptOutcomes } from './kept-outcomes.js';
+import { hashOfKey, KeyIndex } from './key-index.js';
+import type { Outcome } from './outcome-list.js';
 import { Receipts, scopeOf } from './receipts.js';
 
 const NO_RELAYS = 'relays do not forward commands, so connect to the dispatcher of its providers';
@@ -37,7 +38,7 @@ export class Commands {
   readonly receipts: Receipts;
   readonly outcomes: KeptOutcomes;
   /** The commands that wait or run. */
-  private readonly open = new TextMap<Command>();
+  private readonly open = new KeyIndex<Command>();
 
   constructor(private readonly core: Core) {
     this.receipts = new Receipts(core);
@@ -54,16 +55,23 @@ export class Commands {
     const receipt = this.receipts.find(origin ?? session.nonce);
     if (session.state !== 'open' || receipt?.arrived(peer, scope) === false) return undefined;
     if (session.firstUnreadCommand > 0) session.firstUnreadCommand = Math.max(session.firstUnreadCommand, request + 1);
-    // Joining makes one flat string, where a concatenation would keep all its parts for as long as the outcome.
-    return { id: [code, scope, key].join(' '), key, receipt, request, isResend: origin !== undefined };
+    return {
+      id: `${code} ${scope} ${key}`,
+      hash: hashOfKey(key),
+      key,
+      receipt,
+      request,
+      isResend: origin !== undefined,
+    };
   }
 
-  streamOf({ id }: Attempt): Stream | undefined {
-    return this.open.get(id)?.stream;
+  findOpen(attempt: Attempt): Command | undefined {
+    const command = this.open.get(this.open.slotOf(attempt));
+    return command?.attempt.id === attempt.id ? command : undefined;
   }
 
-  private find({ id }: Attempt): Command | Outcome | undefined {
-    return this.open.get(id) ?? this.outcomes.find(id);
+  private find(attempt: Attempt): Command | Outcome | undefined {
+    return this.findOpen(attempt) ?? this.outcomes.find(attempt);
   }
 
   /**
@@ -106,19 +114,14 @@ export class Commands {
   begin(stream: Stream, attempt: Attempt): void {
     const command = new Command(stream, attempt);
     stream.command = command;
-    this.open.set(attempt.id, command);
+    this.open.add(attempt, command);
     command.begin();
   }
 
   closed(command: Command): void {
-    this.open.delete(command.attempt.id);
+    this.open.delete(this.open.slotOf(command.attempt));
     command.stream.service.totals.commands[command.verdict]++;
     const outcome = command.close();
-    if (outcome !== undefined) this.outcomes.add(command.stream.service, outcome);
-  }
-
-  /** Yields the streams of the commands that have not started, oldest first. */
-  *waiting(): Generator<Stream> {
-    for (const command of this.open.values()) if (command.isWaiting) yield command.stream;
+    if (outcome !== undefined) this.outcomes.add(command.stream.service, command.attempt, outcome);
   }
 }

@@ -1,10 +1,10 @@
 // The outcomes of commands and keyed calls. Unlike cached answers, they include errors and outlast a reload.
 import { Timer, type TimerOwner } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
-import { TextMap } from '../../core/text-map.js';
 import type { AnswerHolder } from '../../memory/read-cache.js';
-import type { Ending } from '../../providers/upstream.js';
 import type { Service } from '../services.js';
+import { KeyIndex, type OutcomeKey, type Slot } from './key-index.js';
+import { type Outcome, OutcomeList } from './outcome-list.js';
 
 /** Time for which an outcome is kept, in ms. */
 export const OUTCOME_LIFETIME = 300_000;
@@ -16,22 +16,13 @@ const OVERHEAD = 400;
 /** Outcomes expire and are evicted in pages, which take those of this many ms, up to this size. */
 const PAGE_SPAN = 1000;
 const PAGE_BYTES = 64 * 1024;
-
-export interface Outcome {
-  readonly id: string;
-  /** With one character per byte. */
-  readonly params: string;
-  /** The last response of a successful run. */
-  readonly result: Uint8Array | undefined;
-  readonly ending: Ending;
-  /** Is notified when the outcome of the request with this ID is no longer kept. */
-  readonly receipt: { forget(request: number): void } | undefined;
-  readonly request: number;
-}
+/** A page is charged to the memory limit in steps of this many bytes. */
+const CHARGE_STEP = 4096;
 
 interface Page extends AnswerHolder {
   readonly owner: ServicePages;
-  readonly outcomes: Outcome[];
+  readonly outcomes: OutcomeList;
+  readonly slots: Slot[];
   readonly openUntil: number;
   bytes: number;
 }
@@ -46,7 +37,7 @@ class ServicePages {
 }
 
 export class KeptOutcomes implements TimerOwner {
-  private readonly byId = new TextMap<Outcome>();
+  private readonly index = new KeyIndex<Page>();
   private readonly byService = new WeakMap<Service, ServicePages>();
   /** Oldest first. */
   private readonly pages = new Set<Page>();
@@ -54,20 +45,25 @@ export class KeptOutcomes implements TimerOwner {
 
   constructor(private readonly core: Core) {}
 
-  find(id: string): Outcome | undefined {
-    return this.byId.get(id);
+  find(key: OutcomeKey): Outcome | undefined {
+    const slot = this.index.slotOf(key);
+    const page = this.index.get(slot);
+    if (page === undefined) return undefined;
+    const position = page.slots.indexOf(slot);
+    return page.outcomes.idAt(position) === key.id ? page.outcomes.at(position) : undefined;
   }
 
-  add(service: Service, outcome: Outcome): void {
-    const { id, params, result, ending } = outcome;
-    const bytes = OVERHEAD + 2 * (id.length + ending.message.length) + params.length + (result?.length ?? 0);
+  add(service: Service, key: OutcomeKey, outcome: Outcome): void {
+    const { id } = key;
+    const { params, result, ending } = outcome;
+    const bytes = OVERHEAD + 2 * (id.length + params.length + ending.message.length) + (result?.length ?? 0);
     const page = this.openPageOf(service);
     const { owner } = page;
-    this.byId.set(id, outcome);
-    page.outcomes.push(outcome);
+    page.slots.push(this.index.add(key, page));
+    page.outcomes.add(id, outcome);
     page.bytes += bytes;
     owner.bytes += bytes;
-    this.core.memory.cache.resizeAnswer(page, page.bytes);
+    this.core.memory.cache.resizeAnswer(page, Math.ceil(page.bytes / CHARGE_STEP) * CHARGE_STEP);
     while (owner.bytes > MAX_BYTES_PER_SERVICE) this.evict(owner.all.values().next().value!);
   }
 
@@ -76,7 +72,14 @@ export class KeptOutcomes implements TimerOwner {
     const owner = this.byService.get(service) ?? new ServicePages(service.totals);
     const { newest } = owner;
     if (newest !== undefined && newest.bytes < PAGE_BYTES && now < newest.openUntil) return newest;
-    const page: Page = { owner, outcomes: [], openUntil: now + PAGE_SPAN, bytes: 0, evict: () => this.evict(page) };
+    const page: Page = {
+      owner,
+      outcomes: new OutcomeList(newest?.outcomes.seal()),
+      slots: [],
+      openUntil: now + PAGE_SPAN,
+      bytes: 0,
+      evict: () => this.evict(page),
+    };
     this.byService.set(service, owner);
     owner.newest = page;
     owner.all.add(page);
@@ -86,7 +89,7 @@ export class KeptOutcomes implements TimerOwner {
   }
 
   private evict(page: Page): void {
-    page.owner.totals.evictedOutcomes += page.outcomes.length;
+    page.owner.totals.evictedOutcomes += page.slots.length;
     this.remove(page);
   }
 
@@ -97,10 +100,8 @@ export class KeptOutcomes implements TimerOwner {
     owner.bytes -= page.bytes;
     if (owner.newest === page) owner.newest = undefined;
     this.core.memory.cache.resizeAnswer(page, 0);
-    for (const { id, receipt, request } of page.outcomes) {
-      this.byId.delete(id);
-      receipt?.forget(request);
-    }
+    for (const slot of page.slots) this.index.delete(slot);
+    page.outcomes.notifyReceipts();
   }
 
   onTimer(): void {

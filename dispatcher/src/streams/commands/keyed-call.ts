@@ -1,35 +1,42 @@
 // Keeps the outcome of a declared call with an execution key, for the resends of its callers (PROTOCOL.md §43.2). It
 // belongs to their requests and not to the key, which a program may use again in order to get a new run.
-import { OFFSET, paramsKey, type payload, readU32, readU53 } from '@trunkline/proto';
+import { keyOf, OFFSET, type payload, readU32, readU53 } from '@trunkline/proto';
 import type { Peer } from '../../peers/peer.js';
 import { type Ending, isSuccess } from '../../providers/upstream.js';
 import { findResult } from '../answers/results.js';
 import type { Service } from '../services.js';
 import type { Stream } from '../stream.js';
 import { MAX_KEPT_ANSWER } from './kept-outcomes.js';
+import { hashOfKey, type OutcomeKey } from './key-index.js';
 
 /** Maximum number of requests for which one run's outcome is kept. The newest count. */
 const MAX_CALLERS = 100;
 
 /** Identifies a keyed call across the sessions of its client. Undefined if its outcome is not kept. */
-export function keyedCallId(peer: Peer, service: Service, code: number, fields: payload.Request): string | undefined {
+export function keyedCallId(
+  peer: Peer,
+  service: Service,
+  code: number,
+  fields: payload.Request,
+): OutcomeKey | undefined {
   const { session } = peer;
   const { serves, cache } = service.definition;
   const { call, execution, request, origin = session.nonce } = fields;
   if (execution === undefined || !call || serves !== 'calls' || cache !== undefined) return undefined;
   if (service.placement !== undefined || peer.isDownstream || !session.peerHas('commands')) return undefined;
-  return `call ${code} ${request} ${paramsKey(origin)}\u0100${execution}`;
+  const id = `call ${code} ${request} ${keyOf(origin, 0, origin.length)}\u0100${execution}`;
+  return { id, hash: hashOfKey(execution) };
 }
 
 export class KeyedCall {
-  private readonly callers: string[] = [];
+  private readonly callers: OutcomeKey[] = [];
   /** The last response, unless it is too large. */
   private result: Uint8Array | undefined = undefined;
   private sequence = 0;
   private generation = 0;
 
-  add(id: string): void {
-    if (!this.callers.includes(id) && this.callers.push(id) > MAX_CALLERS) this.callers.shift();
+  add(key: OutcomeKey): void {
+    if (!this.callers.some(({ id }) => id === key.id) && this.callers.push(key) > MAX_CALLERS) this.callers.shift();
   }
 
   received(buffer: Uint8Array, start: number, end: number): void {
@@ -45,8 +52,8 @@ export class KeyedCall {
     const { service, params } = stream;
     if (isSuccess(ending) && (ending.hidden || !this.hasLastResponseOf(stream))) return;
     const result = isSuccess(ending) ? this.result : undefined;
-    for (const id of this.callers)
-      service.owner.commands.outcomes.add(service, { id, params, result, ending, receipt: undefined, request: 0 });
+    for (const key of this.callers)
+      service.owner.commands.outcomes.add(service, key, { params, result, ending, receipt: undefined, request: 0 });
   }
 
   /** A loss or a new run of the handler after the last response leaves the result unknown. */

@@ -1,6 +1,6 @@
 // Proves that a resent command has not started (PROTOCOL.md §43.2). Only the dispatcher that held the command's first
 // session can start it, and there a started command is running, has a kept outcome, or counts as forgotten.
-import { Fifo, paramsKey } from '@trunkline/proto';
+import { Fifo, keyOf, paramsKey } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import { OUTCOME_LIFETIME } from './kept-outcomes.js';
@@ -58,7 +58,7 @@ export class Receipts {
   constructor(private readonly core: Core) {}
 
   find(nonce: Uint8Array): Receipt | undefined {
-    return this.byNonce.get(paramsKey(nonce));
+    return this.byNonce.get(keyOf(nonce, 0, nonce.length));
   }
 
   opened({ session }: Peer): void {

@@ -2,7 +2,7 @@ import { Flag, OFFSET, singleMessage, Type, writeU32, writeU53 } from '@trunklin
 import { isSuccess } from '../../providers/upstream.js';
 import { CACHED, updateStatus } from '../status/stream-status.js';
 import type { Stream } from '../stream.js';
-import type { Outcome } from './kept-outcomes.js';
+import type { Outcome } from './outcome-list.js';
 
 /** Sends a response that has been held back or kept, or else an empty one, as the stream's final response. */
 export function sendResult(stream: Stream, result: Uint8Array | undefined): void {

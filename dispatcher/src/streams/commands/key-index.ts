@@ -1,0 +1,56 @@
+import { hashOf } from '../../core/hash.js';
+import { TextMap } from '../../core/text-map.js';
+
+/** Identifies a command, or the request of a keyed call. */
+export interface OutcomeKey {
+  readonly id: string;
+  /** Equal IDs have equal hashes. See `hashOfKey`. */
+  readonly hash: number;
+}
+
+/** Returns 30 bits, which V8 stores without an allocation. */
+export const hashOfKey = (key: string): number => hashOf(key) >>> 2;
+
+/** Where a value is stored: under its hash, or under its ID if the hash was taken. */
+export type Slot = number | OutcomeKey;
+
+/** A map that usually needs only the hashes of its keys, which take less time and memory than their IDs. */
+export class KeyIndex<Value extends object> {
+  private byHash = new Map<number, Value>();
+  private readonly byId = new TextMap<OutcomeKey & { readonly value: Value }>();
+  /** The number of entries of `byId` with each hash. */
+  private readonly collisions = new Map<number, number>();
+
+  /** Returns the only slot that can hold the key. The caller must compare the ID of its value. */
+  slotOf(key: OutcomeKey): Slot {
+    return (this.collisions.has(key.hash) ? this.byId.get(key.id) : undefined) ?? key.hash;
+  }
+
+  get(slot: Slot): Value | undefined {
+    return typeof slot === 'number' ? this.byHash.get(slot) : this.byId.get(slot.id)?.value;
+  }
+
+  add({ id, hash }: OutcomeKey, value: Value): Slot {
+    if (!this.byHash.has(hash)) {
+      this.byHash.set(hash, value);
+      return hash;
+    }
+    const slot = { id, hash, value };
+    this.byId.set(id, slot);
+    this.collisions.set(hash, (this.collisions.get(hash) ?? 0) + 1);
+    return slot;
+  }
+
+  delete(slot: Slot): void {
+    if (typeof slot === 'number') {
+      this.byHash.delete(slot);
+      // The discarded tables of a long-lived map carry its former values into V8's old generation, at 2 µs per command.
+      if (this.byHash.size === 0) this.byHash = new Map();
+      return;
+    }
+    this.byId.delete(slot.id);
+    const left = this.collisions.get(slot.hash)! - 1;
+    if (left > 0) this.collisions.set(slot.hash, left);
+    else this.collisions.delete(slot.hash);
+  }
+}
