@@ -400,3 +400,17 @@ def test_a_blocking_command_is_unknown_if_its_client_closes(shop, stops_loop):
             sync.command(client, ORDERS)
         with pytest.raises(TrunklineError, match=r"use trunkline\.sync\.command"):
             asyncio.run(command(client, ORDERS))
+
+
+@in_loop
+async def test_scripted_handler_passes_on_the_message_of_a_nested_not_provided():
+    async def fail():
+        raise TrunklineError("NOT_PROVIDED", "no provider for service 9", retryable=True)
+
+    async with offline_client() as client:
+        script = Script(client)
+        client.provide(ORDERS)(fail)
+        script.order(1)
+        await until(script.refusals)
+        assert script.refusals() == [(1, "NOT_PROVIDED", 0)]
+        assert payloads.Refused.decode(script.received(Type.REFUSED)[0].body).message == "no provider for service 9"

@@ -159,7 +159,8 @@ class ResultCollector {
   private async ended({ code, message, exit }: EndEvent): Promise<number> {
     const status = forwardedExit(exit ?? 0);
     const complete = code === 'EXITED' || (code === 'COMPLETED' && this.responses > 0);
-    if (!complete) throw new Failure(exitOf(code), `${code}: ${message}`);
+    const cause = code === 'COMPLETED' && this.missing !== '' ? `, but ${this.missing}` : '';
+    if (!complete) throw new Failure(exitOf(code), `${code}: ${message}${cause}`);
     if (status !== Exit.OK) printError(`${code}: ${message}`);
     if (this.missing === '') return status;
     printError(`the output is incomplete: ${this.missing}`);

@@ -344,8 +344,10 @@ class Upstream:
     def _fail(self, error: TrunklineError) -> None:
         if self.is_over:
             return
+        if self.execution and self.has_started and error.code == "NOT_PROVIDED":
+            self._end(Type.REFUSED, payloads.Refused(0, error.code, error.message, error.retryable))
         # Any other refusal of a command would lose its `retryable`.
-        if error.code == "NOT_PROVIDED" or (error.retryable and self.refusal_route.sequence == NOT_STARTED):
+        elif error.code == "NOT_PROVIDED" or (error.retryable and self.refusal_route.sequence == NOT_STARTED):
             self._provider.on_interrupted(self)
         elif self.is_accepted or error.exit is not None:
             self._end(Type.END, payloads.End(error.code, error.message, error.exit, error.retryable))

@@ -65,11 +65,18 @@ export class CallReader<Value> {
   }
 }
 
-/** Returns a function that always gives the same random execution key. Plain HTTP pages lack `crypto.randomUUID`. */
-export function executionKey(): (client: Client) => string {
-  let key: string | undefined;
-  return ({ connection }) => {
-    key ??= connection.context.random.bytes(16).join('.');
-    return key;
-  };
+/**
+ * The execution key of each service code that the page has refetched, or an empty string until a call needs it. All later
+ * calls use it, so that neither a new component nor earlier params join a run from before the refetch.
+ */
+const executionKeys = new Map<number, string>();
+
+export function renewExecutionKey(code: number): void {
+  executionKeys.set(code, '');
+}
+
+export function executionKeyOf(code: number, { connection }: Client): string | undefined {
+  // Plain HTTP pages lack `crypto.randomUUID`.
+  if (executionKeys.get(code) === '') executionKeys.set(code, connection.context.random.bytes(16).join('.'));
+  return executionKeys.get(code);
 }

@@ -13,7 +13,7 @@ import type { Message } from '../message.js';
 import type { TableOptions } from '../options.js';
 import type { Table } from '../table.js';
 import type { ParamsAnd, Parsed, TypedClient } from '../typed-client.js';
-import { CallReader, executionKey } from './call-reader.js';
+import { CallReader, executionKeyOf, renewExecutionKey } from './call-reader.js';
 import { type Run, startOf } from './early-data.js';
 import { type EventListeners, EventReader } from './event-reader.js';
 import { useClientSource, useCounter, useLatest } from './provider.js';
@@ -191,10 +191,8 @@ export function useCall<Value = unknown>(
   } = options;
   const source = useClientSource();
   const { login } = source;
-  const latest = useLatest({ source, initialData, decode, terms });
+  const latest = useLatest({ code, source, initialData, decode, terms });
   const [attempt, retry] = useCounter();
-  // Later params keep the key, so that returning to earlier ones does not join a run from before the refetch.
-  const keyOf = useStable(() => (attempt === 0 ? undefined : executionKey()), [attempt]);
   const committed = useRef<Run<Value | undefined> | undefined>(undefined);
   const request = JSON.stringify([code, identityOf(params)]);
   const { start, reader } = useStable(() => {
@@ -206,7 +204,7 @@ export function useCall<Value = unknown>(
       (value) => value,
     );
     const send = (client: Client, signal: AbortSignal) =>
-      client.request(code, { ...latest.current.terms, params, signal, ...(keyOf && { execution: keyOf(client) }) });
+      client.request(code, { ...latest.current.terms, params, signal, execution: executionKeyOf(code, client) });
     return {
       start,
       reader: new CallReader({ send, decode: (message) => latest.current.decode(message) }, start.early),
@@ -220,6 +218,7 @@ export function useCall<Value = unknown>(
   const error = useLatest(view.error);
   const refetch = useCallback(() => {
     const recovery = latest.current.source.recover(error.current);
+    renewExecutionKey(latest.current.code);
     // The call is made only once, so it must wait for a newer token.
     if (recovery === undefined) retry();
     else void recovery.then(retry);

@@ -103,6 +103,15 @@ test('useCall', requires('chromium'), async (t) => {
     await until(() => target.open === 0, 'the previous page has left');
   });
 
+  await t.test('a component that mounts after refetch() does not join the run from before it', async () => {
+    const early = await start('show({ token: ada }, 1)');
+    const fresh = await start('refetch()');
+    await page.run('show({ token: ada }); show({ token: ada }, 1)');
+    await roundTrip();
+    early.respond(1, { final: true });
+    await answer(fresh, 2);
+  });
+
   await t.test('calls once while enabled, and shows no progress', async () => {
     await page.run('show({ token: ada }, 1, { id: 1 }, { enabled: false })');
     await expect(0, 'loading');

@@ -23,9 +23,13 @@ const blockOf = (start: string) => new RegExp(`^\`\`\`${start}\\n([\\s\\S]*?)^\`
 const app = `${blockOf('tsx')}
 import { createRoot } from 'react-dom/client';
 import { TrunklineProvider } from 'trunkline/react';
-createRoot(document.body.appendChild(document.createElement('main'))).render(
-  <TrunklineProvider address="/trunkline"><Buy account="ada" item="boots" /></TrunklineProvider>,
-);`;
+import { StrictMode } from 'react';
+import { flushSync } from 'react-dom';
+const root = createRoot(document.body.appendChild(document.createElement('main')));
+const show = (item: string) => flushSync(() => root.render(
+  <StrictMode><TrunklineProvider address="/trunkline"><Buy account="ada" item={item} /></TrunklineProvider></StrictMode>,
+));
+Object.assign(globalThis, { show }).show('boots');`;
 
 /** Holds each order before its commit while the table `gate` has a row. */
 const GATE = `CREATE TABLE gate ();
@@ -71,7 +75,7 @@ test('the shop of the guide to commands', requires('chromium', 'axe-core', 'post
       await page.run(`document.querySelector('button').click()`);
     };
     await click();
-    return { shows, click };
+    return { page, shows, click };
   };
 
   await t.test('the page compiles in strict mode, and the caller places an order', async (t) => {
@@ -102,6 +106,23 @@ test('the shop of the guide to commands', requires('chromium', 'axe-core', 'post
     phone.sever(false);
     await shows('Thank you');
     assert.equal(await stock(), 3);
+  });
+
+  await t.test('a shopper who looks at another item during an order can check it afterwards', async () => {
+    await sql('UPDATE stock SET count = 4; INSERT INTO gate DEFAULT VALUES');
+    const { page, shows, click } = await buy();
+    await until(isHeld, 'the order is in progress', LIMIT);
+    await page.run(`show('hat'); show('boots')`);
+    await shows('Check my order');
+    await sql('DELETE FROM gate');
+    await until(() => dispatcher.registry.streamCount === 0, 'the command has ended', LIMIT);
+    await click();
+    await shows('Thank you');
+    assert.equal(await stock(), 3);
+    assert.deepEqual(await page.run(`show('hat'), [document.body.innerText.trim(), sessionStorage.length]`), [
+      'Buy',
+      0,
+    ]);
   });
 
   await t.test('the page finds an order that commits after its provider has crashed', async () => {

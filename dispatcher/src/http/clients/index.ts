@@ -1,4 +1,3 @@
-import { createHash, randomUUID } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type Meta, paramsKey, payload, TrunklineError, Type } from '@trunkline/proto';
 import type { Principal } from '../../access/access.js';
@@ -23,6 +22,7 @@ import { DirectCalls, lingerAfterValue } from './direct-calls.js';
 import { CALL_OVER, clientStatus, errorFields, isInvalidRequest, SessionError } from './errors.js';
 import { EventCache, type EventFormat, NDJSON, SSE_BODY, SSE_JSON } from './event-formats.js';
 import { END_ID, type EventId, fromBase64, parseEventId, toBase64 } from './event-id.js';
+import { callKey, commandKey, failureOf } from './execution-keys.js';
 import { FlushQueue } from './flush-queue.js';
 import { LocalSession, labelOf } from './local-session.js';
 import { invalidOption, type Options } from './options.js';
@@ -167,7 +167,8 @@ export class HttpClients implements StreamServices {
   private fail(route: Route, response: ServerResponse, error: unknown): void {
     if (error instanceof TrunklineError) {
       this.noteFailure(route, error);
-      this.refuse(response, error, route.verb === 'stream' ? formatOf(response.req, route.query) : undefined);
+      const failure = failureOf(this.dispatcher, route, response.req, error);
+      this.refuse(response, failure, route.verb === 'stream' ? formatOf(response.req, route.query) : undefined);
     } else this.gate.fail(response, error);
   }
 
@@ -384,7 +385,7 @@ export class HttpClients implements StreamServices {
     const start = { from, sequence: 0, epoch: NO_EPOCH };
     const filter = options.text('filter').trim();
     const command = !isValue && service?.definition.serves === 'commands';
-    const execution = isValue ? '' : executionOf(call.request, command);
+    const execution = isValue ? '' : (command ? commandKey : callKey)(call.request);
     const { traceparent, tracestate } = call.request.headers;
     const fields = { request: 1, params, filter, start, call: true, execution, command };
     const message = requestMessage(session, code, fields, validTrace(traceparent, tracestate));
@@ -469,14 +470,6 @@ export class HttpClients implements StreamServices {
     const subject = { session: 0, name: principal.name, role: principal.role.name, address };
     return new Post(this.dispatcher, { core: this.dispatcher.core, principal, subject }, route);
   }
-}
-
-/** Returns the execution key for an Idempotency-Key, which may be a quoted string. That of a call can have any length. */
-function executionOf({ headers }: IncomingMessage, isCommand: boolean): string {
-  const key = String(headers['idempotency-key'] ?? '').replace(/^"(.*)"$/, '$1');
-  // An empty header is refused, because its sender relies on a key that it has failed to set.
-  if (isCommand) return headers['idempotency-key'] === undefined ? randomUUID() : key;
-  return key && createHash('sha256').update(key).digest('base64url');
 }
 
 /** Returns the params of a `request`, which are in the body or else in the query string. */

@@ -33,6 +33,16 @@ function share(known: Command | Outcome, attempt: Attempt): Command | Outcome {
   return known;
 }
 
+/** A reload may have added defaults to the params schema since the first attempt. */
+function areSameParams({ paramsSchema }: Service, first: string, repeated: string): boolean {
+  try {
+    return first === repeated || paramsSchema?.normalize(first) === repeated;
+  } catch (error) {
+    if (error instanceof TrunklineError) return false;
+    throw error;
+  }
+}
+
 /** The commands of all services. A reload can move a code to another service, and its keys must still be found. */
 export class Commands {
   readonly receipts: Receipts;
@@ -70,6 +80,12 @@ export class Commands {
     return command?.attempt.id === attempt.id ? command : undefined;
   }
 
+  /** Whether any user's command may have the key, for a request that is refused before its user is known. */
+  mayHaveKey(key: string): boolean {
+    const hash = hashOfKey(key);
+    return this.open.hasHash(hash) || this.outcomes.hasHash(hash);
+  }
+
   private find(attempt: Attempt): Command | Outcome | undefined {
     return this.findOpen(attempt) ?? this.outcomes.find(attempt);
   }
@@ -87,11 +103,9 @@ export class Commands {
       );
     const known = this.find(attempt);
     if (known !== undefined) {
-      if ((known instanceof Command ? known.stream : known).params === params) return share(known, attempt);
-      throw new TrunklineError(
-        'REQUEST_INVALID',
-        'the key belongs to a command with other params: use a new key for a new command',
-      );
+      if (areSameParams(service, (known instanceof Command ? known.stream : known).params, params))
+        return share(known, attempt);
+      throw new TrunklineError('REQUEST_INVALID', 'a command with this key and other params has already been accepted');
     }
     if (isUnaccounted(attempt))
       throw new TrunklineError(
@@ -106,7 +120,9 @@ export class Commands {
 
   /** Returns the reply to a refused attempt. An ordinary refusal would say that the command has not run. */
   refusalOf(attempt: Attempt, refusal: Refusal): Refusal {
-    const mayHaveRun = isUnaccounted(attempt) || (attempt.isResend && this.find(attempt) !== undefined);
+    // An HTTP request has no receipt, and a browser or proxy can resend it without a mark.
+    const mayBeResend = attempt.isResend || (attempt.receipt === undefined && refusal.retryable === true);
+    const mayHaveRun = isUnaccounted(attempt) || (mayBeResend && this.find(attempt) !== undefined);
     return mayHaveRun ? unknownOutcome(refusal.message) : refusal;
   }
 

@@ -45,6 +45,10 @@ export class KeptOutcomes implements TimerOwner {
 
   constructor(private readonly core: Core) {}
 
+  hasHash(hash: number): boolean {
+    return this.index.hasHash(hash);
+  }
+
   find(key: OutcomeKey): Outcome | undefined {
     const slot = this.index.slotOf(key);
     const page = this.index.get(slot);

@@ -26,6 +26,10 @@ export class KeyIndex<Value extends object> {
     return (this.collisions.has(key.hash) ? this.byId.get(key.id) : undefined) ?? key.hash;
   }
 
+  hasHash(hash: number): boolean {
+    return this.byHash.has(hash) || this.collisions.has(hash);
+  }
+
   get(slot: Slot): Value | undefined {
     return typeof slot === 'number' ? this.byHash.get(slot) : this.byId.get(slot.id)?.value;
   }

@@ -11,7 +11,7 @@ import { CODE, SERVICE } from './shop.js';
 const UNSERVED = CODE + 1;
 const key = new SigningKey();
 
-async function open(t: TestContext) {
+async function open(t: TestContext, more: object = {}) {
   const roles = {
     shop: { provide: 'all', admin: ['metrics'] },
     buyer: { subscribe: 'all' },
@@ -27,7 +27,7 @@ async function open(t: TestContext) {
     { ...SERVICE, name: 'place', concurrency: 1, maxWait: '1m' },
     { ...SERVICE, code: UNSERVED, maxWait: '10ms' },
   ];
-  const daemon = await SecuredDaemon.start(t, services, { access });
+  const daemon = await SecuredDaemon.start(t, services, { access, ...more });
   const { address, dispatcher } = daemon.local;
   const provider = await connectProvider(address, { ...quiet, token: 'shop' });
   t.after(() => provider.close());
@@ -79,7 +79,7 @@ test('over HTTP, only a command that has not started gets a status that invites 
   assert.deepEqual([await post({}), await post({})], [1, 2]);
   for (const code of ['TIMEOUT', 'LIMIT_EXCEEDED', 'DISCONNECTED']) assert.equal(await post(code), `502 ${code}`);
   assert.equal(await post('REFUSED'), '422 REFUSED');
-  for (const key of ['', 'x'.repeat(257), runs[0]!.execution])
+  for (const key of ['', 'josé', 'x'.repeat(257), runs[0]!.execution])
     assert.equal(await post([], { 'idempotency-key': key }), '400 REQUEST_INVALID');
   for (const [method, verb] of [
     ['GET', 'value'],
@@ -91,6 +91,18 @@ test('over HTTP, only a command that has not started gets a status that invites 
   assert.equal(await post('hang', {}, 'place/request?timeout=50ms'), '502 OUTCOME_UNKNOWN');
   await until(() => runs.length === 7, 'the handler hangs');
   assert.equal(await post({}, {}, 'place/request?timeout=50ms'), '429 LIMIT_EXCEEDED retryable');
+});
+
+test('a stopping dispatcher does not tell a repeated POST that its command has not started', async (t) => {
+  const { daemon, provider, post, runs } = await open(t, { drain: '1m' });
+  assert.equal(await post({}, { 'idempotency-key': 'done' }), 1);
+  const running = post('hang', { 'idempotency-key': 'running' });
+  await until(() => runs.length === 2, 'the command runs');
+  const stopped = daemon.local.dispatcher.stop();
+  const replies = [];
+  for (const key of ['done', 'running', 'new']) replies.push(await post({}, { 'idempotency-key': key }));
+  await Promise.all([provider.close(), running, stopped]);
+  assert.deepEqual(replies, ['502 OUTCOME_UNKNOWN', '502 OUTCOME_UNKNOWN', '503 SHUTTING_DOWN retryable']);
 });
 
 test('a running command whose caller loses its permission is unknown', async (t) => {

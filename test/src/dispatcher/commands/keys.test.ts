@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TrunklineError } from '@trunkline/proto';
 import { command } from '@trunkline/subscriber/core';
+import { hashOfKey } from '../../../../dispatcher/dist/streams/commands/key-index.js';
 import { relayTo } from '../../support/memory-relays.js';
 import { ADDRESS, CODE, resultOf, SERVICE, Shop, send, texts } from './shop.js';
 
@@ -108,6 +109,44 @@ for (const [change, services, code] of [
     assert.deepEqual([texts(...results), shop.runs.length], [['OUTCOME_UNKNOWN', code, code], 1]);
   });
 }
+
+test('a repeated key gets its outcome after a reload has added a default param', async () => {
+  const shop = await Shop.open();
+  await shop.worker();
+  const client = await shop.client();
+  const first = send(client, { params: {}, execution: 'a' });
+  await shop.advance(1000);
+  await shop.reload(ADDRESS, [{ ...SERVICE, params: { properties: { count: { default: 1 } } } }]);
+  const repeats = [{}, { count: 2 }].map((params) => send(client, { params, execution: 'a' }));
+  await shop.settle();
+  assert.deepEqual(texts(first, ...repeats), ['order 1', 'order 1', 'REQUEST_INVALID']);
+});
+
+test('keys with equal hashes have their own outcomes, which expire separately', async () => {
+  const [one, other] = ['costarring', 'liquid'];
+  assert.equal(hashOfKey(one), hashOfKey(other));
+  const shop = await Shop.open();
+  await shop.worker();
+  const client = await shop.client();
+  const results = [];
+  for (const [execution, ms] of [
+    [one, 100_000],
+    [other, 2000],
+    [one, 200_000],
+    [other, 0],
+    [one, 2000],
+    [other, 100_000],
+    [other, 2000],
+    [one, 0],
+  ] as const) {
+    results.push(send(client, { execution }));
+    await shop.advance(ms);
+  }
+  assert.deepEqual(
+    texts(...results),
+    [1, 2, 1, 2, 3, 2, 4, 3].map((number) => `order ${number}`),
+  );
+});
 
 test('a call that runs when its service begins to serve commands is answered', async () => {
   const shop = await Shop.open({ serves: 'calls' });

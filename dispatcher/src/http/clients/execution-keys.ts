@@ -1,0 +1,48 @@
+// The Idempotency-Key of a call or command.
+import { createHash, randomUUID } from 'node:crypto';
+import type { IncomingMessage } from 'node:http';
+import { OUTCOME_UNKNOWN, TrunklineError } from '@trunkline/proto';
+import type { AdminContext } from '../../admin/context.js';
+import { unknownOutcome } from '../../streams/commands/command.js';
+import { CommandError } from './errors.js';
+import type { Route } from './routes.js';
+import { findTarget } from './targets.js';
+
+/** The header may be a quoted string. */
+const givenKey = ({ headers }: IncomingMessage): string | undefined =>
+  headers['idempotency-key']?.toString().replace(/^"(.*)"$/, '$1');
+
+/** The key of a call can have any length. */
+export function callKey(request: IncomingMessage): string {
+  const key = givenKey(request);
+  return key ? createHash('sha256').update(key).digest('base64url') : '';
+}
+
+/** @throws TrunklineError REQUEST_INVALID */
+export function commandKey(request: IncomingMessage): string {
+  const key = givenKey(request) ?? randomUUID();
+  // Clients encode other characters as Latin-1 or UTF-8, so one key would become two.
+  if (/^[ -~]+$/.test(key)) return key;
+  throw new TrunklineError(
+    'REQUEST_INVALID',
+    'the Idempotency-Key of a command must be printable ASCII, and not empty',
+  );
+}
+
+/**
+ * Returns the error for a request that has failed. A browser can repeat a POST unnoticed, so a shutdown or rate limit
+ * must not tell it that a command whose key is known has not started.
+ */
+export function failureOf(
+  { registry, configuration }: AdminContext,
+  { verb, target }: Route,
+  request: IncomingMessage,
+  error: TrunklineError,
+): TrunklineError {
+  if (verb !== 'request' || !error.retryable || error instanceof CommandError) return error;
+  const key = givenKey(request);
+  const service = registry.service(findTarget(configuration, 'subscribe', target) ?? 0);
+  const mayHaveRun =
+    key !== undefined && service?.definition.serves === 'commands' && registry.commands.mayHaveKey(key);
+  return mayHaveRun ? new TrunklineError(OUTCOME_UNKNOWN, unknownOutcome(error.message).message) : error;
+}
