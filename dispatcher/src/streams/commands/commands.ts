@@ -48,7 +48,7 @@ export class Commands {
   readonly receipts: Receipts;
   readonly outcomes: KeptOutcomes;
   /** The commands that wait or run. */
-  private readonly open = new KeyIndex<Command>();
+  readonly open = new KeyIndex<Command>();
 
   constructor(private readonly core: Core) {
     this.receipts = new Receipts(core);

@@ -21,6 +21,10 @@ export class KeyIndex<Value extends object> {
   /** The number of entries of `byId` with each hash. */
   private readonly collisions = new Map<number, number>();
 
+  get size(): number {
+    return this.byHash.size + this.byId.size;
+  }
+
   /** Returns the only slot that can hold the key. The caller must compare the ID of its value. */
   slotOf(key: OutcomeKey): Slot {
     return (this.collisions.has(key.hash) ? this.byId.get(key.id) : undefined) ?? key.hash;

@@ -1,6 +1,7 @@
 import { Command } from '../../../../dispatcher/dist/streams/commands/command.js';
 import { Commands } from '../../../../dispatcher/dist/streams/commands/commands.js';
-import { KeptOutcomes, type Outcome } from '../../../../dispatcher/dist/streams/commands/kept-outcomes.js';
+import { KeptOutcomes } from '../../../../dispatcher/dist/streams/commands/kept-outcomes.js';
+import type { Outcome } from '../../../../dispatcher/dist/streams/commands/outcome-list.js';
 import { Receipt } from '../../../../dispatcher/dist/streams/commands/receipts.js';
 import { PendingCommand } from '../../../../subscriber-sdk/dist/subscriptions/pending-command.js';
 import type { Canary } from '../canaries.js';

@@ -100,7 +100,7 @@ export class Host {
     const counts = {
       streams: registry.streamCount,
       lines: core.lines.size,
-      'waiting commands': [...registry.commands.waiting()].length,
+      'open commands': registry.commands.open.size,
       'retained bytes': core.memory.retained.bytes,
     };
     const [what, count] = Object.entries(counts).find(([, each]) => each !== 0) ?? [];
