@@ -10,6 +10,7 @@ from decimal import Decimal
 from typing import Annotated, Any, Generic, Literal, TypeVar
 
 import fastapi
+import pydantic
 import pytest
 from fastapi import FastAPI
 from pydantic import (
@@ -290,6 +291,11 @@ class Migrated(User):
         return {"user_name": data["old"]}
 
 
+@pydantic.dataclasses.dataclass
+class Crate(Generic[T]):
+    item: T
+
+
 SHORT, FULL = {"user_name": "ada"}, {"user_name": "ada", "secret": "x"}
 
 
@@ -304,6 +310,8 @@ SHORT, FULL = {"user_name": "ada"}, {"user_name": "ada", "secret": "x"}
         (Hidden, FULL, SHORT),
         (Open, FULL, FULL),
         (Row, Stored(), SHORT),
+        (BaseModel, Stored(), FULL),
+        (Crate[User], Crate(Stored()), {"item": SHORT}),
         (Many[User | None], [Stored(), None], [SHORT, None]),
         (Box[User], Box(item=Stored()), {"item": SHORT}),
         (Box[User], Box[User](item=Stored()), {"item": SHORT}),

@@ -33,6 +33,11 @@ def is_model(kind: object) -> bool:
     return isinstance(kind, type) and hasattr(kind, "__pydantic_validator__")
 
 
+def is_base_model(kind: type) -> bool:
+    """Whether a class is `BaseModel` itself, which stands for any model."""
+    return (kind.__module__, kind.__name__) == ("pydantic.main", "BaseModel")
+
+
 def _fields(kind: object) -> Any:
     return getattr(kind, "__pydantic_fields__", None) or getattr(kind, "model_fields", {})
 

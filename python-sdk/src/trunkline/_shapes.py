@@ -126,15 +126,19 @@ class Record(Shape):
     forms = (dict,)
     has_fields = True
 
-    def __init__(self, kind: object, fields: Sequence[Field], *, is_open: bool = False) -> None:
+    def __init__(
+        self, kind: object, fields: Sequence[Field], *, is_open: bool = False, is_generic: bool = False
+    ) -> None:
         super().__init__(kind)
         self._title = getattr(kind, "__name__", "a TypedDict")
         self._fields = fields
         self._is_open = is_open
         self._names = {name for each in fields for name in each.names}
         self._nested = {name: each.shape for each in fields for name in each.names if each.shape.has_fields}
-        # Pydantic itself serializes the fields of a model by their declared types.
-        self._exact = kind if _pydantic.is_model(kind) or not self._nested else None
+        # Pydantic itself serializes the fields of a model by their declared types, but an instance of a generic
+        # dataclass does not know its type arguments.
+        self._is_serialized = _pydantic.is_model(kind) and not is_generic
+        self._exact = kind if self._is_serialized or not self._nested else None
 
     def fits(self, plain: Any) -> bool:
         return all(each.fits(plain) for each in self._fields)
@@ -157,7 +161,7 @@ class Record(Shape):
 
     def _compare_model(self, kind: type, plain: dict[str, Any], extra: set[str]) -> tuple[set[str], dict[str, Shape]]:
         """Matches the fields of another Pydantic model, which may send a declared field under its own alias."""
-        declared = _pydantic.sent_fields(self.kind) if _pydantic.is_model(self.kind) else {}
+        declared = _pydantic.sent_fields(self.kind) if self._is_serialized else {}
         nested = dict(self._nested)
         for name, (sent, hint) in _pydantic.sent_fields(kind).items():
             if name in self._names:

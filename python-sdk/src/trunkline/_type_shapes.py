@@ -93,9 +93,12 @@ class _Annotations:
             root = Reference(kind)
             root.target = self.shape(kind.model_fields["root"].annotation)
             return root
+        if _pydantic.is_base_model(kind):
+            return ANY
         if _pydantic.is_model(kind):
             fields = [field(*each) for each in _pydantic.declared_fields(kind)]
-            return Record(kind, fields, is_open=_pydantic.sends_other_keys(kind))
+            is_generic = dataclasses.is_dataclass(kind) and bool(variables)
+            return Record(kind, fields, is_open=_pydantic.sends_other_keys(kind), is_generic=is_generic)
         if dataclasses.is_dataclass(kind) and isinstance(kind, type):
             if kind.__module__.startswith("trunkline."):
                 return Shape(kind)
