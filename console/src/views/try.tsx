@@ -1,4 +1,4 @@
-import { command } from '@trunkline/subscriber';
+import * as sdk from '@trunkline/subscriber';
 import { useState } from 'preact/hooks';
 import { Action } from '../action.js';
 import { codesOf } from '../columns.js';
@@ -93,7 +93,7 @@ function CommandTrial({ code, fields }: Omit<TrialProps, 'isPushed'>) {
   const { params, error } = paramsOf(fields, entered);
   const attempt = { code, params, filter: '', root: root.href, needsToken: hasToken() };
   const send = async () => {
-    const answer = await command(currentClient()!, code, { params: new TextEncoder().encode(params) });
+    const answer = await sdk.command(currentClient()!, code, { params: new TextEncoder().encode(params) });
     return `Completed. ${new TextDecoder().decode(answer.body.subarray(0, MAX_SHOWN))}${answer.bodyLength > MAX_SHOWN ? '…' : ''}`;
   };
   const question = <p>Send a command to service {code}? Its handler makes a real change.</p>;

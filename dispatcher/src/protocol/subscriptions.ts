@@ -47,9 +47,9 @@ interface IncomingRequest {
 }
 
 /** Returns the fields of a REQUEST if it is a well-formed command. */
-export function commandIn(batch: Uint8Array, at: number): payload.Request | undefined {
+export function commandIn(batch: Uint8Array, at: number): payload.KeyedRequest | undefined {
   try {
-    const fields = payload.readPayload(payload.request, batch, at);
+    const fields = payload.readPayload(payload.keyedRequest, batch, at);
     return fields.command ? fields : undefined;
   } catch {
     return undefined;

@@ -75,8 +75,9 @@ export function renewExecutionKey(code: number): void {
   executionKeys.set(code, '');
 }
 
-export function executionKeyOf(code: number, { connection }: Client): string | undefined {
+/** @param own The hook's own key, which must not keep a refetch from starting a new run. */
+export function executionKeyOf(code: number, { connection }: Client, own: string | undefined): string | undefined {
   // Plain HTTP pages lack `crypto.randomUUID`.
   if (executionKeys.get(code) === '') executionKeys.set(code, connection.context.random.bytes(16).join('.'));
-  return executionKeys.get(code);
+  return executionKeys.has(code) ? `${executionKeys.get(code)} ${own ?? ''}` : own;
 }

@@ -204,7 +204,12 @@ export function useCall<Value = unknown>(
       (value) => value,
     );
     const send = (client: Client, signal: AbortSignal) =>
-      client.request(code, { ...latest.current.terms, params, signal, execution: executionKeyOf(code, client) });
+      client.request(code, {
+        ...latest.current.terms,
+        params,
+        signal,
+        execution: executionKeyOf(code, client, latest.current.terms.execution),
+      });
     return {
       start,
       reader: new CallReader({ send, decode: (message) => latest.current.decode(message) }, start.early),

@@ -195,6 +195,8 @@ class Call implements SubscriptionInput {
 
   disconnected(reason: string): void {
     this.status('disconnected', reason);
+    // A kept outcome may be older than the unconfirmed callers, and than those yet to come.
+    if (this.origin !== undefined) this.detached();
     // The next session's REQUEST stands for all callers.
     this.askedIn = 0;
     this.confirmedIn = 0;

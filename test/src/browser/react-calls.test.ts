@@ -112,6 +112,15 @@ test('useCall', requires('chromium'), async (t) => {
     await answer(fresh, 2);
   });
 
+  await t.test('a fresh execution key gives a new component its own run, and a changed one calls nothing', async () => {
+    await start('show({ token: ada }, 1)');
+    await start(`show({ token: ada }); show({ token: ada }, 1, undefined, { execution: 'a' })`);
+    const refetched = await start('refetch()');
+    await page.run(`show({ token: ada }, 1, undefined, { execution: 'b' })`);
+    await answer(refetched, 3);
+    await expect(3, 'loading', 'ended 3');
+  });
+
   await t.test('calls once while enabled, and shows no progress', async () => {
     await page.run('show({ token: ada }, 1, { id: 1 }, { enabled: false })');
     await expect(0, 'loading');

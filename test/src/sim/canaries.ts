@@ -229,8 +229,8 @@ export const canaries: readonly Canary[] = [
     name: 'a filter is sent upstream (rule 14)',
     checkers: ['options stay'],
     break: () =>
-      patch(Subscriptions, 'enter', (_self, original, args) => {
-        const fields = args[3] as { key: string; filter: string };
+      patch(Subscriptions, 'enterStream', (_self, original, args) => {
+        const { fields } = args[0] as { fields: { key: string; filter: string } };
         fields.key += fields.filter;
         return original(...args);
       }),

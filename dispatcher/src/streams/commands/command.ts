@@ -14,6 +14,8 @@ import { sendResult } from './replay.js';
 /** One request for a command, with its resends. The ID consists of the service code, the user and the key. */
 export interface Attempt extends OutcomeKey {
   readonly key: string;
+  /** The params as sent, because a reload may change their defaults. */
+  readonly params: string;
   /** Undefined for an HTTP request, and for a resend whose first session is unknown. */
   readonly receipt: Receipt | undefined;
   readonly request: number;
@@ -186,8 +188,7 @@ export class Command implements UpstreamCommand, TimerOwner {
     this.stopWaiting();
     if (this.isWaiting) return undefined;
     for (const each of this.joined ?? []) each.receipt?.share(each.request);
-    const { receipt, request } = this.attempt;
-    const { params } = this.stream;
+    const { params, receipt, request } = this.attempt;
     const { ending = unknownOutcome('it was cancelled') } = this;
     const result = isSuccess(ending) ? this.result : undefined;
     const fits = (result?.length ?? 0) <= MAX_KEPT_ANSWER;

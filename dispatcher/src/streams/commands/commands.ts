@@ -33,10 +33,10 @@ function share(known: Command | Outcome, attempt: Attempt): Command | Outcome {
   return known;
 }
 
-/** A reload may have added defaults to the params schema since the first attempt. */
-function areSameParams({ paramsSchema }: Service, first: string, repeated: string): boolean {
+/** Whether params differ only in the defaults of the current schema. */
+function completesTo({ paramsSchema }: Service, given: string, completed: string): boolean {
   try {
-    return first === repeated || paramsSchema?.normalize(first) === repeated;
+    return paramsSchema?.normalize(given) === completed;
   } catch (error) {
     if (error instanceof TrunklineError) return false;
     throw error;
@@ -59,7 +59,8 @@ export class Commands {
    * Notes the arrival of a command. Returns undefined if it must be ignored, because its client has left the session, and
    * may have been told that the command will not run.
    */
-  arrived(peer: Peer, code: number, { request, origin, execution: key = '' }: payload.Request): Attempt | undefined {
+  arrived(peer: Peer, code: number, fields: payload.KeyedRequest): Attempt | undefined {
+    const { request, origin, execution: key = '', key: params } = fields;
     const { session } = peer;
     const scope = scopeOf(peer);
     const receipt = this.receipts.find(origin ?? session.nonce);
@@ -69,6 +70,7 @@ export class Commands {
       id: `${code} ${scope} ${key}`,
       hash: hashOfKey(key),
       key,
+      params,
       receipt,
       request,
       isResend: origin !== undefined,
@@ -103,8 +105,8 @@ export class Commands {
       );
     const known = this.find(attempt);
     if (known !== undefined) {
-      if (areSameParams(service, (known instanceof Command ? known.stream : known).params, params))
-        return share(known, attempt);
+      const first = (known instanceof Command ? known.attempt : known).params;
+      if (first === attempt.params || completesTo(service, first, params)) return share(known, attempt);
       throw new TrunklineError('REQUEST_INVALID', 'a command with this key and other params has already been accepted');
     }
     if (isUnaccounted(attempt))
@@ -120,9 +122,8 @@ export class Commands {
 
   /** Returns the reply to a refused attempt. An ordinary refusal would say that the command has not run. */
   refusalOf(attempt: Attempt, refusal: Refusal): Refusal {
-    // An HTTP request has no receipt, and a browser or proxy can resend it without a mark.
-    const mayBeResend = attempt.isResend || (attempt.receipt === undefined && refusal.retryable === true);
-    const mayHaveRun = isUnaccounted(attempt) || (mayBeResend && this.find(attempt) !== undefined);
+    const isMisuse = !attempt.isResend && refusal.code === 'REQUEST_INVALID';
+    const mayHaveRun = isUnaccounted(attempt) || (!isMisuse && this.find(attempt) !== undefined);
     return mayHaveRun ? unknownOutcome(refusal.message) : refusal;
   }
 

@@ -9,7 +9,9 @@ export function missedDeadline(stream: Stream, upstream: Upstream): Ending | und
   const { deadline } = stream.service.definition;
   if (deadline === undefined || stream.core.stopping || !isUnfinished(stream, upstream)) return undefined;
   const work = stream.isTable ? 'loaded the table' : 'answered';
-  const message = `the provider has not ${work} within the deadline of ${deadline / 1000} s`;
+  const hint =
+    servesCalls(stream) && stream.messagesIn > 0 ? ': its handler has responded, but not ended the call' : '';
+  const message = `the provider has not ${work} within the deadline of ${deadline / 1000} s${hint}`;
   return { code: 'TIMEOUT', message, retryable: true };
 }
 

@@ -110,16 +110,19 @@ for (const [change, services, code] of [
   });
 }
 
-test('a repeated key gets its outcome after a reload has added a default param', async () => {
-  const shop = await Shop.open();
+test('a repeated key gets its outcome after a reload has changed a default param, and is never plainly refused', async () => {
+  const shop = await Shop.open({ params: { properties: { count: { default: 5 } } } });
   await shop.worker();
   const client = await shop.client();
   const first = send(client, { params: {}, execution: 'a' });
   await shop.advance(1000);
   await shop.reload(ADDRESS, [{ ...SERVICE, params: { properties: { count: { default: 1 } } } }]);
-  const repeats = [{}, { count: 2 }].map((params) => send(client, { params, execution: 'a' }));
+  const repeats = [{}, { count: 1 }, { count: 2 }].map((params) => send(client, { params, execution: 'a' }));
   await shop.settle();
-  assert.deepEqual(texts(first, ...repeats), ['order 1', 'order 1', 'REQUEST_INVALID']);
+  await shop.reload(ADDRESS, [{ ...SERVICE, params: { properties: { count: {} }, required: ['count'] } }]);
+  repeats.push(send(client, { params: {}, execution: 'a' }));
+  await shop.settle();
+  assert.deepEqual(texts(first, ...repeats), ['order 1', 'order 1', 'order 1', 'REQUEST_INVALID', 'OUTCOME_UNKNOWN']);
 });
 
 test('keys with equal hashes have their own outcomes, which expire separately', async () => {

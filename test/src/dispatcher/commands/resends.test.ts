@@ -192,3 +192,21 @@ test('a keyed call that returns between the last response and the end does not r
   await shop.advance(10_000);
   assert.equal(result.text, 'order 1');
 });
+
+for (const isNoticed of [true, false]) {
+  test(`a keyed call made after the run, on a link that is ${isNoticed ? 'down' : 'silent'}, gets no kept outcome`, async () => {
+    const { shop, client } = await open({ serves: 'calls' });
+    const first = resultOf(client.request(CODE, { execution: 'a' }));
+    await shop.settle();
+    const link = linkOf(client);
+    if (isNoticed) link.cut();
+    else link.peer!.dropping = true;
+    await shop.advance(1500);
+    const later = resultOf(client.request(CODE, { execution: 'a' }));
+    link.cut();
+    await shop.settle();
+    shop.network.restore(ADDRESS);
+    await shop.advance(2000);
+    assert.deepEqual([texts(first, later), client.counts.calls], [['order 1', 'order 2'], 0]);
+  });
+}
