@@ -67,7 +67,7 @@ export class Commands {
     if (session.state !== 'open' || receipt?.arrived(peer, scope) === false) return undefined;
     if (session.firstUnreadCommand > 0) session.firstUnreadCommand = Math.max(session.firstUnreadCommand, request + 1);
     return {
-      id: `${code} ${scope} ${key}`,
+      id: `${code}${scope}${key}`,
       hash: hashOfKey(key),
       key,
       params,

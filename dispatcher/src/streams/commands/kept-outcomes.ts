@@ -27,6 +27,8 @@ interface Page extends AnswerHolder {
   bytes: number;
 }
 
+const chargeOf = ({ bytes }: Page): number => Math.ceil(bytes / CHARGE_STEP) * CHARGE_STEP;
+
 class ServicePages {
   /** Oldest first. */
   readonly all = new Set<Page>();
@@ -65,9 +67,10 @@ export class KeptOutcomes implements TimerOwner {
     const { owner } = page;
     page.slots.push(this.index.add(key, page));
     page.outcomes.add(id, outcome);
+    const charged = chargeOf(page);
     page.bytes += bytes;
     owner.bytes += bytes;
-    this.core.memory.cache.resizeAnswer(page, Math.ceil(page.bytes / CHARGE_STEP) * CHARGE_STEP);
+    if (page.bytes > charged) this.core.memory.cache.resizeAnswer(page, chargeOf(page));
     while (owner.bytes > MAX_BYTES_PER_SERVICE) this.evict(owner.all.values().next().value!);
   }
 

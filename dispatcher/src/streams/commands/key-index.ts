@@ -1,5 +1,6 @@
 import { hashOf } from '../../core/hash.js';
 import { TextMap } from '../../core/text-map.js';
+import { HashTable } from './hash-table.js';
 
 /** Identifies a command, or the request of a keyed call. */
 export interface OutcomeKey {
@@ -8,15 +9,15 @@ export interface OutcomeKey {
   readonly hash: number;
 }
 
-/** Returns 30 bits, which V8 stores without an allocation. */
-export const hashOfKey = (key: string): number => hashOf(key) >>> 2;
+/** Returns a positive number of 30 bits, which V8 stores without an allocation. */
+export const hashOfKey = (key: string): number => hashOf(key) >>> 2 || 1;
 
-/** Where a value is stored: under its hash, or under its ID if the hash was taken. */
+/** Where a value is stored: under its hash, or under its ID if there was no room for that. */
 export type Slot = number | OutcomeKey;
 
 /** A map that usually needs only the hashes of its keys, which take less time and memory than their IDs. */
 export class KeyIndex<Value extends object> {
-  private byHash = new Map<number, Value>();
+  private readonly byHash = new HashTable<Value>();
   private readonly byId = new TextMap<OutcomeKey & { readonly value: Value }>();
   /** The number of entries of `byId` with each hash. */
   private readonly collisions = new Map<number, number>();
@@ -31,7 +32,7 @@ export class KeyIndex<Value extends object> {
   }
 
   hasHash(hash: number): boolean {
-    return this.byHash.has(hash) || this.collisions.has(hash);
+    return this.byHash.get(hash) !== undefined || this.collisions.has(hash);
   }
 
   get(slot: Slot): Value | undefined {
@@ -39,10 +40,7 @@ export class KeyIndex<Value extends object> {
   }
 
   add({ id, hash }: OutcomeKey, value: Value): Slot {
-    if (!this.byHash.has(hash)) {
-      this.byHash.set(hash, value);
-      return hash;
-    }
+    if (this.byHash.add(hash, value)) return hash;
     const slot = { id, hash, value };
     this.byId.set(id, slot);
     this.collisions.set(hash, (this.collisions.get(hash) ?? 0) + 1);
@@ -52,8 +50,6 @@ export class KeyIndex<Value extends object> {
   delete(slot: Slot): void {
     if (typeof slot === 'number') {
       this.byHash.delete(slot);
-      // The discarded tables of a long-lived map carry its former values into V8's old generation, at 2 µs per command.
-      if (this.byHash.size === 0) this.byHash = new Map();
       return;
     }
     this.byId.delete(slot.id);

@@ -30,10 +30,11 @@ export class OutcomeList {
 
   /** Copies the result. */
   add(id: string, { params, result, ending, receipt, request }: Outcome): void {
-    const textAt = this.textEnds.at(-1)!;
+    const { length } = this.requests;
+    const textAt = this.textEnds[2 * length]!;
     (this.texts as string[]).push(id, params);
     this.textEnds.push(textAt + id.length, textAt + id.length + params.length);
-    const start = this.resultEnds.at(-1)!;
+    const start = this.resultEnds[length]!;
     const end = start + (result?.length ?? 0);
     if (end > this.results.length) {
       const grown = new Uint8Array(Math.max(end, 2 * start));

@@ -10,8 +10,14 @@ const MAX_LOST = 100_000;
 /** Maximum number of repeated keys that a receipt tells apart from the earlier commands of its session. */
 const MAX_SHARED = 64;
 
+const scopes = new WeakMap<Peer['principal'], string>();
+
 /** Identifies the user to whom a session's keys belong. */
-export const scopeOf = ({ principal: { by, name } }: Peer): string => `${by} ${name.length} ${name}`;
+export function scopeOf({ principal }: Peer): string {
+  const scope = scopes.get(principal);
+  if (scope !== undefined) return scope;
+  return scopes.set(principal, JSON.stringify([principal.by, principal.name])).get(principal)!;
+}
 
 /** What the dispatcher knows about the commands that were first sent in one session. */
 export class Receipt {
