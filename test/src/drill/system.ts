@@ -149,7 +149,7 @@ export class System implements Disposable {
       areas,
       checkout: this.checkout,
       dispatchers: (isRelay ? tier : nodes).map(this.platform ? dnsName : this.ip),
-      ...(this.platform && { balancer: 'localhost' }),
+      ...(this.platform && { balancer: 'localhost', spare: dnsName(SPARE_NODE) }),
       pushTo: (isRelay ? CENTRALS.slice(0, 1) : dispatchers).map(this.ip),
       commandsTo: (isRelay ? CENTRALS : dispatchers).map(this.platform ? dnsName : this.ip),
       isCluster: home !== undefined,

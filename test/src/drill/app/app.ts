@@ -71,8 +71,8 @@ export class App {
     return this.subscriberSdk.connect(addresses, { token: () => this.token(role) });
   }
 
-  publisher(everywhere = false): Promise<Provider> {
-    const addresses = this.rotation('publisher').map((host) => `tcp://${host}:${PORTS.sdk}`);
+  publisher(everywhere = false, hosts?: readonly string[]): Promise<Provider> {
+    const addresses = this.rotation('publisher', hosts).map((host) => `tcp://${host}:${PORTS.sdk}`);
     return this.publisherSdk.connect(addresses, { token: () => this.token(), everywhere });
   }
 }

@@ -67,9 +67,10 @@ export const commands: Workload = {
 
   provider: (shared, app) =>
     afterUpgrade(app, async () => {
-      // Commands are not forwarded, and behind a relay the shared provider connects to only one central dispatcher.
-      const { isCluster, dispatchers } = app.settings;
-      const provider = isCluster || dispatchers.length === 1 ? shared : await app.publisher(true);
+      // Commands are not forwarded, and the shared provider knows neither the spare node nor a second central dispatcher.
+      const { isCluster, dispatchers, spare } = app.settings;
+      const reachesAll = spare === undefined && (isCluster || dispatchers.length === 1);
+      const provider = reachesAll ? shared : await app.publisher(true, dispatchers.concat(spare ?? []));
       if (provider !== shared) app.onStop.push(() => provider.stop());
       provider.provideCall(CODE, ({ params }) => {
         const { workload, id, ms } = params as Order;
