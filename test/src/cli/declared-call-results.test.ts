@@ -49,18 +49,45 @@ for (const isRelayed of [false, true]) {
   const where = isRelayed ? 'through a relay' : 'on one dispatcher';
   const RING = { keep: { ring: 9 } };
 
-  test(`the value of a declared call is its last response, or a timeout, ${where}`, async (t) => {
+  test(`by default, value returns the newest or first matching response of a running call, ${where}`, async (t) => {
     const { runs, get, joined } = await midway(t, isRelayed, RING);
+    const match = get(`value?filter=${encodeURIComponent('tag == "started"')}`);
+    await joined(1);
+    assert.equal(await get('value'), '1');
+    runs[0]!.respond(2, { tag: 'started' });
+    assert.equal(await match, '2');
+  });
+
+  test(`by default, value returns the newest response of a cached call at its timeout, ${where}`, async (t) => {
+    const { get, client } = await midway(t, isRelayed, { cache: '1m' });
+    await new Promise((resolve) => client.subscribe(1, {}, resolve));
+    assert.equal(await get('value?timeout=500ms'), '1');
+  });
+
+  test(`by default, value starts a new run if it joins after the last response, ${where}`, async (t) => {
+    const { runs, get, joined } = await midway(t, isRelayed);
     const value = get('value');
     await joined(1);
-    assert.equal(await get('value?timeout=100ms'), 504);
-    runs[0]!.respond(2, { final: true });
-    assert.deepEqual([await value, runs.length], ['2', 1]);
+    runs[0]!.end();
+    assert.deepEqual([await value, runs.length], ['', 2]);
   });
+
+  for (const options of [RING, { cache: '1m' }, { serves: undefined, keep: 'last' }]) {
+    test(`final=true yields the last response or a timeout with ${JSON.stringify(options)}, ${where}`, async (t) => {
+      const { runs, get, joined } = await midway(t, isRelayed, options);
+      assert.equal(await get('value?final=yes'), 400);
+      const value = get('value?final=true');
+      await joined(1);
+      assert.equal(await get('value?final=true&timeout=100ms'), 504);
+      runs[0]!.respond(2, { final: true });
+      assert.deepEqual([await value, runs.length], ['2', 1]);
+      if ('cache' in options) assert.deepEqual([await get('value?final=true'), runs.length], ['2', 1]);
+    });
+  }
 
   test(`a late HTTP stream has one gap, and a late trunkline request is incomplete, ${where}`, async (t) => {
     const { runs, get, request, joined } = await midway(t, isRelayed);
-    const [stream, value, command] = [get('stream'), get('value'), request()];
+    const [stream, value, command] = [get('stream'), get('value?final=true'), request()];
     await joined(3);
     runs[0]!.respond('"tail"');
     runs[0]!.end();
@@ -80,7 +107,7 @@ for (const isRelayed of [false, true]) {
 
   test(`the progress of a lost run is not the answer of the next, ${where}`, async (t) => {
     const { provider, provide, get, request, joined } = await midway(t, isRelayed, RING);
-    const [value, command] = [get('value'), request()];
+    const [value, command] = [get('value?final=true'), request()];
     await joined(2);
     await provider.close();
     await provide();
@@ -93,7 +120,7 @@ for (const isRelayed of [false, true]) {
       access: { roles, anonymous: 'guest' },
     });
     const table = latestOf(client, 1, undefined, {});
-    const [value, command] = [get('value'), request()];
+    const [value, command] = [get('value?final=true'), request()];
     await joined(3);
     runs[0]!.respond(2, { key: 'result', tag: 'secret', final: true });
     await until(() => table.status === 'ended', 'the call has ended');

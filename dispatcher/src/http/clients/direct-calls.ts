@@ -41,6 +41,7 @@ export class DirectCalls {
     if (target === undefined) return undefined;
     try {
       target.read ??= readOf(route, target, route.options.params(target.service.paramsSchema?.rule));
+      if (route.options.choice('final') === 'true') return this.reads.answer(reader, target.read);
       return this.reads.value(reader, target.read, target.linger);
     } catch (error) {
       return leaveToSession(error);

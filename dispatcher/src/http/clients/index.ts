@@ -399,6 +399,7 @@ export class HttpClients implements StreamServices {
           ...request,
           hasOwnFilter: filter !== '',
           waitsForMatch: options.text('timeout') !== '',
+          wantsFinal: options.choice('final') === 'true',
         })
       : new (command ? CommandAnswer : RequestAnswer)(session, request);
     try {

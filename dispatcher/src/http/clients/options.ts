@@ -21,6 +21,7 @@ export const optionSchemas = {
   rate: { type: 'integer', minimum: 1, description: 'Messages per second and key, with return=latest.' },
   overflow: { enum: ['dropOldest', 'latest', 'disconnect'], description: 'Policy for a client that falls behind.' },
   output: { enum: ['body', 'json'], description: 'With json, a message is an object with its metadata and body.' },
+  final: { enum: ['true', 'false'], description: 'Whether to wait for the last response of a call. Default: false.' },
   heartbeat: { type: 'string', description: 'Interval of heartbeat events, from 1s to 30s. Default: none.' },
   timeout: { type: 'string', description: 'Time to wait for the answer, such as 500ms. Default: 10s.' },
   key: { type: 'string', description: 'Key of the message.' },
@@ -31,7 +32,7 @@ export const optionSchemas = {
   vhost: { type: 'string', description: 'AMQP virtual host in which the name of the queue is resolved. Default: /.' },
 } as const;
 export type OptionName = keyof typeof optionSchemas;
-type Choice = 'removals' | 'start' | 'overflow' | 'output';
+type Choice = 'removals' | 'start' | 'overflow' | 'output' | 'final';
 
 /** `push` posts to a service, and `publish` to a queue. */
 export type Verb = 'stream' | 'value' | 'request' | 'push' | 'publish';
@@ -39,7 +40,7 @@ export type Verb = 'stream' | 'value' | 'request' | 'push' | 'publish';
 /** The options of each path. All paths except `publish` also take params. */
 export const optionsOf: Readonly<Record<Verb, readonly OptionName[]>> = {
   stream: ['filter', 'removals', 'start', 'after', 'return', 'group', 'rate', 'overflow', 'output', 'heartbeat'],
-  value: ['filter', 'output', 'timeout'],
+  value: ['filter', 'output', 'timeout', 'final'],
   request: ['output', 'timeout'],
   push: ['key', 'tag', 'timeout'],
   publish: ['key', 'tag', 'id', 'ttl', 'delay', 'timeout', 'vhost'],

@@ -11,6 +11,8 @@ export interface ValueRequest extends SingleRequest {
   readonly hasOwnFilter: boolean;
   /** Whether the caller has named a `timeout`, for which it waits even if a complete table has no match. */
   readonly waitsForMatch: boolean;
+  /** Whether only the last response of a completed stream is a value. */
+  readonly wantsFinal: boolean;
 }
 
 /** Number of the newest values that are remembered. */
@@ -25,8 +27,6 @@ export class ValueAnswer extends SingleAnswer {
   private loadingReason = LOADING_REASON;
   /** Whether the responses form an answer, whose value is the last of them. */
   private awaitsEnd = false;
-  /** Whether the stream is a declared call, which has no value but its result. */
-  private isCall = false;
   /** Runs until an answer of a stream that retains its responses is assumed to be endless. */
   private endTimer: NodeJS.Timeout | undefined = undefined;
   private isTable = false;
@@ -65,10 +65,10 @@ export class ValueAnswer extends SingleAnswer {
     this.isTable = accepted.table === true;
     this.isOneKey = this.isTable && selectsOneKey(filter);
     this.isFiltered = filter !== undefined;
-    this.isCall = accepted.call === true;
-    this.awaitsEnd = this.isCall || accepted.answer === true;
+    this.awaitsEnd = this.request.wantsFinal || accepted.answer === true;
     clearTimeout(this.endTimer);
-    if (this.awaitsEnd && !this.isCall && lane?.stream.history !== undefined) this.limitWaitForEnd(lane.stream);
+    if (this.awaitsEnd && !this.request.wantsFinal && lane?.stream.history !== undefined)
+      this.limitWaitForEnd(lane.stream);
   }
 
   /**
@@ -105,7 +105,7 @@ export class ValueAnswer extends SingleAnswer {
       }
       this.last = message.removed ? [...this.values.values()].at(-1) : message;
       this.isCurrent = !message.snapshot;
-      if (this.isCall && !message.removed) this.doubt = undefined;
+      if (this.request.wantsFinal && !message.removed) this.doubt = undefined;
     }
     this.decideSoon();
   }
@@ -138,13 +138,13 @@ export class ValueAnswer extends SingleAnswer {
   }
 
   protected override completed(isHidden: boolean): void {
-    if ((this.last === undefined || this.isCall) && this.doubt !== undefined) this.retryOrFail(this.doubt);
+    if ((this.last === undefined || this.request.wantsFinal) && this.doubt !== undefined) this.retryOrFail(this.doubt);
     else if (isHidden && this.last !== undefined && !this.request.hasOwnFilter) this.closed(hiddenResult());
     else this.answer();
   }
 
   protected override timedOut(): void {
-    if (this.isCall) {
+    if (this.request.wantsFinal) {
       this.detach();
       this.timeOut('final response');
     } else if (this.last !== undefined && !this.isInSnapshot) this.answer('stale');
