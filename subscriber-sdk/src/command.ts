@@ -5,8 +5,8 @@ import type { CommandOptions } from './options.js';
 import type { Arguments, TypedClient, TypedMessage } from './typed-client.js';
 
 /**
- * Sends a command to a service with `"serves": "commands"`, and resolves with its answer. Trunkline never starts a command
- * twice by itself, even if it resends the request after a reconnect.
+ * Sends a command to a service with `"serves": "commands"`, and resolves with its answer. The command starts at most
+ * once, even if the SDK resends the request after a reconnect.
  * @throws TrunklineError A retryable error if this attempt has not started, OUTCOME_UNKNOWN if it may have (see
  * `isOutcomeUnknown`), or the error with which the dispatcher has refused it or the handler has failed.
  */

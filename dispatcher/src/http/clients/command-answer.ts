@@ -5,7 +5,7 @@ import { RequestAnswer } from './request-answer.js';
 
 /** Waits for the outcome of a command (PROTOCOL.md §43). */
 export class CommandAnswer extends RequestAnswer {
-  /** A command that still waits is cancelled first, so that the caller can be told that it will not run. */
+  /** A command that still waits is cancelled first, so that the caller receives a retryable error. */
   protected override timedOut(): void {
     const { timeoutMs } = this.request;
     const stream = this.request.member()?.lane.stream;

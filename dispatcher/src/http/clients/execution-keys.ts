@@ -31,7 +31,7 @@ export function commandKey(request: IncomingMessage): string {
 
 /**
  * Returns the error for a request that has failed. A browser can repeat a POST unnoticed, so a shutdown or rate limit
- * must not tell it that a command whose key is known has not started.
+ * must not return a retryable error for a command whose key is known.
  */
 export function failureOf(
   { registry, configuration }: AdminContext,

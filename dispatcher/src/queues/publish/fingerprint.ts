@@ -1,4 +1,4 @@
-// The fingerprints by which a queue tells a retry from a reused ID (PROTOCOL.md §24.2).
+// The fingerprints by which a queue distinguishes a retry from a reused ID (PROTOCOL.md §24.2).
 import { HEADER_BYTES, metaStart, OFFSET, readU32, writeU32 } from '@trunkline/proto';
 
 /** Size of the header extension that holds the second hash. */

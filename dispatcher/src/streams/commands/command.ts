@@ -59,7 +59,7 @@ export class Command implements UpstreamCommand, TimerOwner {
   /** The last response. */
   private result: Uint8Array | undefined = undefined;
   private ending: Ending | undefined = undefined;
-  /** Whether one of the callers must not be told that the command has not run. */
+  /** Whether a caller's earlier attempt may have run, which rules out a retryable error. */
   private hasUnaccounted = false;
   /** The further attempts, which stay free to start if this command never does. */
   private joined: Attempt[] | undefined = undefined;
@@ -176,7 +176,7 @@ export class Command implements UpstreamCommand, TimerOwner {
     stream.end(ending.retryable ? { ...ending, retryable: false } : ending);
   }
 
-  /** Returns what the callers are told when the stream ends. */
+  /** Returns the ending to report to the callers. */
   ended(ending: Ending): Ending {
     const isKnown = this.isWaiting ? !this.hasUnaccounted : this.hasFinished;
     this.ending = isKnown || ending.code === OUTCOME_UNKNOWN ? ending : unknownOutcome(ending.message);

@@ -57,7 +57,7 @@ export class Commands {
 
   /**
    * Notes the arrival of a command. Returns undefined if it must be ignored, because its client has left the session, and
-   * may have been told that the command will not run.
+   * may already have received a retryable error.
    */
   arrived(peer: Peer, code: number, fields: payload.KeyedRequest): Attempt | undefined {
     const { request, origin, execution: key = '', key: params } = fields;

@@ -7,7 +7,7 @@ import { OUTCOME_LIFETIME } from './kept-outcomes.js';
 
 /** Maximum number of lost sessions whose receipts are kept. */
 const MAX_LOST = 100_000;
-/** Maximum number of repeated keys that a receipt tells apart from the earlier commands of its session. */
+/** Maximum number of repeated keys that a receipt tracks separately from the earlier commands of its session. */
 const MAX_SHARED = 64;
 
 const scopes = new WeakMap<Peer['principal'], string>();

@@ -93,7 +93,7 @@ test('over HTTP, only a command that has not started gets a status that invites 
   assert.equal(await post({}, {}, 'place/request?timeout=50ms'), '429 LIMIT_EXCEEDED retryable');
 });
 
-test('a stopping dispatcher does not tell a repeated POST that its command has not started', async (t) => {
+test('a stopping dispatcher returns no retryable error for a repeated POST', async (t) => {
   const { daemon, provider, post, runs } = await open(t, { drain: '1m' });
   assert.equal(await post({}, { 'idempotency-key': 'done' }), 1);
   const running = post('hang', { 'idempotency-key': 'running' });

@@ -123,7 +123,7 @@ test('a timeout, abort or close after sending is unknown, and the command still 
   assert.deepEqual(texts(beyondLimit, repeated), ['LIMIT_EXCEEDED retryable', 'order 1']);
 });
 
-test('a rate limit never tells a resend that its command has not run', async () => {
+test('a rate limit never returns a retryable error for the resend of a started command', async () => {
   const { shop, client } = await open({}, { limits: { requestsPerSecond: 1 } });
   const results = Array.from({ length: 10 }, () => send(client));
   await shop.settle();

@@ -64,7 +64,7 @@ for (const [where, start] of topologies) {
     });
   }
 
-  test(`readers that join after the last response are told, and nothing runs again, ${where}`, async () => {
+  test(`readers that join after the last response get a gap or an error, and nothing runs again, ${where}`, async () => {
     const { client, advance, runs } = await midway(start);
     const readers = [subscribe(client()), subscribe(client(), { start: 'live' }), readValue(client())];
     await advance(1000);

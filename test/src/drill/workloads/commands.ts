@@ -9,7 +9,7 @@ import { newId, record, repeat, untilTick } from '../app/record.js';
 const CODE = 1090;
 /** On a busy machine, a restart can outlast the default timeout. */
 const timeoutMs = 60_000;
-/** The failures that tell an HTTP client that the command has not started. */
+/** The HTTP failures that guarantee that the command has not started. */
 const NOT_STARTED = /^\S+ (Error: connect |(429|503|504) |.*"retryable": ?true)/;
 
 interface Order {

@@ -1,5 +1,5 @@
 // The promises of PROTOCOL.md §43, checked against what callers, handlers and the network see. Attempts with one key
-// have equal params, so a trace ID tells them apart.
+// have equal params, so a trace ID distinguishes them.
 import { isOutcomeUnknown, type TrunklineError } from '@trunkline/proto';
 import { type SimProcess, type SimulatedRuntime, Violation } from '../../support/simulated-runtime.js';
 import type { Tap, Wire } from '../network.js';
@@ -33,7 +33,7 @@ export interface Attempt {
   dispatch?: { readonly dispatcher: SimProcess; readonly at: number };
   /** What its handler has returned or thrown. */
   produced?: string;
-  /** What its caller has been told. */
+  /** The outcome that its caller has received. */
   result?: string;
   /** Whether that result says that it has not started. */
   isDeclined?: boolean;

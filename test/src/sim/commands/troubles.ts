@@ -50,7 +50,7 @@ function networkTroubles({ world, network, checker }: CommandSimulation, ms: num
   };
 }
 
-/** Causes a trouble at a random place, and tells the checker what it excuses. */
+/** Injects a fault at a random place, and registers its permitted effects with the checker. */
 export function cause(sim: CommandSimulation, trouble: Trouble): void {
   const { world, checker, scenario } = sim;
   const { dice } = world;
