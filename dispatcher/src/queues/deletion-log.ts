@@ -13,6 +13,7 @@ interface Tally {
   readonly timer: Timer;
   /** Deletions that no line has reported yet. */
   messages: number;
+  lastReason: string | undefined;
 }
 
 /** Logs the unprocessed messages that are deleted without a dead letter. The rate limit delays counts, but loses none. */
@@ -25,17 +26,22 @@ export class DeletionLog {
     private readonly timers: Timers,
   ) {}
 
-  /** @param cause A fixed text, because the number of causes bounds the memory. */
-  add(queue: QueueDeclaration | undefined, messages: number, cause: string, group?: string): void {
+  /**
+   * @param cause A fixed text, because the number of causes bounds the memory.
+   * @param reason A consumer's own text. Each line shows the latest.
+   */
+  add(queue: QueueDeclaration | undefined, messages: number, cause: string, group?: string, reason?: string): void {
     if (messages <= 0) return;
     const key = queue === undefined ? cause : `${queue.code}\n${queue.name}\n${group ?? ''}\n${cause}`;
     const known = this.tallies.get(key);
-    if (known !== undefined) known.messages += messages;
-    else if (queue !== undefined && this.tallies.size >= MAX_TALLIES) this.add(undefined, messages, cause);
+    if (known !== undefined) {
+      known.messages += messages;
+      known.lastReason = reason;
+    } else if (queue !== undefined && this.tallies.size >= MAX_TALLIES) this.add(undefined, messages, cause);
     else {
       const place = queue && { queue: queue.name, code: queue.code, vhost: queue.amqp?.vhost, group };
       const timer = new Timer({ onTimer: () => this.report(key) });
-      this.tallies.set(key, { fields: { ...place, cause }, timer, messages });
+      this.tallies.set(key, { fields: { ...place, cause }, timer, messages, lastReason: reason });
       if (this.isClosed) this.close();
       else this.timers.start(timer, FIRST_DELAY);
     }
@@ -49,9 +55,11 @@ export class DeletionLog {
   }
 
   private write(tally: Tally): void {
-    const { fields, messages } = tally;
+    const { fields, messages, lastReason } = tally;
+    if (messages === 0) return;
     tally.messages = 0;
-    if (messages > 0) this.log.warn({ ...fields, messages }, 'deleted unprocessed messages without a dead letter');
+    const line = { ...fields, messages, ...(lastReason !== undefined && { lastReason }) };
+    this.log.warn(line, 'deleted unprocessed messages without a dead letter');
   }
 
   /** Writes the pending counts. Later deletions are logged at once. */

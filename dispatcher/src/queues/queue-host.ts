@@ -23,7 +23,7 @@ export interface QueueHost {
   /** Notes rejected or lost messages for the problem list and the metrics. */
   noteFailure(cause: FailureName, queue: Queue, count: number, detail?: string): void;
   /** Logs unprocessed messages that a queue, or one of its groups, has lost without a dead letter. See `DeletionLog`. */
-  noteDeleted(queue: Queue, count: number, cause: string, group?: string): void;
+  noteDeleted(queue: Queue, count: number, cause: string, group?: string, reason?: string): void;
   /** Logs a warning with the queue's name and code. */
   warn(queue: Queue, fields: object, text: string): void;
   /** Allocates a buffer that may be uninitialized. */

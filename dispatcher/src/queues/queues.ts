@@ -158,8 +158,8 @@ export class Queues implements QueueHost {
     this.failures.note(cause, detail, this.entries.of(queue)?.declaration.code, count);
   }
 
-  noteDeleted(queue: Queue, count: number, cause: string, group?: string): void {
-    this.deletions.add(this.entries.of(queue)?.declaration, count, cause, group);
+  noteDeleted(queue: Queue, count: number, cause: string, group?: string, reason?: string): void {
+    this.deletions.add(this.entries.of(queue)?.declaration, count, cause, group, reason);
   }
 
   warn(queue: Queue, fields: object, text: string): void {

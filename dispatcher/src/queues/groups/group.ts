@@ -492,6 +492,25 @@ export class Group implements TimerOwner {
     }
   }
 
+  /** Dead-letters messages after their current attempt, or drops them if the queue has no dead letter destination. */
+  failPermanently(parts: readonly Range[], reason: string): void {
+    const { states, queue } = this;
+    for (const { first, last } of parts) {
+      for (let sequence = first; sequence <= last; sequence++) {
+        if (states.isSettled(sequence)) continue;
+        states.setCount(sequence, states.countOf(sequence) + 1);
+        if (queue.hasDeadLetters) this.deadLetterer.add(sequence, states.countOf(sequence), reason);
+        else {
+          queue.host.noteFailure('queue_discarded', queue, 1);
+          queue.host.noteDeleted(queue, 1, 'a handler failed them permanently', this.name, reason);
+          this.countDeadLetters(1);
+          this.reportDeadLetter(sequence);
+          this.settle(sequence, sequence);
+        }
+      }
+    }
+  }
+
   private requeueReclaimed({ begun, buffered }: Reclaimed, delay: RetryDelay, reason: string): void {
     this.requeue(begun, delay, reason);
     this.requeue(buffered, 0, reason, false);

@@ -441,6 +441,17 @@ export class Member {
   }
 
   /**
+   * Like `reject`, for a handler that knows that no retry can succeed. That holds during a shutdown too, and says nothing
+   * about the consumer's health.
+   */
+  failPermanently(ranges: readonly Range[], reason: string): readonly Range[] {
+    const taken = this.take(ranges);
+    this.group.failPermanently(taken.parts, reason || 'failed permanently');
+    this.group.pump();
+    return taken.failed;
+  }
+
+  /**
    * Fetches one message regardless of the prefetch limit. Calls `done(true)` after the delivery, or `done(false)` if no
    * message is ready.
    */
