@@ -45,6 +45,9 @@ export interface GroupRow {
   readonly waiting: number;
   /** The part of `waiting` that is scheduled or waits for a retry. */
   readonly delayed?: number;
+  /** The part of `waiting` that waits for an earlier message with the same key. */
+  readonly held?: number;
+  readonly blockedKey?: { readonly key: string; readonly sequence: number; readonly blockedMs: number };
   readonly outstanding: number;
   readonly prefetched?: number;
   readonly members: readonly { readonly idle?: string }[];
@@ -73,9 +76,14 @@ const usage =
   };
 
 const shortGroupText = (group: GroupRow): string => {
-  const { name, delayed = 0, members } = group;
-  const notes = `${delayed > 0 ? `, ${compactText(delayed)} delayed` : ''}${members.length === 0 ? ', no consumers' : ''}`;
-  return `${name}(${compactText(backlogOf(group))}${notes})`;
+  const { name, delayed = 0, held = 0, members } = group;
+  const notes = [
+    compactText(backlogOf(group)),
+    delayed > 0 && `${compactText(delayed)} delayed`,
+    held > 0 && `${compactText(held)} held`,
+    members.length === 0 && 'no consumers',
+  ];
+  return `${name}(${notes.filter(Boolean).join(', ')})`;
 };
 
 /**

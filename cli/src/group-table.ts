@@ -1,4 +1,4 @@
-import { backlogOf, idleConsumerLines } from '@trunkline/dispatcher/words';
+import { backlogOf, blockedKeyText, idleConsumerLines } from '@trunkline/dispatcher/words';
 import type { GroupRow, ViewRow } from './columns.js';
 import { table } from './table.js';
 
@@ -6,9 +6,9 @@ import { table } from './table.js';
 export function groupTable(queues: readonly ViewRow[]): string[] {
   const rows = queues.flatMap(({ name: queue, groups }) =>
     (groups as GroupRow[]).map((group) => {
-      const { name, members, delayed = 0, outstanding, position, paused } = group;
+      const { name, members, delayed = 0, held = 0, blockedKey, outstanding, position, paused } = group;
       const state = paused === true ? 'paused' : members.length === 0 ? 'no consumers' : 'active';
-      const note = delayed > 0 ? `, ${delayed} delayed` : '';
+      const note = `${delayed > 0 ? `, ${delayed} delayed` : ''}${held > 0 ? `, ${held} held` : ''}`;
       return [
         queue,
         name,
@@ -16,7 +16,7 @@ export function groupTable(queues: readonly ViewRow[]): string[] {
         backlogOf(group),
         outstanding,
         position,
-        [state + note, ...idleConsumerLines(members)].join('; '),
+        [state + note, ...(blockedKey ? [blockedKeyText(blockedKey)] : []), ...idleConsumerLines(members)].join('; '),
       ];
     }),
   );

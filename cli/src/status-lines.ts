@@ -84,6 +84,7 @@ const memoryMeanings: Readonly<Record<string, string>> = {
   retained: 'bytes in responses retained for late subscribers',
   params: 'bytes in the params of streams',
   ids: 'bytes in message IDs that queues remember to detect duplicates',
+  held: 'bytes in the keys and held messages that ordered queues track',
 };
 
 /** Formats the `status` view as a table with a description of each field, most important fields first. */

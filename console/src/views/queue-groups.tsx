@@ -1,4 +1,4 @@
-import { backlogOf, counted, exactText, idleConsumerLines } from '@trunkline/dispatcher/words';
+import { backlogOf, blockedKeyText, counted, exactText, idleConsumerLines } from '@trunkline/dispatcher/words';
 import { Action } from '../action.js';
 import { Bad, Count } from '../columns.js';
 import { act } from '../dispatcher.js';
@@ -18,6 +18,7 @@ export function Groups({
   readonly groups: readonly GroupRow[];
   readonly may: boolean;
 }) {
+  const isOrdered = groups.some(({ held }) => held !== undefined);
   return (
     <section aria-labelledby="groups">
       <div class="bar">
@@ -51,6 +52,15 @@ export function Groups({
                 <th scope="col" class="number" title="messages that wait for a retry or for their delay">
                   delayed
                 </th>
+                {isOrdered && (
+                  <th
+                    scope="col"
+                    class="number"
+                    title="the part of the backlog that waits for an earlier message with the same key"
+                  >
+                    held
+                  </th>
+                )}
                 <th scope="col" class="number">
                   redelivered
                 </th>
@@ -67,6 +77,7 @@ export function Groups({
                   <td>{group.name}</td>
                   <td>
                     <GroupState group={group} />
+                    {group.blockedKey && <div class="quiet">{blockedKeyText(group.blockedKey)}</div>}
                     {idleConsumerLines(group.members).map((line) => (
                       <div key={line} class="quiet">
                         {line}
@@ -85,6 +96,11 @@ export function Groups({
                   <td class="number" data-title="delayed">
                     <Count count={group.delayed} />
                   </td>
+                  {isOrdered && (
+                    <td class="number" data-title="held">
+                      <Count count={group.held ?? 0} />
+                    </td>
+                  )}
                   <td class="number" data-title="redelivered">
                     {exactText(group.redelivered)}
                   </td>

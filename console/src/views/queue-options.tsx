@@ -1,5 +1,5 @@
 import { bytesText, counted, exactText } from '@trunkline/dispatcher/words';
-import type { QueueOptions as Options } from '../../../dispatcher/dist/queues/options.js';
+import type { QueueOptions as Options, QueueScheduling } from '../../../dispatcher/dist/queues/options.js';
 import type { QueueRow } from '../rows.js';
 
 const units = [
@@ -24,9 +24,9 @@ function limit(max: number, used: number, text: (value: number) => string): stri
 
 /** The limits and options of a queue, under the names that the configuration file uses. */
 export function QueueOptions({ queue }: { readonly queue: QueueRow }) {
-  const options = queue.options as Options;
-  const { retry, deduplication } = options;
-  const rows: Record<Exclude<keyof Options, 'storage'>, string | undefined> = {
+  const options = queue.options as Options & QueueScheduling;
+  const { retry, deduplication, order, rate } = options;
+  const rows: Record<Exclude<keyof typeof options, 'storage'>, string | undefined> = {
     maxMessages: limit(options.maxMessages, queue.messages, exactText),
     maxBytes: limit(options.maxBytes, queue.bytes, bytesText),
     full: options.full === 'refuse' ? 'refuse new messages' : 'drop the oldest messages',
@@ -44,6 +44,8 @@ export function QueueOptions({ queue }: { readonly queue: QueueRow }) {
       typeof retry === 'object'
         ? `${retry.immediateRetries} at once, then ${duration(retry.initialDelay)} to ${duration(retry.maxDelay)}`
         : 'immediate',
+    order: order === 'key' ? 'one message per key at a time' : 'none',
+    rate: rate === undefined ? 'unlimited' : `${counted(rate.count, 'job')} per ${duration(rate.per)}`,
     deduplication: deduplication && `${duration(deduplication.window)}, up to ${counted(deduplication.maxIds, 'ID')}`,
   };
   return (

@@ -1,6 +1,6 @@
 /* Formatting of numbers and names, shared by the admin API, the CLI and the console. */
 import { failureCauses } from '../core/failure-causes.js';
-import { counted, exactText } from '../core/words.js';
+import { counted, durationText, exactText } from '../core/words.js';
 
 export { counted, durationText, exactText, listText } from '../core/words.js';
 
@@ -103,6 +103,15 @@ export function idleConsumerLines(members: readonly { readonly idle?: string }[]
   const counts = new Map<string, number>();
   for (const { idle } of members) if (idle !== undefined) counts.set(idle, (counts.get(idle) ?? 0) + 1);
   return [...counts].map(([reason, count]) => `${counted(count, 'idle consumer')}: ${reason}`);
+}
+
+/**
+ * Describes the key of an ordered queue whose messages have waited longest.
+ * @internal
+ */
+export function blockedKeyText(blocked: { key: string; sequence: number; blockedMs: number }): string {
+  const { key, sequence, blockedMs } = blocked;
+  return `key ${JSON.stringify(key)} blocked by message ${sequence} for ${durationText(blockedMs)}`;
 }
 
 /**

@@ -1,6 +1,6 @@
 import { TrunklineError } from '@trunkline/proto';
 import { isObject, type Path } from '../options/json.js';
-import { type QueueOptions, queueSection } from '../queues/options.js';
+import { type QueueOptions, queueScheduling, queueSection } from '../queues/options.js';
 import { checkSchema } from './check-schema.js';
 import { validateQueue } from './validator.js';
 
@@ -11,6 +11,12 @@ import { validateQueue } from './validator.js';
  */
 export function readQueueOptions(given: unknown): QueueOptions {
   if (!isObject(given)) throw new TrunklineError('PARAMS_INVALID', 'options must be an object');
+  const fileOnly = Object.keys(queueScheduling).find((name) => Object.hasOwn(given, name));
+  if (fileOnly !== undefined)
+    throw new TrunklineError(
+      'PARAMS_INVALID',
+      `the queue option ${fileOnly} can be set only in the configuration file`,
+    );
   const report = (at: Path, message: string, place?: 'key' | 'value'): never => {
     const name = at.join('.');
     const text =

@@ -5,7 +5,7 @@ import { hint } from '../options/hint.js';
 import { asDictionary, asList, type Dictionary, own } from '../options/json.js';
 import { type CodeRange, maxCode, maxDuration, parseCode, parseDuration, parseSize } from '../options/units.js';
 import { sessionDefaults } from '../peers/options.js';
-import { queueOptionDefaults } from '../queues/options.js';
+import { queueOptionDefaults, queueScheduling } from '../queues/options.js';
 import { checkSources } from '../sources/rules.js';
 import { serviceDefaults } from '../streams/options.js';
 import { reaches } from './address-rules.js';
@@ -124,6 +124,7 @@ function checkQueues(document: JsonDocument, root: Dictionary, owners: readonly 
     }
     if (isQueue(owner)) checkQueue(document, root, owner, queues);
     else checkParamsSchema(document, at, options);
+    checkOrderKind(document, owner);
     checkRecord(document, owner, queues);
   }
 }
@@ -190,6 +191,21 @@ function checkQueue(document: JsonDocument, root: Dictionary, { at, options }: O
     document.report([...at, 'deadLetter'], 'a queue cannot be its own dead letter queue');
   } else if (typeof deadLetter === 'number' && !queues.has(deadLetter)) {
     document.report([...at, 'deadLetter'], `no queue has the code ${deadLetter}`);
+  }
+  if (!Object.hasOwn(options, 'amqp')) return;
+  for (const name of Object.keys(queueScheduling).filter((each) => Object.hasOwn(options, each))) {
+    document.report([...at, name], `a queue that AMQP clients share cannot have "${name}"; remove it or "amqp"`, 'key');
+  }
+}
+
+/** Checks `order`, which queues and live services share with different values. */
+function checkOrderKind(document: JsonDocument, owner: Owner): void {
+  const at = [...owner.at, 'order'];
+  const given = own(owner.options, 'order');
+  if (isQueue(owner) && given === 'arrival') {
+    document.report(at, '"arrival" applies only to live services; a queue takes "key"');
+  } else if (!isQueue(owner) && given === 'key') {
+    document.report(at, '"key" applies only to queues; a live service takes "arrival"');
   }
 }
 

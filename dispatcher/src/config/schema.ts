@@ -4,7 +4,7 @@ import { asDictionary } from '../options/json.js';
 import type { AnyOption, In, InputOf, Schema, Table } from '../options/option.js';
 import { maxCode } from '../options/units.js';
 import { choice, flag, nonEmpty, string } from '../options/values.js';
-import { queueOptions, queuePlacement, queueRetryForms } from '../queues/options.js';
+import { queueOptions, queuePlacement, queueRetryForms, queueScheduling } from '../queues/options.js';
 import { serviceSourceOption, sourcesOption } from '../sources/schema.js';
 import { ownServiceOptions, serviceOptions } from '../streams/options.js';
 import { settings } from '../table/options.js';
@@ -29,7 +29,7 @@ export const entryOptions = {
 };
 
 const live = { ...serviceOptions, ...ownServiceOptions, source: serviceSourceOption };
-const queue = { ...queueOptions, ...queuePlacement };
+const queue = { ...queueOptions, ...queueScheduling, ...queuePlacement };
 
 /** The further keys of an entry in `services`, by its kind. */
 export const kindOptions: Readonly<Record<'live' | 'queue', Table>> = { live, queue };
@@ -45,9 +45,15 @@ const retry = either(
   flag(''),
 ).with({ default: queueOptions.retry.schema.default });
 
+// They also share `order`, with different values.
+const order = choice(
+  ['arrival', 'key'],
+  `For a queue: ${queueScheduling.order.description} For a live service: ${live.order.description}`,
+);
+
 export const service = section(
   'Definition of one service code or a range of codes. If ranges overlap, the narrowest range that contains a code applies.',
-  { ...entryOptions, ...live, ...queue, retry },
+  { ...entryOptions, ...live, ...queue, retry, order },
 ).having({
   check: (given, at, report) =>
     (asDictionary(given).kind === 'queue' ? queueEntry : liveEntry).check(given, at, report),

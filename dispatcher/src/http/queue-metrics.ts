@@ -54,6 +54,13 @@ const queueMetrics: readonly Metric<Sample>[] = [
     ({ queue }) => [...(queue?.allGroups() ?? [])].reduce((sum, { states }) => sum + states.delayedCount, 0),
   ],
   [
+    'queue_held_messages',
+    'gauge',
+    '',
+    'Messages that are waiting for an earlier message with the same key, summed over the consumer groups.',
+    ({ queue }) => [...(queue?.allGroups() ?? [])].reduce((sum, { states }) => sum + states.heldCount, 0),
+  ],
+  [
     'queue_failing_messages',
     'gauge',
     '',

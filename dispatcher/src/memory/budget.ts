@@ -81,6 +81,7 @@ export type AccountName =
   | 'outboxes'
   | 'retained'
   | 'ids'
+  | 'held'
   | 'params'
   | 'sources';
 
@@ -104,6 +105,8 @@ export class MemoryBudget implements Flushable {
   readonly retained: RetainedAccount;
   /** Message IDs that queues remember to detect duplicates. */
   readonly ids = new MemoryAccount(this);
+  /** The keys and held messages that the groups of ordered queues track. */
+  readonly held = new MemoryAccount(this);
   /** The process that runs the built-in sources, which shares the container. */
   readonly sources = new MemoryAccount(this);
   /** Size of the params of all streams. It is only reported: a change must not start the checks that refuse or end streams. */
@@ -270,6 +273,7 @@ export class MemoryBudget implements Flushable {
       outboxes: outboxes.bytes,
       retained: retained.bytes,
       ids: this.ids.bytes,
+      held: this.held.bytes,
       params: this.paramsBytes,
       sources: this.sources.bytes,
     };
@@ -318,7 +322,7 @@ export class MemoryBudget implements Flushable {
 
   /** Estimated size of the remaining tracked buffers, some of which share their memory. */
   get estimated(): number {
-    return this.incoming.bytes + this.outboxes.bytes + this.retained.bytes + this.ids.bytes;
+    return this.incoming.bytes + this.outboxes.bytes + this.retained.bytes + this.ids.bytes + this.held.bytes;
   }
 
   /**

@@ -113,7 +113,7 @@ export class MemoryMeter {
   }
 
   private overheadOf(other: number): number {
-    const { retained, incoming, ids } = this.budget;
-    return other - retained.bytes - incoming.bytes - ids.bytes - this.stateBytes;
+    const { retained, incoming, ids, held } = this.budget;
+    return other - retained.bytes - incoming.bytes - ids.bytes - held.bytes - this.stateBytes;
   }
 }

@@ -59,6 +59,19 @@ export const duration = (text: string, max = maxDuration) =>
 export const durationOrZero = (text: string, max = maxDuration) =>
   durationOf(patterns.durationOrZero, `${DURATION}; zero is "0s"`, text, max);
 
+export interface Rate {
+  readonly count: number;
+  /** The period, in milliseconds. */
+  readonly per: number;
+}
+
+/** A number of events per period, such as `"10/1s"` or `"10/s"`. */
+export const rate = (title: string, text: string) =>
+  matching('^[1-9][0-9]{0,8}/([1-9][0-9]{0,5})?(ms|s|m|h|d)$', title, text).convert((given): Rate => {
+    const [count, period] = given.split('/') as [string, string];
+    return { count: Number(count), per: parseDuration(period) ?? parseDuration(`1${period}`)! };
+  });
+
 /** A size, converted to bytes. */
 export function size(text: string, { min = 1, max = maxSize } = {}) {
   const title = 'a size such as "64KiB" or "4MiB", or a whole number of bytes';

@@ -1,5 +1,11 @@
 import { TrunklineError } from '@trunkline/proto';
-import { type QueueOptions, queueDefaults } from './options.js';
+import {
+  type QueueOptions,
+  type QueueScheduling,
+  type QueueSettings,
+  queueDefaults,
+  queueScheduling,
+} from './options.js';
 import type { Range } from './ranges.js';
 
 /**
@@ -17,7 +23,7 @@ export interface QueueDeclaration {
   readonly code: number;
   /** Display name used in logs and admin views. */
   readonly name: string;
-  readonly options: QueueOptions;
+  readonly options: QueueOptions & QueueScheduling;
   /** The queue's AMQP name. If omitted, the queue can be addressed only by its code. */
   readonly amqp?: QueueName | undefined;
 }
@@ -46,7 +52,8 @@ export interface QueueState {
   readonly orphaned?: boolean;
 }
 
-const OPTION_NAMES = Object.keys(queueDefaults) as (keyof QueueOptions)[];
+const OPTION_NAMES = Object.keys({ ...queueDefaults, ...queueScheduling }) as (keyof QueueSettings)[];
+const DEFAULTS: QueueSettings = queueDefaults;
 
 function isSameOption(one: unknown, other: unknown): boolean {
   return one === other || (typeof one === 'object' && JSON.stringify(one) === JSON.stringify(other));
@@ -57,11 +64,11 @@ function unlessDefault(options: Required<QueueOptions>, name: keyof QueueOptions
 }
 
 /** The result of the latest `withDefaults` call. */
-let latestOptions = queueDefaults;
+let latestOptions = DEFAULTS;
 
 /** Applies the defaults. Consecutive queues with equal options, such as most AMQP queues, share one object. */
-function withDefaults(options: QueueOptions): Required<QueueOptions> {
-  const isSame = OPTION_NAMES.every((name) => (options[name] ?? queueDefaults[name]) === latestOptions[name]);
+function withDefaults(options: QueueDeclaration['options']): QueueSettings {
+  const isSame = OPTION_NAMES.every((name) => (options[name] ?? DEFAULTS[name]) === latestOptions[name]);
   if (!isSame) latestOptions = { ...queueDefaults, ...options };
   return latestOptions;
 }
@@ -77,7 +84,7 @@ const decoder = new TextDecoder('utf-8', { fatal: true });
 export class Declaration implements QueueDeclaration {
   readonly code: number;
   readonly name: string;
-  readonly options: Required<QueueOptions>;
+  readonly options: QueueSettings;
   readonly amqp: QueueName | undefined = undefined;
 
   constructor(

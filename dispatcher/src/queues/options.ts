@@ -12,6 +12,7 @@ import {
   integer,
   nodeName,
   queueCode,
+  rate,
   size,
 } from '../options/values.js';
 
@@ -76,7 +77,19 @@ export const queueOptions = {
   ),
 };
 
-/** The options that only a queue in the configuration file has. */
+/** These options exist only in the configuration file, because an older release would ignore a stored declaration of them. */
+export const queueScheduling = {
+  order: choice(
+    ['key'],
+    '`"key"` runs the messages of each `key` [in order and one at a time](queues.md#keeping-order-per-key).',
+  ),
+  rate: rate(
+    'a number of jobs and a period, such as "10/1s" or "600/1m"',
+    'Maximum [rate of job starts](queues.md#rate-limiting) in each consumer group, including retries, such as `"10/1s"`.',
+  ),
+};
+
+/** The options that say where a queue in the configuration file is found. */
 export const queuePlacement = {
   home: nodeName('Name of the [cluster node](cluster.md#queues-in-a-cluster) that stores the queue.').having({
     defaultText: '`cluster.home`',
@@ -117,6 +130,15 @@ export type QueueOptionsInput = Requiring<InputOf<typeof queueOptions>, Released
  * @internal
  */
 export type QueueOptions = Requiring<ValueOf<typeof queueOptions>, Released>;
+
+/** @internal */
+export type QueueScheduling = ValueOf<typeof queueScheduling>;
+
+/**
+ * Options of a queue with their defaults applied.
+ * @internal
+ */
+export type QueueSettings = Required<QueueOptions> & QueueScheduling;
 
 export type RetryPolicy = Backoff | 'immediate';
 

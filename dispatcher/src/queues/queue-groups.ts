@@ -204,6 +204,8 @@ export class QueueGroups {
   restored(): void {
     const { queue } = this;
     for (const group of this.named.values()) {
+      // A commit that deletes messages also stores each group that has lost them, but not those that have skipped them.
+      if (group.filter !== undefined) group.passTo(Math.min(queue.restoredFloor, queue.last));
       if (group.position < queue.floor) group.skipTo(0, queue.floor, 'retention');
     }
     // The store may still hold messages that all consumer groups have consumed, so check for messages to delete.

@@ -3,7 +3,14 @@ import type { QueueState } from './declaration.js';
 import { currentPort, type FirstMemberPort } from './groups/first-member-port.js';
 import type { Group } from './groups/group.js';
 import type { Member, MemberPort } from './groups/member.js';
-import { type GroupStart, type MessageFilter, type QueueOptions, queueDefaults } from './options.js';
+import {
+  type GroupStart,
+  type MessageFilter,
+  type QueueOptions,
+  type QueueScheduling,
+  type QueueSettings,
+  queueDefaults,
+} from './options.js';
 import { MessageIds } from './publish/message-ids.js';
 import { type PublishBatch, PublishBuffer } from './publish/publish-buffer.js';
 import type { Confirm, PublishRefusal } from './publish/publisher.js';
@@ -19,6 +26,7 @@ import { Reclaimer } from './storage/reclaimer.js';
 import { RemovedMessages } from './storage/removed-messages.js';
 import { type QueueSize, Retention, sizeLimitOf } from './storage/retention.js';
 import { SizeMeter } from './storage/size-meter.js';
+import { UnwantedMessages } from './unwanted-messages.js';
 
 /** A smaller queue leaves deleted messages in its oldest chunk, which saves it a timer and a read. */
 const COMPACT_HEAD_FROM = 16 * 1024;
@@ -53,6 +61,7 @@ export class Queue {
   private lazyCompactor: Compactor | undefined = undefined;
   private lazyMeter: SizeMeter | undefined = undefined;
   private ids: MessageIds | undefined = undefined;
+  private unwanted: UnwantedMessages | undefined = undefined;
   private storedFloor = 0;
   private lastStored = 0;
   private lastAssigned = 0;
@@ -65,7 +74,7 @@ export class Queue {
   constructor(
     readonly host: QueueHost,
     readonly id: number,
-    private currentOptions: Required<QueueOptions>,
+    private currentOptions: QueueSettings,
   ) {
     this.publishBuffer = new PublishBuffer(this);
     this.chunks = new ChunkSource(this);
@@ -75,7 +84,7 @@ export class Queue {
     this.retention.watch();
   }
 
-  get options(): Required<QueueOptions> {
+  get options(): QueueSettings {
     return this.currentOptions;
   }
 
@@ -97,6 +106,11 @@ export class Queue {
   /** Messages from this sequence number on are being offered to consumers for the first time. */
   get arriving(): number {
     return this.firstArriving;
+  }
+
+  /** The floor that the store had recorded when the queue was restored. A higher `floor` means that it has lost messages. */
+  get restoredFloor(): number {
+    return this.storedFloor;
   }
 
   get closed(): boolean {
@@ -198,9 +212,11 @@ export class Queue {
   }
 
   /** Applies changed options, enforcing any lower limits immediately. */
-  reconfigure(options: QueueOptions): void {
-    const before = sizeLimitOf(this.options);
+  reconfigure(options: QueueOptions & QueueScheduling): void {
+    const previous = this.options;
+    const before = sizeLimitOf(previous);
     this.currentOptions = { ...queueDefaults, ...options };
+    for (const group of this.allGroups()) group.reconfigured(previous);
     this.ids?.sweep();
     this.groupsChanged();
     this.retention.enforceBounds();
@@ -306,6 +322,17 @@ export class Queue {
     this.host.noteDeleted(this, Math.max(0, count - sent), cause);
   }
 
+  /** Called before a named group skips a message. See `UnwantedMessages`. */
+  noteSkipped(group: Group, bytes: Uint8Array, at: number, sequence: number): void {
+    this.unwanted ??= new UnwantedMessages(this);
+    this.unwanted.skipped(group, bytes, at, sequence);
+  }
+
+  /** Called when a group does anything else with messages than to skip them. */
+  noteTaken(first: number, last: number): void {
+    this.unwanted?.forget(first, last);
+  }
+
   /** Deletes the messages that every group has consumed. */
   trimConsumed(): void {
     const consumed = this.groupSet.consumedUpTo();
@@ -353,6 +380,7 @@ export class Queue {
       this.raiseFloor(last);
       return;
     }
+    this.unwanted?.deleted(first, last);
     this.removed.add(first, last);
     this.chunkSizes.free(first, last, this.chunks.notedSizes);
     this.reclaimer.removed(first, last);
@@ -370,6 +398,7 @@ export class Queue {
   raiseFloor(to: number, reason = 'retention'): void {
     const upTo = this.firstFrom(to + 1) - 1;
     this.lastDeleted = upTo;
+    this.unwanted?.deleted(1, upTo);
     for (const group of this.allGroups()) if (group.position < upTo) group.skipTo(0, upTo, reason);
     if (this.removed.size > 0) this.removed.remove(1, upTo);
     this.chunks.cache.trim(upTo);
@@ -398,6 +427,7 @@ export class Queue {
   purge(): number {
     const count = this.depth;
     this.noteDeleting('the queue was purged');
+    this.unwanted?.forget(1, this.last);
     this.raiseFloor(this.last, 'purged');
     for (const group of this.allGroups()) for (const member of group.members) member.purged();
     if (this.damage !== undefined) {
@@ -414,6 +444,7 @@ export class Queue {
    */
   remove(sequence: number): boolean {
     if (sequence <= this.floor || sequence > this.last || this.removed.has(sequence)) return false;
+    this.unwanted?.forget(sequence, sequence);
     this.removed.add(sequence, sequence);
     this.chunkSizes.free(sequence, sequence);
     this.reclaimer.removed(sequence, sequence);

@@ -50,7 +50,7 @@ export class BacklogWatch {
     this.next = group?.next ?? 0;
   }
 
-  /** Number of unfinished messages, without those that are known to be delayed. */
+  /** Number of unfinished messages, without those that are known to be delayed or held. */
   get backlog(): number {
     const { group } = this;
     return group === undefined ? this.queue.depth : group.readyCount + group.inFlightCount;
@@ -74,9 +74,11 @@ export class BacklogWatch {
       this.oldest = this.findOldest(hasConsumer);
       this.oldestSince = now;
     }
-    // A message that waits its turn behind higher priorities is not stuck while those move.
+    // A message is not stuck while it waits for the rate limit, or behind higher priorities that move.
     const deliveredAhead = group?.rules.deliveredAhead?.() ?? 0;
-    const waitsItsTurn = deliveredAhead !== this.deliveredAhead && group?.inFlightCount === 0;
+    const isPassedOver = deliveredAhead !== this.deliveredAhead;
+    const isPaced = group?.isRateLimited === true && group.members.some(({ health }) => !health.isFailing);
+    const waitsItsTurn = (isPassedOver || isPaced) && group?.inFlightCount === 0;
     if (waitsItsTurn) this.oldestSince = now;
     this.deliveredAhead = deliveredAhead;
     this.watchAcknowledgements(hasConsumer && !waitsItsTurn, now);
@@ -101,7 +103,8 @@ export class BacklogWatch {
   private isDue(sequence: number): boolean {
     const { group, queue } = this;
     if (sequence <= queue.floor || queue.removed.has(sequence) || group?.isDone(sequence)) return false;
-    return group?.states.stateOf(sequence) !== State.DELAYED;
+    const state = group?.states.stateOf(sequence);
+    return state !== State.DELAYED && state !== State.HELD;
   }
 
   private firstUnread(from = 0): number {

@@ -23,6 +23,7 @@ const users: Record<AccountName, readonly [what: string, remedy: string, command
     'services --sort -retainedBytes',
   ],
   ids: ['message IDs', "Shrink the queues' deduplication windows", 'queues'],
+  held: ['held messages of ordered queues', 'Repair or purge the blocked keys', 'queues'],
   params: [
     'params of streams',
     'Lower "limits.maxParams", set "limits.maxSubscriptions" in the roles',

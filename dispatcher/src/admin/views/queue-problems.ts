@@ -1,4 +1,5 @@
 import type { Moment } from '../../core/columns.js';
+import { KEY_LIMITS } from '../../queues/groups/key-order.js';
 import type { Group, QueueEntry } from '../../queues/index.js';
 import type { AdminContext } from '../context.js';
 import { deadLetterQueues, waitingDeadLetters } from '../dead-letter-queues.js';
@@ -10,11 +11,14 @@ import {
   type QueueHealth,
   STUCK_AFTER,
 } from '../health/queue-health.js';
-import { bytesText, counted, durationText, exactText, shortName, virtualHostText } from '../words.js';
+import { blockedKeyText, bytesText, counted, durationText, exactText, shortName, virtualHostText } from '../words.js';
 import type { ProblemList, Trouble } from './problems.js';
 
 const HELD_ON_PURPOSE =
   ' No action is needed if an AMQP worker holds the message on purpose, as Celery does for countdown and eta.';
+
+const ORDER_BY_KEY =
+  ' If the failures of one tenant delay the retries of others, publish with the tenant as key, and set "order": "key" in the configuration.';
 
 /** Maximum number of backlogs whose age one scan reads from the store. */
 const MAX_AGES = 1000;
@@ -89,7 +93,7 @@ export async function addQueueProblems(
     }
     for (const group of queue.allGroups()) {
       for (const problem of [
-        failingProblem(group, code),
+        failingProblem(group, declaration),
         reported.has(group) ? undefined : unreadProblem(group, code),
       ]) {
         if (problem === undefined) continue;
@@ -135,7 +139,10 @@ function behindProblem({ declaration }: QueueEntry, { group, messages }: Backlog
     since: 0,
     subscribers: 0,
     messages,
-    advice: 'Add consumers or raise their concurrency, unless the queue is meant to be processed in batches.',
+    advice:
+      declaration.options.rate === undefined
+        ? 'Add consumers or raise their concurrency, unless the queue is meant to be processed in batches.'
+        : 'The option "rate" limits the job starts. Raise it, or add consumers if the group does not reach it.',
     command: 'trunkline queues',
     code: declaration.code,
     ...(group && { group: group.name }),
@@ -144,6 +151,7 @@ function behindProblem({ declaration }: QueueEntry, { group, messages }: Backlog
 
 function backlogProblem(backlog: Backlog, code: number): GroupProblem | undefined {
   const { group, messages, oldest, hasConsumer, stalledMs, unattendedMs } = backlog;
+  if (hasConsumer && group?.isNamed && group.keyLimit !== undefined) return keyLimitProblem(group, code);
   if (unattendedMs === 0 && stalledMs < STUCK_AFTER) return undefined;
   const command = peekCommand(code, oldest);
   if (group === undefined || !hasConsumer) {
@@ -182,7 +190,20 @@ function backlogProblem(backlog: Backlog, code: number): GroupProblem | undefine
   };
 }
 
-function failingProblem({ name, states }: Group, code: number): GroupProblem | undefined {
+function keyLimitProblem({ name, keyLimit, keyOrder, waitingCount }: Group, code: number): GroupProblem {
+  const blocked = keyOrder!.longestBlocked;
+  const cause = blocked === undefined ? '' : `, with ${blockedKeyText({ ...blocked, key: shortName(blocked.key) })}`;
+  return {
+    kind: 'stuck',
+    text: `${groupText(name)} reads no new messages because it has reached ${KEY_LIMITS[keyLimit!]}${cause}`,
+    messages: waitingCount,
+    advice: `Messages of all keys wait until earlier ones are finished. Repair the jobs that fail, or remove the backlog of a key with trunkline purge ${code} --filter. A scheduled message counts as unfinished until it has run.`,
+    command: 'trunkline queues',
+  };
+}
+
+function failingProblem(group: Group, declaration: QueueEntry['declaration']): GroupProblem | undefined {
+  const { name, states, keyOrder } = group;
   const { firstFailing, failingCount } = states;
   if (firstFailing === undefined) return undefined;
   const more =
@@ -191,9 +212,8 @@ function failingProblem({ name, states }: Group, code: number): GroupProblem | u
     kind: 'failing',
     text: `message ${firstFailing} has failed ${states.countOf(firstFailing)} times in ${groupText(name)}${more}`,
     messages: failingCount,
-    advice:
-      "Check the consumer's log for errors and for jobs that outlast ackTimeout, then fix the consumer or remove the message. Set maxDeliveries and deadLetter to move failing messages aside.",
-    command: peekCommand(code, firstFailing),
+    advice: `Check the consumer's log for errors and for jobs that outlast ackTimeout, then fix the consumer or remove the message. Set maxDeliveries and deadLetter to move failing messages aside.${keyOrder !== undefined || declaration.servesAmqp ? '' : ORDER_BY_KEY}`,
+    command: peekCommand(declaration.code, firstFailing),
   };
 }
 

@@ -74,6 +74,7 @@ export const queues = {
 function groupView(group: Group) {
   const { name, position, waitingCount, inFlightCount, members, paused, filter } = group;
   const { redelivered, deadLettered, expired, prefetchedCount: prefetched } = group;
+  const blockedKey = group.keyOrder?.longestBlocked;
   return {
     name,
     position,
@@ -81,6 +82,8 @@ function groupView(group: Group) {
     outstanding: inFlightCount,
     ...(prefetched > 0 && { prefetched }),
     delayed: group.states.delayedCount,
+    ...(group.keyOrder !== undefined && { held: group.states.heldCount }),
+    ...(blockedKey !== undefined && { blockedKey }),
     failing: group.states.failingCount,
     online: members.length > 0,
     paused,

@@ -2,11 +2,14 @@ import { MAX_DELAY, readU32, Timer } from '@trunkline/proto';
 import type { Range } from '../ranges.js';
 import type { CachedChunk } from '../storage/cached-chunk.js';
 import { SharedChunk } from '../storage/shared-chunk.js';
-import { isConditional, isForGroup, isTimed, timesOf } from '../storage/stored-message.js';
+import { isConditional, isTimed, timesOf } from '../storage/stored-message.js';
+import { DeliveryRate } from './delivery-rate.js';
 import type { Group } from './group.js';
 import { GroupReader } from './group-reader.js';
+import type { KeyOrder } from './key-order.js';
 import type { Member } from './member.js';
 import { MemberChoice } from './member-choice.js';
+import { State } from './message-page.js';
 import type { ReadyRun } from './message-states.js';
 import { Rebalancer } from './rebalancer.js';
 import { TurnBudget } from './turn-budget.js';
@@ -49,6 +52,9 @@ export class DeliveryLoop {
   private firstExpiry = Number.POSITIVE_INFINITY;
   private readonly choice: MemberChoice;
   private rebalancer: Rebalancer | undefined = undefined;
+  private rate: DeliveryRate | undefined = undefined;
+  /** Maximum number of messages that the current step may deliver. */
+  private allowance = Number.POSITIVE_INFINITY;
   private takes: SingleTake[] = [];
   private readonly later = new Timer({ onTimer: () => this.run() });
   /** Cached expiry time of the first undelivered message. */
@@ -71,6 +77,16 @@ export class DeliveryLoop {
     return this.group.expired > this.expiredAtRest && !this.closed && (this.hasYielded || this.reader.isWaiting);
   }
 
+  get isRateLimited(): boolean {
+    return this.rate?.isWaiting === true;
+  }
+
+  /** Whether the group has unread messages, and no limit keeps it from reading them. */
+  private get canRead(): boolean {
+    const { group } = this;
+    return group.next <= group.lastReadable && group.pendingDeadLetters < MAX_DEAD;
+  }
+
   run(): void {
     if (this.running || this.closed) return;
     try {
@@ -89,7 +105,9 @@ export class DeliveryLoop {
     // A loop that has yielded still delivers, up to the next message that it has to skip.
     this.hasSkipped = false;
     this.reader.beginRound();
+    this.group.keyOrder?.release();
     while (this.step()) if (this.hasSkipped && this.skips.isUsedUp) break;
+    this.group.keyOrder?.watch();
     this.running = false;
     if (!this.hasYielded && !this.reader.isWaiting) this.expiredAtRest = this.group.expired;
     this.reader.rest();
@@ -114,13 +132,16 @@ export class DeliveryLoop {
       take.done(false);
       return true;
     }
+    const unlisted = group.keyOrder?.firstUnlisted();
+    if (unlisted !== undefined) return this.list(group.keyOrder!, unlisted);
     const member = take?.member ?? (group.paused ? undefined : this.choice.next());
-    if (member === undefined) return this.expiresUnread && this.expireHead();
+    if (member === undefined || !this.updateAllowance()) return this.expiresUnread && this.expireHead();
     if (group.queue.holdsDeliveries()) return false;
     const { selection, overdue } = member;
     if (overdue !== undefined && take === undefined) return this.deliverOverdue(member, overdue);
+    if (member.turns > 0 && take === undefined) return this.deliverInTurn(member);
     if (selection === undefined && group.states.readyCount === 0) return this.deliverNew(member);
-    const max = take === undefined ? this.choice.redeliveryShare(member) : 1;
+    const max = take === undefined ? Math.min(this.allowance, this.choice.redeliveryShare(member)) : 1;
     const run = (selection ?? group.states).firstReady(max);
     if (run !== undefined) {
       const avoidsRetry = run.count > 0 && take === undefined && this.choice.isSecondBest;
@@ -130,16 +151,49 @@ export class DeliveryLoop {
     return selection?.isExhausted === true || this.deliverNew(member);
   }
 
+  /** Returns whether the queue's `rate` allows a delivery now. */
+  private updateAllowance(): boolean {
+    const { queue } = this.group;
+    const { rate } = queue.options;
+    if (rate !== undefined) this.rate ??= new DeliveryRate(queue, () => this.run());
+    this.allowance = rate === undefined ? Number.POSITIVE_INFINITY : this.rate!.allowance(rate);
+    return this.allowance > 0;
+  }
+
+  /** Lists a message that the group has read without `KeyOrder`, for example before a restart. */
+  private list(keyOrder: KeyOrder, sequence: number): boolean {
+    const { states } = this.group;
+    const chunk = this.reader.chunkAt(sequence);
+    if (chunk === undefined) return false;
+    this.countSkip();
+    const state = states.stateOf(sequence);
+    const mustHold = keyOrder.mustHold(chunk.bytes, chunk.offsetOf(sequence), sequence);
+    if (mustHold && (state === State.READY || state === State.DELAYED)) states.hold(sequence);
+    return true;
+  }
+
+  /** Gives a place that a failing retry has freed to a message that has never failed, if one waits. */
+  private deliverInTurn(member: Member): boolean {
+    const untried = member.untried.first();
+    if (untried === undefined && !this.canRead) {
+      member.turns = 0;
+      return true;
+    }
+    const { delivered } = member;
+    this.allowance = Math.min(this.allowance, member.turns);
+    const isMore = untried === undefined ? this.deliverNew(member) : this.redeliver(member, untried);
+    member.turns -= member.delivered - delivered;
+    return isMore;
+  }
+
   /**
    * Serves a consumer that has rejected its last message while the healthier consumers are busy. It gets the messages
    * that have never failed, and then the retries that are not last attempts. A single timeout does not exclude it from the rest.
    */
   private deliverAroundRetry(member: Member, retry: ReadyRun): boolean {
-    const { next, queue } = this.group;
-    const { untried, repeatable } = member.retryBypass;
-    const first = untried.first();
-    if (first === undefined && next <= queue.last) return this.deliverNew(member);
-    const run = first ?? repeatable.first() ?? (member.health.hasTimedOutOnce ? retry : undefined);
+    const first = member.untried.first();
+    if (first === undefined && this.canRead) return this.deliverNew(member);
+    const run = first ?? member.retryBypass.repeatable.first() ?? (member.health.hasTimedOutOnce ? retry : undefined);
     return run !== undefined && this.redeliver(member, run);
   }
 
@@ -147,7 +201,8 @@ export class DeliveryLoop {
   private deliverOverdue(member: Member, { first, last }: Range): boolean {
     const { states, next } = this.group;
     const run = states.firstReady(1, first);
-    if (run === undefined && next <= last && member.selection?.isExhausted !== true) return this.deliverNew(member);
+    const hasUnread = next <= last && this.canRead && member.selection?.isExhausted !== true;
+    if (run === undefined && hasUnread) return this.deliverNew(member);
     if (run === undefined || run.first > last) member.clearOverdue();
     else if (member.selection?.hasExcluded(run.first) || (this.choice.isSecondBest && run.count > 0)) {
       this.countSkip();
@@ -193,7 +248,7 @@ export class DeliveryLoop {
     const left = this.head.expires - queue.time();
     // A scheduled message must not keep the later ones from expiring.
     const isDelayed = messageTtl > 0 && ready === undefined && left > 0 && this.head.due > queue.time();
-    if (left > 0 && !isDelayed) {
+    if (left > 0 && (!isDelayed || group.keyLimit !== undefined)) {
       if (left < Number.POSITIVE_INFINITY) queue.timers.start(this.headTimer, Math.min(left, MAX_DELAY));
       return false;
     }
@@ -205,7 +260,7 @@ export class DeliveryLoop {
       group.advanceTo(sequence + 1);
     }
     if (chunk === undefined) group.expire(sequence);
-    else this.deferOrSettle(chunk, chunk.offsetOf(sequence), sequence, ready?.fresh ?? true);
+    else this.deferOrSettle(chunk, chunk.offsetOf(sequence), sequence, ready);
     return true;
   }
 
@@ -229,18 +284,18 @@ export class DeliveryLoop {
 
   /** Returns the number of messages to deliver to the consumer in this batch. */
   private share(member: Member, available: number): number {
-    return this.takes.length > 0 ? 1 : this.choice.share(member, available);
+    return this.takes.length > 0 ? 1 : Math.min(this.allowance, this.choice.share(member, available));
   }
 
   private deliverNew(member: Member): boolean {
     const { group } = this;
-    const { queue, next } = group;
+    const { queue, next, keyOrder } = group;
     const end = Math.min(queue.last, group.storage.reserved);
     if (next > end) {
       if (next <= queue.last) group.changed();
       return false;
     }
-    if (group.pendingDeadLetters >= MAX_DEAD) return false;
+    if (!this.canRead) return false;
     const present = queue.firstFrom(next);
     if (present > next) {
       group.advanceTo(present);
@@ -261,7 +316,13 @@ export class DeliveryLoop {
     let sequence = next;
     let skip = false;
     let excluded = false;
+    let held = false;
     while (sequence <= bound) {
+      if (keyOrder !== undefined) {
+        if (keyOrder.limit !== undefined && sequence > next) break;
+        held = group.wants(bytes, at, sequence) && keyOrder.mustHold(bytes, at, sequence);
+        if (held) break;
+      }
       const length = readU32(bytes, at);
       if (length > member.port.maxMessage || (sequence > next && at + length - start > maxBytes)) break;
       skip = (needsChecks || isConditional(bytes, at)) && !this.isDue(chunk, at, sequence);
@@ -272,7 +333,8 @@ export class DeliveryLoop {
     }
     this.reader.advance(chunk, sequence, at);
     if (sequence > next) this.deliver(member, chunk, start, at, next, sequence - 1, 0, redelivered);
-    if (skip) this.skip(chunk, at, sequence);
+    if (held) this.hold(chunk, at, sequence);
+    else if (skip) this.skip(chunk, at, sequence);
     else if (excluded) {
       this.reader.advance(chunk, sequence + 1, at + readU32(bytes, at));
       group.states.leaveReady(sequence, !redelivered);
@@ -280,7 +342,7 @@ export class DeliveryLoop {
       this.exclude(member, sequence);
     } else if (sequence === next) {
       this.reader.advance(chunk, sequence + 1, at + readU32(bytes, at));
-      if (!this.isDue(chunk, at, sequence)) this.deferOrSettle(chunk, at, sequence, true);
+      if (!this.isDue(chunk, at, sequence)) this.deferOrSettle(chunk, at, sequence);
       else this.deliverLarge(chunk, at, { first: sequence, last: sequence, count: 0, fresh: !redelivered });
     }
     return true;
@@ -292,18 +354,20 @@ export class DeliveryLoop {
     selection?.exclude(sequence);
   }
 
-  /** Whether the message has not been removed, is meant for the group, and matches the group's current filter. */
-  private isWanted(bytes: Uint8Array, at: number, sequence: number): boolean {
-    const { queue, filter, name } = this.group;
-    if (queue.removed.has(sequence) || !isForGroup(bytes, at, name)) return false;
-    return filter === undefined || filter.matches(bytes, at);
+  /** Advances past a message that must wait for an earlier one with its key. */
+  private hold(chunk: CachedChunk, at: number, sequence: number): void {
+    const { group } = this;
+    this.countSkip();
+    this.reader.advance(chunk, sequence + 1, at + readU32(chunk.bytes, at));
+    group.states.hold(sequence, sequence > group.storage.maybeDelivered);
+    group.changed(false);
   }
 
   /** Whether the message can be delivered now: it matches the filter, its delay has elapsed and it has not expired. */
   private isDue({ bytes }: CachedChunk, at: number, sequence: number): boolean {
     const { queue, rules } = this.group;
     const { messageTtl } = queue.options;
-    if (!this.isWanted(bytes, at, sequence)) return false;
+    if (!this.group.wants(bytes, at, sequence)) return false;
     if (messageTtl === 0 && !isTimed(bytes, at)) return true;
     const now = queue.time();
     const { due, expires } = this.timesOf(bytes, at, now);
@@ -316,22 +380,22 @@ export class DeliveryLoop {
   private skip(chunk: CachedChunk, at: number, sequence: number): void {
     this.countSkip();
     this.reader.advance(chunk, sequence + 1, at + readU32(chunk.bytes, at));
-    this.deferOrSettle(chunk, at, sequence, true);
+    this.deferOrSettle(chunk, at, sequence);
   }
 
   /**
-   * Skips, delays or expires a message that cannot be delivered now. `fresh` is true if the message was never
-   * delivered.
+   * Skips, delays or expires a message that cannot be delivered now.
+   * @param ready Undefined for a message that has just been read.
    */
-  private deferOrSettle({ bytes }: CachedChunk, at: number, sequence: number, fresh: boolean): void {
+  private deferOrSettle({ bytes }: CachedChunk, at: number, sequence: number, ready?: ReadyRun): void {
     const { group } = this;
-    if (!this.isWanted(bytes, at, sequence)) {
-      group.settle(sequence, sequence);
+    if (!group.wants(bytes, at, sequence)) {
+      group.skip(bytes, at, sequence, ready === undefined);
       return;
     }
     const { due, expires } = this.timesOf(bytes, at);
     // The message may have become due since the caller read the clock. Its timer then fires at once.
-    if (group.queue.time() < expires && due < expires) group.delay(sequence, due, fresh);
+    if (group.queue.time() < expires && due < expires) group.delay(sequence, due, ready?.fresh ?? true);
     else group.expire(sequence);
   }
 
@@ -374,7 +438,7 @@ export class DeliveryLoop {
 
   private redeliver(member: Member, run: ReadyRun): boolean {
     const { group } = this;
-    const { states } = group;
+    const { states, keyOrder } = group;
     const { first, last, count, fresh } = run;
     const { maxDeliveries, messageTtl } = group.queue.options;
     if (fresh && !group.storage.mayDeliverFresh) {
@@ -393,9 +457,15 @@ export class DeliveryLoop {
     const { bytes } = chunk;
     const start = chunk.offsetOf(first);
     group.queue.chunks.noteSize(first, readU32(bytes, start));
+    // Only a message that was in flight when the queue became ordered can be ready out of turn.
+    if (keyOrder?.mustHold(bytes, start, first)) {
+      this.countSkip();
+      states.hold(first);
+      return true;
+    }
     if (!this.isDue(chunk, start, first)) {
       this.countSkip();
-      this.deferOrSettle(chunk, start, first, fresh);
+      this.deferOrSettle(chunk, start, first, run);
       return true;
     }
     if (!member.selects(bytes, start)) {
@@ -416,7 +486,8 @@ export class DeliveryLoop {
     let at = start + length;
     let sequence = first + 1;
     while (!isAlone && sequence <= Math.min(last, chunk.last) && !group.isSuspect(sequence)) {
-      if (messageTtl > 0 || isTimed(bytes, at) || !this.isWanted(bytes, at, sequence)) break;
+      if (messageTtl > 0 || isTimed(bytes, at) || !group.wants(bytes, at, sequence)) break;
+      if (keyOrder?.mustHold(bytes, at, sequence)) break;
       if (!member.selects(bytes, at) || group.interruptionsOf(sequence) !== group.interruptionsOf(first)) break;
       if (at + readU32(bytes, at) - start > Math.min(RUN_BYTES, member.port.maxMessage)) break;
       group.queue.chunks.noteSize(sequence, readU32(bytes, at));
@@ -455,6 +526,8 @@ export class DeliveryLoop {
     if (!member.noAck) member.inFlight.add(first, last, deadline);
     if (this.firstExpiry !== Number.POSITIVE_INFINITY) member.expiresAt(this.firstExpiry);
     member.noteDelivery(first, count, before > 0);
+    const { rate } = group.queue.options;
+    if (rate !== undefined) this.rate!.spend(rate, count);
     if (redelivered) member.lastRedelivery = member.inFlight.lastNumber;
     group.queue.counters.delivered += count;
     group.arm(deadline);
@@ -473,6 +546,7 @@ export class DeliveryLoop {
     this.closed = true;
     this.reader.close();
     this.rebalancer?.close();
+    this.rate?.close();
     this.group.queue.timers.stop(this.later);
     this.skips.close();
     this.group.queue.timers.stop(this.headTimer);

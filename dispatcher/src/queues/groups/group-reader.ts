@@ -179,14 +179,17 @@ export class GroupReader extends ReadWindow {
     });
   }
 
-  /** Returns the ready messages from `sequence` on, and the delayed ones that will soon be delivered among them. */
+  /** Returns the ready messages from `sequence` on, and the delayed and held ones that will soon be delivered among them. */
   private upcoming(sequence: number): number[] {
     const { states } = this.group;
     const ready: number[] = [];
     for (const each of states.ready(sequence)) if (ready.push(each) === MAX_UPCOMING) break;
     const end = ready.length < MAX_UPCOMING ? Number.POSITIVE_INFINITY : ready.at(-1)!;
     const due = states.dueBy(this.queue.time() + DUE_AHEAD, MAX_UPCOMING).filter((each) => each < end);
-    return [...ready, ...due].filter((each) => this.find(each) === undefined);
+    // Held messages become ready one at a time, and each would otherwise need a read of its own.
+    const held: number[] = [];
+    for (const each of states.held(sequence)) if (ready.length + held.push(each) >= MAX_UPCOMING) break;
+    return [...ready, ...due, ...held].filter((each) => this.find(each) === undefined);
   }
 
   /** Skips the messages between a requested one and the chunk that the store has returned for it. */

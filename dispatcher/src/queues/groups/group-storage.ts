@@ -71,6 +71,12 @@ export class GroupStorage {
     return reserved;
   }
 
+  /** Whether the group's consumers could not receive the queue's newest messages without a further commit. */
+  get lacksReservation(): boolean {
+    const { members, queue } = this.group;
+    return members.length > 0 && this.reserved < queue.assigned;
+  }
+
   /**
    * Whether a delayed message may be delivered for the first time now. The store must first record that the group has
    * consumers, because only then is such a message flagged as redelivered after a crash.
@@ -84,14 +90,14 @@ export class GroupStorage {
     this.hasGroup = true;
   }
 
-  /** Calls `done` once the group's current state has been stored. */
-  whenStored(done: () => void): void {
+  /** Calls `done` once the group's current state has been stored. See `Group.changed` for `urgent`. */
+  whenStored(done: () => void, urgent = true): void {
     if (!this.group.durable || this.group.closed) {
       done();
       return;
     }
     this.listeners.push(done);
-    this.group.changed();
+    this.group.changed(urgent);
   }
 
   /** Encodes the group's changes for the next commit. */
@@ -148,11 +154,13 @@ export class GroupStorage {
    * no undelivered messages are marked, so that none is wrongly flagged as redelivered after a graceful shutdown.
    */
   private reservation(): number {
-    const { members, next, queue } = this.group;
+    const { members, next, queue, filter } = this.group;
     if (members.length === 0) return Math.max(next - 1, Math.min(this.maybeDelivered, queue.last));
     let windows = 0;
     for (const { window } of members) windows += Math.min(window, MAX_RESERVED_WINDOW);
-    return Math.max(this.reserved, Math.min(queue.assigned, next - 1 + 2 * windows + RESERVE_AHEAD));
+    const ahead = next - 1 + 2 * windows + RESERVE_AHEAD;
+    // A filtered group also marks future messages, so that it needs no write for those that it skips.
+    return Math.max(this.reserved, filter === undefined ? Math.min(queue.assigned, ahead) : ahead);
   }
 
   close(): void {

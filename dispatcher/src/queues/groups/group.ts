@@ -1,8 +1,9 @@
 import { MAX_DELAY, Timer, type TimerOwner } from '@trunkline/proto';
-import type { MessageFilter } from '../options.js';
+import type { MessageFilter, QueueScheduling } from '../options.js';
 import type { Queue } from '../queue.js';
 import { type Range, Ranges } from '../ranges.js';
 import type { CachedChunk } from '../storage/cached-chunk.js';
+import { isForGroup } from '../storage/stored-message.js';
 import { backoffDelay } from './backoff.js';
 import { CrashSuspects } from './crash-suspects.js';
 import { DeadLetterer } from './dead-letterer.js';
@@ -12,6 +13,7 @@ import type { GroupState, LostMessages } from './group-record.js';
 import { type GroupRules, groupDefaults } from './group-rules.js';
 import { GroupStorage } from './group-storage.js';
 import type { Reclaimed } from './in-flight.js';
+import { type KeyLimit, KeyOrder } from './key-order.js';
 import { Member, type MemberPort, type MemberTerms, type RetryDelay } from './member.js';
 import { PAGE_MESSAGES, State } from './message-page.js';
 import type { MessageStates } from './message-states.js';
@@ -31,7 +33,7 @@ const DELETION_CAUSES = new Map([
 ]);
 /**
  * A consumer group: consumers that share one read position in a queue. Each message is unread, in flight to a consumer,
- * waiting (for redelivery, a delay or dead-lettering), or settled (finished).
+ * waiting (for redelivery, a delay, its key or dead-lettering), or settled (finished).
  * @internal
  */
 export class Group implements TimerOwner {
@@ -60,6 +62,7 @@ export class Group implements TimerOwner {
   private letterer: DeadLetterer | undefined = undefined;
   private grace: StallGrace | undefined = undefined;
   private suspects: CrashSuspects | undefined = undefined;
+  private keys: KeyOrder | undefined = undefined;
 
   constructor(
     readonly queue: Queue,
@@ -76,6 +79,7 @@ export class Group implements TimerOwner {
     this.isPaused = paused;
     this.wasConsumed = hadConsumer;
     this.storage = new GroupStorage(this, reserved);
+    if (queue.options.order === 'key') this.keys = new KeyOrder(this);
     this.arm();
   }
 
@@ -92,6 +96,26 @@ export class Group implements TimerOwner {
   get crashSuspects(): CrashSuspects {
     this.suspects ??= new CrashSuspects(this);
     return this.suspects;
+  }
+
+  /** Undefined unless the queue has `"order": "key"`. */
+  get keyOrder(): KeyOrder | undefined {
+    return this.keys;
+  }
+
+  /** The limit of an ordered queue that keeps the group from reading its unread messages, if any. */
+  get keyLimit(): KeyLimit | undefined {
+    return this.next <= this.queue.last ? this.keys?.limit : undefined;
+  }
+
+  /** Sequence number of the last message that the group has read or may read now. */
+  get lastReadable(): number {
+    return this.keyLimit === undefined ? this.queue.last : this.next - 1;
+  }
+
+  /** Whether the next delivery waits for the queue's `rate`. */
+  get isRateLimited(): boolean {
+    return this.queue.options.rate !== undefined && this.loop?.isRateLimited === true;
   }
 
   /** Closes the helper immediately if the consumer group has already stopped, so that the helper starts no timer. */
@@ -226,6 +250,13 @@ export class Group implements TimerOwner {
     return this.states.isSettled(sequence);
   }
 
+  /** Whether a message has not been removed, is meant for the group, and matches the group's current filter. */
+  wants(bytes: Uint8Array, at: number, sequence: number): boolean {
+    const { queue, filter, name } = this;
+    if (queue.removed.has(sequence) || !isForGroup(bytes, at, name)) return false;
+    return filter === undefined || filter.matches(bytes, at);
+  }
+
   /** Returns the chunk that holds a message, if the group has read it for a delivery and still has it. */
   heldChunk(sequence: number): CachedChunk | undefined {
     return this.loop?.reader.held(sequence);
@@ -245,6 +276,19 @@ export class Group implements TimerOwner {
   setFilter(filter: MessageFilter | undefined): void {
     this.currentFilter = filter;
     this.changed();
+  }
+
+  /** Applies a change of the queue's `order` or `rate`. */
+  reconfigured(previous: QueueScheduling): void {
+    const { order, rate } = this.queue.options;
+    if (order !== previous.order) {
+      this.keys?.releaseAll();
+      this.keys?.close();
+      this.keys = order === 'key' ? new KeyOrder(this) : undefined;
+    }
+    // The prefetched messages were delivered without the new rule.
+    if ((order && !previous.order) || (rate && !previous.rate))
+      for (const member of this.members) member.askToHandBack();
   }
 
   countRedeliveries(count: number): void {
@@ -323,7 +367,8 @@ export class Group implements TimerOwner {
   }
 
   private isScheduled(sequence: number): boolean {
-    return this.states.stateOf(sequence) === State.DELAYED && this.states.countOf(sequence) === 0;
+    const state = this.states.stateOf(sequence);
+    return (state === State.DELAYED || state === State.HELD) && this.states.countOf(sequence) === 0;
   }
 
   private reportScheduled(sequence: number): void {
@@ -416,12 +461,35 @@ export class Group implements TimerOwner {
    * Marks messages as finished, so that the group never delivers them again. The change becomes durable with the
    * group's next commit.
    */
-  settle(first: number, last: number): void {
-    const before = this.states.position;
+  settle(first: number, last: number, isAcknowledged = false): void {
+    this.changed(false);
+    this.queue.noteTaken(first, last);
+    this.finish(first, last, isAcknowledged);
+  }
+
+  /**
+   * Finishes a message that the group does not want. With a filter, that alone causes no write, because the group would
+   * skip the message again after a crash. A new filter is stored together with the position.
+   */
+  skip(bytes: Uint8Array, at: number, sequence: number, isUnread: boolean): void {
+    if (this.isNamed) this.queue.noteSkipped(this, bytes, at, sequence);
+    if (this.filter === undefined || !isUnread) this.changed(false);
+    this.finish(sequence, sequence, false);
+  }
+
+  /** Moves a restored group past the messages that it had skipped without storing that. */
+  passTo(last: number): void {
+    if (this.position >= last) return;
+    this.nextUnread = Math.max(this.next, last + 1);
+    this.settle(this.position + 1, last);
+  }
+
+  private finish(first: number, last: number, isAcknowledged: boolean): void {
+    const { position: before, heldCount } = this.states;
     // A group that passes over many removed messages needs no states for them.
     if (last - first >= PAGE_MESSAGES - 1 && this.queue.firstFrom(first) > last) this.states.forget(first, last);
     this.states.settle(first, last);
-    this.changed(false);
+    this.keys?.settled(first, last, heldCount - this.states.heldCount, isAcknowledged);
     if (this.states.position > before) this.queue.groupSet.advanced(before);
     // Settling in order has usually deleted the messages already.
     if (last > this.queue.floor && this.queue.groups.size > 0) this.queue.reclaimer.examine(first, last);
@@ -431,10 +499,12 @@ export class Group implements TimerOwner {
    * Requeues messages after a negative acknowledgement, a timeout or a consumer's departure. They are redelivered ahead
    * of new messages after `delay` ms, or dead-lettered once they reach `maxDeliveries`.
    * @param counted True if a handler had started on the messages, so the delivery counts as an attempt.
+   * @returns The number of messages that had failed before and are delayed now.
    */
-  requeue(parts: readonly Range[], delay: RetryDelay, reason: string, counted = true): void {
-    if (parts.length === 0) return;
+  requeue(parts: readonly Range[], delay: RetryDelay, reason: string, counted = true): number {
+    if (parts.length === 0) return 0;
     const { states } = this;
+    let failedAgain = 0;
     const { maxDeliveries, retry } = this.queue.options;
     for (const { first, last } of parts) {
       if (delay === 0 && (maxDeliveries === 0 || !counted)) {
@@ -447,11 +517,14 @@ export class Group implements TimerOwner {
         states.setCount(sequence, count);
         const wait = delay === 'backoff' ? backoffDelay(retry, count, sequence) : delay;
         if (maxDeliveries > 0 && count >= maxDeliveries) this.deadLetterer.add(sequence, count, reason);
-        else if (wait > 0) this.delay(sequence, this.queue.time() + wait, false);
-        else states.requeue(sequence, sequence, false);
+        else if (wait > 0) {
+          if (counted && count > 1) failedAgain++;
+          this.delay(sequence, this.queue.time() + wait, false);
+        } else states.requeue(sequence, sequence, false);
       }
     }
     this.changed(false);
+    return failedAgain;
   }
 
   /** Drops up to `count` of the oldest ready messages. Returns the number dropped. */
@@ -511,9 +584,10 @@ export class Group implements TimerOwner {
     }
   }
 
-  private requeueReclaimed({ begun, buffered }: Reclaimed, delay: RetryDelay, reason: string): void {
-    this.requeue(begun, delay, reason);
+  private requeueReclaimed({ begun, buffered }: Reclaimed, delay: RetryDelay, reason: string): number {
+    const failedAgain = this.requeue(begun, delay, reason);
     this.requeue(buffered, 0, reason, false);
+    return failedAgain;
   }
 
   /** Requeues messages without counting a failed attempt. */
@@ -669,7 +743,7 @@ export class Group implements TimerOwner {
       if (taken.begun.length + taken.buffered.length > 0) {
         member.timedOut(taken.begun);
         if (port.isShuttingDown) this.requeueInterrupted(taken);
-        else this.requeueReclaimed(taken, retryDelay, 'not acknowledged in time');
+        else member.yieldPlaces(this.requeueReclaimed(taken, retryDelay, 'not acknowledged in time'));
         port.recall([...taken.begun, ...taken.buffered]);
       }
       next = Math.min(next, Math.max(inFlight.earliestDeadline, this.grace.until), member.recallExpired(now));
@@ -701,6 +775,8 @@ export class Group implements TimerOwner {
   close(): void {
     this.isClosed = true;
     this.stopTimers();
+    this.keys?.close();
+    this.keys = undefined;
     this.storage.close();
     for (const member of this.members) member.worker?.remove(member);
   }

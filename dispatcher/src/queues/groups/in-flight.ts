@@ -118,6 +118,11 @@ export class InFlight {
     return this.size + this.late < Math.max(1, this.concurrency);
   }
 
+  /** Number of further messages that the consumer could start at once. Infinity if its concurrency is unknown. */
+  get freeHandlers(): number {
+    return this.concurrency === 0 ? Number.POSITIVE_INFINITY : Math.max(0, this.concurrency - this.size - this.late);
+  }
+
   /** Whether all of the consumer's handlers have exceeded the acknowledgement timeout. */
   get isStuck(): boolean {
     return this.concurrency > 0 && this.late >= this.concurrency;

@@ -10,9 +10,10 @@
 //
 // Rules 3 and 4 are examined only if rules 5 and 6 point to a consumer that has failed its last job.
 //
-// `DeliveryLoop` then picks the job: first those that a timeout has held up (`Member.overdue`), then retries, and then
-// new ones. A less healthy consumer passes the retries (`RetryBypass`), and a job that may have crashed a
-// `WorkerProcess` runs alone (`CrashSuspects`). Later, `Rebalancer` recalls prefetched jobs for idle consumers.
+// `DeliveryLoop` then picks the job: first those that a timeout has held up (`Member.overdue`), then a new one for each
+// retry that has failed again (`Member.turns`), then retries, and then new ones. A less healthy consumer passes the
+// retries (`RetryBypass`), and a job that may have crashed a `WorkerProcess` runs alone (`CrashSuspects`). Later,
+// `Rebalancer` recalls prefetched jobs for idle consumers.
 
 import type { Group } from './group.js';
 import type { Member } from './member.js';

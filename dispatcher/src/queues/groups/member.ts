@@ -6,7 +6,7 @@ import { MemberHealth } from './member-health.js';
 import { State } from './message-page.js';
 import { PrefetchExpiry } from './prefetch-expiry.js';
 import { RecoveryProbe } from './recovery-probe.js';
-import { RetryBypass } from './retry-bypass.js';
+import { ReadySearch, RetryBypass } from './retry-bypass.js';
 import { Selection } from './selection.js';
 import type { WorkerProcess } from './worker.js';
 
@@ -126,6 +126,9 @@ export class Member {
   readonly health = new MemberHealth();
   /** Exists from the first retry that the consumer has to pass until its next acknowledgement. */
   private bypass: RetryBypass | undefined = undefined;
+  /** Number of places that repeated failures have freed. They go to new messages, so that retries cannot starve those. */
+  turns = 0;
+  private untriedSearch: ReadySearch | undefined = undefined;
   private heldUp: Range | undefined = undefined;
   /** A message that must run alone. The consumer holds it, or is finishing its other messages to receive it. */
   private isolated: { readonly sequence: number; readonly isHeld: boolean } | undefined = undefined;
@@ -175,7 +178,9 @@ export class Member {
   /** Number of messages that the consumer can accept now. */
   get room(): number {
     const { size, bufferedCount, isStuck } = this.inFlight;
-    const free = this.window - size;
+    // Prefetched messages would start in a burst.
+    const isPaced = this.group.queue.options.rate !== undefined && !isStuck;
+    const free = isPaced ? Math.min(this.window - size, this.inFlight.freeHandlers) : this.window - size;
     const room = isStuck ? Math.min(free, this.reportsIdle || this.probe?.withholds ? 0 : 1 - bufferedCount) : free;
     if (room <= 0 || this.selection?.isExhausted || this.isHandingBack || this.isIsolating) return 0;
     return Math.min(room, this.port.room);
@@ -294,10 +299,23 @@ export class Member {
     return this.bypass;
   }
 
-  /** Called when messages of the group that were in flight or delayed become ready. */
+  /** Finds the ready messages that have never failed. */
+  get untried(): ReadySearch {
+    this.group.reportReturns();
+    this.untriedSearch ??= new ReadySearch(this, (count) => count === 0);
+    return this.untriedSearch;
+  }
+
+  /** Called with the number of this consumer's redeliveries that have failed again and are delayed. */
+  yieldPlaces(count: number): void {
+    if (count > 0 && this.group.readyCount > 0) this.turns = Math.min(this.window, this.turns + count);
+  }
+
+  /** Called when messages of the group that were in flight, delayed or held become ready. */
   returned(first: number, last: number): void {
     this.selection?.returned(first, last);
     this.bypass?.returned(first, last);
+    this.untriedSearch?.returned(first, last);
   }
 
   /** Starts deliveries after the consumer has been accepted. */
@@ -357,7 +375,7 @@ export class Member {
 
   /** Marks messages as finished and counts them as acknowledged in the statistics. */
   settled(first: number, last: number): void {
-    this.group.settle(first, last);
+    this.group.settle(first, last, true);
     this.health.succeeded();
     this.bypass = undefined;
     this.acked += last - first + 1;
@@ -375,7 +393,7 @@ export class Member {
       this.group.requeueInterrupted({ begun: taken.parts, buffered: [] }, delay === 'backoff' ? 0 : delay);
     else {
       if (taken.parts.length > 0) this.failed(taken.parts);
-      this.group.requeue(taken.parts, delay, reason || 'rejected');
+      this.yieldPlaces(this.group.requeue(taken.parts, delay, reason || 'rejected'));
     }
     this.group.pump();
     return taken.failed;

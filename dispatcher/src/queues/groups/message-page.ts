@@ -23,6 +23,8 @@ export const State = {
    * so the move is atomic.
    */
   MOVING: 5,
+  /** Waiting for an earlier message with the same key. Stored like a ready message. See `KeyOrder`. */
+  HELD: 6,
 } as const;
 
 /**
@@ -31,7 +33,7 @@ export const State = {
  */
 const FRESH = 8;
 const STATE = 7;
-const STATES = 6;
+const STATES = 7;
 
 const ALL_SETTLED = new Uint8Array(PAGE_MESSAGES).fill(State.SETTLED);
 
@@ -176,7 +178,7 @@ export class MessagePage {
     const state = this.states[offset]!;
     const kind = state & STATE;
     if (kind === State.MOVING) return State.SETTLED;
-    return kind === State.READY || kind === State.DEAD ? state & FRESH : state;
+    return kind === State.READY || kind === State.DEAD || kind === State.HELD ? state & FRESH : state;
   }
 
   private isEqual(offset: number, state: number, count: number, due: number): boolean {

@@ -26,8 +26,8 @@ export class MessageStates {
   /** Indexes of the pages whose messages the queue has removed. They need neither memory nor a record. */
   private forgotten: Ranges | undefined = undefined;
   private dueIndex: DueIndex | undefined = undefined;
-  /** Number of messages in each state. Only the entries for ready, delayed and dead-lettered messages are accurate. */
-  private readonly stateCounts = [0, 0, 0, 0, 0, 0];
+  /** Number of messages in each state. The entries for open and settled messages are not accurate. */
+  private readonly stateCounts = [0, 0, 0, 0, 0, 0, 0];
   /** Index of the first block of message states that may contain a message ready for redelivery. */
   private readyFrom = Number.POSITIVE_INFINITY;
   private lastPage = -1;
@@ -76,9 +76,14 @@ export class MessageStates {
     return this.stateCounts[State.DELAYED]!;
   }
 
-  /** Number of messages that are waiting for redelivery, for a delay to end, or for the dead letter queue. */
+  get heldCount(): number {
+    return this.stateCounts[State.HELD]!;
+  }
+
+  /** Number of messages that are waiting for redelivery, for a delay to end, for their key or for the dead letter queue. */
   get waitingCount(): number {
-    return this.readyCount + this.delayedCount + this.stateCounts[State.DEAD]! + this.stateCounts[State.MOVING]!;
+    const dead = this.stateCounts[State.DEAD]! + this.stateCounts[State.MOVING]!;
+    return this.readyCount + this.delayedCount + this.heldCount + dead;
   }
 
   /** Number of unfinished messages that have failed repeatedly. */
@@ -143,6 +148,30 @@ export class MessageStates {
       next = end + 1;
     }
     return count;
+  }
+
+  /** Returns the first message in a range that the consumer group has not finished with. */
+  firstUnfinished(first: number, last: number): number | undefined {
+    for (let next = Math.max(first, this.position + 1); next <= last; ) {
+      const index = pageOf(next);
+      const offset = this.pageAt(index)?.firstOpen(next % PAGE_MESSAGES) ?? next % PAGE_MESSAGES;
+      const sequence = index * PAGE_MESSAGES + offset;
+      if (offset < PAGE_MESSAGES) return sequence <= last ? sequence : undefined;
+      next = this.endOf(index) + 1;
+    }
+    return undefined;
+  }
+
+  /** Yields the held messages from `from` on, in order. */
+  *held(from: number): Generator<number> {
+    for (let index = pageOf(from); this.heldCount > 0 && index <= this.lastPage; index++) {
+      const page = this.pages.get(index);
+      if (page === undefined || page.stateCounts[State.HELD] === 0) continue;
+      const start = index * PAGE_MESSAGES;
+      for (let offset = Math.max(0, from - start); offset < PAGE_MESSAGES; offset++) {
+        if (page.stateOf(offset) === State.HELD) yield start + offset;
+      }
+    }
   }
 
   /** Returns the settled parts of a range. */
@@ -301,6 +330,13 @@ export class MessageStates {
     this.put(sequence, State.READY, fresh);
     this.readyFrom = Math.min(this.readyFrom, pageOf(sequence));
     if (fresh) this.changed.add(pageOf(sequence));
+  }
+
+  /** Keeps a message back until the earlier ones with its key are finished. `fresh` is true if it has never been delivered. */
+  hold(sequence: number, fresh = this.isFresh(sequence)): void {
+    const isStoredAlike = fresh === this.isFresh(sequence) && this.stateOf(sequence) !== State.DELAYED;
+    if (!isStoredAlike) this.changed.add(pageOf(sequence));
+    this.put(sequence, State.HELD, fresh);
   }
 
   setCount(sequence: number, count: number): void {

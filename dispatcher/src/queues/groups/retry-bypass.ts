@@ -8,15 +8,13 @@ export function isLastAttempt({ queue }: Group, count: number): boolean {
   return count > 0 && count + 1 === queue.options.maxDeliveries;
 }
 
-/** Finds the ready messages behind the retries that a consumer should not get, because it has just rejected a message. */
+/** Finds the ready messages behind the last attempts, which a consumer that has just rejected a message should not get. */
 export class RetryBypass {
-  readonly untried: ReadySearch;
   readonly repeatable: ReadySearch;
   private readonly maxDeliveries: number;
 
   constructor(private readonly member: Member) {
     this.maxDeliveries = member.group.queue.options.maxDeliveries;
-    this.untried = new ReadySearch(member, (count) => count === 0);
     this.repeatable = new ReadySearch(member, (count) => !isLastAttempt(member.group, count));
   }
 
@@ -26,13 +24,12 @@ export class RetryBypass {
 
   /** Called when messages become ready again. */
   returned(first: number, last: number): void {
-    this.untried.returned(first, last);
     this.repeatable.returned(first, last);
   }
 }
 
 /** Searches ready messages by their number of failed attempts. Examines each once, as a backlog of retries can be long. */
-class ReadySearch {
+export class ReadySearch {
   private readonly unexamined = new Ranges();
 
   constructor(

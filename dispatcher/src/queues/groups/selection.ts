@@ -20,7 +20,7 @@ export class Selection {
 
   /** Whether the consumer's filter excludes every message that is ready for delivery. */
   get isExhausted(): boolean {
-    return this.unexamined.head()!.first > this.group.queue.last;
+    return this.unexamined.head()!.first > this.group.lastReadable;
   }
 
   /** Returns the first range of up to `max` ready messages that the consumer's filter has not excluded yet. */

@@ -333,7 +333,7 @@ export class Committer implements Flushable {
       batches.push(batch);
       // Include the consumer groups in the same commit. A message can be delivered only after the group's stored state
       // marks it as possibly delivered.
-      for (const group of queue.groups.values()) if (group.members.length > 0) this.groups.add(group);
+      for (const group of queue.groups.values()) if (group.storage.lacksReservation) this.groups.add(group);
     }
     // Move queues with remaining messages to the end, so that no queue is starved.
     for (const queue of more) this.queues.add(queue);

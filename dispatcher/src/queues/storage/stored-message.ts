@@ -103,6 +103,11 @@ export function metaOf(bytes: Uint8Array, at: number): Meta | undefined {
   }
 }
 
+/** Like `metaOf`, but also for a message in AMQP format. */
+export function nativeMetaOf(bytes: Uint8Array, at: number, read: NativeReader | undefined): Meta | undefined {
+  return read !== undefined && isAmqpForm(bytes, at) ? metaOf(read(bytes, at), 0) : metaOf(bytes, at);
+}
+
 export interface DeliveryFields {
   readonly code: number;
   readonly line: number;

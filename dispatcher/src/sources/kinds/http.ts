@@ -1,8 +1,7 @@
 import { either, section } from '../../options/containers.js';
 import { asDictionary, type Dictionary, isObject, type Path } from '../../options/json.js';
 import type { ValueOf } from '../../options/option.js';
-import { parseDuration } from '../../options/units.js';
-import { choice, duration, flag, integer, nonEmpty, plain } from '../../options/values.js';
+import { choice, duration, flag, integer, nonEmpty, plain, rate } from '../../options/values.js';
 import { type Problems, paramsOf, type TemplateCheck } from '../template-check.js';
 import { bodyFormatOf } from './body-format.js';
 import { address, checkEndpoint, credentialsOf, endpointOf, endpointOptions } from './endpoint.js';
@@ -15,15 +14,11 @@ export const DEFAULT_MAX_PAGES = 100;
 const sourceOptions = {
   http: address('Base URL of an HTTP API.'),
   ...endpointOptions,
-  budget: nonEmpty(
+  budget: rate(
     'a number of requests and a period, such as "5000/1h" or "10/1s"',
     'Maximum number of requests in any period of this length, such as `"5000/1h"` or `"25/1d"`. Every page, redirect and 304 counts.',
   )
-    .with({ pattern: '^[1-9][0-9]{0,8}/([1-9][0-9]{0,5})?(ms|s|m|h|d)$' })
-    .convert((given) => {
-      const [count, period] = given.split('/') as [string, string];
-      return { requests: Number(count), per: parseDuration(period) ?? parseDuration(`1${period}`)! };
-    })
+    .convert(({ count, per }) => ({ requests: count, per }))
     .required(),
   burst: integer(
     1,

@@ -193,7 +193,7 @@ function nameConflict({ declaration: other }: QueueEntry, code: number): Conflic
 
 export function differingOptions({ declaration }: QueueEntry, next: QueueDeclaration): string[] {
   const [stored, wanted] = [declaration, new Declaration(next, declaration.by)];
-  const names = Object.keys(stored.options) as (keyof typeof stored.options)[];
+  const names = Object.keys({ ...stored.options, ...wanted.options }) as (keyof typeof stored.options)[];
   return names.filter((name) => !sameValue(stored.options[name], wanted.options[name]));
 }
 

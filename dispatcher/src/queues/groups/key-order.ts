@@ -1,0 +1,291 @@
+// Implements `"order": "key"` for one group (PROTOCOL.md §17.2). The first unfinished message of a key is its head, and
+// only heads are delivered.
+//
+// 1. The group lists each message that it reads. One whose key has a head becomes HELD, which hides it from all rules
+//    for ready messages.
+// 2. When a head is finished, the key waits for the commit. A crash would otherwise run the head after its successor.
+// 3. If the head was deleted and not acknowledged, the key also waits until no consumer holds it.
+// 4. The next message becomes the head, and is ready.
+//
+// The lists are not stored. After a restart or reload, the group lists its unfinished messages before it delivers any.
+
+import { Fifo } from '@trunkline/proto';
+import { hashOf } from '../../core/hash.js';
+import { exactText } from '../../core/words.js';
+import { Ranges } from '../ranges.js';
+import { nativeMetaOf } from '../storage/stored-message.js';
+import type { Group } from './group.js';
+import { State } from './message-page.js';
+
+/** A group reads no further message while it holds this many, or while this many keys have an unfinished message. */
+const MAX_HELD = 1_000_000;
+const MAX_KEYS = 100_000;
+/** Fraction of the memory limit that the lists of all groups may use. */
+const MEMORY_SHARE = 1 / 8;
+/** Size that the lists of a group may always reach, so that other groups cannot stop it, in bytes. */
+const MIN_BYTES = 64 * 1024;
+/** Interval at which a group checks whether other groups have released memory, in ms. */
+const MEMORY_RECHECK = 1000;
+/** Estimated heap sizes of a key without its text, of its list of held messages, and of an entry in that list. */
+const KEY_BYTES = 160;
+const LIST_BYTES = 256;
+const ENTRY_BYTES = 16;
+/** A longer key is kept as its beginning and a hash. A collision only makes two keys wait for each other. */
+const MAX_KEY_LENGTH = 256;
+/** Minimum time between two warnings of a group about a limit, in ms. */
+const WARNING_INTERVAL = 60_000;
+
+/** The limits that keep a group from reading, as operators see them. */
+export const KEY_LIMITS = {
+  held: `the limit of ${exactText(MAX_HELD)} held messages`,
+  keys: `the limit of ${exactText(MAX_KEYS)} keys with unfinished messages`,
+  memory: 'the part of memory.limit for keys and held messages',
+} as const;
+export type KeyLimit = keyof typeof KEY_LIMITS;
+
+export interface BlockedKey {
+  readonly key: string;
+  /** Sequence number of the message for which the later ones wait. */
+  readonly sequence: number;
+  /** Time for which they have waited for that message, in ms. */
+  readonly blockedMs: number;
+}
+
+/** The unfinished messages of one key. */
+interface KeyMessages {
+  readonly key: string;
+  head: number;
+  /** The later messages, which may have been deleted meanwhile. Never empty. */
+  later: Fifo<number> | undefined;
+  /** Time since which `later` waits for the current head, on the monotonic clock. */
+  since: number;
+}
+
+export class KeyOrder {
+  private readonly keys = new Map<string, KeyMessages>();
+  /** The keys whose head is unfinished, by its sequence number. */
+  private readonly heads = new Map<number, KeyMessages>();
+  /** The keys that have later messages, the longest blocked first. */
+  private readonly blocked = new Set<KeyMessages>();
+  /** The keys whose head has been acknowledged, or has finished otherwise, and whose commit has ended. */
+  private acknowledged: KeyMessages[] = [];
+  private withdrawn: KeyMessages[] = [];
+  /** Number of entries in all lists, and an upper bound on the deleted messages among them. */
+  private entries = 0;
+  private deleted = 0;
+  private bytes = 0;
+  /** Every unfinished message up to this one is listed. */
+  private listedUpTo = 0;
+  private warnedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(private readonly group: Group) {}
+
+  get limit(): KeyLimit | undefined {
+    const { states, isNamed, queue } = this.group;
+    // A consumer without a group would discard an overtaken message as a duplicate.
+    if (states.heldCount >= (isNamed ? MAX_HELD : 1)) return 'held';
+    if (this.keys.size >= MAX_KEYS) return 'keys';
+    const { memory } = queue.host;
+    return this.bytes >= MIN_BYTES && memory.held.bytes >= memory.share(MEMORY_SHARE) ? 'memory' : undefined;
+  }
+
+  get longestBlocked(): BlockedKey | undefined {
+    const { states, queue } = this.group;
+    for (const { key, head, later, since } of this.blocked) {
+      for (let index = later!.size - 1; index >= 0; index--) {
+        if (!states.isSettled(later!.at(index)!))
+          return { key, sequence: head, blockedMs: Math.round(queue.clock.now() - since) };
+      }
+    }
+    return undefined;
+  }
+
+  /** Returns the oldest unfinished message that the group has read without listing it. */
+  firstUnlisted(): number | undefined {
+    const { states, next } = this.group;
+    if (this.listedUpTo >= next - 1) return undefined;
+    const sequence = states.firstUnfinished(this.listedUpTo + 1, next - 1);
+    if (sequence === undefined) this.listedUpTo = next - 1;
+    return sequence;
+  }
+
+  /** Whether a message must wait for an earlier one. The first call lists it, so first calls must be in sequence order. */
+  mustHold(bytes: Uint8Array, at: number, sequence: number): boolean {
+    if (this.heads.has(sequence)) return false;
+    const key = shortened(nativeMetaOf(bytes, at, this.group.queue.host.readNative)?.key ?? '');
+    if (sequence <= this.listedUpTo) return key !== '';
+    this.listedUpTo = sequence;
+    if (key === '') return false;
+    const messages = this.keys.get(key);
+    if (messages === undefined) this.open(key, sequence);
+    else this.append(messages, sequence);
+    return messages !== undefined;
+  }
+
+  private open(key: string, head: number): void {
+    const messages = { key, head, later: undefined, since: 0 };
+    this.keys.set(key, messages);
+    this.heads.set(head, messages);
+    this.resize(sizeOf(key));
+  }
+
+  private append(messages: KeyMessages, sequence: number): void {
+    if (messages.later === undefined) {
+      messages.later = new Fifo();
+      this.block(messages);
+      this.resize(LIST_BYTES);
+      // The end of the head may be waiting for a lazy commit.
+      if (!this.heads.has(messages.head)) this.group.changed();
+    }
+    messages.later.push(sequence);
+    this.countEntries(1);
+  }
+
+  private block(messages: KeyMessages): void {
+    messages.since = this.group.queue.clock.now();
+    this.blocked.delete(messages);
+    this.blocked.add(messages);
+  }
+
+  /**
+   * Called when the group has finished messages.
+   * @param held Number of held messages among them.
+   */
+  settled(first: number, last: number, held: number, isAcknowledged: boolean): void {
+    const { heads } = this;
+    const finished: KeyMessages[] = [];
+    this.deleted += held;
+    if (last - first < heads.size) {
+      for (let sequence = first; sequence <= last; sequence++) {
+        const messages = heads.get(sequence);
+        if (messages !== undefined) finished.push(messages);
+      }
+    } else for (const [head, messages] of heads) if (head >= first && head <= last) finished.push(messages);
+    for (const { head } of finished) heads.delete(head);
+    if (finished.length > 0) this.awaitCommit(finished, isAcknowledged);
+  }
+
+  private awaitCommit(finished: readonly KeyMessages[], isAcknowledged: boolean): void {
+    const { group } = this;
+    const isUrgent = finished.some(({ later }) => later !== undefined);
+    group.storage.whenStored(() => {
+      for (const messages of finished) (isAcknowledged ? this.acknowledged : this.withdrawn).push(messages);
+    }, isUrgent);
+    // A delivery round follows each commit and each acknowledgement.
+    if (!group.durable && !isAcknowledged) group.arm(group.queue.clock.now());
+  }
+
+  /** Releases the successors of the finished heads. Called before each delivery round. */
+  release(): void {
+    const { group, acknowledged, withdrawn } = this;
+    if (acknowledged.length > 0) {
+      this.acknowledged = [];
+      for (const messages of acknowledged) this.advance(messages);
+    }
+    if (withdrawn.length > 0) {
+      const running = inFlightOf(group);
+      this.withdrawn = withdrawn.filter(({ head }) => running.has(head));
+      for (const messages of withdrawn) if (!running.has(messages.head)) this.advance(messages);
+    }
+    if (2 * this.deleted > this.entries + this.blocked.size) this.dropDeleted();
+  }
+
+  /** Reports a limit, and makes a group that lacks memory try again. Called after each delivery round. */
+  watch(): void {
+    const { keyLimit, isNamed, name, queue, states } = this.group;
+    if (keyLimit === undefined) return;
+    const now = queue.clock.now();
+    if (keyLimit === 'memory') this.group.arm(now + MEMORY_RECHECK);
+    if (!isNamed || now < this.warnedAt + WARNING_INTERVAL) return;
+    this.warnedAt = now;
+    const fields = { group: name, held: states.heldCount, keys: this.keys.size };
+    const remedy = 'run "trunkline queues" to find the blocked key, and repair its jobs or purge them with a filter';
+    queue.host.warn(
+      queue,
+      fields,
+      `new messages of all keys wait, because a group has reached ${KEY_LIMITS[keyLimit]}: ${remedy}`,
+    );
+  }
+
+  private advance(messages: KeyMessages): void {
+    const { states } = this.group;
+    const { key, later } = messages;
+    if (later === undefined) {
+      this.keys.delete(key);
+      this.resize(-sizeOf(key));
+      return;
+    }
+    const before = later.size;
+    // Deleted successors need a commit too, which they share.
+    if (states.isSettled(later.peek()!)) {
+      while (later.size > 0 && states.isSettled(later.peek()!)) later.shift();
+      this.awaitCommit([messages], false);
+    } else {
+      const head = later.shift()!;
+      messages.head = head;
+      this.heads.set(head, messages);
+      this.block(messages);
+      if (states.stateOf(head) === State.HELD) states.requeue(head, head, false);
+    }
+    this.shrunk(messages, before);
+  }
+
+  /** Frees the memory of deleted messages whose head is still unfinished. */
+  private dropDeleted(): void {
+    const { states } = this.group;
+    this.deleted = 0;
+    for (const messages of this.blocked) {
+      const before = messages.later!.size;
+      messages.later!.retain((sequence) => !states.isSettled(sequence));
+      this.shrunk(messages, before);
+    }
+  }
+
+  private shrunk(messages: KeyMessages, before: number): void {
+    const { size } = messages.later!;
+    this.countEntries(size - before);
+    if (size > 0) return;
+    messages.later = undefined;
+    this.blocked.delete(messages);
+    this.resize(-LIST_BYTES);
+  }
+
+  private countEntries(count: number): void {
+    this.entries += count;
+    this.resize(count * ENTRY_BYTES);
+  }
+
+  private resize(bytes: number): void {
+    this.bytes += bytes;
+    this.group.queue.host.memory.held.add(bytes);
+  }
+
+  /** Makes all held messages ready, because the queue is no longer ordered. */
+  releaseAll(): void {
+    const { states } = this.group;
+    for (const { later } of this.blocked) {
+      for (const sequence of later!.take()) {
+        if (states.stateOf(sequence) === State.HELD) states.requeue(sequence, sequence, false);
+      }
+    }
+  }
+
+  close(): void {
+    this.resize(-this.bytes);
+  }
+}
+
+const sizeOf = (key: string): number => KEY_BYTES + 2 * key.length;
+
+function shortened(key: string): string {
+  if (key.length <= MAX_KEY_LENGTH) return key;
+  const beginning = key.slice(0, MAX_KEY_LENGTH).replace(/\p{Surrogate}$/u, '');
+  // Unlike a concatenation, the result of `join` does not keep the whole key in memory.
+  return [beginning, hashOf(key).toString(16)].join('…');
+}
+
+function inFlightOf({ members }: Group): Ranges {
+  const ranges = new Ranges();
+  for (const { inFlight } of members) for (const { first, last } of inFlight.all()) ranges.add(first, last);
+  return ranges;
+}
