@@ -10,9 +10,22 @@ const FREQUENT = ['Cancel', 'Accepted', 'Status', 'Gap', 'Published', 'Settle'];
 const OPTIONAL = {
   Share: ['unresponsive'],
   Upstream: ['traceparent', 'tracestate', 'execution'],
-  Accepted: ['answer', 'partial', 'table', 'loading', 'position', 'copy', 'events', 'silent', 'state', 'call'],
+  Accepted: [
+    'answer',
+    'partial',
+    'table',
+    'loading',
+    'position',
+    'copy',
+    'events',
+    'silent',
+    'state',
+    'call',
+    'noPermanent',
+  ],
   Status: ['restart', 'report', 'silent', 'accepts'],
   End: ['hidden'],
+  Settle: ['permanent'],
 };
 
 /** Frequent payloads whose bytes are read as a string with one character per byte, by `readKeyedNAME`. */

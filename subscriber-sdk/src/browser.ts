@@ -30,6 +30,7 @@ export {
   type MessageIterator,
   type NackOptions,
   type PeekedMessage,
+  PermanentError,
   QueueAdmin,
   type QueueHandler,
   type QueueInfo,

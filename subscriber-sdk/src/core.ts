@@ -7,6 +7,7 @@ export {
   type ConsumerState,
   type QueueHandler,
 } from './consumers/consumer.js';
+export { PermanentError } from './consumers/permanent-error.js';
 export {
   type GroupInfo,
   type PeekedMessage,

@@ -445,6 +445,12 @@ export function text(name: string, value: unknown): string {
   return value === undefined ? '' : textOf(name, value);
 }
 
+/** Validates a boolean option, because a string such as "false" from the environment would count as true. */
+export function flag(name: string, value: unknown): boolean {
+  if (value === undefined || typeof value === 'boolean') return value === true;
+  throw new TrunklineError('OPTION_INVALID', `${name} must be true or false`);
+}
+
 function startField(start: Lenient<StartOption> | undefined): payload.Start {
   if (start === undefined || start === 'kept') return KEPT;
   if (start === 'live') return LIVE;

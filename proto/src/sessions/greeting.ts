@@ -48,12 +48,13 @@ export const FEATURES = [
   'stop',
   'rpc',
   'commands',
+  'permanent',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 /** The features in the released type of `Session.peerFeatures`, which must not widen. Test others with `peerHas`. */
 export type ReleasedFeature = Exclude<
   Feature,
-  'callers' | 'move' | 'leave' | 'post' | 'retract' | 'echo' | 'runs' | 'stop' | 'rpc' | 'commands'
+  'callers' | 'move' | 'leave' | 'post' | 'retract' | 'echo' | 'runs' | 'stop' | 'rpc' | 'commands' | 'permanent'
 >;
 
 /** The session that sends a HELLO or WELCOME. */

@@ -8,7 +8,7 @@ from ._connection import ConnectionState, ConnectOptions
 from ._consuming import Consumer, QueueMessage
 from ._content import Attribute
 from ._deliveries import ConsumeOptions
-from ._errors import PublishManyError, TrunklineError, TrunklineTimeoutError
+from ._errors import PermanentError, PublishManyError, TrunklineError, TrunklineTimeoutError
 from ._messages import After, Event, Gap, Live, Message, Publication, Request, Response, SnapshotEnd, Stale, Status
 from ._provided_table import ProvidedTable
 from ._publishing import PublishOptions
@@ -33,6 +33,7 @@ __all__ = [
     "Live",
     "Message",
     "PeekedMessage",
+    "PermanentError",
     "ProvidedTable",
     "Publication",
     "PublishManyError",

@@ -88,9 +88,12 @@ class QueueMessage(DeliveredMessage):
         """Acknowledges the message, and waits until the acknowledgement is stored."""
         await self._source.settle(self._delivery, ACK)
 
-    async def nack(self, *, delay: float | None = None, reason: str = "") -> None:
-        """Rejects the message. It is redelivered after `delay` seconds, by default as the queue's `retry` specifies."""
-        await self._source.settle(self._delivery, nack_settlement(delay, reason))
+    async def nack(self, *, delay: float | None = None, reason: str = "", permanent: bool = False) -> None:
+        """Rejects the message. It is redelivered after `delay` seconds, by default as the queue's `retry` specifies.
+
+        With `permanent`, it becomes a dead letter at once, or is dropped if the queue has no `deadLetter`.
+        """
+        await self._source.settle(self._delivery, nack_settlement(delay, reason, permanent))
 
     async def extend(self, seconds: float | None = None) -> None:
         """Restarts the acknowledgement timeout, by default with the queue's `ackTimeout`."""

@@ -14,6 +14,7 @@ from ._errors import (
     MAX_U32,
     TrunklineError,
     check_choice,
+    check_flag,
     check_integer,
     check_keywords,
     check_listener,
@@ -22,8 +23,9 @@ from ._errors import (
     log,
     shorten,
     timed_out,
+    warn_once,
 )
-from ._failures import describe
+from ._failures import describe, describe_permanent, is_permanent
 from ._messages import After, Gap, Message
 from ._requests import Reader, RequestTable, pairs
 from ._session import Session, decode
@@ -77,9 +79,10 @@ class Delivery:
             on_abort()
 
 
-def nack_settlement(delay: float | None, reason: str) -> Settlement:
+def nack_settlement(delay: float | None, reason: str, permanent: bool = False) -> Settlement:
     delay_ms = None if delay is None else round(check_seconds("delay", delay) * 1000)
-    return Settlement(Type.NACK, delay_ms, shorten(reason if isinstance(reason, str) else repr(reason), MAX_REASON))
+    text = shorten(reason if isinstance(reason, str) else repr(reason), MAX_REASON)
+    return Settlement(Type.NACK, delay_ms, text, permanent=check_flag("permanent", permanent))
 
 
 def extend_settlement(name: str, seconds: float | None) -> Settlement:
@@ -94,6 +97,12 @@ MAX_SEQUENCE = 2**53
 def _reason_of(error: BaseException) -> str:
     """The text of a KeyError is only the key, so it needs its type."""
     return f"{type(error).__name__}: {describe(error)}" if isinstance(error, KeyError) else describe(error)
+
+
+def _failure_settlement(error: BaseException) -> Settlement:
+    if is_permanent(error):
+        return nack_settlement(None, describe_permanent(error), permanent=True)
+    return nack_settlement(None, _reason_of(error))
 
 
 def _is_scheduled(message: Message) -> bool:
@@ -141,6 +150,8 @@ class Deliveries(Reader):
         # Deliveries that the application has taken and that this consumer still holds, by sequence number.
         self._held: dict[int, Delivery] = {}
         self._settlements: Settlements | None = None
+        # Whether the dispatcher, and in a cluster the queue's home, support permanent failures.
+        self._fails_permanently = False
         self._published_ms: int | None = None
         # The dispatcher stores no position for a private group, so the consumer tracks one.
         self.is_private = group == ""
@@ -305,7 +316,7 @@ class Deliveries(Reader):
         if delivery.is_settled or self.is_ended:
             return
         try:
-            self._settle(delivery, ACK if error is None else nack_settlement(None, _reason_of(error)), None)
+            self._settle(delivery, ACK if error is None else _failure_settlement(error), None)
         except TrunklineError as failure:
             log.warning("queue %d: %s", self.code, failure.message)
 
@@ -322,6 +333,12 @@ class Deliveries(Reader):
             del self._held[sequence]
         if settlement.type == Type.ACK:
             self._unacknowledged.discard(sequence)
+        if settlement.permanent and not self._fails_permanently:
+            warn_once(
+                f"queue {self.code} treats permanent failures as ordinary ones, and retries their messages: "
+                "upgrade the dispatcher, or all nodes of the cluster"
+            )
+            settlement = settlement._replace(permanent=False)
         self._settlements.add(settlement, sequence, waiter)
 
     def finish(self, failure: TrunklineError | None, *, cancel: bool = False) -> None:
@@ -350,6 +367,7 @@ class Deliveries(Reader):
     def on_accepted(self, route: Route, accepted: payloads.Accepted) -> None:
         if self.table.session is not None:
             self._settlements = Settlements(self.table.session, Route(self.code, route.line))
+            self._fails_permanently = self.table.session.supports("permanent") and not accepted.no_permanent
         self._published_ms = None
         if self.is_private and (self._epoch != accepted.epoch or route.sequence < self._requested_after):
             if self._epoch is not None:

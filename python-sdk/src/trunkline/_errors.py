@@ -53,6 +53,17 @@ class PublishManyError(TrunklineError):
     """The sequence number or the error of each message."""
 
 
+class PermanentError(Exception):
+    """Raise this error from a queue handler if no retry can succeed.
+
+    The message becomes a dead letter at once, with the error's text as its reason, or is dropped if the queue has no
+    `deadLetter`. In a loop, call `message.nack(permanent=True)` instead.
+    """
+
+    # Identifies the class across copies of the package, such as one that a library has vendored.
+    _trunkline_permanent = True
+
+
 def incomplete_answer(reason: str) -> TrunklineError:
     """Returns the error for an answer that lacks responses (PROTOCOL.md §28.1). `reason` is the reason of the gap."""
     if reason == "overflow":

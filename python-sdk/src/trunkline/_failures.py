@@ -21,6 +21,16 @@ def is_cancellation(error: BaseException) -> bool:
     return all(isinstance(each, asyncio.CancelledError | GeneratorExit) for each in _leaves(error))
 
 
+def is_permanent(error: BaseException) -> bool:
+    """Whether the error is a PermanentError, or a group of nothing else, as a task group raises it."""
+    return all(getattr(type(each), "_trunkline_permanent", False) is True for each in _leaves(error))
+
+
+def describe_permanent(error: BaseException) -> str:
+    """Returns the texts of the errors in a group, whose own text only counts them."""
+    return "; ".join(dict.fromkeys(map(describe, _leaves(error))))
+
+
 def is_interrupt(error: BaseException) -> bool:
     """Whether Ctrl-C or a signal handler raised the error in the code that happened to run. It must propagate."""
     if threading.current_thread() is not threading.main_thread():

@@ -128,6 +128,7 @@ class Accepted(Payload):
     silent: bool = False
     state: bool = False
     call: bool = False
+    no_permanent: bool = False
 
 
 @dataclass
@@ -210,6 +211,7 @@ class Settle(Payload):
     draining: bool = False
     reports_idle: bool = False
     idle: int = 0
+    permanent: bool = False
 
 
 @dataclass

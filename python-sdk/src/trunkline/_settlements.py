@@ -21,6 +21,7 @@ class Settlement(NamedTuple):
     hand_back: bool = False
     stop: bool = False
     idle: int = 0
+    permanent: bool = False
 
 
 ACK = Settlement(Type.ACK)
@@ -98,11 +99,12 @@ class Settlements:
             calls = [_Call(Settlement(Type.EXTEND))]
         self._reported = self.begun
         for call in calls:
-            kind, delay_ms, reason, hand_back, stop, idle = call.settlement
+            kind, delay_ms, reason, hand_back, stop, idle, permanent = call.settlement
             settle = payloads.Settle(0, call.ranges, delay_ms or 0, reason, self.begun, self.received)
             settle.immediate = kind == Type.NACK and delay_ms == 0
             settle.hand_back, settle.stop = hand_back, stop
             settle.reports_idle, settle.idle = True, idle
+            settle.permanent = permanent
             # A message that has timed out before it is handed back is no failure.
             if call.waiters or hand_back:
                 settle.call = self._last_call = self._last_call % MAX_U32 + 1

@@ -175,9 +175,12 @@ class QueueMessage(DeliveredMessage):
         """Acknowledges the message, and waits until the acknowledgement is stored."""
         self._settle(ACK)
 
-    def nack(self, *, delay: float | None = None, reason: str = "") -> None:
-        """Rejects the message. It is redelivered after `delay` seconds, by default as the queue's `retry` specifies."""
-        self._settle(nack_settlement(delay, reason))
+    def nack(self, *, delay: float | None = None, reason: str = "", permanent: bool = False) -> None:
+        """Rejects the message. It is redelivered after `delay` seconds, by default as the queue's `retry` specifies.
+
+        With `permanent`, it becomes a dead letter at once, or is dropped if the queue has no `deadLetter`.
+        """
+        self._settle(nack_settlement(delay, reason, permanent))
 
     def extend(self, seconds: float | None = None) -> None:
         """Restarts the acknowledgement timeout, by default with the queue's `ackTimeout`."""

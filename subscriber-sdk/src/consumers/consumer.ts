@@ -11,6 +11,7 @@ import {
   TrunklineError,
   Waiters,
   type WaitingEvent,
+  warnOnce,
 } from '@trunkline/proto';
 import { reasonOf } from '@trunkline/proto/internal/thrown';
 import { type CallablePromise, callablePromise } from '../callable-promise.js';
@@ -19,6 +20,7 @@ import { type LoopSource, MessageIterator } from '../iterator.js';
 import type { ConsumeFields } from '../options.js';
 import type { AcceptedEvent, GapEvent, ReadingEvents } from '../subscriptions/subscription.js';
 import type { WindowShare } from '../window-share.js';
+import { PermanentError } from './permanent-error.js';
 import { MAX_REASON, type NackOptions, notHeld, QueueMessage } from './queue-message.js';
 import { type ConsumerProgress, Settlements } from './settlements.js';
 import { TimeSlice } from './time-slice.js';
@@ -26,7 +28,7 @@ import { SELF, unproxied } from './unproxied.js';
 
 /**
  * Handles one queue message and may return a promise. With `ack: 'auto'`, returning acknowledges the message. Throwing
- * rejects the message, which is then redelivered.
+ * rejects the message, which is then redelivered, unless the error is a `PermanentError`.
  */
 export type QueueHandler = (message: QueueMessage) => unknown;
 
@@ -62,6 +64,8 @@ interface ConsumerTarget {
   readonly line: number;
   /** The part of the receive window taken by messages that are buffered for the handler. */
   readonly share: WindowShare;
+  /** Whether the dispatcher, and in a cluster the queue's home, support permanent failures. */
+  readonly failsPermanently?: boolean;
 }
 
 const NOTHING = new Uint8Array(0);
@@ -212,11 +216,20 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   }
 
   /** @internal */
-  async nack(message: QueueMessage, { delayMs, reason = '' }: Lenient<NackOptions>): Promise<void> {
+  async nack(message: QueueMessage, { delayMs, reason = '', permanent }: Lenient<NackOptions>): Promise<void> {
     this.finishIteration(message);
     if (!this.holds(message)) throw this.notHeldError(message);
     this.release(message);
-    await this.settlements.nack(message.sequence, delayMs, reason);
+    const isPermanent = permanent === true && this.checkPermanentFailures();
+    await this.settlements.nack(message.sequence, delayMs, reason, isPermanent);
+  }
+
+  /** Returns whether the dispatcher supports permanent failures, and warns once if it does not. */
+  private checkPermanentFailures(): boolean {
+    if (this.target?.failsPermanently === true) return true;
+    const text = `queue ${this.code} treats permanent failures as ordinary ones, and retries their messages: upgrade the dispatcher, or all nodes of the cluster`;
+    warnOnce(this.side.log, `permanent ${this.code}`, { code: this.code }, text);
+    return false;
   }
 
   /** @internal Extends the acknowledgement timeout. A `timeMs` of 0 selects the queue's `ackTimeout`. */
@@ -307,7 +320,8 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
       this.inFlight.delete(message.sequence);
       this.settlements.ackSilently(message.sequence);
     } else {
-      this.settlements.nackSilently(message.sequence, failure.message.slice(0, MAX_REASON));
+      const isPermanent = failure.cause instanceof PermanentError && this.checkPermanentFailures();
+      this.settlements.nackSilently(message.sequence, failure.message.slice(0, MAX_REASON), isPermanent);
     }
   }
 

@@ -1,5 +1,5 @@
 import { DataMessage, Flag, integer, type Lenient, MAX_DELAY, TrunklineError } from '@trunkline/proto';
-import { text } from '../options.js';
+import { flag, text } from '../options.js';
 import type { Consumer } from './consumer.js';
 import { SELF, unproxied } from './unproxied.js';
 
@@ -15,6 +15,11 @@ export interface NackOptions {
   readonly delayMs?: number;
   /** Reason that is attached to the message if it is dead-lettered. Truncated to 1000 characters. */
   readonly reason?: string;
+  /**
+   * Dead-letters the message at once, or drops it if the queue has no `deadLetter`. Releases up to 1.4.0 retry it instead,
+   * after `delayMs`, and the SDK then logs one warning. Default: false.
+   */
+  readonly permanent?: boolean;
 }
 
 /** Options of `message.extend()`. */
@@ -100,7 +105,7 @@ export class QueueMessage extends DataMessage {
   }
 
   /**
-   * Rejects the message, so that it is redelivered to the consumer group.
+   * Rejects the message, so that it is redelivered to the consumer group, or with `permanent` dead-lettered.
    * @throws TrunklineError NOT_HELD, DISCONNECTED or OPTION_INVALID.
    */
   nack(options: Lenient<NackOptions> = {}): Promise<void> {
@@ -131,9 +136,13 @@ export class QueueMessage extends DataMessage {
   }
 }
 
-function nackTerms({ delayMs, reason = '' }: Lenient<NackOptions>): NackOptions {
+function nackTerms({ delayMs, reason = '', permanent }: Lenient<NackOptions>): NackOptions {
   const delay = delayMs === undefined ? undefined : { delayMs: duration('delayMs', delayMs, 0) };
-  return { ...delay, reason: typeof reason === 'string' ? reason.slice(0, MAX_REASON) : text('reason', reason) };
+  return {
+    ...delay,
+    reason: typeof reason === 'string' ? reason.slice(0, MAX_REASON) : text('reason', reason),
+    permanent: flag('permanent', permanent),
+  };
 }
 
 function duration(name: string, ms: number, min: number): number {

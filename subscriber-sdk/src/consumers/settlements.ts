@@ -22,6 +22,7 @@ interface SettleOptions {
   /** Undefined in a NACK leaves the delay to the queue's retry policy. */
   readonly delayMs: number | undefined;
   readonly reason: string;
+  readonly permanent?: boolean;
   readonly handBack?: boolean;
   readonly stop?: boolean;
 }
@@ -80,16 +81,16 @@ export class Settlements implements Flushable {
     this.add(ACK, sequence);
   }
 
-  nackSilently(sequence: number, reason: string): void {
-    this.add({ type: Type.NACK, delayMs: undefined, reason }, sequence);
+  nackSilently(sequence: number, reason: string, permanent = false): void {
+    this.add({ type: Type.NACK, delayMs: undefined, reason, permanent }, sequence);
   }
 
   ack(sequence: number): Promise<void> {
     return this.wait(ACK, sequence);
   }
 
-  nack(sequence: number, delayMs: number | undefined, reason: string): Promise<void> {
-    return this.wait({ type: Type.NACK, delayMs, reason }, sequence);
+  nack(sequence: number, delayMs: number | undefined, reason: string, permanent = false): Promise<void> {
+    return this.wait({ type: Type.NACK, delayMs, reason, permanent }, sequence);
   }
 
   extend(sequence: number, delayMs: number): Promise<void> {
@@ -184,7 +185,7 @@ export class Settlements implements Flushable {
         call = this.lastCall;
         this.waiting.set(call, waiters);
       }
-      const { type, delayMs = 0, reason, handBack = false, stop = false } = terms;
+      const { type, delayMs = 0, reason, permanent = false, handBack = false, stop = false } = terms;
       const immediate = type === Type.NACK && terms.delayMs === 0;
       const bytes = payload.settle.encode({
         call,
@@ -197,6 +198,7 @@ export class Settlements implements Flushable {
         handBack,
         stop,
         reportsIdle: true,
+        permanent,
       });
       session.send({ type, code: this.code, line }, bytes);
     }
@@ -239,6 +241,7 @@ function sameOptions(one: SettleOptions, other: SettleOptions): boolean {
     one.type === other.type &&
     one.delayMs === other.delayMs &&
     one.reason === other.reason &&
+    one.permanent === other.permanent &&
     one.handBack === other.handBack
   );
 }
