@@ -8,6 +8,7 @@ export {
   type QueueHandler,
 } from './consumers/consumer.js';
 export { PermanentError } from './consumers/permanent-error.js';
+export { type PurgeOptions, type PurgeResult, purgeInSteps, purgeMatching } from './consumers/purge.js';
 export {
   type GroupInfo,
   type PeekedMessage,

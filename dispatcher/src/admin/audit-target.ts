@@ -9,6 +9,7 @@ const NAMED = [
   'exchange',
   'key',
   'group',
+  'filter',
   'sequence',
   'connection',
   'file',

@@ -83,6 +83,7 @@ export class Admin {
           throw new TrunklineError('SHUTTING_DOWN', 'another dispatcher has taken the name of this node');
         const actor = operatorOf(caller, action.right);
         if (action.ignoresFilter === true) checkUnfiltered(actor.role, action.right);
+        action.check?.(given);
         const [fields, node] = [readInputs(action.inputs, given), this.nodeOf(given)];
         return (
           this.cluster?.run(action, { name: given.do as string, fields, node, actor }) ??

@@ -34,6 +34,8 @@ export interface Action extends Operation {
   readonly ignoresFilter?: true;
   /** Whether a role that lacks `right` may run the action with these fields, which are not validated yet. */
   isOpenTo?(role: AccessRole, given: Fields): boolean;
+  /** Checks the fields as the caller sent them, on the node that receives the request. Unknown ones are dropped afterwards. */
+  check?(given: Fields): void;
   run(dispatcher: AdminContext, fields: Fields, actor: Actor): Promise<object>;
 }
 

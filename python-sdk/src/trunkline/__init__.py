@@ -12,6 +12,7 @@ from ._errors import PermanentError, PublishManyError, TrunklineError, Trunkline
 from ._messages import After, Event, Gap, Live, Message, Publication, Request, Response, SnapshotEnd, Stale, Status
 from ._provided_table import ProvidedTable
 from ._publishing import PublishOptions
+from ._purging import PurgeResult
 from ._queues import GroupInfo, PeekedMessage, QueueInfo, Queues, RedriveResult
 from ._subscribing import SubscribeOptions, Subscription
 from ._table_state import TableOptions, TableStatus
@@ -38,6 +39,7 @@ __all__ = [
     "Publication",
     "PublishManyError",
     "PublishOptions",
+    "PurgeResult",
     "QueueInfo",
     "QueueMessage",
     "Queues",

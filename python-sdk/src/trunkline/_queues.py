@@ -14,6 +14,7 @@ from ._content import Attribute
 from ._errors import TrunklineError, check_flag, check_listener, log
 from ._loop_thread import LoopThread
 from ._messages import Message
+from ._purging import Purge, PurgeResult
 from ._threads import call_anywhere
 
 # Duration of one request of a redrive. Short requests report progress and stay within the request timeout.
@@ -187,6 +188,28 @@ class Queues:
         """Deletes all messages of a queue, and returns their number."""
         return int((await self._call(do="purge", code=code))["purged"])
 
+    async def purge_matching(
+        self,
+        code: int,
+        filter: str,
+        *,
+        dry_run: bool = False,
+        on_progress: Callable[[PurgeResult], object] | None = None,
+    ) -> PurgeResult:
+        """Deletes the messages that match a filter, except later ones. `on_progress` receives the totals so far.
+
+        Raises FILTER_INVALID for an empty filter, REFUSED with a dispatcher of release 1.4.0 or earlier, and
+        DISCONNECTED if a restart or takeover interrupts the purge.
+        """
+        check_listener("on_progress", on_progress)
+        purge = Purge(self._call, code, filter, dry_run)
+        while True:
+            total = await purge.step()
+            if on_progress is not None:
+                await call_anywhere(functools.partial(on_progress, total), None)
+            if purge.is_done:
+                return total
+
     async def remove(self, code: int, sequence: int) -> bool:
         """Deletes one message. Returns whether it existed."""
         return bool((await self._call(do="remove", code=code, sequence=sequence))["removed"])
@@ -332,6 +355,28 @@ class BlockingQueues:
     def purge(self, code: int) -> int:
         """Deletes all messages of a queue, and returns their number."""
         return self._wait(lambda: self._queues.purge(code))
+
+    def purge_matching(
+        self,
+        code: int,
+        filter: str,
+        *,
+        dry_run: bool = False,
+        on_progress: Callable[[PurgeResult], object] | None = None,
+    ) -> PurgeResult:
+        """Deletes the messages that match a filter, except later ones. `on_progress` receives the totals so far.
+
+        Raises FILTER_INVALID for an empty filter, REFUSED with a dispatcher of release 1.4.0 or earlier, and
+        DISCONNECTED if a restart or takeover interrupts the purge.
+        """
+        check_listener("on_progress", on_progress, plain=True)
+        purge = Purge(self._queues._call, code, filter, dry_run)
+        while True:
+            total = self._wait(purge.step)
+            if on_progress is not None:
+                on_progress(total)
+            if purge.is_done:
+                return total
 
     def remove(self, code: int, sequence: int) -> bool:
         """Deletes one message. Returns whether it existed."""

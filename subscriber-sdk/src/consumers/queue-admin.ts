@@ -1,4 +1,4 @@
-import type { Lenient } from '@trunkline/proto';
+import { type Lenient, TrunklineError } from '@trunkline/proto';
 import type { Message } from '../message.js';
 import type { RequestOptions } from '../options.js';
 import { type RedriveOptions, type RedriveResult, redriveInSteps } from './redrive.js';
@@ -226,8 +226,12 @@ export class QueueAdmin {
     return (await this.call<{ changed: boolean }>({ do: 'resumeGroup', code, group })).changed;
   }
 
-  /** Deletes all messages of a queue and resolves with their number. */
-  async purge(code: number): Promise<number> {
+  /** Deletes all messages of a queue and resolves with their number. To delete only some, call `purgeMatching`. */
+  purge(code: number): Promise<number>;
+  async purge(code: number, options?: { readonly filter?: unknown; readonly dryRun?: unknown }): Promise<number> {
+    // No compiler stops a JavaScript program that expects these options to spare messages.
+    if (typeof options === 'object' && options !== null && ('filter' in options || options.dryRun))
+      throw new TrunklineError('OPTION_INVALID', 'purge deletes all messages, and takes no options: use purgeMatching');
     return (await this.call<{ purged: number }>({ do: 'purge', code })).purged;
   }
 

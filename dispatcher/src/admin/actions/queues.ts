@@ -1,13 +1,4 @@
-import {
-  type AttributeValue,
-  DataMessage,
-  markedJson,
-  OFFSET,
-  readU32,
-  readU53,
-  shown,
-  TrunklineError,
-} from '@trunkline/proto';
+import { type AttributeValue, DataMessage, markedJson, OFFSET, readU32, readU53, shown } from '@trunkline/proto';
 import type { VirtualHostRight } from '../../access/role.js';
 import { hex } from '../../core/hex.js';
 import { sleep } from '../../core/waiting.js';
@@ -20,6 +11,8 @@ import { type Fields, type Inputs, invalid } from '../input.js';
 import { type Action, unfiltered } from '../operation.js';
 import { isFilter } from '../query/text-search.js';
 import { declareQueue } from './declare-queue.js';
+import { checkFullPurge, purgeMatching, purgeMatchingInputs } from './purge-matching.js';
+import { prioritiesOf, queueOf } from './queue-lookup.js';
 import { isOpening, redriveInputs, redriveToInputs, runRedrive } from './redrive.js';
 import { checkAmqpQueue, roleFilterOf } from './restrictions.js';
 
@@ -98,13 +91,22 @@ export const queueActions: Readonly<Record<string, Action>> = {
       },
     ),
   ),
-  purge: unfiltered(
-    reading('Deletes all messages in a queue.', {}, async (dispatcher, fields) => {
+  purge: unfiltered({
+    ...reading('Deletes all messages in a queue.', {}, async (dispatcher, fields) => {
       const purged = prioritiesOf(dispatcher, fields).reduce((sum, queue) => sum + queue.purge(), 0);
       await dispatcher.queues.committer.flushed();
       return { purged };
     }),
-  ),
+    check: checkFullPurge,
+  }),
+  purgeMatching: {
+    ...reading(
+      'Deletes the messages that match a filter, except those stored later.',
+      purgeMatchingInputs,
+      purgeMatching,
+    ),
+    isOpening: ({ scan }) => scan === '',
+  },
   remove: reading(
     'Deletes one message from a queue.',
     {
@@ -219,21 +221,6 @@ async function pause(dispatcher: AdminContext, fields: Fields, paused: boolean):
   const changed = groupOf(dispatcher, fields).pause(paused);
   await dispatcher.queues.committer.flushed();
   return { changed };
-}
-
-function queueOf({ queues }: AdminContext, fields: Fields): Queue {
-  const queue = queues.stored(fields.code as number)?.queue;
-  if (queue === undefined) throw new TrunklineError('UNKNOWN_SERVICE', `no queue has the code ${String(fields.code)}`);
-  return queue;
-}
-
-/**
- * Returns the queue and, for an AMQP queue, the queues of its higher priorities. The lowest priority comes first, because
- * emptying a higher one would start its deliveries.
- */
-function prioritiesOf(dispatcher: AdminContext, fields: Fields): Queue[] {
-  const codes = dispatcher.broker?.priorityCodes?.(fields.code as number) ?? [];
-  return [queueOf(dispatcher, fields), ...codes.toReversed().flatMap((code) => dispatcher.queues.find(code) ?? [])];
 }
 
 function groupOf(dispatcher: AdminContext, fields: Fields): Group {

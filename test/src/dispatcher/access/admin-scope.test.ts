@@ -48,6 +48,7 @@ test('admin actions require the virtual host permissions of the role, by name an
     { do: 'publishTo', vhost, key: 'orders' },
     { do: 'takeDefinitions', vhost, definitions: { queues: [{ name: 'imported' }] } },
     ...['peek', 'purge', 'redrive'].map((name) => ({ do: name, code: codeOf(vhost) })),
+    { do: 'purgeMatching', code: codeOf(vhost), filter: 'true' },
     { do: 'remove', code: codeOf(vhost), sequence: 1 },
     { do: 'deleteExchange', vhost, name: 'new' },
     { do: 'deleteAmqpQueue', vhost, name: 'orders' },
@@ -144,6 +145,9 @@ test('a role filter limits peek, remove and redrive, and rules out the actions o
   );
   assert.deepEqual(await run({ do: 'remove', sequence: us }), { removed: false });
   assert.deepEqual(await run({ do: 'remove', sequence: eu }), { removed: true });
+  assert.equal((await run({ do: 'purgeMatching', filter: 'true', dryRun: true })).purged, 2);
+  assert.equal((await run({ do: 'purgeMatching', filter: 'tag == "us"' })).purged, 0);
+  assert.equal((await run({ do: 'purgeMatching', filter: '' })).error.code, 'FILTER_INVALID');
   assert.equal((await run({ do: 'redrive', filter: 'tag == "us" || true' })).redriven, 2);
   for (const name of [
     'purge',

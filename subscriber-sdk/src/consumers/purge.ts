@@ -1,0 +1,89 @@
+import { type Lenient, TrunklineError } from '@trunkline/proto';
+import type { Client } from '../client.js';
+import { flag } from '../options.js';
+
+/** Options of `purgeMatching()`. */
+export interface PurgeOptions {
+  /** Counts the messages without deleting them. Default: false. */
+  readonly dryRun?: boolean;
+  /** Called with the totals so far, about twice a second and at the end. */
+  readonly onProgress?: (progress: PurgeResult) => void;
+}
+
+/** The outcome of `purgeMatching()`. */
+export interface PurgeResult {
+  /** Number of messages deleted. In a dry run, the number that would be deleted. */
+  readonly purged: number;
+  /** Number of messages read, including those that the filter excludes. */
+  readonly examined: number;
+  /** Number of messages that were not deleted because they are unreadable, or were being moved to another queue. */
+  readonly skipped: number;
+  /** Number of messages that have not been examined yet. */
+  readonly remaining: number;
+}
+
+/** How releases up to 1.4.0 reject an unknown action, directly and as the home of a queue. */
+const UNKNOWN_ACTION = /^(params must be \{"show"|this node does not support )/;
+const TOO_OLD = "the dispatcher, or the queue's home node, is too old to purge with a filter: upgrade it first";
+
+/**
+ * Deletes the messages of a queue that match a filter, such as `key == "acme"`, and resolves once that is stored.
+ * Messages that are published after the start are spared.
+ * @throws TrunklineError FILTER_INVALID, also for an empty filter, REFUSED from a dispatcher of release 1.4.0 or earlier,
+ * DISCONNECTED if a restart or takeover interrupts the purge, or any error of `client.queues`.
+ */
+export function purgeMatching(
+  client: Pick<Client, 'request'>,
+  code: number,
+  filter: string,
+  options: Lenient<PurgeOptions> = {},
+): Promise<PurgeResult> {
+  return purgeInSteps(async (params) => (await client.request(0, { params })).json(), code, filter, options);
+}
+
+/**
+ * Runs a purge as a series of short admin requests, each of which is safe to repeat after a reconnect.
+ * @internal
+ */
+export async function purgeInSteps(
+  request: (params: object) => Promise<unknown>,
+  code: number,
+  filter: string,
+  options: Lenient<PurgeOptions>,
+): Promise<PurgeResult> {
+  const dryRun = readDryRun(options);
+  let total: PurgeResult | undefined;
+  const send = async (scan: string) => {
+    try {
+      return (await request({ do: 'purgeMatching', code, filter, dryRun, scan })) as PurgeResult & { scan?: string };
+    } catch (error) {
+      if (!(error instanceof TrunklineError)) throw error;
+      if (scan === '' && error.code === 'PARAMS_INVALID' && UNKNOWN_ACTION.test(error.message))
+        throw new TrunklineError('REFUSED', TOO_OLD, { cause: error });
+      if (scan === '' || dryRun) throw error;
+      const message = `${error.message} (the purge has deleted at least ${total?.purged ?? 0} messages)`;
+      throw new TrunklineError(error.code, message, { retryable: error.retryable, cause: error });
+    }
+  };
+  // The first request only fixes the range of messages.
+  let { scan } = await send('');
+  do {
+    const { scan: next, ...counts } = await send(scan!);
+    [scan, total] = [next, counts];
+    options.onProgress?.(total);
+  } while (scan !== undefined);
+  return total;
+}
+
+/** A misspelled `dryRun` would delete messages, so an unknown option is an error here instead of a warning. */
+function readDryRun(options: Lenient<PurgeOptions>): boolean {
+  if (typeof options !== 'object' || options === null)
+    throw new TrunklineError('OPTION_INVALID', 'the options of purgeMatching must be an object');
+  const { dryRun, onProgress, ...others } = options;
+  const [unknown] = Object.keys(others);
+  if (unknown !== undefined)
+    throw new TrunklineError('OPTION_INVALID', `unknown option ${unknown}: purgeMatching takes dryRun and onProgress`);
+  if (onProgress !== undefined && typeof onProgress !== 'function')
+    throw new TrunklineError('OPTION_INVALID', 'onProgress must be a function');
+  return flag('dryRun', dryRun);
+}
