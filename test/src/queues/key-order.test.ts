@@ -265,3 +265,16 @@ test('order and rate are options of queues in the file that AMQP clients do not 
     await assert.rejects(ask({ do: 'declareQueue', code: 5000, options }), /only in the configuration file/);
   }
 });
+
+test('a backlog of many healthy keys is not held as a whole', async () => {
+  const { publish, system } = await startTenants(ORDERED);
+  for (let round = 0; round < 10; round++) await publish(repeated(500, (index) => `t${index}x${round}`));
+  let [done, mostHeld] = [0, 0];
+  system.client().consume(QUEUE, { group: 'g', window: 100 }, () => {
+    done++;
+    mostHeld = Math.max(mostHeld, system.server.owner.queues.find(QUEUE)!.groups.get('g')!.states.heldCount);
+  });
+  await system.advance(2000);
+  assert.equal(done, 5000);
+  assert.ok(mostHeld < 1000, `${mostHeld}`);
+});

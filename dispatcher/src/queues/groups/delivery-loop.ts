@@ -295,7 +295,7 @@ export class DeliveryLoop {
       if (next <= queue.last) group.changed();
       return false;
     }
-    if (!this.canRead) return false;
+    if (!this.canRead || keyOrder?.willFill(member)) return false;
     const present = queue.firstFrom(next);
     if (present > next) {
       group.advanceTo(present);

@@ -15,6 +15,7 @@ import { exactText } from '../../core/words.js';
 import { Ranges } from '../ranges.js';
 import { nativeMetaOf } from '../storage/stored-message.js';
 import type { Group } from './group.js';
+import type { Member } from './member.js';
 import { State } from './message-page.js';
 
 /** A group reads no further message while it holds this many, or while this many keys have an unfinished message. */
@@ -32,6 +33,8 @@ const LIST_BYTES = 256;
 const ENTRY_BYTES = 16;
 /** A longer key is kept as its beginning and a hash. A collision only makes two keys wait for each other. */
 const MAX_KEY_LENGTH = 256;
+/** A group reads on while fewer keys wait for a commit, so that a few busy keys cannot occupy a small window. */
+const MIN_RELEASING = 64;
 /** Minimum time between two warnings of a group about a limit, in ms. */
 const WARNING_INTERVAL = 60_000;
 
@@ -55,6 +58,8 @@ export interface BlockedKey {
 interface KeyMessages {
   readonly key: string;
   head: number;
+  /** Whether the head is finished, but that is not stored yet. */
+  awaitsCommit: boolean;
   /** The later messages, which may have been deleted meanwhile. Never empty. */
   later: Fifo<number> | undefined;
   /** Time since which `later` waits for the current head, on the monotonic clock. */
@@ -73,6 +78,8 @@ export class KeyOrder {
   /** Number of entries in all lists, and an upper bound on the deleted messages among them. */
   private entries = 0;
   private deleted = 0;
+  /** Number of keys whose next message waits only for a commit. */
+  private releasing = 0;
   private bytes = 0;
   /** Every unfinished message up to this one is listed. */
   private listedUpTo = 0;
@@ -100,6 +107,14 @@ export class KeyOrder {
     return undefined;
   }
 
+  /**
+   * Whether the next commit releases enough messages for a consumer. Reading on would then hold the whole backlog and
+   * read it a second time, which took 22 instead of 12 µs per job with 1,000 keys.
+   */
+  willFill({ selection, room }: Member): boolean {
+    return selection === undefined && this.releasing >= Math.max(room, MIN_RELEASING);
+  }
+
   /** Returns the oldest unfinished message that the group has read without listing it. */
   firstUnlisted(): number | undefined {
     const { states, next } = this.group;
@@ -123,7 +138,7 @@ export class KeyOrder {
   }
 
   private open(key: string, head: number): void {
-    const messages = { key, head, later: undefined, since: 0 };
+    const messages = { key, head, awaitsCommit: false, later: undefined, since: 0 };
     this.keys.set(key, messages);
     this.heads.set(head, messages);
     this.resize(sizeOf(key));
@@ -134,8 +149,10 @@ export class KeyOrder {
       messages.later = new Fifo();
       this.block(messages);
       this.resize(LIST_BYTES);
-      // The end of the head may be waiting for a lazy commit.
-      if (!this.heads.has(messages.head)) this.group.changed();
+      if (messages.awaitsCommit) {
+        this.releasing++;
+        this.group.changed();
+      }
     }
     messages.later.push(sequence);
     this.countEntries(1);
@@ -167,12 +184,25 @@ export class KeyOrder {
 
   private awaitCommit(finished: readonly KeyMessages[], isAcknowledged: boolean): void {
     const { group } = this;
-    const isUrgent = finished.some(({ later }) => later !== undefined);
-    group.storage.whenStored(() => {
-      for (const messages of finished) (isAcknowledged ? this.acknowledged : this.withdrawn).push(messages);
-    }, isUrgent);
+    for (const messages of finished) this.setAwaitsCommit(messages, true);
+    const stored = () => {
+      for (const messages of finished) {
+        this.setAwaitsCommit(messages, false);
+        (isAcknowledged ? this.acknowledged : this.withdrawn).push(messages);
+      }
+    };
+    // The commit is urgent only if a message waits for it.
+    group.storage.whenStored(
+      stored,
+      finished.some(({ later }) => later !== undefined),
+    );
     // A delivery round follows each commit and each acknowledgement.
     if (!group.durable && !isAcknowledged) group.arm(group.queue.clock.now());
+  }
+
+  private setAwaitsCommit(messages: KeyMessages, awaitsCommit: boolean): void {
+    messages.awaitsCommit = awaitsCommit;
+    if (messages.later !== undefined) this.releasing += awaitsCommit ? 1 : -1;
   }
 
   /** Releases the successors of the finished heads. Called before each delivery round. */
@@ -245,6 +275,7 @@ export class KeyOrder {
     const { size } = messages.later!;
     this.countEntries(size - before);
     if (size > 0) return;
+    if (messages.awaitsCommit) this.releasing--;
     messages.later = undefined;
     this.blocked.delete(messages);
     this.resize(-LIST_BYTES);
