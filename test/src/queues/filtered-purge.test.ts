@@ -215,3 +215,18 @@ for (const delay of [0, 10, 30, 50, 90]) {
     assert.deepEqual([purged + redriven, skipped, await depth(), await depth(DEAD)], [2000, 0, redriven, 0]);
   });
 }
+
+test('a purge of a blocked key releases none of its held messages', async () => {
+  const { system, client, publish, purge, depth } = await start(6000, { order: 'key' });
+  const started: number[] = [];
+  client.consume(QUEUE, { group: 'g' }, async (job) => {
+    if (job.key !== 'acme') return;
+    started.push(job.sequence);
+    if (job.sequence === 1) await job.nack({ delayMs: 3_600_000 });
+  });
+  while ((await depth()) > 3000) await system.advance(100);
+  assert.deepEqual([(await purge()).purged, await depth()], [3000, 0]);
+  await publish(1);
+  await system.advance(100);
+  assert.deepEqual(started, [1, 6001]);
+});

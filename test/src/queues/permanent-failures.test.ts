@@ -151,3 +151,19 @@ test('a permanent failure after the timeout does not affect the next delivery', 
   await publish('slow');
   assert.deepEqual([await deadLetters(), await depth()], [[], 0]);
 });
+
+for (const deadLetter of [DEAD, undefined]) {
+  test(`a permanent failure releases its key, ${deadLetter ? 'with' : 'without'} a dead letter queue`, async () => {
+    const { system, provider, runs, work } = await start({ order: 'key', ...(deadLetter && { deadLetter }) });
+    work(gone);
+    await settled(
+      system,
+      provider.publishMany(
+        QUEUE,
+        ['a', 'b', 'c'].map((body) => ({ body, key: 'acme' })),
+      ),
+    );
+    await system.advance(500);
+    assert.deepEqual(runs, ['a', 'b', 'c']);
+  });
+}

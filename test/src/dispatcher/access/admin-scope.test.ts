@@ -147,6 +147,8 @@ test('a role filter limits peek, remove and redrive, and rules out the actions o
   assert.deepEqual(await run({ do: 'remove', sequence: eu }), { removed: true });
   assert.equal((await run({ do: 'purgeMatching', filter: 'true', dryRun: true })).purged, 2);
   assert.equal((await run({ do: 'purgeMatching', filter: 'tag == "us"' })).purged, 0);
+  const narrowed = await daemon.act('root', { do: 'purge', code: DEAD, filter: 'false' });
+  assert.equal(JSON.parse(narrowed.text).error.code, 'PARAMS_INVALID');
   assert.equal((await run({ do: 'purgeMatching', filter: '' })).error.code, 'FILTER_INVALID');
   assert.equal((await run({ do: 'redrive', filter: 'tag == "us" || true' })).redriven, 2);
   for (const name of [
