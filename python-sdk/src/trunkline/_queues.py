@@ -34,6 +34,10 @@ class GroupInfo:
     outstanding: int
     """Messages that are delivered but not acknowledged."""
     delayed: int = 0
+    held: int = 0
+    """Waiting messages behind an earlier one with the same key, in an ordered queue."""
+    blocked_key: Mapping[str, Any] | None = None
+    """The `key` whose held messages have waited longest, the `sequence` of the blocking message, and `blockedMs`."""
     failing: int = 0
     """Unfinished messages that have failed at least three attempts."""
     online: bool

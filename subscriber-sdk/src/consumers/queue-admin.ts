@@ -80,6 +80,10 @@ export interface GroupInfo {
   readonly prefetched?: number;
   /** Number of waiting messages whose delivery delay or retry delay has not passed yet. */
   readonly delayed?: number;
+  /** Number of waiting messages behind an earlier one with the same key. Omitted unless the queue has `"order": "key"`. */
+  readonly held?: number;
+  /** The key whose held messages have waited longest, the sequence of the message that blocks it, and that time. */
+  readonly blockedKey?: { readonly key: string; readonly sequence: number; readonly blockedMs: number };
   /** Number of unfinished messages that have failed at least three delivery attempts. */
   readonly failing?: number;
   /** Whether the group has at least one connected consumer. */

@@ -1,9 +1,7 @@
-import type { ConsumeOptions, GroupInfo, QueueMessage } from '@trunkline/subscriber/core';
+import type { ConsumeOptions, QueueMessage } from '@trunkline/subscriber/core';
 import { configure } from '../support/memory-dispatcher.js';
 import { DEAD, QUEUE, settled, stored } from '../support/memory-queue-system.js';
 import { MemorySystem } from '../support/memory-system.js';
-
-type Held = { held?: number; blockedKey?: { key: string; sequence: number } };
 
 export const repeated = <T>(length: number, make: (index: number) => T): T[] =>
   Array.from({ length }, (_, index) => make(index));
@@ -52,6 +50,6 @@ export async function startTenants(options: object = {}, more: object = {}) {
     await stored(system);
   };
   const ask = async <T>(params: object) => (await settled(system, admin.request(0, { params }))).json() as T;
-  const group = async () => (await settled(system, admin.queues.list()))[0]!.groups[0] as GroupInfo & Held;
+  const group = async () => (await settled(system, admin.queues.list()))[0]!.groups[0]!;
   return { system, admin, provider, publish, worker, reload, ask, group };
 }

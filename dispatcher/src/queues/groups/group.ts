@@ -568,11 +568,13 @@ export class Group implements TimerOwner {
   /** Dead-letters messages after their current attempt, or drops them if the queue has no dead letter destination. */
   failPermanently(parts: readonly Range[], reason: string): void {
     const { states, queue } = this;
+    // A dead letter exchange knows only RabbitMQ's reasons, and drops a message with any other one if it returns.
+    const cause = queue.options.deadLetter === 0 ? 'rejected' : reason;
     for (const { first, last } of parts) {
       for (let sequence = first; sequence <= last; sequence++) {
         if (states.isSettled(sequence)) continue;
         states.setCount(sequence, states.countOf(sequence) + 1);
-        if (queue.hasDeadLetters) this.deadLetterer.add(sequence, states.countOf(sequence), reason);
+        if (queue.hasDeadLetters) this.deadLetterer.add(sequence, states.countOf(sequence), cause);
         else {
           queue.host.noteFailure('queue_discarded', queue, 1);
           queue.host.noteDeleted(queue, 1, 'a handler failed them permanently', this.name, reason);

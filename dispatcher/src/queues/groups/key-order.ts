@@ -1,4 +1,4 @@
-// Implements `"order": "key"` for one group (PROTOCOL.md §17.2). The first unfinished message of a key is its head, and
+// Implements `"order": "key"` for one group (PROTOCOL.md §45). The first unfinished message of a key is its head, and
 // only heads are delivered.
 //
 // 1. The group lists each message that it reads. One whose key has a head becomes HELD, which hides it from all rules
