@@ -28,6 +28,10 @@ const CORRUPT_RETRIES = 4;
 const SPARE_PAGES = (16 * 1024 * 1024) / PAGE_BYTES;
 /** Number of pages that one vacuum step returns to the file system. */
 const VACUUM_PAGES = 64;
+/** Upper estimate of the pages that vacuuming writes for each page that it moves. */
+const WRITES_PER_MOVE = 4;
+/** Free space below which chunks are not split, because their parts take more space. */
+const SPLIT_SPACE = 16 * 1024 * 1024;
 /** Size of the write-ahead log at which a backup is cancelled. SQLite indexes the log with 1 MiB of memory per GiB. */
 const MAX_PINNED_LOG = 16 * 1024 ** 3;
 /** Size of the commit that must fit for the store to count as writable. */
@@ -227,8 +231,31 @@ export class StoreDatabase {
   private checkWritable(bytes: number, pieces: number): void {
     if (this.broken !== undefined) throw new TrunklineError(this.broken.code, this.broken.message);
     // Acknowledgements are still written, so that consumers can finish the stored messages.
-    if (bytes > 0) this.files?.checkBeforeWrite();
-    if (bytes > 0 && !this.admit(bytes, pieces)) throw new TrunklineError('STORE_FULL', 'storing: the disk is full');
+    if (bytes === 0) return;
+    this.files?.checkBeforeWrite();
+    while (!this.admit(bytes, pieces)) {
+      if (!this.vacuumFor(bytes, pieces)) throw new TrunklineError('STORE_FULL', 'storing: the disk is full');
+    }
+  }
+
+  /**
+   * Shrinks the database file by one step, if its free pages can make room for refused messages. Background cleanup
+   * would keep those pages as spares. Returns whether the file has shrunk.
+   */
+  private vacuumFor(bytes: number, pieces: number): boolean {
+    if (this.pinned.active || this.stalled || !this.space.fitsAfterVacuum(bytes, pieces)) return false;
+    const pages = Math.min(VACUUM_PAGES, Math.floor(this.space.logPages() / WRITES_PER_MOVE));
+    const before = this.freePageCount();
+    if (pages < 1 || before === 0) return false;
+    try {
+      if (this.logged > 0) this.checkpoint();
+      this.releasePages(pages);
+    } catch (error) {
+      this.failed(error);
+      return false;
+    }
+    this.checkpoint();
+    return this.broken === undefined && this.freePageCount() < before;
   }
 
   /**
@@ -340,6 +367,7 @@ export class StoreDatabase {
 
   private cut(): boolean {
     if (this.queues.cuts.isEmpty) return false;
+    if (this.space.available() < SPLIT_SPACE) this.queues.cuts.dropSplits();
     this.queues.cuts.step((size) => {
       const bytes = size + CUT_PAGES * PAGE_BYTES;
       if (!this.space.fitsLog(this.logged, bytes)) this.makeRoom();
@@ -367,17 +395,26 @@ export class StoreDatabase {
   }
 
   private vacuum(quiet: boolean): boolean {
-    const { freelist_count: free } = this.countFreePages.get() as { freelist_count: number };
+    const free = this.freePageCount();
     // While new messages are filling the free pages, shrinking the file would only make it grow again.
     const refilling = !quiet && free < this.freePages;
     this.freePages = free;
     if (refilling || free <= SPARE_PAGES) return false;
     const pages = readValue(this.database, 'PRAGMA page_count') as number;
     if (free <= pages / 4) return false;
-    this.transactions.runWithoutFlush(() => this.database.exec(`PRAGMA incremental_vacuum(${VACUUM_PAGES})`));
+    this.releasePages(VACUUM_PAGES);
     this.freePages -= VACUUM_PAGES;
     this.wrote(2 * VACUUM_PAGES * PAGE_BYTES);
     return true;
+  }
+
+  private freePageCount(): number {
+    return (this.countFreePages.get() as { freelist_count: number }).freelist_count;
+  }
+
+  /** Removes free pages from the database. Its file shrinks at the next checkpoint. */
+  private releasePages(pages: number): void {
+    this.transactions.runWithoutFlush(() => this.database.exec(`PRAGMA incremental_vacuum(${pages})`));
   }
 }
 

@@ -36,6 +36,11 @@ export class PendingCuts {
     this.cutsOf(segment).split.add(first, last);
   }
 
+  /** Forgets the pending splits. A queue asks again if it keeps reading single messages of a chunk. */
+  dropSplits(): void {
+    for (const { split } of this.segments.values()) split.remove(0, Number.MAX_SAFE_INTEGER);
+  }
+
   private cutsOf(segment: Segment): Cuts {
     const cuts = this.segments.get(segment) ?? { deleted: new LargeRanges(), split: new LargeRanges() };
     this.segments.set(segment, cuts);

@@ -16,6 +16,9 @@ export function fileBytes(path: string): number {
 
 const clamp = (value: number, min: number, max: number): number => Math.min(max, Math.max(min, value));
 
+const spaceFor = (bytes: number, pieces: number): number =>
+  (Math.ceil(bytes / (PAGE_BYTES - 4)) + 2 * pieces) * FRAME_BYTES;
+
 export function defaultLogBytes(directory: string): number {
   const { blocks, bsize } = statfsSync(directory);
   return Math.floor(clamp((blocks * bsize) / 16, MIB, 8 * MIB));
@@ -55,7 +58,7 @@ export class DiskSpace {
    * @param pieces Number of rows that the messages will occupy.
    */
   admit(bytes: number, pieces: number, log: WriteAheadLog): boolean {
-    const need = (Math.ceil(bytes / (PAGE_BYTES - 4)) + 2 * pieces) * FRAME_BYTES;
+    const need = spaceFor(bytes, pieces);
     if (this.held && this.credit >= 2 * need) {
       this.credit -= 2 * need;
       return true;
@@ -69,6 +72,20 @@ export class DiskSpace {
     }
     if (left > PLENTY) this.credit = PLENTY / 2;
     return left >= 0;
+  }
+
+  /**
+   * Whether refused messages would fit if the database returned its free pages to the file system. Only that makes the
+   * pages available to the write-ahead log, the margin and the reserve file.
+   */
+  fitsAfterVacuum(bytes: number, pieces: number): boolean {
+    const need = spaceFor(bytes, pieces);
+    return this.available() >= need + Math.max(0, need - this.logFileBytes()) + MARGIN;
+  }
+
+  /** Number of pages that fit into the write-ahead log after a checkpoint. */
+  logPages(): number {
+    return Math.floor((this.logFileBytes() + this.headroom()) / FRAME_BYTES);
   }
 
   /** Whether a write that does not enlarge the database fits, without taking the space that new messages need. */
@@ -96,9 +113,12 @@ export class DiskSpace {
 
   usage(): { bytes: number; free: number } {
     const bytes = fileBytes(this.files.database) + fileBytes(this.files.log);
-    const missing = this.held ? 0 : this.reserveBytes;
-    const free = this.free() - this.growth() - missing + this.count('freelist_count') * PAGE_BYTES;
-    return { bytes, free: Math.max(0, free) };
+    return { bytes, free: Math.max(0, this.available()) };
+  }
+
+  /** Free space on the disk and in the database file, without the space that a missing reserve file needs. */
+  available(): number {
+    return this.headroom() - (this.held ? 0 : this.reserveBytes) + this.count('freelist_count') * PAGE_BYTES;
   }
 
   /** Free disk space that would remain after a checkpoint, in bytes. */

@@ -46,3 +46,14 @@ test(
     assert.ok(bytes <= 32 * MIB, `${bytes} bytes`);
   },
 );
+
+test(
+  'stores new messages in the space of deleted ones while the file system is full',
+  requires('sh', 'mount-namespaces'),
+  (context) => {
+    const scenario = fileURLToPath(new URL('./free-pages-scenario.js', import.meta.url));
+    const command = 'exec "$0" "$1" "$2/data" "$2/filler"';
+    const { status, stdout, stderr } = onSmallDisk(temporaryFolder(context), scenario, command);
+    assert.equal(status, 0, `${stdout}${stderr}`);
+  },
+);
