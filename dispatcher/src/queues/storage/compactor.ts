@@ -1,4 +1,5 @@
 import { Timer } from '@trunkline/proto';
+import { MIB } from '../../options/units.js';
 import { LargeRanges } from '../large-ranges.js';
 import type { Queue } from '../queue.js';
 import type { Range } from '../ranges.js';
@@ -10,6 +11,8 @@ import { SPLIT_BYTES } from './store.js';
 const EXAMINE_AFTER = 500;
 /** Maximum number of such periods for which the deletions of a small share of a queue are collected. */
 const MAX_PERIODS = 20;
+/** Deletions are not collected while the store has less free space than this. */
+const LOW_SPACE = 64 * MIB;
 /** Number and size of the reads in one step, and the time between two steps, in ms. */
 const STEP_READS = 8;
 const READ_BYTES = 512 * 1024;
@@ -136,13 +139,28 @@ export class Compactor {
     if (due.size > 0) return this.stepAfter(STEP_EVERY);
     this.isSqueezing = false;
     // Scattered deletions in a large queue would otherwise cause a read each.
-    if (++this.collected.periods >= MAX_PERIODS || 2 * this.collected.messages >= queue.depth) {
-      [this.due, this.recent] = [this.recent, due];
-      this.collected = { periods: 0, messages: 0 };
-    }
+    if (++this.collected.periods >= MAX_PERIODS || 2 * this.collected.messages >= queue.depth) this.endCollection();
+    else if (this.recent.size > 0) void this.checkSpace();
     head.seen = queue.floor;
     if (this.due.size + this.recent.size > 0 || (queue.depth > 0 && queue.floor >= head.worthFrom))
       this.stepAfter(EXAMINE_AFTER);
+  }
+
+  /** Makes the next step examine the recent deletions. */
+  private endCollection(): void {
+    [this.due, this.recent] = [this.recent, this.due];
+    this.collected = { periods: 0, messages: 0 };
+  }
+
+  /** Ends the collection early if any queue may need the space. */
+  private async checkSpace(): Promise<void> {
+    const { host } = this.queue;
+    // A quota does not show in the free space.
+    const isFull = host.refusal()?.code === 'STORE_FULL';
+    // Monitoring reports a store that cannot be measured.
+    const free = isFull ? 0 : (await host.store?.usage().catch(() => undefined))?.free;
+    const isExamining = this.isReading || this.due.size > 0;
+    if (free !== undefined && free < LOW_SPACE && !isExamining) this.endCollection();
   }
 
   /** Returns the next messages to examine. */
