@@ -303,7 +303,7 @@ class Redrive {
   }
 
   private count({ code, group, hadExpired, editsXDeath }: RedriveRoute): void {
-    if (hadExpired) this.checkTtl(code);
+    if (hadExpired) this.checkTtl(code, group);
     if (editsXDeath) this.warn(EDITS_X_DEATH);
     const { destinations } = this.report;
     this.report.redriven++;
@@ -313,9 +313,11 @@ class Redrive {
   }
 
   /** A message loses its own TTL as a dead letter, so it would never leave a queue that only delays messages. */
-  private checkTtl(code: number): void {
+  private checkTtl(code: number, group: string): void {
     const entry = this.queues.entry(code);
     if (entry?.queue.options.messageTtl !== 0) return;
+    // A connected consumer will take the messages. A consumer without a group is connected, or it would have no route.
+    if (group === '' || entry.queue.groups.get(group)?.consumerCount) return;
     this.warn(
       `messages had expired from queue ${code} (${entry.declaration.name}), which has no TTL, so they stay there until they are consumed: that is right for a queue with workers, but they would block a wait queue, so in that case name the work queue with --to or "to"`,
     );

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { connect as connectPublisher } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { redriveInSteps } from '@trunkline/subscriber/core';
 import amqplib from 'amqplib';
@@ -53,6 +54,28 @@ test('a redrive warns of a wait queue, and moves a parked job to the given queue
     ['job', 'work', 3, 3],
   );
   await connection.close();
+});
+
+test('a redrive does not warn of a wait queue if the expired messages return to a connected consumer', async (context) => {
+  const services = [
+    { code: 4001, kind: 'queue', deadLetter: 4002 },
+    { code: 4002, kind: 'queue' },
+  ];
+  const { daemon } = await startAmqp(context, { services });
+  await using client = await connect(daemon.address, quiet);
+  await using publisher = await connectPublisher(daemon.address, quiet);
+  const consume = async () => {
+    const consumer = client.consume(4001, { group: 'workers' }, () => {});
+    await consumer.accepted;
+    return consumer;
+  };
+  const dryRun = () => client.queues.redrive(4002, { dryRun: true });
+  await (await consume()).stop();
+  await publisher.publish(4001, 'job', { ttlMs: 1 });
+  await until(async () => (await dryRun()).redriven === 1, 'the job has expired');
+  assert.match(String((await dryRun()).warnings), /which has no TTL/);
+  await consume();
+  assert.equal((await dryRun()).warnings, undefined);
 });
 
 test('a redrive warns that it edits x-death, and keeps the header on request', async (context) => {
