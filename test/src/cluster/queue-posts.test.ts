@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { connect as connectPublisher } from '@trunkline/publisher';
+import { connect } from '@trunkline/subscriber';
 import { queue, ReplicatedCluster } from '../replication/replicated-cluster.js';
+import { quiet } from '../support/in-process-daemon.js';
 import { RawHttp, requestText } from '../support/raw-http.js';
 import { requires } from '../support/requirements.js';
 import { assertPostsOutlast, postToQueue } from './queue-posts.js';
@@ -42,4 +45,25 @@ test('a post to an AMQP name never follows the code to another queue', requires(
   slow.socket.write('2');
   assert.deepEqual(await slow.statuses(), [503]);
   assert.equal((await channel.checkQueue('refunds')).messageCount, 0);
+});
+
+test('the home warns of forwarded posts and SDK publishes beyond reject-publish', requires('nats-server'), async () => {
+  const listeners = { http: '127.0.0.1:0', amqp: { address: '127.0.0.1:0' } };
+  await using system = await ReplicatedCluster.create({ ...listeners, services: [], cluster: { home: 'a' } });
+  const [home, other] = await Promise.all([system.start('a'), system.start('b')]);
+  const { channel } = await system.amqp('a');
+  for (const name of ['posted', 'published'])
+    await channel.assertQueue(name, { maxLength: 1, arguments: { 'x-overflow': 'reject-publish' } });
+  assert.equal((await postToQueue(system.http('b'), '1m', 2, 'posted')).status, 201);
+  await using client = await connect(home.address, quiet);
+  const { code } = (await client.queues.list()).find(({ name }) => name === 'published')!;
+  await using publisher = await connectPublisher(other.address, quiet);
+  await publisher.publishMany(code, [{ body: 1 }, { body: 2 }]);
+  const warning =
+    'the queue exceeds its x-max-length of 1, because reject-publish does not refuse HTTP posts and SDK publishes: publish over AMQP, or define the queue in the configuration with maxMessages or maxBytes';
+  await home.logged(warning, 2);
+  assert.deepEqual(
+    home.logs(warning).map(({ queue, messages }) => `${queue} ${messages}`),
+    ['posted 2', 'published 2'],
+  );
 });

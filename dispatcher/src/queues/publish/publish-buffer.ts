@@ -57,6 +57,7 @@ export class PublishBuffer {
   private readonly waiting = new Fifo<{ readonly taken: number; readonly done: () => void }>();
   /** The calls that wait, in order, until a measurement shows whether the queue is full. */
   private undecided: (() => void)[] | undefined = undefined;
+  private hasUnchecked = false;
 
   constructor(private readonly queue: Queue) {}
 
@@ -117,6 +118,7 @@ export class PublishBuffer {
    * Publishes consecutive messages without deduplication. `confirm` receives numbers starting at `number`. The caller
    * must not modify the buffer afterwards.
    * @param shared Lets an in-memory queue reference the messages instead of copying them.
+   * @param isChecked Whether the caller has applied its own length limit. See `takeUnchecked`.
    */
   append(
     buffer: Uint8Array,
@@ -126,9 +128,17 @@ export class PublishBuffer {
     number: number,
     confirm: Confirm,
     shared?: SharedMessages,
+    isChecked = false,
   ): void {
     const isWhole = shared?.length === end - start;
-    this.accept(undefined, buffer, start, end, count, number, confirm, isWhole ? shared : undefined);
+    this.accept(undefined, buffer, start, end, count, number, confirm, isWhole ? shared : undefined, isChecked);
+  }
+
+  /** Returns whether messages without `isChecked` have been stored since the last call. */
+  takeUnchecked(): boolean {
+    const { hasUnchecked } = this;
+    this.hasUnchecked = false;
+    return hasUnchecked;
   }
 
   /** Number of accepted messages that have not been stored yet. */
@@ -168,14 +178,15 @@ export class PublishBuffer {
     number: number,
     confirm: Confirm,
     shared?: SharedMessages,
+    isChecked = false,
   ): void {
     const refusal = this.undecided === undefined ? this.refusal(end - start, count, confirm) : 'undecided';
     if (refusal !== undefined && refusal !== 'undecided') {
       if (count === 1) this.reject(confirm, number, refusal);
-      else this.acceptEach(publisher, buffer, start, end, number, confirm);
+      else this.acceptEach(publisher, buffer, start, end, number, confirm, isChecked);
       return;
     }
-    const run: Run = { publisher, buffer, start, end, number, count, shared, confirm, sequence: 0 };
+    const run: Run = { publisher, buffer, start, end, number, count, shared, isChecked, confirm, sequence: 0 };
     shared?.retain();
     this.queue.host.memory.publishing.add(costOf(run));
     publisher?.added(run);
@@ -193,10 +204,10 @@ export class PublishBuffer {
   private postpone(run: Run): void {
     this.undecided ??= [];
     this.undecided.push(() => {
-      const { publisher, buffer, start, end, count, number, confirm, shared } = run;
+      const { publisher, buffer, start, end, count, number, confirm, shared, isChecked } = run;
       publisher?.settled(run);
       this.queue.host.memory.publishing.add(-costOf(run));
-      this.accept(publisher, buffer, start, end, count, number, confirm, shared);
+      this.accept(publisher, buffer, start, end, count, number, confirm, shared, isChecked);
       shared?.release();
     });
   }
@@ -239,10 +250,11 @@ export class PublishBuffer {
     end: number,
     number: number,
     confirm: Confirm,
+    isChecked: boolean,
   ): void {
     let next = number;
     for (let at = start; at < end; at += readU32(buffer, at)) {
-      this.accept(publisher, buffer, at, at + readU32(buffer, at), 1, next++, confirm);
+      this.accept(publisher, buffer, at, at + readU32(buffer, at), 1, next++, confirm, undefined, isChecked);
     }
   }
 
@@ -378,6 +390,7 @@ export class PublishBuffer {
   stored(runs: readonly Run[]): void {
     for (const run of runs) {
       this.committingBytes -= run.end - run.start;
+      if (!run.isChecked) this.hasUnchecked = true;
       run.publisher?.settled(run);
       this.notify(run, stored, undefined);
     }

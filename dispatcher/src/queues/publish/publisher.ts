@@ -46,6 +46,8 @@ export interface Run {
   readonly count: number;
   /** Set if several queues reference these messages instead of copying them. */
   readonly shared?: SharedMessages | undefined;
+  /** See `PublishBuffer.append`. */
+  readonly isChecked?: boolean;
   confirm: Confirm;
   /** Sequence number of the first message, or 0 until one is assigned. */
   sequence: number;

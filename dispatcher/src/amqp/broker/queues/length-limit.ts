@@ -11,6 +11,8 @@ const FULL: PublishRefusal = Object.freeze({
   message: 'the queue has reached its length limit',
   retryable: true,
 });
+/** Minimum time between two warnings that a queue exceeds its limit, in ms. */
+const WARNING_INTERVAL = 60_000;
 const IGNORE_CONFIRM: Confirm = { stored() {}, refused() {} };
 
 /**
@@ -20,6 +22,7 @@ const IGNORE_CONFIRM: Confirm = { stored() {}, refused() {} };
 export class LengthLimit {
   readonly dropsOldest: boolean;
   private enforcing = false;
+  private warnedAt = Number.NEGATIVE_INFINITY;
   private readonly sizes = new BufferedSizes();
 
   constructor(private readonly queue: AmqpQueue) {
@@ -47,6 +50,30 @@ export class LengthLimit {
       while (level.readyCount > 0 && isOver()) level.drop(1, 'maxlen');
     }
     this.enforcing = false;
+  }
+
+  /** Called after messages that bypassed `publish`, such as HTTP posts, have been stored and offered to the consumers. */
+  warnIfExceeded(): void {
+    const { name, host, args, messageCount } = this.queue;
+    const { log, queues } = host.context;
+    const now = queues.clock.now();
+    const limit = now - this.warnedAt < WARNING_INTERVAL ? undefined : this.exceededLimit(messageCount);
+    if (limit === undefined) return;
+    this.warnedAt = now;
+    log.warn(
+      { queue: name, vhost: host.name, messages: messageCount },
+      `the queue exceeds its ${limit}, because ${args.overflow} does not refuse HTTP posts and SDK publishes: publish over AMQP, or define the queue in the configuration with maxMessages or maxBytes`,
+    );
+  }
+
+  /** Describes the limit that the ready messages exceed, unless the consumers have room for the excess. */
+  private exceededLimit(ready: number): string | undefined {
+    const { levels, args } = this.queue;
+    const { maxLength = Number.POSITIVE_INFINITY, maxLengthBytes } = args;
+    if (ready > maxLength && ready - this.outflow() > maxLength) return `x-max-length of ${maxLength}`;
+    if (maxLengthBytes === undefined) return undefined;
+    const bytes = levels.reduce((sum, { measuredBytes }) => sum + measuredBytes, 0);
+    return bytes > maxLengthBytes && this.outflow() === 0 ? `x-max-length-bytes of ${maxLengthBytes}` : undefined;
   }
 
   /** Total body size of the ready messages, in bytes. */

@@ -31,6 +31,8 @@ export class PriorityLevel {
   /** Applies the queue's new arguments after a policy change. */
   applyArguments(): void {
     this.applyToQueue();
+    // Earlier messages did not bypass the new limit.
+    this.queue.publishBuffer.takeUnchecked();
     this.group = this.queue.groupSet.ensure(AMQP_GROUP, new LevelRules(this.owner, this));
   }
 
@@ -122,7 +124,7 @@ export class PriorityLevel {
 
   publish(messages: PublishedMessages, confirm: Confirm): void {
     const { buffer, start, end, count, number, shared } = messages;
-    this.queue.publishBuffer.append(buffer, start, end, count, number, confirm, shared);
+    this.queue.publishBuffer.append(buffer, start, end, count, number, confirm, shared, true);
   }
 }
 
@@ -170,6 +172,7 @@ class LevelRules implements GroupRules {
   checked(): void {
     const { limit } = this.owner;
     if (limit?.dropsOldest) limit.enforce();
+    else if (limit !== undefined && this.level.queue.publishBuffer.takeUnchecked()) limit.warnIfExceeded();
   }
 }
 
