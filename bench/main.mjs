@@ -50,7 +50,16 @@ const loaders = {
   replicated: loadSystem,
 };
 /** Systems that show a limit or a variant of Trunkline, and are not products that one would choose instead. */
-const BASELINES = ['limit', 'views', 'handler', 'trunkline-ws', 'whole', 'redis-raw', 'jetstream-raw'];
+const BASELINES = [
+  'limit',
+  'views',
+  'handler',
+  'trunkline-ws',
+  'trunkline-ordered',
+  'whole',
+  'redis-raw',
+  'jetstream-raw',
+];
 const ownClients = JSON.parse(readFileSync(new URL('package.json', import.meta.url), 'utf8')).dependencies;
 
 async function loadScenarios() {

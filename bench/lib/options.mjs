@@ -19,7 +19,7 @@ Options:
                   live streams: nats, nats-c, redis, mosquitto, rabbitmq, nchan, nginx, limit, views, handler, trunkline-ws, nats-ws
                   queues: redis-stream, rabbitmq-quorum, rabbitmq-classic, jetstream, redis-raw, jetstream-raw
                   amqp: rabbitmq
-                  bad-day: bullmq, rabbitmq-quorum, rabbitmq-classic
+                  bad-day: trunkline-ordered, bullmq, rabbitmq-quorum, rabbitmq-classic
                   replicated: nats, rabbitmq
   --against DIR Compare with the built checkout in DIR instead of the peers, in alternating short windows
   --json FILE   Write the machine, the versions and every round to FILE

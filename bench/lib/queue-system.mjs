@@ -7,6 +7,7 @@
  *   queueType              The `x-queue-type` of an AMQP broker's queues.
  *   version()              Returns the server version. Throws NotInstalledError if the server is not installed.
  *   start()                Starts the server with its data in `scratch()` and returns { url, pid, stop() }.
+ *   startWithBacklogs(count, retry)  Replaces `start` in `bad-tenant` if the server must know its queues in advance.
  *   connect(url)           Runs in a client process and returns a client:
  *     create(queue, groups)  Creates an empty durable queue. Each consumer group receives all messages.
  *     remove(queue, groups)  Deletes the queue.
@@ -17,7 +18,7 @@
  *                                       function that adds a job. Only `queue-jobs` calls it, and no other method.
  *     backlog(queue, retry)  Creates a queue for the `bad-day` jobs. `retry` is undefined or { attempts, delayMs, jitter }:
  *                            the delay doubles after each attempt, and is lengthened by up to the share `jitter`.
- *       add(jobs)                  Adds a batch of { data, delayMs }.
+ *       add(jobs)                  Adds a batch of { data, delayMs, key }. A system without keys ignores `key`.
  *       work(concurrency, handle)  Starts a worker that awaits `handle(data)`, and returns a function that stops it.
  *       counts()                   Returns the server's numbers of jobs as { unfinished, failed }.
  */
@@ -32,7 +33,10 @@ export const queueSystemNames = [
   'bullmq',
 ];
 
-export const badDaySystemNames = ['trunkline', 'bullmq', 'rabbitmq-quorum', 'rabbitmq-classic'];
+export const badDaySystemNames = ['trunkline', 'trunkline-ordered', 'bullmq', 'rabbitmq-quorum', 'rabbitmq-classic'];
+
+/** Number of handlers of the worker in the `bad-day` rows. */
+export const JOB_CONCURRENCY = 50;
 
 /** Maximum number of unacknowledged messages per consumer, for systems that have such a setting. */
 export const WINDOW = 4096;

@@ -5,7 +5,7 @@ const LEVEL = 0.03;
 
 /**
  * Computes the medians and ratios of a result row, and lists the peers that are ahead. For a rate, `cpuUs` has each
- * system's CPU time per message, from the field of the results that `row.cpu` names (default: `cpuUs`).
+ * system's CPU time per message, from the field of the results that `row.cpu` names (default: `cpuUs`; `none` omits it).
  * @param isPeer Whether a name in the results is another product or build, as opposed to a baseline.
  */
 export function evaluate(row, isPeer) {

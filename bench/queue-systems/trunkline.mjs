@@ -87,15 +87,27 @@ function retryOptions({ attempts, delayMs, jitter }) {
   return { maxDeliveries: attempts, retry: { immediateRetries: 0, initialDelay: `${delayMs}ms`, factor: 2, jitter } };
 }
 
+/** Returns the codes and options of a backlog's dead letter queue and job queue. */
+export function backlogQueues(queue, retry) {
+  const deadLetter = FIRST_DEAD_LETTER_QUEUE + queue;
+  return [
+    { code: deadLetter, storage: 'disk' },
+    { code: FIRST_QUEUE + queue, storage: 'disk', deadLetter, ...(retry && retryOptions(retry)) },
+  ];
+}
+
 async function createBacklog(publisher, client, queue, retry) {
-  const [code, deadLetter] = [FIRST_QUEUE + queue, FIRST_DEAD_LETTER_QUEUE + queue];
-  await client.queues.declare(deadLetter, { storage: 'disk' });
-  await client.queues.declare(code, { storage: 'disk', deadLetter, ...(retry && retryOptions(retry)) });
+  for (const { code, ...options } of backlogQueues(queue, retry)) await client.queues.declare(code, options);
+  return backlogOf(publisher, client, queue);
+}
+
+export function backlogOf(publisher, client, queue) {
+  const [, { code, deadLetter }] = backlogQueues(queue);
   return {
     add: (batch) =>
       publisher.publishMany(
         code,
-        batch.map(({ data, delayMs }) => ({ body: data, delayMs })),
+        batch.map(({ data, delayMs, key }) => ({ body: data, delayMs, key })),
       ),
     async work(concurrency, handle) {
       const consumer = client.consume(code, { group: 'workers', concurrency }, (message) => handle(message.json()));

@@ -1,10 +1,9 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { withDeadline } from '../lib/deadline.mjs';
 import { DeliveryTally } from '../lib/delivery-tally.mjs';
-import { loadQueueSystem } from '../lib/queue-system.mjs';
+import { JOB_CONCURRENCY, loadQueueSystem } from '../lib/queue-system.mjs';
 
 const BATCH_SIZE = 1000;
-const CONCURRENCY = 50;
 const FAILS_EVERY = 20;
 const POLL_MS = 50;
 
@@ -65,7 +64,7 @@ async function run(load, { fails, nextDelay }) {
   };
   const work = async () => {
     await fill(load, nextDelay);
-    const stop = await backlog.work(CONCURRENCY, handle);
+    const stop = await backlog.work(JOB_CONCURRENCY, handle);
     await tally.ended;
     do {
       await pause(POLL_MS);

@@ -1,4 +1,4 @@
-// Queues with a backlog of 30 MB, several times Trunkline's cache, whose messages fail, wait, expire or are dropped.
+// Queues whose messages fail, wait, expire or are dropped.
 import { loadAmqpSystem } from '../lib/amqp-system.mjs';
 import { withDeadline } from '../lib/deadline.mjs';
 import { treeCpuSeconds } from '../lib/machine.mjs';
@@ -17,6 +17,14 @@ const AMQP = {
 };
 
 const retryAfter = (delayMs) => ({ attempts: 4, delayMs, jitter: 0.25 });
+const FULL_RETRY = retryAfter(1500);
+
+const CPU_ROWS = [{ suffix: '', label: 'server CPU time', unit: 'µs', value: 'cpuUs', better: 'less' }];
+const TENANT_ROWS = [
+  { suffix: '-rate', label: 'healthy jobs', unit: 'jobs/s', value: 'healthyRate', better: 'more', cpu: 'none' },
+  { suffix: '-p50', label: 'their median delay', unit: 'ms', value: 'p50', better: 'less' },
+  { suffix: '-p99', label: 'their p99 delay', unit: 'ms', value: 'p99', better: 'less' },
+];
 
 /** `prepare` and `measured` are functions of the role. Each receives one of the `loads`. */
 export const workloads = [
@@ -27,7 +35,7 @@ export const workloads = [
     prepare: 'createQueue',
     measured: 'failing',
     loads: {
-      full: { count: 60_000, size: 500, retry: retryAfter(1500) },
+      full: { count: 60_000, size: 500, retry: FULL_RETRY },
       quick: { count: 15_000, size: 2000, retry: retryAfter(400) },
       warm: { count: 5000, size: 500, retry: retryAfter(50) },
       smoke: { count: 100, size: 500, retry: retryAfter(10) },
@@ -44,6 +52,23 @@ export const workloads = [
       quick: { count: 15_000, size: 2000, delayMs: 2000 },
       warm: { count: 5000, size: 500, delayMs: 400 },
       smoke: { count: 100, size: 500, delayMs: 20 },
+    },
+  },
+  {
+    name: 'bad-tenant',
+    title: 'one tenant fails slowly',
+    systems: ['trunkline', 'trunkline-ordered', 'bullmq'],
+    role: 'tenant-jobs',
+    // One queue is for the warm-up, and one for the measurement.
+    start: (system) => system.startWithBacklogs?.(2, FULL_RETRY) ?? system.start(),
+    prepare: 'createQueue',
+    measured: 'besideFailingTenant',
+    rows: TENANT_ROWS,
+    loads: {
+      full: { count: 3000, rate: 200, failing: 1000, failMs: 250, retry: FULL_RETRY },
+      quick: { count: 2000, rate: 200, failing: 1000, failMs: 250, retry: FULL_RETRY },
+      warm: { count: 1000, rate: 1000, failing: 200, failMs: 10, retry: FULL_RETRY },
+      smoke: { count: 20, rate: 200, failing: 5, failMs: 10, retry: FULL_RETRY },
     },
   },
   {
@@ -100,11 +125,10 @@ export async function openWorkload({ name, role, start, prepare, measured }, sys
 }
 
 function scenario(workload) {
-  const { name, systems, loads } = workload;
-  const title = `${workload.title}, server CPU time`;
+  const { name, title, systems, loads, rows = CPU_ROWS } = workload;
   return {
     name,
-    title,
+    title: `${title}, ${rows[0].label}`,
     group: 'bad-day',
     systems,
     quick: systems,
@@ -115,7 +139,12 @@ function scenario(workload) {
           return setup.measure(bench.quick ? loads.quick : loads.full);
         },
       });
-      return [{ name, title, unit: 'µs', value: 'cpuUs', better: 'less', results }];
+      return rows.map(({ suffix, label, ...row }) => ({
+        name: name + suffix,
+        title: `${title}, ${label}`,
+        ...row,
+        results,
+      }));
     },
   };
 }

@@ -31,6 +31,7 @@ export const adapters: Record<string, RequirementName[]> = {
   'amqp trunkline': [],
   'amqp rabbitmq': ['rabbitmq-server'],
   'bad-day trunkline': [],
+  'bad-day trunkline-ordered': [],
   'bad-day bullmq': ['redis-server', 'bench-clients'],
   'bad-day rabbitmq-quorum': ['rabbitmq-server'],
   'bad-day rabbitmq-classic': ['rabbitmq-server'],
