@@ -229,7 +229,7 @@ export class KeyOrder {
     if (!isNamed || now < this.warnedAt + WARNING_INTERVAL) return;
     this.warnedAt = now;
     const fields = { group: name, held: states.heldCount, keys: this.keys.size };
-    const remedy = 'run "trunkline queues" to find the blocked key, and repair its jobs or purge them with a filter';
+    const remedy = 'see the held and delayed messages in "trunkline queues", and repair or purge their jobs';
     queue.host.warn(
       queue,
       fields,
