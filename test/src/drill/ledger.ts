@@ -47,6 +47,10 @@ export type Fact = { readonly workload: string; readonly id: string } & (
   // An attempt of a command has started a handler, or has failed with a retryable error.
   | { readonly type: 'executed' }
   | { readonly type: 'declined'; readonly error: string }
+  // A job of an ordered queue is published or started. `n` rises with each job of its key.
+  | { readonly type: 'enqueued' | 'running'; readonly key: string; readonly n: number }
+  // The dispatcher has accepted the outcome of a run that ended at `endedAt`, so the run had kept its timeout and session.
+  | { readonly type: 'settled'; readonly key: string; readonly n: number; readonly endedAt: number }
   | { readonly type: 'sampled'; readonly time: number; readonly freshMs: number }
   | { readonly type: 'confirmed'; readonly dueMs: number }
   | { readonly type: 'subscribed'; readonly request: string }

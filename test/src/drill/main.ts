@@ -9,7 +9,7 @@ import { repository } from '../support/command.js';
 import { requires } from '../support/requirements.js';
 import { DEPLOYMENTS } from './deployments.js';
 import { Drill } from './drill.js';
-import { commandTotals, figures, verdict } from './report.js';
+import { commandTotals, figures, orderTotals, verdict } from './report.js';
 import { PLATFORM_REQUIREMENTS, REQUIREMENTS, System } from './system.js';
 
 const { values } = parseArgs({
@@ -39,7 +39,8 @@ async function runOne(name: string): Promise<boolean> {
   const violations = await new Drill(system, name, Number(values.seed)).run(new RegExp(values.event));
   const { allowed, broken } = verdict(system.ledger, name, violations);
   const result = `${name}, seed ${values.seed}: ${broken.length === 0 ? 'all promises held' : 'FAILED'}`;
-  console.log(['', figures(system.ledger), ...commandTotals(system.ledger), ...allowed, ...broken, result].join('\n'));
+  const totals = [...commandTotals(system.ledger), ...orderTotals(system.ledger)];
+  console.log(['', figures(system.ledger), ...totals, ...allowed, ...broken, result].join('\n'));
   return broken.length === 0;
 }
 

@@ -40,6 +40,29 @@ test('a command must not start before or after a retryable error, but may with a
   assert.equal(kinds(review, [2, 'executed'], unknown), 'failed');
 });
 
+const job = (n: number, key = 'a') => ({ id: `${key}${n}`, key, n });
+const twoJobs: Step[] = [crash, [1, 'enqueued', job(1)], [1, 'confirmed', job(1)], [1, 'enqueued', job(2)]];
+const firstRun: Step[] = [
+  [2, 'running', job(1)],
+  [3, 'processed', job(1)],
+];
+
+test('a job must not start before the confirmed jobs of its key have succeeded', () => {
+  assert.equal(kinds(review, ...twoJobs, ...firstRun, [3, 'running', job(2)]), '');
+  assert.equal(kinds(review, ...twoJobs, ...firstRun, [2, 'running', job(2)]), 'premature');
+  assert.equal(kinds(review, ...twoJobs, ...firstRun, [2, 'running', job(2, 'b')]), '');
+  assert.equal(kinds(review, ...twoJobs, [2, 'running', job(2)]), 'lost,premature');
+  assert.equal(kinds(review, [1, 'enqueued', job(1)], [2, 'running', job(2)]), '');
+});
+
+test('only a run that has lost its message may end after the start of a later job of its key', () => {
+  const steps: Step[] = [...twoJobs, ...firstRun, [4, 'running', job(2)]];
+  const settled = (endedAt: number): Step => [7, 'settled', { ...job(1), endedAt }];
+  assert.equal(kinds(review, ...steps, settled(3000)), '');
+  assert.equal(kinds(review, ...steps, [5, 'running', job(1)]), '');
+  assert.equal(kinds(review, ...steps, [5, 'running', job(1)], settled(6000)), 'overtaken');
+});
+
 test('a gap excuses only the next missing numbers', () => {
   const start: Step[] = [[0, 'opened'], message(1, 7)];
   assert.equal(kinds(review, ...start, message(2, 9)), 'skipped');

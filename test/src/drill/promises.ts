@@ -1,4 +1,4 @@
-// The seven promises, as functions of the ledger.
+// The eight promises, as functions of the ledger.
 import { append, type Entry, type EntryOf, type Ledger, type Problem } from './ledger.js';
 
 /** The ways to break each promise. */
@@ -17,6 +17,8 @@ export const PROMISES = {
   lingering: '6. The problem list is true',
   restarted: '7. A command starts at most once',
   misreported: '7. A command starts at most once',
+  premature: '8. The jobs of a key run in order',
+  overtaken: '8. The jobs of a key run in order',
 } as const;
 
 export interface Violation {
@@ -200,6 +202,38 @@ function misreported(ledger: Ledger): Violation[] {
   });
 }
 
+function byKey<Each extends Entry & { readonly key: string }>(entries: readonly Each[]): Map<string, Each[]> {
+  const lists = new Map<string, Each[]>();
+  for (const entry of entries) append(lists, entry.key, entry);
+  return lists;
+}
+
+/** Returns the jobs that started before an earlier, confirmed job of their key had succeeded. */
+function* premature(ledger: Ledger): Iterable<Violation> {
+  const confirmed = byKey(ledger.all('enqueued').filter((job) => ledger.last('confirmed', job) !== undefined));
+  const doneAt = (job: Entry) =>
+    Math.min(...ledger.history(job).flatMap(({ type, at }) => (type === 'processed' ? at : [])));
+  for (const run of ledger.all('running')) {
+    const previous = confirmed.get(run.key)?.findLast(({ n }) => n < run.n);
+    if (previous !== undefined && doneAt(previous) > run.at)
+      yield violation(
+        'premature',
+        run,
+        `started as job ${run.n} of ${run.key}, before job ${previous.n} had succeeded`,
+      );
+  }
+}
+
+/** Returns the runs that kept their timeout and session, and ended after a later job of their key had started. */
+function* overtaken(ledger: Ledger): Iterable<Violation> {
+  const starts = byKey(ledger.all('running'));
+  for (const run of ledger.all('settled')) {
+    const later = starts.get(run.key)?.find(({ n, at }) => n > run.n && at < run.endedAt);
+    if (later !== undefined)
+      yield violation('overtaken', run, `ran as job ${run.n} of ${run.key}, after job ${later.n} had started`);
+  }
+}
+
 function overspent(ledger: Ledger): Violation[] {
   return ledger.all('spent').flatMap((entry) => {
     const recent = ledger.history(entry).filter(({ at }) => at <= entry.at && at > entry.at - entry.periodMs);
@@ -312,6 +346,8 @@ export function review(ledger: Ledger): Violation[] {
     ...unlisted(ledger),
     ...restarted(ledger),
     ...misreported(ledger),
+    ...premature(ledger),
+    ...overtaken(ledger),
   ];
 }
 

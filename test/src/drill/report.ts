@@ -74,6 +74,16 @@ export function commandTotals(ledger: Ledger): string[] {
     .map((name) => `${name}: ${totalsOf(name).join(', ')}`);
 }
 
+/** Returns one line for each workload of the ordered queue. */
+export function orderTotals(ledger: Ledger): string[] {
+  const count = (type: Entry['type'], name: string) =>
+    ledger.all(type).filter(({ workload }) => workload === name).length;
+  return [...new Set(ledger.all('enqueued').map(({ workload }) => workload))].map(
+    (name) =>
+      `${name}: ${count('confirmed', name)} jobs, ${count('running', name)} runs, ${count('settled', name)} accepted outcomes`,
+  );
+}
+
 /** Returns one line for each event, workload and kind of violation. */
 export function verdict(ledger: Ledger, deployment: string, violations: readonly Violation[]) {
   const groups = new Map<string, Violation[]>();

@@ -1,9 +1,11 @@
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Provider } from '@trunkline/publisher';
 import type { Client } from '@trunkline/subscriber';
 import { signWithSecret } from '../../support/shared-secret.js';
+import { untilTick } from './record.js';
 import { type Area, BASE_PATH, PORTS, type Settings } from './settings.js';
 
 /** A user with a connection and params. Residents share their params and stay, and visitors have new ones. */
@@ -47,6 +49,12 @@ export class App {
     const load = createRequire(join(settings.checkout, 'package.json'));
     this.publisherSdk = load('trunkline/publisher');
     this.subscriberSdk = load('trunkline/subscriber');
+  }
+
+  /** Begins a workload that needs a feature which the old release lacks. */
+  async afterUpgrade(begin: () => Promise<void>): Promise<void> {
+    while (!existsSync(this.settings.upgradedFile)) await sleep(untilTick());
+    await begin();
   }
 
   /** Returns the dispatchers, starting with another one at each call for the same purpose. */

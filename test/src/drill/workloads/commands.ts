@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { TrunklineError } from '@trunkline/subscriber';
 import type { App, Workload } from '../app/app.js';
 import { call } from '../app/http.js';
-import { newId, record, repeat, untilTick } from '../app/record.js';
+import { newId, record, repeat } from '../app/record.js';
 
 const CODE = 1090;
 /** On a busy machine, a restart can outlast the default timeout. */
@@ -21,12 +20,6 @@ interface Order {
 
 let orders = 0;
 const orderOf = (workload: string, id: string): Order => ({ workload, id, ms: (++orders * 370) % 2001 });
-
-/** The old release has no commands, so the application begins to use them after the upgrade. */
-async function afterUpgrade(app: App, begin: () => Promise<void>): Promise<void> {
-  while (!existsSync(app.settings.upgradedFile)) await sleep(untilTick());
-  await begin();
-}
 
 async function sendWithSdk(app: App, scheme: 'tcp' | 'ws'): Promise<void> {
   const workload = `streams/${scheme}-command`;
@@ -66,7 +59,7 @@ export const commands: Workload = {
     isUpgraded ? [{ code: CODE, name: 'orders', serves: 'commands', deadline: '15s' }] : [],
 
   provider: (shared, app) =>
-    afterUpgrade(app, async () => {
+    app.afterUpgrade(async () => {
       // Commands are not forwarded, and the shared provider knows neither the spare node nor a second central dispatcher.
       const { isCluster, dispatchers, spare } = app.settings;
       const reachesAll = spare === undefined && (isCluster || dispatchers.length === 1);
@@ -80,7 +73,7 @@ export const commands: Workload = {
     }),
 
   clients(_user, app) {
-    void afterUpgrade(app, async () => {
+    void app.afterUpgrade(async () => {
       for (const scheme of ['tcp', 'ws'] as const) await sendWithSdk(app, scheme);
       sendWithHttp(app);
     });

@@ -6,6 +6,7 @@ import { commands } from './commands.js';
 import { daily } from './daily.js';
 import { delayed } from './delayed.js';
 import { jobs } from './jobs.js';
+import { ordered } from './ordered.js';
 import { plant } from './plant.js';
 import { push } from './push.js';
 import { quotes } from './quotes.js';
@@ -13,6 +14,7 @@ import { recording } from './recording.js';
 import { sources } from './sources.js';
 import { standby } from './standby.js';
 import { table } from './table.js';
+import { tenants } from './tenants.js';
 import { ticks } from './ticks.js';
 import { trades } from './trades.js';
 
@@ -34,4 +36,6 @@ export const WORKLOADS = [
   quotes,
   charges,
   commands,
+  ordered,
+  tenants,
 ];
