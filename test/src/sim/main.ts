@@ -9,6 +9,7 @@ const USAGE = `usage: npm run sim -- --seeds N [--from S]   run N seeds, startin
 With --streams, each form checks the stream guarantees against their reference model.
 Its seeds from 100001 on have deltas and slow links, and those from 400001 on have events and frozen feeds.
 With --commands, each form checks that commands start at most once.
+With --ordering, each form checks the order per key and the rate limit of queues.
 With --source KIND, each form checks the contract of sources. KIND is one of:
   ${kinds.join(' ')}`;
 
@@ -28,6 +29,7 @@ function readOptions() {
         canaries: { type: 'boolean' },
         streams: { type: 'boolean' },
         commands: { type: 'boolean' },
+        ordering: { type: 'boolean' },
         source: { type: 'string' },
         help: { type: 'boolean' },
       },
@@ -57,6 +59,11 @@ async function chooseSimulation(): Promise<Simulator> {
     const { simulateCommands } = await import('./commands/simulation.js');
     const { commandCanaries } = await import('./commands/canaries.js');
     return { simulate: simulateCommands, command: `${command} --commands`, selected: commandCanaries };
+  }
+  if (values.ordering) {
+    const { simulateOrdering } = await import('./ordering/simulation.js');
+    const { orderCanaries } = await import('./ordering/canaries.js');
+    return { simulate: simulateOrdering, command: `${command} --ordering`, selected: orderCanaries };
   }
   if (values.source === undefined) return { simulate: (await import('./simulation.js')).simulate, command };
   const kind = kinds.find((each) => each === values.source) ?? refuse(`${values.source} is not a kind of source`);

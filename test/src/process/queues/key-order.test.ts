@@ -1,0 +1,6 @@
+import { test } from 'node:test';
+import { killDuringOrderedJobs } from './key-order.js';
+
+test('the jobs of each key run in order through 2 kills of a worker and 2 of the dispatcher', async (t) => {
+  t.diagnostic(await killDuringOrderedJobs(2));
+});
