@@ -1,14 +1,18 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Workload } from '../app/app.js';
-import { produce } from '../app/record.js';
+import { attempt, newId, produce } from '../app/record.js';
 import { finish, type Job } from './jobs.js';
 
 const CODE = 4011;
-/** Each job of the broken tenant fails for this long, so its due retries always outnumber the handlers. */
-const OUTAGE_MS = 25_000;
+/**
+ * The broken tenant's batches overlap, so its due retries always outnumber the handlers. They are rare, because a success
+ * lets new jobs pass even on 1.4.0.
+ */
+const BATCH = { jobs: 10, everyMs: 120_000, failsForMs: 150_000 };
 const FAILURE_MS = 300;
 
-interface Webhook extends Job {
+/** A job of the broken tenant, which the ledger does not follow because it outlasts the drill. */
+interface Webhook {
   readonly failsUntil: number;
 }
 
@@ -20,18 +24,24 @@ export const tenants: Workload = {
   clients(_user, app) {
     void app.afterUpgrade(async () => {
       const publisher = await app.publisher();
-      const publish = (workload: string, ms: number) =>
-        produce(workload, (id) => publisher.publish(CODE, { workload, id, failsUntil: Date.now() + ms }), ms);
-      publish('queues/healthy-tenant', 0);
-      publish('queues/broken-tenant', OUTAGE_MS);
+      const publishBatch = () => {
+        const body: Webhook = { failsUntil: Date.now() + BATCH.failsForMs };
+        const batch = Array.from({ length: BATCH.jobs }, () => ({ body }));
+        return attempt('queues/broken-tenant', newId(), () => publisher.publishMany(CODE, batch));
+      };
+      setInterval(publishBatch, BATCH.everyMs);
+      await publishBatch();
+      const workload = 'queues/healthy-tenant';
+      produce(workload, (id) => publisher.publish(CODE, { workload, id }));
     });
   },
 
   async worker(app) {
     const client = await app.client();
     const consumer = client.consume(CODE, { group: 'workers', concurrency: 2, window: 2 }, async (message) => {
-      const job = message.json() as Webhook;
-      if (Date.now() >= job.failsUntil) return finish(job);
+      const job = message.json() as Job | Webhook;
+      if ('id' in job) return finish(job);
+      if (Date.now() >= job.failsUntil) return;
       await sleep(FAILURE_MS);
       throw new Error('the endpoint has timed out');
     });
