@@ -88,7 +88,7 @@ const healthMetrics: readonly (readonly [name: string, help: string, measure: (h
   [
     'trunkline_queue_fill_ratio',
     'Used fraction of the size limit to which the queue is closest. Processed messages that are only retained do not count.',
-    ({ fill }) => fill,
+    ({ fill, keyFill }) => Math.max(fill, keyFill),
   ],
   [
     'trunkline_queue_stalled_seconds',

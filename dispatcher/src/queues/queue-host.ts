@@ -44,6 +44,8 @@ export interface QueueHost {
   /** See `Committer.paced`. */
   paced(change: () => void): void;
   groupChanged(group: Group, urgent: boolean): void;
+  /** Schedules a write of a group that has only skipped messages. See `SkippedPositions`. */
+  groupSkipped(group: Group): void;
   publisherChanged(queue: Queue, publisher: Publisher): void;
   publisherForgotten(queue: Queue, publisher: Publisher): void;
   /** Publishes a message to the queue's configured dead letter queue. */

@@ -61,6 +61,7 @@ export class Queue {
   private lazyCompactor: Compactor | undefined = undefined;
   private lazyMeter: SizeMeter | undefined = undefined;
   private ids: MessageIds | undefined = undefined;
+  /** Created when a group first skips a message. */
   private unwanted: UnwantedMessages | undefined = undefined;
   private storedFloor = 0;
   private lastStored = 0;
@@ -403,6 +404,8 @@ export class Queue {
     if (this.removed.size > 0) this.removed.remove(1, upTo);
     this.chunks.cache.trim(upTo);
     if (this.chunkSizes.isWorthTrimming(upTo)) this.trimChunks();
+    // A restart derives the floor from the stored positions, which lag for groups that skip.
+    else if (this.unwanted !== undefined) this.changed(false);
     if (upTo < this.last) this.sizeMeter.schedule();
     else this.chunks.notedSizes?.evict();
     if (upTo < this.last && this.durable && this.bytes + this.freed >= COMPACT_HEAD_FROM) this.compactor.floorRaised();

@@ -218,6 +218,10 @@ export class Queues implements QueueHost {
     this.committer.groupChanged(group, urgent);
   }
 
+  groupSkipped(group: Group): void {
+    this.committer.skipped.add(group);
+  }
+
   publisherChanged(queue: Queue, publisher: Publisher): void {
     // Do not recreate the publisher records of a deleted queue.
     if (queue.durable && !queue.closed) this.committer.publisherChanged(queue, publisher);
@@ -648,6 +652,7 @@ export class Queues implements QueueHost {
   async close(): Promise<void> {
     this.timers.stop(this.timeTimer);
     this.storeTime();
+    this.committer.skipped.flush();
     await this.committer.settled();
     this.committer.close();
     this.backups.close();

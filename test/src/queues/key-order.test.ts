@@ -237,9 +237,11 @@ test('a group that has used up the memory for keys reports that, and continues w
   const { items } = await ask<Overview>({ show: 'overview' });
   const texts = items.map(({ text }) => text).join();
   assert.match(texts, /group g reads no new messages because .*memory\.limit.*key "a" blocked by message 1 /);
-  memory.held.add(-32 * 2 ** 20);
+  memory.held.add(-4 * 2 ** 20);
   await system.advance(1100);
   assert.equal(one.started() + other.started(), 'b1');
+  const [{ kind, text }] = (await ask<Overview>({ show: 'overview' })).items as [Overview['items'][number]];
+  assert.deepEqual([kind, /group g has used 87% of .*memory\.limit/.test(text)], ['full', true]);
 });
 
 test('jobs behind a scheduled one do not make the group stuck', async () => {

@@ -45,6 +45,26 @@ for (const [name, { options, token = '' }] of Object.entries(cases)) {
   });
 }
 
+for (const [name, options] of Object.entries({ handlers: {}, 'the rate': { rate: '10/1s' } })) {
+  test(`in an ordered queue, a key is retried although older failing keys use up ${name}`, async () => {
+    const { system, publish } = await startTenants({
+      order: 'key',
+      retry: { immediateRetries: 0, maxDelay: '200ms' },
+      ...options,
+    });
+    await publish([...repeated(20, (index) => `down${index}x1`), 'flaky1', 'flaky2']);
+    const done: string[] = [];
+    const consumer = system.client().consume(QUEUE, { group: 'g', concurrency: 2, window: 2 }, async (job) => {
+      if (job.key === 'flaky' && job.deliveries > 1) return void done.push(job.text());
+      await system.sleep(100);
+      throw new Error('500');
+    });
+    consumer.on('error', () => {});
+    await system.advance(20_000);
+    assert.deepEqual(done, ['flaky1', 'flaky2']);
+  });
+}
+
 test('only a repeated failure that is delayed yields its place, to one new job', async () => {
   const { system, publish, worker } = await startTenants({ retry: { immediateRetries: 0, maxDelay: '100ms' } });
   await publish('1 2 3');

@@ -43,6 +43,8 @@ export interface QueueHealth {
   readonly limit: QueueLimit | undefined;
   /** The used fraction of that limit. */
   readonly fill: number;
+  /** The used fraction of the limits of an ordered queue, in the group that is closest to one. */
+  readonly keyFill: number;
   readonly backlogs: readonly Backlog[];
 }
 
@@ -92,8 +94,10 @@ export async function checkQueues(
     const backlogs = [...(watches.get(queue)?.values() ?? [])]
       .flatMap((watch) => backlogOf(queue, watch, core.now()) ?? [])
       .filter(({ hasConsumer }) => hasConsumer || !deadLetters.has(entry));
+    let keyFill = 0;
+    for (const { keyOrder } of queue.groups.values()) keyFill = Math.max(keyFill, keyOrder?.usage.fill ?? 0);
     if (limit !== undefined || backlogs.length > 0)
-      found.set(entry, { limit, fill: limit === undefined ? 0 : fillOf(limit), backlogs });
+      found.set(entry, { limit, fill: limit === undefined ? 0 : fillOf(limit), keyFill, backlogs });
     return undefined;
   });
   return found;

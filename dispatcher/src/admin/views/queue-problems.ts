@@ -44,7 +44,13 @@ export async function addQueueProblems(
     const add = (problem: Omit<Trouble, 'subscribers'>) =>
       problemList.add({ ...problem, subscribers: 0, code, text: `${queueTitle(entry.declaration)}: ${problem.text}` });
     if (health.fill >= NEARLY_FULL) add({ ...fullProblem(entry, health), since: 0 });
+    for (const group of health.keyFill >= NEARLY_FULL ? entry.queue.groups.values() : []) {
+      const problem = keyLimitProblem(group, code);
+      if (problem !== undefined) add({ ...problem, since: 0, group: group.name });
+    }
     for (const backlog of health.backlogs) {
+      // That problem explains why the backlog does not move.
+      if (backlog.hasConsumer && backlog.group?.isNamed && backlog.group.keyLimit !== undefined) continue;
       const problem = backlogProblem(backlog, code);
       if (problem === undefined) {
         moving.push([entry, backlog]);
@@ -151,7 +157,6 @@ function behindProblem({ declaration }: QueueEntry, { group, messages }: Backlog
 
 function backlogProblem(backlog: Backlog, code: number): GroupProblem | undefined {
   const { group, messages, oldest, hasConsumer, stalledMs, unattendedMs } = backlog;
-  if (hasConsumer && group?.isNamed && group.keyLimit !== undefined) return keyLimitProblem(group, code);
   if (unattendedMs === 0 && stalledMs < STUCK_AFTER) return undefined;
   const command = peekCommand(code, oldest);
   if (group === undefined || !hasConsumer) {
@@ -190,14 +195,20 @@ function backlogProblem(backlog: Backlog, code: number): GroupProblem | undefine
   };
 }
 
-function keyLimitProblem({ name, keyLimit, keyOrder, waitingCount }: Group, code: number): GroupProblem {
-  const blocked = keyOrder!.longestBlocked;
+function keyLimitProblem({ name, keyLimit, keyOrder, waitingCount }: Group, code: number): GroupProblem | undefined {
+  if (keyOrder === undefined) return undefined;
+  const { usage, longestBlocked: blocked } = keyOrder;
+  if (usage.fill < NEARLY_FULL) return undefined;
+  const state =
+    keyLimit === undefined
+      ? `has used ${Math.floor(100 * usage.fill)}% of ${KEY_LIMITS[usage.limit]}`
+      : `reads no new messages because it has reached ${KEY_LIMITS[keyLimit]}`;
   const cause = blocked === undefined ? '' : `, with ${blockedKeyText({ ...blocked, key: shortName(blocked.key) })}`;
   return {
-    kind: 'stuck',
-    text: `${groupText(name)} reads no new messages because it has reached ${KEY_LIMITS[keyLimit!]}${cause}`,
+    kind: keyLimit === undefined ? 'full' : 'stuck',
+    text: `${groupText(name)} ${state}${cause}`,
     messages: waitingCount,
-    advice: `Messages of all keys wait until earlier ones are finished. Repair the jobs that fail, or remove the backlog of a key with trunkline purge ${code} --filter. A scheduled message counts as unfinished until it has run.`,
+    advice: `At the limit, new messages of all keys wait. Repair the jobs that fail, or remove the backlog of a key with trunkline purge ${code} --filter. A scheduled message counts as unfinished until it has run.`,
     command: 'trunkline queues',
   };
 }

@@ -144,8 +144,9 @@ export class DeliveryLoop {
     const max = take === undefined ? Math.min(this.allowance, this.choice.redeliveryShare(member)) : 1;
     const run = (selection ?? group.states).firstReady(max);
     if (run !== undefined) {
-      const avoidsRetry = run.count > 0 && take === undefined && this.choice.isSecondBest;
-      return avoidsRetry ? this.deliverAroundRetry(member, run) : this.redeliver(member, run);
+      if (run.count === 0 || take !== undefined) return this.redeliver(member, run);
+      if (this.choice.isSecondBest) return this.deliverAroundRetry(member, run);
+      return this.redeliver(member, (group.keyOrder && member.retryRotation.next()) ?? run);
     }
     // If no message matches this consumer's own filter, the next iteration chooses another consumer.
     return selection?.isExhausted === true || this.deliverNew(member);

@@ -468,12 +468,13 @@ export class Group implements TimerOwner {
   }
 
   /**
-   * Finishes a message that the group does not want. With a filter, that alone causes no write, because the group would
-   * skip the message again after a crash. A new filter is stored together with the position.
+   * Finishes a message that the group does not want. With a filter, the write can wait, because the group would skip the
+   * message again after a crash. A new filter is stored together with the position.
    */
   skip(bytes: Uint8Array, at: number, sequence: number, isUnread: boolean): void {
     if (this.isNamed) this.queue.noteSkipped(this, bytes, at, sequence);
     if (this.filter === undefined || !isUnread) this.changed(false);
+    else if (this.durable) this.queue.host.groupSkipped(this);
     this.finish(sequence, sequence, false);
   }
 

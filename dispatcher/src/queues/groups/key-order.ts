@@ -96,6 +96,18 @@ export class KeyOrder {
     return this.bytes >= MIN_BYTES && memory.held.bytes >= memory.share(MEMORY_SHARE) ? 'memory' : undefined;
   }
 
+  /** The limit to which a named group is closest, and the used fraction of it. */
+  get usage(): { limit: KeyLimit; fill: number } {
+    const { states, queue } = this.group;
+    const { memory } = queue.host;
+    const fills = [
+      { limit: 'held', fill: states.heldCount / MAX_HELD },
+      { limit: 'keys', fill: this.keys.size / MAX_KEYS },
+      { limit: 'memory', fill: Math.min(this.bytes / MIN_BYTES, memory.held.bytes / memory.share(MEMORY_SHARE)) },
+    ] as const;
+    return fills.reduce((one, other) => (other.fill > one.fill ? other : one));
+  }
+
   get longestBlocked(): BlockedKey | undefined {
     const { states, queue } = this.group;
     for (const { key, head, later, since } of this.blocked) {

@@ -137,6 +137,14 @@ export class MessagePage {
     return next;
   }
 
+  /** Like `firstReady`, for a message that has failed before. */
+  firstRetry(offset: number): number {
+    if (this.counts === undefined) return PAGE_MESSAGES;
+    let next = this.firstReady(offset);
+    while (next < PAGE_MESSAGES && this.counts[next] === 0) next = this.firstReady(next + 1);
+    return next;
+  }
+
   /**
    * Returns the index of the first message after `offset` that has a different state or delivery count. The search
    * stops at `end`.

@@ -410,6 +410,19 @@ export class MessageStates {
     return undefined;
   }
 
+  /** Returns the first ready message at or after `from` that has failed before. */
+  firstRetry(from: number): ReadyRun | undefined {
+    const firstPage = Math.max(this.readyFrom, pageOf(Math.max(from, this.position + 1)));
+    for (let index = firstPage; index <= this.lastPage; index++) {
+      const page = this.pages.get(index);
+      if (page === undefined || page.stateCounts[State.READY] === 0) continue;
+      const start = index * PAGE_MESSAGES;
+      const offset = page.firstRetry(Math.max(0, from - start));
+      if (offset < PAGE_MESSAGES) return this.firstReady(1, start + offset);
+    }
+    return undefined;
+  }
+
   /** Yields the sequence numbers of the messages from `from` on that are ready for redelivery, in order. */
   *ready(from = 0): Generator<number> {
     let left = this.readyCount;

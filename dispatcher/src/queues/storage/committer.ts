@@ -17,6 +17,7 @@ import type { QueueTime } from '../queue-time.js';
 import type { Range } from '../ranges.js';
 import { CommitOrder } from './commit-order.js';
 import { MemoryCommitter } from './memory-committer.js';
+import { SkippedPositions } from './skipped-positions.js';
 import type { Commit, Store } from './store.js';
 import { StoreHealth } from './store-health.js';
 
@@ -106,6 +107,7 @@ export class Committer implements Flushable {
   refusal: PublishRefusal | undefined = undefined;
   commits = 0;
   readonly health: StoreHealth;
+  readonly skipped: SkippedPositions;
   private readonly inMemory: MemoryCommitter;
   /** Durable queues with changes for the next commit. */
   private readonly queues = new CommitOrder();
@@ -147,6 +149,7 @@ export class Committer implements Flushable {
     const { clock, timers } = options;
     this.inMemory = new MemoryCommitter(clock, timers, new MemoryCommitter(clock, timers));
     this.health = new StoreHealth(options.store, clock, timers);
+    this.skipped = new SkippedPositions(clock, timers, (group) => this.groupChanged(group, false));
   }
 
   queueChanged(queue: Queue, urgent: boolean): void {
@@ -363,7 +366,10 @@ export class Committer implements Flushable {
 
   private prepareGroups(): Map<Group, GroupCommit> {
     const commits = new Map<Group, GroupCommit>();
-    for (const group of this.groups) if (!group.closed) commits.set(group, group.storage.prepareCommit());
+    for (const group of this.groups) {
+      this.skipped.delete(group);
+      if (!group.closed) commits.set(group, group.storage.prepareCommit());
+    }
     this.groups.clear();
     return commits;
   }
@@ -459,6 +465,7 @@ export class Committer implements Flushable {
     this.options.timers.stop(this.retry);
     this.options.timers.stop(this.lazyTimer);
     this.inMemory.close();
+    this.skipped.close();
     this.closed = true;
     this.blocked = true;
     for (const notify of this.done.splice(0)) notify(closedError());

@@ -11,25 +11,50 @@ function skipWarnings(world: MemoryQueueEngine): unknown[] {
   return counts;
 }
 
-test('a group that only skips is stored once in about a thousand messages', async () => {
-  const world = await MemoryQueueEngine.start();
-  const idle = world.consume('idle', 10, { filter: 'z' });
+/** Adds enough groups that skip everything to delay the write of their positions by five seconds. */
+async function addIdleGroups(world: MemoryQueueEngine): Promise<void> {
+  for (let index = 0; index < 200; index++) world.consume(`idle${index}`, 10, { filter: 'q' });
   await world.advance(100);
+}
+
+test('many groups that only skip are not written for each message, but within seconds', async () => {
+  const world = await MemoryQueueEngine.start({ retain: 3_600_000 });
+  const idle = world.consume('idle', 10, { filter: 'z' });
+  await addIdleGroups(world);
   const sizes = world.recordSizes(/^(group|page)\/.*idle$/);
+  const writes = () => sizes.filter((size) => size > 0).length;
   for (let round = 0; round < 30; round++) {
-    await world.store(...Array.from({ length: 100 }, () => 'a'));
+    await world.store('a');
     await world.advance(60);
   }
-  assert.ok(sizes.filter((size) => size > 0).length <= 3, sizes.join());
+  assert.equal(writes(), 0);
+  await world.advance(3000);
+  assert.equal(writes(), 1);
   await world.store('z');
-  assert.deepEqual(idle.take(), [{ sequence: 3001, body: 'z', count: 1, redelivered: false }]);
+  assert.deepEqual(idle.take(), [{ sequence: 31, body: 'z', count: 1, redelivered: false }]);
 });
+
+for (const groups of ['few', 'many']) {
+  test(`with ${groups} groups, finished messages do not return after a crash, to be lost to maxAge`, async () => {
+    const world = await MemoryQueueEngine.start({ maxAge: 5000 });
+    const taker = world.consume('taker', 10, { filter: 'a' });
+    world.consume('idle', 10, { filter: 'z' });
+    if (groups === 'many') await addIdleGroups(world);
+    await world.store('a', 'a');
+    void taker.ack(1, 2);
+    await world.advance(200);
+    world.date += 60_000;
+    await world.crash();
+    await world.advance(1000);
+    assert.deepEqual([world.consume('idle').lost, world.queue.counters.dropped], [[], 0]);
+  });
+}
 
 test('after a crash, the deleted messages that a group has skipped are no loss, but dropped ones are', async () => {
   const world = await MemoryQueueEngine.start({ maxMessages: 3, full: 'dropOldest' });
   const taker = world.consume('taker', 10, { filter: 'a' });
   world.consume('idle', 10, { filter: 'z' });
-  await world.advance(100);
+  await addIdleGroups(world);
   await world.store('a', 'a', 'a');
   void taker.ack(1, 3);
   await world.advance(200);
@@ -65,7 +90,7 @@ test('a message that a filtered group may have delivered is marked as redelivere
 test('a new filter does not apply to the messages that the group has skipped, even after a crash', async () => {
   const world = await MemoryQueueEngine.start({ retain: 3_600_000 });
   const first = world.consume('g', 10, { filter: 'z' });
-  await world.advance(100);
+  await addIdleGroups(world);
   await world.store('a', 'a');
   first.member.leave(false);
   world.consume('g', 10, { filter: 'a' });
