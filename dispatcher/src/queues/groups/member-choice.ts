@@ -63,7 +63,9 @@ export class MemberChoice {
       return false;
     };
     const isHealthiest = (each: Member) => !outranked.has(each);
-    const failures = group.states.firstReady(1)?.count ?? 0;
+    let failures = group.states.firstReady(1)?.count ?? 0;
+    // A role filter can put a later message first. If that consumer passed it, nobody else would be asked.
+    for (const { selection } of outranked) failures = Math.max(failures, selection?.firstReady(1)?.count ?? 0);
     let member: Member | undefined;
     if (failures > 0) {
       member = this.leastLoaded((each) => isHealthiest(each) && each.inFlight.hasFreeHandler);
