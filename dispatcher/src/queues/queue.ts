@@ -233,9 +233,10 @@ export class Queue {
   restore(state: QueueState, stored: { first: number; last: number; bytes: number } | undefined): void {
     this.lastStored = Math.max(state.last, stored?.last ?? 0);
     this.lastAssigned = this.last;
-    this.storedFloor = state.floor;
     this.lastDeleted = Math.max(state.floor, stored === undefined ? this.last : stored.first - 1);
     for (const { first, last } of state.removed) this.removed.add(first, last);
+    // The store may have freed removed messages just above the floor, which is no loss.
+    this.storedFloor = this.removed.rangeOf(state.floor + 1)?.last ?? state.floor;
     if (this.floor > 0) this.removed.remove(1, this.floor);
     if (stored === undefined) return;
     this.retention.restored();

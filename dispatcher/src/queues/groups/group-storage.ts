@@ -138,12 +138,13 @@ export class GroupStorage {
 
   /** Returns the in-flight messages that handlers have started, in sequence order. */
   private begun(): Range[] {
-    const { members } = this.group;
+    const { members, position } = this.group;
     const begun: Range[] = [];
     for (const { inFlight } of members) {
       for (const { first, last } of inFlight.begunRanges()) {
         if (begun.length === MAX_BEGUN) break;
-        begun.push({ first, last });
+        // The position can pass a deleted message that still runs, and the record has only distances from it.
+        if (last > position) begun.push({ first: Math.max(first, position + 1), last });
       }
     }
     return members.length < 2 ? begun : begun.sort((one, other) => one.first - other.first);
