@@ -187,8 +187,15 @@ export class Checker {
     return hasQueueTtl || this.disturbances.length > 0 || troubles.includes('worker stop');
   }
 
-  private messageOf(sequence: number, copy: Copy): QueuedMessage {
-    const { job, attempts, deadLetteredAt = Infinity } = copy;
+  /** Nothing is stored for a consumer without a group, so it can repeat a job that had succeeded before a reconnect. */
+  private withoutReplays(attempts: readonly Attempt[]): readonly Attempt[] {
+    const success = attempts.find(({ hasSucceeded }) => hasSucceeded)?.endedAt ?? Infinity;
+    return attempts.filter(({ startedAt }) => startedAt <= success || !this.isDisturbed(success, startedAt));
+  }
+
+  private messageOf({ name }: GroupPlan, sequence: number, copy: Copy): QueuedMessage {
+    const { job, deadLetteredAt = Infinity } = copy;
+    const attempts = name === '' ? this.withoutReplays(copy.attempts) : copy.attempts;
     const runs = attempts.map((attempt) => {
       // The answer to an outcome can wait long for the disk, so any later disturbance may be why it is missing.
       const hasCause = this.scenario.hasTimeouts || this.isDisturbed(attempt.startedAt, Infinity);
@@ -204,7 +211,7 @@ export class Checker {
   /** Checks the recorded runs. The dead letter queue must have been read since the last of them. */
   review(): void {
     for (const [group, copies] of this.copies) {
-      for (const { check, what } of findDisorder([...copies].map((entry) => this.messageOf(...entry))))
+      for (const { check, what } of findDisorder([...copies].map((entry) => this.messageOf(group, ...entry))))
         this.fail(check, `group "${group.name}": ${what}`);
       const starts = [...copies.values()].flatMap(({ attempts }) => attempts.map(({ startedAt }) => startedAt));
       this.checkRate(

@@ -56,8 +56,6 @@ export function drawScenario(dice: Dice) {
   const hasLoner = dice.chance(0.15);
   const troubles = dice.some<Trouble>(dice.chance(0.2) ? HARMLESS : TROUBLES, dice.pick([0.2, 0.4]));
   if (troubles.some(isDisturbing)) troubles.push(dice.pick(['dispatcher crash', 'crash during a commit']));
-  // After a reconnect, such a consumer can repeat a finished job that was scheduled or had timed out, after its successors.
-  const lonerReconnects = hasLoner && troubles.some(isDisturbing);
   return {
     topology,
     storage,
@@ -69,9 +67,8 @@ export function drawScenario(dice: Dice) {
     hasRoles: dice.chance(0.3),
     hasDeadLetters: dice.chance(0.6),
     hasQueueTtl: dice.chance(0.2),
-    hasScheduledJobs: !lonerReconnects,
     /** Whether some handlers outlast `ackTimeout`. */
-    hasTimeouts: dice.chance(0.4) && !lonerReconnects,
+    hasTimeouts: dice.chance(0.4),
     failureChance: dice.pick([0.05, 0.3]),
     flush: dice.pick([2, 10, 60]),
     network: { delay: dice.pick([1, 5]), jitter: dice.pick([1, 10]), redial: dice.pick([20, 200]) },
