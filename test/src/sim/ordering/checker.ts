@@ -151,11 +151,15 @@ export class Checker {
 
   // ---- Checks ----
 
-  /** Without a dead letter queue, nobody sees a job expire. */
-  private deletedAt({ job }: Copy, sequence: number): number {
+  /**
+   * Without a dead letter queue, nobody sees a job expire. A consumer without a group resumes past an expired job even if
+   * a crash has prevented its dead letter.
+   */
+  private deletedAt({ name }: GroupPlan, { job }: Copy, sequence: number): number {
     // A job that would expire before it is due is dropped at once.
     const lifetime = job.ttlMs > job.delayMs ? job.ttlMs : 0;
-    const expiresAt = job.ttlMs > 0 && !this.scenario.hasDeadLetters ? job.sentAt + lifetime : Infinity;
+    const expiresAt =
+      job.ttlMs > 0 && (!this.scenario.hasDeadLetters || name === '') ? job.sentAt + lifetime : Infinity;
     return Math.min(expiresAt, sequence === job.sequence ? (job.removedAt ?? Infinity) : Infinity);
   }
 
@@ -164,7 +168,8 @@ export class Checker {
     for (const [group, copies] of this.copies) {
       const open = [...copies].filter(([, { job }]) => select(job, group));
       const isOver = ([sequence, copy]: [number, Copy]) =>
-        copy.attempts.some(({ hasSucceeded }) => hasSucceeded) || this.deletedAt(copy, sequence) <= this.world.now;
+        copy.attempts.some(({ hasSucceeded }) => hasSucceeded) ||
+        this.deletedAt(group, copy, sequence) <= this.world.now;
       const over = new Set(open.filter(isOver).map(([, { job }]) => job));
       for (const [sequence, { job }] of open) {
         if (!over.has(job) && !this.deadLetters.has(`${group.name} ${job.id}`))
@@ -193,9 +198,9 @@ export class Checker {
     return attempts.filter(({ startedAt }) => startedAt <= success || !this.isDisturbed(success, startedAt));
   }
 
-  private messageOf({ name }: GroupPlan, sequence: number, copy: Copy): QueuedMessage {
+  private messageOf(group: GroupPlan, sequence: number, copy: Copy): QueuedMessage {
     const { job, deadLetteredAt = Infinity } = copy;
-    const attempts = name === '' ? this.withoutReplays(copy.attempts) : copy.attempts;
+    const attempts = group.name === '' ? this.withoutReplays(copy.attempts) : copy.attempts;
     const runs = attempts.map((attempt) => {
       // The answer to an outcome can wait long for the disk, so any later disturbance may be why it is missing.
       const hasCause = this.scenario.hasTimeouts || this.isDisturbed(attempt.startedAt, Infinity);
@@ -203,7 +208,7 @@ export class Checker {
       return { ...attempt, mayHaveLapsed: !attempt.isAccepted && hasCause };
     });
     const unorderedFrom = this.unordered.find(({ to }) => to >= job.sentAt)?.from;
-    const message = { sequence, key: job.key, runs, deletedAt: this.deletedAt(copy, sequence), unorderedFrom };
+    const message = { sequence, key: job.key, runs, deletedAt: this.deletedAt(group, copy, sequence), unorderedFrom };
     if (!this.mayExpireUnread) return { ...message, deadLetteredAt };
     return { ...message, deletedAt: Math.min(message.deletedAt, deadLetteredAt) };
   }
