@@ -112,7 +112,7 @@ export const queueCanaries: readonly Canary[] = [
     name: "a group's filter is ignored (§17)",
     checkers: ['filter'],
     world: 'queues',
-    break: () => patch(DeliveryLoop, 'isWanted', () => true),
+    break: () => patch(Group, 'wants', () => true),
   },
   {
     name: 'messages that all groups have processed are not removed (§17)',
