@@ -80,6 +80,8 @@ export class KeyOrder {
   private deleted = 0;
   /** Number of keys whose next message waits only for a commit. */
   private releasing = 0;
+  /** Whether one of them waits for a lazy commit. */
+  private needsCommit = false;
   private bytes = 0;
   /** Every unfinished message up to this one is listed. */
   private listedUpTo = 0;
@@ -163,7 +165,7 @@ export class KeyOrder {
       this.resize(LIST_BYTES);
       if (messages.awaitsCommit) {
         this.releasing++;
-        this.group.changed();
+        this.needsCommit = true;
       }
     }
     messages.later.push(sequence);
@@ -203,18 +205,16 @@ export class KeyOrder {
         (isAcknowledged ? this.acknowledged : this.withdrawn).push(messages);
       }
     };
-    // The commit is urgent only if a message waits for it.
-    group.storage.whenStored(
-      stored,
-      finished.some(({ later }) => later !== undefined),
-    );
+    group.storage.whenStored(stored, false);
     // A delivery round follows each commit and each acknowledgement.
     if (!group.durable && !isAcknowledged) group.arm(group.queue.clock.now());
   }
 
   private setAwaitsCommit(messages: KeyMessages, awaitsCommit: boolean): void {
     messages.awaitsCommit = awaitsCommit;
-    if (messages.later !== undefined) this.releasing += awaitsCommit ? 1 : -1;
+    if (messages.later === undefined) return;
+    this.releasing += awaitsCommit ? 1 : -1;
+    if (awaitsCommit) this.needsCommit = true;
   }
 
   /** Releases the successors of the finished heads. Called before each delivery round. */
@@ -232,8 +232,18 @@ export class KeyOrder {
     if (2 * this.deleted > this.entries + this.blocked.size) this.dropDeleted();
   }
 
-  /** Reports a limit, and makes a group that lacks memory try again. Called after each delivery round. */
+  /** Called after each delivery round. */
   watch(): void {
+    // While the consumers are full, more keys can share one commit.
+    if (this.needsCommit && this.group.members.some(({ room }) => room > 0)) {
+      this.needsCommit = false;
+      if (this.releasing > 0) this.group.changed();
+    }
+    this.watchLimit();
+  }
+
+  /** Reports a limit, and makes a group that lacks memory try again. */
+  private watchLimit(): void {
     const { keyLimit, isNamed, name, queue, states } = this.group;
     if (keyLimit === undefined) return;
     const now = queue.clock.now();
