@@ -155,6 +155,8 @@ export class OrderSimulation {
     await this.poll('progress', list, () => left && `the queue has not drained: ${left}`);
     await this.expectFinished('lost', () => checker.findUnfinished(() => true));
     await this.expectNone('leaks', () => {
+      // Only a publish would discard the expired state of a disconnected consumer without a group.
+      for (const { dispatcher } of hosts) dispatcher.queues.find(QUEUE)?.groupSet.endDetached();
       const host = hosts.find(({ dispatcher }) => dispatcher.core.memory.held.bytes !== 0);
       return host && `${host.name} has ${host.dispatcher.core.memory.held.bytes} bytes in the account of held messages`;
     });
