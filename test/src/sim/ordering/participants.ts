@@ -53,7 +53,7 @@ export class Worker {
     consumer.on('end', (error) => world.fail(error));
     consumer.on('gap', (gap) => {
       const isRemoval = checker.jobs.some(({ sequence, removedAt }) => removedAt && sequence === gap.first);
-      // A consumer without a group is told of the messages that were removed while it was away.
+      // A consumer without a group gets a gap for messages that were removed while it was disconnected.
       if (group.name !== '' || !isRemoval) checker.fail('gaps', `${name} got the gap ${JSON.stringify(gap)}`);
     });
     this.process = process;
