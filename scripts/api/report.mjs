@@ -16,7 +16,7 @@ const root = resolve(process.argv[2] ?? fileURLToPath(new URL('../..', import.me
 
 /** Maps each entry point, such as `proto_address` for `@trunkline/proto/address`, to its declaration file. */
 const entries = new Map();
-for (const folder of ['proto', 'dispatcher', 'publisher-sdk', 'subscriber-sdk']) {
+for (const folder of ['proto', 'dispatcher', 'publisher-sdk', 'subscriber-sdk', 'contract']) {
   const { name, exports } = JSON.parse(readFileSync(join(root, folder, 'package.json'), 'utf8'));
   for (const [path, target] of Object.entries(exports)) {
     const file = typeof target === 'string' ? target : target.default;

@@ -137,7 +137,7 @@ test('every export is in the manual or is tagged as internal or deprecated', () 
 });
 
 test('packages list their exports by name', () => {
-  const sources = ['proto', 'dispatcher', 'publisher-sdk', 'subscriber-sdk'].flatMap((name) =>
+  const sources = ['proto', 'dispatcher', 'publisher-sdk', 'subscriber-sdk', 'contract'].flatMap((name) =>
     filesUnder(`${name}/src`, '.ts'),
   );
   // globals.ts exports nothing: the statement only includes its global declarations.

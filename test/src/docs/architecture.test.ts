@@ -19,7 +19,7 @@ test('every folder in the module table exists and is listed once', () => {
 });
 
 test('every source module has a row in docs/internals/architecture.md', () => {
-  const packages = ['proto', 'dispatcher', 'publisher-sdk', 'subscriber-sdk', 'cli'];
+  const packages = ['proto', 'dispatcher', 'publisher-sdk', 'subscriber-sdk', 'contract', 'cli'];
   const sources = packages.flatMap((folder) => filesUnder(`${folder}/src`, '.ts'));
   // Only the top-level folders of proto and dispatcher are modules. Other packages have one row each.
   const modules = sources.map((path) => /^(?:proto|dispatcher)\/src\/(?:[^/]+\/)?|^[^/]+\/src\//.exec(path)![0]);

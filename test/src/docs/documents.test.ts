@@ -53,7 +53,9 @@ test('every link in the documentation points to an existing file and heading', (
         .replaceAll(/[^\p{L}\p{N} -]/gu, '')
         .replaceAll(' ', '-'),
     );
-  const readmes = ['cli', 'dispatcher', 'proto', 'publisher-sdk', 'subscriber-sdk'].map((name) => `${name}/README.md`);
+  const readmes = ['cli', 'contract', 'dispatcher', 'proto', 'publisher-sdk', 'subscriber-sdk'].map(
+    (name) => `${name}/README.md`,
+  );
   const documents = ['README.md', 'CONTRIBUTING.md', 'CHANGELOG.md', 'SECURITY.md', 'proto/PROTOCOL.md'];
   documents.push(...readmes, ...pages);
   for (const document of documents) {

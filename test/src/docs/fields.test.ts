@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { filesUnder, read } from './repository.js';
 
-const packages = ['proto', 'dispatcher', 'publisher-sdk', 'subscriber-sdk'];
+const packages = ['proto', 'dispatcher', 'publisher-sdk', 'subscriber-sdk', 'contract'];
 
 /** Returns the class fields in a source file that may be undefined but have no initializer. */
 function uninitialised(text: string): string[] {

@@ -54,7 +54,7 @@ function violationsIn(source: string): string[] {
 
 /** Maps each source file to the files that it loads statically. `import { type X }` loads; `import type` does not. */
 function runtimeGraph(): Map<string, string[]> {
-  const folders = ['proto', 'dispatcher', 'publisher-sdk', 'subscriber-sdk', 'cli', 'console'];
+  const folders = ['proto', 'dispatcher', 'publisher-sdk', 'subscriber-sdk', 'contract', 'cli', 'console'];
   const files = folders.flatMap((folder) => ['.ts', '.tsx'].flatMap((ending) => filesUnder(`${folder}/src`, ending)));
   const statement = /^(?:(?:import|export)(?! type\b)[^;']*? from|import) '(\.[^']+)'/gm;
   return new Map(

@@ -107,7 +107,16 @@ test('requirements are numbered consecutively, and every cited section and requi
   );
   const sections = new Set([...document.matchAll(/^#{2,3} (\d+(?:\.\d+)?) /gm)].map(([, number]) => number));
   const cited = [...document.matchAll(/§(\d+(?:\.\d+)?)/g)].map(([, number]) => number!);
-  for (const folder of ['proto', 'dispatcher', 'publisher-sdk', 'subscriber-sdk', 'cli', 'docs', 'test/src']) {
+  for (const folder of [
+    'proto',
+    'dispatcher',
+    'publisher-sdk',
+    'subscriber-sdk',
+    'contract',
+    'cli',
+    'docs',
+    'test/src',
+  ]) {
     for (const ending of ['.ts', '.md', '.proto']) {
       for (const path of filesUnder(folder, ending)) {
         const text = read(path);

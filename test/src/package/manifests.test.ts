@@ -21,16 +21,18 @@ const parts = whole.workspaces.map((folder) => ({ folder, ...manifest(folder) })
 const browserExports = [
   ...['', '/address', '/browser', '/errors'].map((path) => `./proto${path}`),
   ...['./publisher', './publisher/core', './subscriber', './subscriber/core', './react'],
+  ...['', '/publisher', '/react', '/subscriber'].map((path) => `./contract${path}`),
 ];
 
 test('the combined package has the same exports and dependencies as the workspace packages', () => {
   const exports = parts.flatMap(({ folder, name, exports = {} }) =>
     Object.entries(exports).map(([path, target]) => {
-      const combined = path === './react' ? path : name.replace('@trunkline', '.') + path.slice(1);
+      const combined =
+        folder === 'subscriber-sdk' && path === './react' ? path : name.replace('@trunkline', '.') + path.slice(1);
       const file = `${combined.slice(2).replaceAll('/', '-')}.js`;
       const types = target.default.replace('.', `./${folder}`).replace(/\.js$/, '.d.ts');
       const browser = browserExports.includes(combined) ? { browser: `./lib/browser/${file}` } : {};
-      const server = combined === './react' ? { 'react-server': './lib/react-server.js' } : {};
+      const server = path === './react' ? { 'react-server': `./lib/${file.replace('.js', '-server.js')}` } : {};
       const require = {
         ...(browser.browser && {
           browser: { module: browser.browser, default: `./lib/commonjs/browser/${file.replace('.js', '.cjs')}` },

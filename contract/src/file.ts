@@ -1,0 +1,124 @@
+// Converts a contract to the file that a dispatcher includes.
+import { TrunklineError } from '@trunkline/proto/errors';
+import { messageOf } from '@trunkline/proto/internal/thrown';
+import { isService } from './definitions.js';
+import type { Schema } from './schema.js';
+import type { Contract, Kind, Service, Settings } from './service.js';
+
+/** A JSON Schema of draft 2020-12, or `true` if the definition's schema offers none. */
+export type JsonSchema = true | { readonly [keyword: string]: unknown };
+
+/** A service in a contract file. */
+export interface DescribedService extends Settings {
+  readonly code: number;
+  readonly kind: Kind;
+  readonly perUser?: true;
+  /** Absent if the service takes no params. */
+  readonly params?: JsonSchema;
+  readonly body?: JsonSchema;
+  /** The params that have a default, such as `params.speed`. Only a handler's own schema applies them. */
+  readonly defaults?: readonly string[];
+}
+
+/** The contents of a contract file. */
+export interface ContractFile {
+  /** The version of the format, which also fixes the options that each kind implies. */
+  readonly contract: 1;
+  readonly services: { readonly [name: string]: DescribedService };
+}
+
+type Side = 'input' | 'output';
+type Json = Record<string, unknown>;
+/** The extension that Standard JSON Schema adds to a schema. */
+type Converter = { readonly jsonSchema?: Record<Side, (options: { target: string }) => Json> };
+
+/** Whether a value is the result of `defineContract`, from any copy of this package. */
+export function isContract(value: unknown): value is Contract {
+  if (typeof value !== 'object' || value === null) return false;
+  const services = Object.entries(value);
+  return services.length > 0 && services.every(([name, service]) => isService(service) && service.name === name);
+}
+
+/**
+ * @param warn Called for each schema that offers no JSON Schema.
+ * @throws TrunklineError OPTION_INVALID if the dispatcher could not do what a definition says.
+ */
+export function describeContract(contract: Contract, warn: (message: string) => void = () => {}): ContractFile {
+  const services = Object.values(contract).map((service) => [service.name, describeService(service, warn)]);
+  return { contract: 1, services: Object.fromEntries(services) };
+}
+
+function describeService(service: Service, warn: (message: string) => void): DescribedService {
+  const { name, code, kind, perUser, settings } = service;
+  const describe = (part: 'params' | 'body', side: Side, defaults: string[] = []): JsonSchema | undefined => {
+    const schema = service[part];
+    try {
+      return schema && (withoutDefaults(jsonSchemaOf(schema, side), part, defaults) as Json);
+    } catch (error) {
+      const problem = `${name}.${part} has no JSON Schema (${messageOf(error).split('\n')[0]})`;
+      if (kind === 'push' && part === 'params') throw invalid(`${problem}, which a pushed service needs`);
+      warn(`${problem}, so ${part === 'params' ? 'only the provider checks them' : 'OpenAPI does not describe it'}`);
+      return true;
+    }
+  };
+  const defaults: string[] = [];
+  const params = describe('params', 'input', defaults);
+  const body = describe('body', kind === 'queue' ? 'input' : 'output');
+  if (typeof params === 'object') checkParams(service, params);
+  if (kind === 'push' && defaults.length > 0)
+    throw invalid(`${name}.${defaults[0]} has a default, but a pushed service has no handler to apply it: remove it`);
+  return {
+    code,
+    kind,
+    ...(perUser && { perUser }),
+    ...settings,
+    ...(params && { params }),
+    ...(body && { body }),
+    ...(defaults.length > 0 && { defaults }),
+  };
+}
+
+const invalid = (message: string) => new TrunklineError('OPTION_INVALID', message);
+
+function checkParams({ name, perUser }: Service, { type = 'object', properties = {} }: Json): void {
+  if (type !== 'object') throw invalid(`${name}.params must describe an object`);
+  if (perUser && Object.hasOwn(properties as Json, 'user'))
+    throw invalid(`${name} is per user, so the dispatcher sets the param "user": remove it from the schema`);
+}
+
+function jsonSchemaOf(schema: Schema, side: Side): Json {
+  const { vendor, jsonSchema } = schema['~standard'] as Schema['~standard'] & Converter;
+  if (jsonSchema === undefined) throw new Error(`this ${vendor} schema does not implement Standard JSON Schema`);
+  // The copy also proves that the file can hold the schema.
+  const { $schema: _, ...converted } = JSON.parse(JSON.stringify(jsonSchema[side]({ target: 'draft-2020-12' })));
+  return converted;
+}
+
+/** Keywords whose value maps names to subschemas. */
+const NAMED = ['properties', 'patternProperties', 'dependentSchemas', '$defs', 'definitions'];
+/** Keywords whose value is a subschema or a list of subschemas. */
+const NESTED = [
+  ...['items', 'prefixItems', 'contains', 'unevaluatedItems'],
+  ...['additionalProperties', 'propertyNames', 'unevaluatedProperties'],
+  ...['anyOf', 'oneOf', 'allOf', 'not', 'if', 'then', 'else'],
+];
+
+/**
+ * Removes defaults, because a library writes the current result of a computed one. Visits only subschemas, because a
+ * property can be named `default`.
+ */
+function withoutDefaults(schema: unknown, path: string, dropped: string[]): unknown {
+  if (Array.isArray(schema)) return schema.map((each) => withoutDefaults(each, path, dropped));
+  if (typeof schema !== 'object' || schema === null) return schema;
+  const { default: _, ...rest } = schema as Json;
+  if ('default' in schema && !dropped.includes(path)) dropped.push(path);
+  for (const keyword of NAMED.filter((each) => each in rest)) {
+    const named = Object.entries(rest[keyword] as Json);
+    rest[keyword] = Object.fromEntries(
+      named.map(([name, each]) => [name, withoutDefaults(each, `${path}.${name}`, dropped)]),
+    );
+  }
+  for (const keyword of NESTED.filter((each) => each in rest))
+    rest[keyword] = withoutDefaults(rest[keyword], path, dropped);
+  return rest;
+}
