@@ -9,7 +9,8 @@ const FREQUENT = ['Cancel', 'Accepted', 'Status', 'Gap', 'Published', 'Settle'];
 /** Fields of protocol extensions, which a decoded payload has only if they are set. */
 const OPTIONAL = {
   Share: ['unresponsive'],
-  Upstream: ['traceparent', 'tracestate', 'execution'],
+  Upstream: ['traceparent', 'tracestate', 'execution', 'declared'],
+  Offer: ['declared'],
   Accepted: [
     'answer',
     'partial',

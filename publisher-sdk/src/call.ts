@@ -1,4 +1,5 @@
 import { isThenable, keepUnproxied, TrunklineError } from '@trunkline/proto';
+import { declarationOf } from './declared.js';
 import { isResponse, response, type StreamResponse } from './response.js';
 import { valuesOf } from './returned-values.js';
 import type { Handler, Subscription } from './subscription.js';
@@ -53,6 +54,10 @@ class Call implements ProvidedCall {
 
   get execution(): string | undefined {
     return this.#subscription.execution;
+  }
+
+  get dispatcherDeclaration(): string | undefined {
+    return declarationOf(this.#subscription);
   }
 
   get signal(): AbortSignal {

@@ -113,6 +113,7 @@ export class ProviderSession {
   // ---- Messages to the dispatcher ----
 
   offer(registrations: readonly Registration[], type: number = Type.OFFER): void {
+    const declared = type === Type.OFFER && registrations.some((each) => this.awaitsDeclaration(each));
     for (let first = 0; first < registrations.length; first += MAX_OFFER_ENTRIES) {
       const codes: number[] = [];
       const ranges: number[] = [];
@@ -120,8 +121,12 @@ export class ProviderSession {
         if (from === to) codes.push(from);
         else ranges.push(from, to);
       }
-      this.session.send({ type }, payload.offer.encode({ codes, ranges }));
+      this.session.send({ type }, payload.offer.encode({ codes, ranges, declared }));
     }
+  }
+
+  private awaitsDeclaration({ needsDeclaration }: Registration): boolean {
+    return needsDeclaration && this.takes('declared');
   }
 
   send(type: number, { code, line, generation }: ProviderSubscription, bytes?: Uint8Array): void {
@@ -347,8 +352,12 @@ export class ProviderSession {
     this.discardBacklog(line);
     before?.finish(new TrunklineError('ABORTED', 'the dispatcher resubscribed'));
     const registration = this.side.find(code);
-    if (registration === undefined) {
-      const isCommand = request.execution !== undefined;
+    const isCommand = request.execution !== undefined;
+    // The request has crossed the OFFER that asks for declarations. The dispatcher repeats it, unless it is a command.
+    const isEarly =
+      registration !== undefined && request.declared === undefined && this.awaitsDeclaration(registration);
+    if (isEarly && !isCommand) return;
+    if (registration === undefined || isEarly) {
       if (isCommand) this.remember({ line, generation });
       this.notProvided({ code, line, generation }, isCommand ? UpstreamRefusal.NOT_STARTED : UpstreamRefusal.PLAIN);
       return;
@@ -357,6 +366,7 @@ export class ProviderSession {
     const subscription = new ProviderSubscription(this, registration, code, line, generation, request.key, isTable);
     subscription.trace = request.trace;
     subscription.execution = request.execution;
+    subscription.dispatcherDeclaration = request.declared;
     this.subscriptions.set(line, subscription);
     this.side.counted(code, 1);
     this.side.cleanups.start(subscription);

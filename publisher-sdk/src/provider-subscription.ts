@@ -88,6 +88,8 @@ export class ProviderSubscription implements Subscription {
 
   trace: Subscription['trace'] = undefined;
   execution: string | undefined = undefined;
+  /** Not named `declared`, which a program may use for a field of its own. */
+  dispatcherDeclaration: string | undefined = undefined;
   private state: State = 'starting';
   private reason: TrunklineError | undefined = undefined;
   private cleanup: (() => unknown) | undefined = undefined;

@@ -23,6 +23,7 @@ import { NO_SERVICE } from '@trunkline/proto/internal/header-values';
 import { guardedLog } from '@trunkline/proto/internal/thrown';
 import { type CallHandler, callHandler } from './call.js';
 import { Cleanups } from './cleanups.js';
+import { asksForDeclaration } from './declared.js';
 import type { LenientSubscription, LenientTable } from './lenient-handlers.js';
 import { ProviderSession, type ProviderSide, type Reply } from './provider-session.js';
 import type { PublishMessage } from './publish-many.js';
@@ -187,7 +188,7 @@ export class Provider implements AsyncDisposable {
    * or CLOSED.
    */
   provide(codes: Codes, handler: (subscription: LenientSubscription) => unknown): Provided {
-    return this.addRegistration(codes, handler, false);
+    return this.addRegistration(codes, handler, false, asksForDeclaration(handler));
   }
 
   /**
@@ -195,7 +196,7 @@ export class Provider implements AsyncDisposable {
    * @throws TrunklineError HANDLER_EXISTS, OPTION_INVALID or CLOSED.
    */
   provideCall(codes: Codes, handler: CallHandler): Provided {
-    return this.addRegistration(codes, callHandler(handler), false);
+    return this.addRegistration(codes, callHandler(handler), false, asksForDeclaration(handler));
   }
 
   /**
@@ -204,13 +205,13 @@ export class Provider implements AsyncDisposable {
    * @throws TrunklineError HANDLER_EXISTS, OPTION_INVALID or CLOSED.
    */
   provideTable(codes: Codes, handler: (table: LenientTable) => unknown): Provided {
-    return this.addRegistration(codes, tableHandler(handler), true);
+    return this.addRegistration(codes, tableHandler(handler), true, asksForDeclaration(handler));
   }
 
-  private addRegistration(codes: Codes, handler: Handler, declaresTable: boolean): Provided {
+  private addRegistration(codes: Codes, handler: Handler, declaresTable: boolean, needsDeclaration: boolean): Provided {
     if (this.state === 'closed') throw new TrunklineError('CLOSED', 'the provider is closed');
     if (this.stopCoordinator !== undefined) throw new TrunklineError('CLOSED', 'the provider is stopping');
-    const registration = this.registrations.add(codes, handler, declaresTable);
+    const registration = this.registrations.add(codes, handler, declaresTable, needsDeclaration);
     for (const session of this.sessions.values()) session.offer([registration]);
     const { from, to } = registration;
     const withdraw = async () => this.withdraw(registration);

@@ -10,6 +10,8 @@ export interface Registration {
   readonly handler: Handler;
   /** Whether `provideTable` has registered the handler. */
   readonly declaresTable: boolean;
+  /** Whether the handler needs the field `declared` of its requests. */
+  readonly needsDeclaration: boolean;
   /** The codes for which the handler has marked the end of its keys, and whether it has ever called `loaded` for that. */
   readonly marks: Map<number, boolean>;
   /** Whether the handler has waited for `drained` during its initial responses, so that they need no large buffer. */
@@ -29,7 +31,7 @@ export class Registrations {
    * @throws TrunklineError HANDLER_EXISTS if the codes duplicate or partly overlap another registration, or
    * OPTION_INVALID.
    */
-  add(codes: Codes, handler: Handler, declaresTable = false): Registration {
+  add(codes: Codes, handler: Handler, declaresTable = false, needsDeclaration = false): Registration {
     if (typeof handler !== 'function') throw new TrunklineError('OPTION_INVALID', 'a handler must be a function');
     const { from, to } = typeof codes === 'number' ? { from: codes, to: codes } : codes;
     if (!isCode(from) || !isCode(to) || from > to)
@@ -42,6 +44,7 @@ export class Registrations {
       to,
       handler,
       declaresTable,
+      needsDeclaration,
       marks: new Map(),
       waitsForCredit: false,
       hasWarned: false,

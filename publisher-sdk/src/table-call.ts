@@ -77,6 +77,10 @@ class TableCall implements ProvidedTable {
     return this.#subscription.params;
   }
 
+  get dispatcherDeclaration(): string | undefined {
+    return this.#subscription.dispatcherDeclaration;
+  }
+
   get signal(): AbortSignal {
     return this.#subscription.signal;
   }

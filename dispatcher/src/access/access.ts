@@ -123,6 +123,8 @@ export interface Principal {
  * token of this length still fits in the 32 KiB of request headers.
  */
 const MAX_TOKEN = 20 * 1024;
+/** Length to which the name in a JWT is cut, in characters. */
+export const MAX_JWT_NAME = 256;
 /** Matches a loopback address, as a socket reports it. */
 const LOOPBACK = /^((::ffff:)?127\.[\d.]+|::1)$/;
 /** Matches a JWT: three base64url parts, of which the first decodes to text starting with `{"`. */

@@ -54,8 +54,21 @@ function defaultsOf(service: ServiceInput, input: ConfigurationInput): ServiceOp
 
 function buildService(service: ServiceInput, defaults: ServiceOptionsInput): ServiceDefinition {
   const inherited = { ...defaults, ...service, limits: { ...defaults.limits, ...service.limits } };
-  const { code, name, kind, source, providers, record, push, serves, concurrency, order, maxWait, ...options } =
-    liveEntry.read(inherited as In<typeof liveEntry>);
+  const {
+    code,
+    name,
+    kind,
+    source,
+    providers,
+    record,
+    push,
+    perUser,
+    serves,
+    concurrency,
+    order,
+    maxWait,
+    ...options
+  } = liveEntry.read(inherited as In<typeof liveEntry>);
   return {
     ...code,
     name: name ?? String(service.code),
@@ -65,6 +78,7 @@ function buildService(service: ServiceInput, defaults: ServiceOptionsInput): Ser
         : providers.map(({ address, kind }) => (kind === 'dispatcher' ? relayName(address) : address)),
     ...options,
     ...(push && { push, providers: [] }),
+    ...(perUser && { perUser }),
     ...(serves && { serves }),
     ...(serves === 'commands' && { maxWait: maxWait ?? MAX_WAIT }),
     ...(concurrency && { concurrency }),

@@ -1,8 +1,11 @@
 import { type payload, TrunklineError } from '@trunkline/proto';
+import type { Principal } from '../access/access.js';
+import { userOf } from '../access/user-name.js';
 import type { Core } from '../core/core.js';
 import { guarded } from '../core/guarded.js';
 import { compileJoined, type Filter } from '../filters/index.js';
 import { ADAPTED } from '../handlers/adapter/host.js';
+import { addUser } from '../params/per-user.js';
 import type { FormerPeers } from '../peers/former-peers.js';
 import type { Peer } from '../peers/peer.js';
 import { logHandlerFailure } from '../streams/delivery/handler-failures.js';
@@ -28,7 +31,7 @@ export interface Admission {
    * Returns the params that identify the request's stream, with one character per byte.
    * @throws TrunklineError to refuse the request.
    */
-  streamParams(service: Service, fields: payload.KeyedRequest): string;
+  streamParams(service: Service, fields: payload.KeyedRequest, peer: Peer): string;
   /** Checks the limits and returns the overflow policy. @throws TrunklineError to refuse the request. */
   admit(peer: Peer, service: Service, code: number, fields: payload.KeyedRequest): Overflow;
   /**
@@ -51,11 +54,23 @@ function checkParams({ definition: { limits } }: Service, key: string): void {
   throw new TrunklineError('LIMIT_EXCEEDED', `params are ${key.length} ${OVERSIZED} at most ${limits.maxParams}`);
 }
 
-/** Returns the params that identify a client's stream. @throws TrunklineError LIMIT_EXCEEDED or PARAMS_INVALID */
-export function streamParamsOf(service: Service, key: string): string {
+/**
+ * Returns the params that identify a client's stream.
+ * @throws TrunklineError FORBIDDEN, LIMIT_EXCEEDED or PARAMS_INVALID
+ */
+export function clientParamsOf(service: Service, key: string, principal: Principal): string {
   // Check the size first, so that oversized params are never parsed.
   checkParams(service, key);
-  return service.paramsSchema?.normalize(key) ?? key;
+  return service.definition.perUser ? addUser(service.paramsSchema, key, userOf(principal)) : service.normalize(key);
+}
+
+/**
+ * Returns the params that identify the stream of a push, which names its user if the service is per user.
+ * @throws TrunklineError LIMIT_EXCEEDED or PARAMS_INVALID
+ */
+export function pushParamsOf(service: Service, key: string): string {
+  checkParams(service, key);
+  return service.normalize(key);
 }
 
 /**
@@ -98,8 +113,13 @@ export class ClientAdmission implements Admission {
     private readonly formerPeers?: FormerPeers,
   ) {}
 
-  streamParams(service: Service, fields: payload.KeyedRequest): string {
-    return streamParamsOf(service, fields.key);
+  streamParams(service: Service, fields: payload.KeyedRequest, peer: Peer): string {
+    if (fields.userVerified) throw new TrunklineError('FORBIDDEN', 'only a cluster node may set user_verified');
+    if (service.definition.perUser && peer.isDownstream) {
+      const problem = `service ${service.definition.name} is per user, and a relay cannot subscribe for its clients`;
+      throw new TrunklineError('FORBIDDEN', `${problem}: connect them to the dispatcher of its providers`);
+    }
+    return clientParamsOf(service, fields.key, peer.principal);
   }
 
   admit(peer: Peer, service: Service, code: number, fields: payload.KeyedRequest): Overflow {

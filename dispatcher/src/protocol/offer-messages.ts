@@ -30,15 +30,17 @@ export class OfferMessages {
     if (this.core.stopping) return;
     const offer = this.readOffer(peer, batch, at);
     // Handle the OFFER only after pending bulk tasks have finished, because one of them may be an earlier WITHDRAW.
-    if (offer !== undefined) this.core.bulkTasks.after(() => this.takeOffer(peer, allowedOffer(peer, offer)));
+    if (offer !== undefined)
+      this.core.bulkTasks.after(() => this.takeOffer(peer, allowedOffer(peer, offer), offer.declared));
   }
 
-  private takeOffer(peer: Peer, offer: OfferedCodes): void {
+  private takeOffer(peer: Peer, offer: OfferedCodes, declared: boolean): void {
     if (this.core.stopping || peer.session.state !== 'open') return;
     const { codes, ranges } = offer;
     const provider = peer.provider ?? new Provider(this.core, `session:${peer.id}`, peer.name);
     // A shared connection outlives a stopped provider, and may get another one.
     provider.stop?.close();
+    if (declared && !provider.takesDeclarations) this.startDeclaring(provider);
     // Do not register the codes in a static provider's OFFER, because the configuration defines its codes. The OFFER
     // only signals that the provider's handlers are ready. A node's sources process also serves dynamic services.
     const isDynamic = provider.address === undefined || provider.address === SOURCES_PROVIDER;
@@ -54,6 +56,12 @@ export class OfferMessages {
     this.runners.offered(peer);
     this.registry.offered(provider, codes, ranges);
     noticeUnusedOffers(peer, provider, offer, this.codeUse);
+  }
+
+  /** The provider ignores the requests that were sent before its OFFER arrived, because they lack `declared`. */
+  private startDeclaring(provider: Provider): void {
+    provider.takesDeclarations = true;
+    this.core.bulkTasks.each([...provider.upstreams].values(), (upstream) => upstream.repeatRequest());
   }
 
   /** The current assignment of codes to services and queues. */
@@ -96,13 +104,13 @@ export class OfferMessages {
     stop.begin();
   }
 
-  private readOffer(peer: Peer, batch: Uint8Array, at: number): OfferedCodes | undefined {
+  private readOffer(peer: Peer, batch: Uint8Array, at: number): (OfferedCodes & { declared: boolean }) | undefined {
     if (readU32(batch, at) > MAX_OFFER_BYTES) {
       this.refuseOffer(peer);
       return undefined;
     }
     const offer = peer.session.decode(payload.offer, batch, at);
-    return offer && { codes: offer.codes, ranges: rangesOf(offer.ranges) };
+    return offer && { codes: offer.codes, ranges: rangesOf(offer.ranges), declared: offer.declared === true };
   }
 
   private refuseOffer(peer: Peer): void {

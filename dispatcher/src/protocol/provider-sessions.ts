@@ -185,6 +185,7 @@ export class ProviderSessions {
     this.registry.staticOffers.forget(provider);
     provider.stop?.close();
     provider.session = undefined;
+    provider.takesDeclarations = false;
     provider.updateSources([]);
     this.providers.delete(provider);
     provider.pacer.paused = true;

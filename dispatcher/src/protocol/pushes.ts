@@ -16,6 +16,8 @@ export interface PushedEvent {
   readonly params: string;
   /** One RESPONSE, whose header is completed in place. */
   readonly message: Uint8Array;
+  /** @internal Set if the event was posted to a per-user service. A reload or another node may disagree. */
+  readonly perUser?: true | undefined;
 }
 
 export interface Receipt {
@@ -36,6 +38,13 @@ export interface PushRouter {
 
 export const notPushed = (code: number, where = ''): TrunklineError =>
   new TrunklineError('REQUEST_INVALID', `service ${code} takes no posts${where}: set "push": true in its entry`);
+
+const otherUsers = ({ definition }: Service): TrunklineError =>
+  new TrunklineError(
+    'NOT_PROVIDED',
+    `the option "perUser" of service ${definition.name} has just changed, or differs between the nodes, so the event was not delivered: retry when all nodes have the same configuration`,
+    { retryable: true },
+  );
 
 const overLimit = ({ definition }: Service, problem: string): TrunklineError =>
   new TrunklineError('LIMIT_EXCEEDED', `service ${definition.name} ${problem}`, { retryable: true });
@@ -64,6 +73,7 @@ export class Pushes {
   accept(code: number, event: PushedEvent): PushOutcome {
     const service = this.registry.service(code);
     if (!service?.definition.push) return notPushed(code);
+    if (service.definition.perUser !== event.perUser) return otherUsers(service);
     if (service.placement?.isHere(code, event.params) === false) return 'unowned';
     if (!takesPosts(service)) return new TrunklineError('SHUTTING_DOWN', undefined, { retryable: true });
     try {

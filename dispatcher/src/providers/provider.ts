@@ -64,6 +64,8 @@ export class Provider implements ProviderView {
   sources: readonly SourceRow[] = [];
   /** Set if the provider is a runner: the codes of the sources for which it is on standby. See `Offers.setStandby`. */
   standbyCodes: ReadonlySet<number> | undefined = undefined;
+  /** @internal Whether the provider has asked for `declared` in its current session. */
+  takesDeclarations = false;
   /** @internal Set while the provider is stopping. */
   stop: { close(): void } | undefined = undefined;
 

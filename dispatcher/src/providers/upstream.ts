@@ -62,6 +62,8 @@ export interface UpstreamOwner {
   readonly members: number;
   readonly service: {
     readonly definition: ServiceDefinition;
+    /** @internal */
+    readonly declared: string;
     readonly probeListener: ProbeListener | undefined;
     readonly upstreamEvents: UpstreamEvents;
     readonly demand?: { requested(upstream: Upstream): void } | undefined;
@@ -133,8 +135,18 @@ function relayOverhead({ execution }: UpstreamOwner): number {
 }
 
 /** A code unit of a command's key takes up to three bytes, and so does the start of its field. */
-const providerOverhead = ({ command }: UpstreamOwner): number =>
-  PARAMS_OVERHEAD + (command === undefined ? 0 : 3 * (command.key.length + 1));
+const providerOverhead = ({ command }: UpstreamOwner, declared: string): number =>
+  PARAMS_OVERHEAD +
+  (command === undefined ? 0 : 3 * (command.key.length + 1)) +
+  (declared === '' ? 0 : 2 + declared.length);
+
+/** Returns why another dispatcher cannot serve a per-user stream: it would treat `user` as an ordinary param. */
+function perUserObstacle({ isNode, label, session }: Provider): Ending | undefined {
+  if (!isNode) return { code: 'FORBIDDEN', message: `a per-user service cannot be relayed from ${label}` };
+  if (session?.peerHas('users')) return undefined;
+  const message = `${label}, which owns the stream, does not support "perUser": upgrade it`;
+  return { code: 'NOT_PROVIDED', message, retryable: true };
+}
 
 /** Returns the exponential backoff from `resendAfter` to `resendCap`, plus up to 20% jitter, in ms. */
 export function requestBackoff({ core, service }: UpstreamOwner, attempts: number): number {
@@ -316,11 +328,21 @@ export class Upstream extends Timer {
   /** The reason why the request cannot be sent to the provider, or undefined if it can be sent. */
   private get obstacle(): Ending | undefined {
     const { label, relay, session } = this.provider;
-    const overhead = relay === undefined ? providerOverhead(this.stream) : relayOverhead(this.stream);
+    const overhead = relay === undefined ? providerOverhead(this.stream, this.declared) : relayOverhead(this.stream);
     if (HEADER_BYTES + overhead + this.stream.params.length > (session?.peerMaxMessage ?? 0)) {
       return { code: 'MESSAGE_TOO_LARGE', message: `the request exceeds the maximum message size of ${label}` };
     }
-    return relay?.refusalOf(this.stream.code);
+    if (relay === undefined) return undefined;
+    return this.stream.service.definition.perUser ? perUserObstacle(this.provider) : relay.refusalOf(this.stream.code);
+  }
+
+  private get declared(): string {
+    return this.provider.takesDeclarations ? this.stream.service.declared : '';
+  }
+
+  /** @internal Sends an unanswered request again without waiting for `resendAfter`. */
+  repeatRequest(): void {
+    if (this.state === 'requested' && this.obstacle === undefined) this.send(Type.REQUEST);
   }
 
   /** Sends a PROBE. A provider that has lost the subscription recreates it from the PROBE (protocol rule 5). */
@@ -352,7 +374,7 @@ export class Upstream extends Timer {
     if (command !== undefined && (session?.state !== 'open' || !command.start())) return;
     const sequence = stream.isTable && session?.peerHas('load') ? UpstreamRequest.TABLE : UpstreamRequest.PLAIN;
     const { trace } = stream;
-    const written = payload.writeUpstream(stream.params, command?.key);
+    const written = payload.writeUpstream(stream.params, command?.key, this.declared);
     session?.sendWritten(
       { type, code: stream.code, line: stream.line, generation, sequence },
       trace === undefined ? written : payload.writeTracedUpstream(written, trace, session.peerMaxMessage),

@@ -2,6 +2,7 @@
 import { TrunklineError } from '@trunkline/proto';
 import { sameValue } from '../options/json.js';
 import { ParamsSchema } from '../params/params-schema.js';
+import { normalizeWithUser } from '../params/per-user.js';
 import type { Upstream } from '../providers/upstream.js';
 import type { Keep, ServiceDefinition } from '../table/service.js';
 import { lacksRemovals } from './retained/outdated-keys.js';
@@ -21,6 +22,10 @@ export interface Adoption {
  * command ends if its service is now of an `otherKind`.
  */
 type Fate = Adoption | 'missesPosts' | 'otherKind';
+
+/** Whether `perUser` is turned on or off. The stream then ends before any other stream meets its fate. */
+export const changesUsers = ({ service }: Stream, next: ServiceDefinition): boolean =>
+  service.definition.perUser !== next.perUser;
 
 export function fateOf(stream: Stream, before: ServiceDefinition | undefined, next: ServiceDefinition): Fate {
   if (stream.command !== undefined && next.serves !== 'commands') return 'otherKind';
@@ -61,7 +66,9 @@ export function judgeParams({ params }: Stream, service: ServiceDefinition): 'sa
   if (service.params === undefined) return 'same';
   if (!schemas.has(service)) schemas.set(service, new ParamsSchema(service.params));
   try {
-    return schemas.get(service)!.normalize(params) === params ? 'same' : 'completed';
+    const schema = schemas.get(service)!;
+    const normalized = service.perUser ? normalizeWithUser(schema, params) : schema.normalize(params);
+    return normalized === params ? 'same' : 'completed';
   } catch (error) {
     if (error instanceof TrunklineError) return 'rejected';
     throw error;

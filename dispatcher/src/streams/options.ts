@@ -218,6 +218,9 @@ export const ownServiceOptions = {
   push: flag(
     'Whether backends [post the responses over HTTP](push.md), in place of a provider. The defaults of `keep` and `linger` are then `{"ring": 1000}` and `"1m"`.',
   ).having({ defaultText: '`false`' }),
+  perUser: flag(
+    'Whether the dispatcher sets the param `user` to the name of the client, so that [each user has separate streams](authorization.md#per-user-services).',
+  ).having({ defaultText: '`false`' }),
   serves: choice(
     ['calls', 'events', 'commands'],
     '`"calls"` gives each request [one run](calls.md#one-run-per-request), which continues without callers until it ends or the required `deadline` passes. `"events"` declares that providers [send events](providers.md#events), so that each restart or failover of a handler is reported as a gap. `"commands"` declares [writes](commands.md), which Trunkline never starts twice, and also requires `deadline`.',

@@ -11,7 +11,7 @@ import type { ServiceDefinition } from '../table/service.js';
 import { adoptService, dropRetained } from './adopt-service.js';
 import { OTHER_KIND } from './commands/command.js';
 import { Commands } from './commands/commands.js';
-import { fateOf } from './fate.js';
+import { changesUsers, fateOf } from './fate.js';
 import type { Placement } from './placement.js';
 import { UnreadStreams } from './pushed.js';
 import { Service, type ServiceOwner } from './services.js';
@@ -26,6 +26,12 @@ const DETACHED_RESPONSES = 2 ** 16;
 const OTHER_PARAMS = {
   code: 'PARAMS_INVALID',
   message: 'the params schema of the service has changed: subscribe again',
+  retryable: true,
+} as const;
+
+const OTHER_USERS = {
+  code: 'PARAMS_INVALID',
+  message: 'the option "perUser" of the service has changed: subscribe again',
   retryable: true,
 } as const;
 
@@ -280,10 +286,26 @@ export class Registry implements ServiceOwner {
     });
   }
 
+  /**
+   * Ends the streams whose param `user` changes its meaning. This takes no time slices and precedes the new table, because
+   * a client could otherwise join such a stream, or a provider be told that its user is verified.
+   */
+  private endWithOtherUsers(table: ForwardingTable): void {
+    const ending: Stream[] = [];
+    for (const stream of this.allStreams()) {
+      const next = table.find(stream.code);
+      if (next !== undefined && changesUsers(stream, next)) ending.push(stream);
+    }
+    // Newest first, so that the end of a running call does not start a waiting one.
+    for (const stream of ending.reverse()) if (!stream.isClosed) stream.end(OTHER_USERS);
+  }
+
   /** Replaces the forwarding table. Streams of unchanged services are not affected. Returns the removed codes. */
   replace(definitions: readonly ServiceDefinition[], handlers: Handlers): string[] {
     const { table: previous, hasCommands: hadCommands } = this;
-    this.table = new ForwardingTable(definitions);
+    const table = new ForwardingTable(definitions);
+    this.endWithOtherUsers(table);
+    this.table = table;
     this.handlers = handlers;
     const wanted = new Map(definitions.map((definition) => [nameOf(definition), definition]));
     const removed = [...this.services.keys()].filter((name) => !wanted.has(name));

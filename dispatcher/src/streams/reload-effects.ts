@@ -8,7 +8,7 @@ import { changedFields } from '../table/configuration-diff.js';
 import { ForwardingTable } from '../table/forwarding-table.js';
 import { type Effect, labelOf } from '../table/plan/effect.js';
 import type { ServiceDefinition } from '../table/service.js';
-import { fateOf, judgeParams } from './fate.js';
+import { changesUsers, fateOf, judgeParams } from './fate.js';
 import type { Registry } from './registry.js';
 import type { Stream } from './stream.js';
 
@@ -49,6 +49,7 @@ const OUTCOMES = {
       `${counted(count, 'stream keeps', 'streams keep')} params that the new schema would complete or reject, and will end with PARAMS_INVALID if the source needs other ones`,
   ],
   pushed: ['ended', (count) => `${counted(count, 'stream ends', 'streams end')}, because the params of posts change`],
+  users: ['ended', (count) => `${counted(count, 'stream ends', 'streams end')}, because "perUser" changes`],
   commands: [
     'ended',
     (count) => `${counted(count, 'command ends', 'commands end')}, with OUTCOME_UNKNOWN if already started`,
@@ -122,6 +123,10 @@ export function streamEffects(
     const before = stream.service.definition;
     if (definition === undefined) {
       add(before, 'ended');
+      continue;
+    }
+    if (changesUsers(stream, definition)) {
+      add(before, 'users');
       continue;
     }
     const outcome = outcomeOf(stream, definition, changes, registry.offers);

@@ -3,11 +3,12 @@ import type { Handlers, ProbeListener, RequestView, ReturnHandler, SendHandler }
 import { returnHandlers } from '../handlers/return/index.js';
 import { sendHandlers } from '../handlers/send/index.js';
 import { ParamsSchema } from '../params/params-schema.js';
+import { normalizeWithUser } from '../params/per-user.js';
 import type { Offers } from '../providers/offers.js';
 import type { Provider } from '../providers/provider.js';
 import type { Upstream } from '../providers/upstream.js';
 import { changedFields } from '../table/configuration-diff.js';
-import type { ServiceDefinition } from '../table/service.js';
+import { declarationOf, type ServiceDefinition } from '../table/service.js';
 import { AnswerCache } from './answers/answer-cache.js';
 import { RelayedRuns } from './answers/numbering.js';
 import type { Commands } from './commands/commands.js';
@@ -80,6 +81,8 @@ export class Service {
   readonly relayedRuns = new RelayedRuns();
   /** The compiled `params` option, if the service has one. */
   paramsSchema: ParamsSchema | undefined = undefined;
+  /** @internal See `declarationOf`. */
+  declared = '';
   demand: DemandListener | undefined = undefined;
   streams = 0;
   subscribers = 0;
@@ -120,9 +123,20 @@ export class Service {
   /** Compiles the params schema and starts an empty cache. */
   private applyOptions(): void {
     const { cache, params } = this.definition;
+    this.declared = declarationOf(this.definition);
     this.paramsSchema = params && new ParamsSchema(params);
     this.answers?.close();
     this.answers = cache === undefined ? undefined : new AnswerCache(this.core, cache);
+  }
+
+  /**
+   * Returns the params of the stream that a backend or operator names, with its user if the service is per user.
+   * @throws TrunklineError PARAMS_INVALID
+   * @internal
+   */
+  normalize(key: string): string {
+    const { definition, paramsSchema } = this;
+    return definition.perUser ? normalizeWithUser(paramsSchema, key) : (paramsSchema?.normalize(key) ?? key);
   }
 
   /** Releases the cached answers of a service that was removed. */

@@ -26,6 +26,8 @@ export interface ServiceDefinition extends Omit<Options, 'providers'> {
   readonly params?: object | undefined;
   /** Set if the responses are posted over HTTP. `providers` is then empty. */
   readonly push?: true;
+  /** Set if the dispatcher sets the param `user`, which `params` then does not describe. */
+  readonly perUser?: true;
   /** What the providers are declared to send. */
   readonly serves?: 'calls' | 'events' | 'commands';
   /** Time within which a command must start. */
@@ -40,6 +42,16 @@ export interface ServiceDefinition extends Omit<Options, 'providers'> {
 
 /** Whether each request has one run, which continues without callers. A command is a declared call with further rules. */
 export const declaresRuns = ({ serves }: ServiceDefinition): boolean => serves === 'calls' || serves === 'commands';
+
+function kindOf({ push, serves, keep }: ServiceDefinition): string {
+  if (push) return 'push';
+  if (serves !== undefined) return { calls: 'call', commands: 'command', events: 'events' }[serves];
+  return { last: 'value', lastPerKey: 'table', ring: 'stream', none: 'stream' }[keep.mode];
+}
+
+/** Returns the text with which a provider or publisher compares its own definition of a service (PROTOCOL.md §46.3). */
+export const declarationOf = (definition: ServiceDefinition): string =>
+  definition.perUser ? `${kindOf(definition)} per user` : kindOf(definition);
 
 /** @internal */
 export interface RecordDefinition {

@@ -49,12 +49,26 @@ export const FEATURES = [
   'rpc',
   'commands',
   'permanent',
+  'users',
+  'declared',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 /** The features in the released type of `Session.peerFeatures`, which must not widen. Test others with `peerHas`. */
 export type ReleasedFeature = Exclude<
   Feature,
-  'callers' | 'move' | 'leave' | 'post' | 'retract' | 'echo' | 'runs' | 'stop' | 'rpc' | 'commands' | 'permanent'
+  | 'callers'
+  | 'move'
+  | 'leave'
+  | 'post'
+  | 'retract'
+  | 'echo'
+  | 'runs'
+  | 'stop'
+  | 'rpc'
+  | 'commands'
+  | 'permanent'
+  | 'users'
+  | 'declared'
 >;
 
 /** The session that sends a HELLO or WELCOME. */

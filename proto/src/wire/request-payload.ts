@@ -60,6 +60,7 @@ interface RequestFields extends Partial<Trace> {
   execution?: string;
   command?: boolean;
   origin?: Uint8Array;
+  userVerified?: boolean;
 }
 const requestFields = codec<RequestFields>('Request', {
   request: 0,
@@ -81,6 +82,7 @@ const requestFields = codec<RequestFields>('Request', {
   tracestate: '',
   command: false,
   origin: none,
+  userVerified: false,
 });
 /** @internal */
 export interface Request extends RequestFields {
@@ -188,16 +190,17 @@ function readField(fields: Request, tag: number): void {
   else if (tag === 0x60 && reader.varint() !== 0) fields.removals = true;
   else if (tag === 0x68 && reader.varint() !== 0) fields.call = true;
   else if (tag === 0x70 && reader.varint() !== 0) fields.state = true;
-  else if (tag === 0x7a) fields.execution = readExecution();
+  else if (tag === 0x7a) fields.execution = readNonEmpty();
   else if (tag === 0x90 && reader.highFlag()) fields.command = true;
+  else if (tag === 0xa0 && reader.highFlag()) fields.userVerified = true;
   else reader.odd = true;
 }
 
-/** The generated codec handles an empty key, which counts as none. */
-function readExecution(): string {
-  const execution = reader.text();
-  if (execution === '') reader.odd = true;
-  return execution;
+/** The generated codec handles an empty text, which counts as none. */
+function readNonEmpty(): string {
+  const text = reader.text();
+  if (text === '') reader.odd = true;
+  return text;
 }
 
 /**
@@ -216,6 +219,7 @@ export interface Terms {
   readonly execution?: string;
   readonly command?: boolean;
   readonly origin?: Uint8Array;
+  readonly userVerified?: boolean;
 }
 
 /**
@@ -230,6 +234,7 @@ export function writeRequest(request: number, params: Uint8Array | string, terms
     .flag(0x70, terms.state === true)
     .text(0x7a, terms.execution ?? '')
     .highFlag(0x90, terms.command === true);
+  if (terms.userVerified) writer.highFlag(0xa0, true);
   if (!writer.odd && terms.origin === undefined) return inScratch();
   const bytes = typeof params === 'string' ? keyBytes(params) : params;
   return whole(requestFields.encode({ ...terms, request, params: bytes, start }));
@@ -288,12 +293,23 @@ export const request: Codec<Request> = {
       .flag(0x70, value.state === true)
       .text(0x7a, value.execution ?? '')
       .highFlag(0x90, value.command === true);
-    const isRare = writer.odd || value.traceparent || value.tracestate || value.origin;
+    const isRare = writer.odd || value.traceparent || value.tracestate || value.origin || value.userVerified;
     return isRare ? requestFields.encode(value) : writer.done();
   },
   decode(bytes) {
-    const { selector, removals, call, state, execution, traceparent, tracestate, command, origin, ...common } =
-      requestFields.decode(bytes);
+    const {
+      selector,
+      removals,
+      call,
+      state,
+      execution,
+      traceparent,
+      tracestate,
+      command,
+      origin,
+      userVerified,
+      ...common
+    } = requestFields.decode(bytes);
     // Most requests have none of these fields, and keep the shape that the fast decoder creates.
     const fields = {
       ...common,
@@ -306,6 +322,7 @@ export const request: Codec<Request> = {
       ...(tracestate && { tracestate }),
       ...(command && { command }),
       ...(origin !== undefined && origin.length > 0 && { origin }),
+      ...(userVerified && { userVerified }),
     };
     const given = fields.start as unknown as trunkline.Start.$Properties | undefined;
     if (given === undefined) return { ...fields, start: KEPT };
@@ -372,22 +389,23 @@ export const upstream: Codec<generated.Upstream> = {
  * character per byte.
  * @internal
  */
-export function writeUpstream(key: string, execution = ''): Written {
-  writer.begin().text(0x0a, key, true).text(0x22, execution);
-  return writer.odd ? whole(generated.upstream.encode({ params: keyBytes(key), execution })) : inScratch();
+export function writeUpstream(key: string, execution = '', declared = ''): Written {
+  writer.begin().text(0x0a, key, true).text(0x22, execution).text(0x2a, declared);
+  return writer.odd ? whole(generated.upstream.encode({ params: keyBytes(key), execution, declared })) : inScratch();
 }
 
 /**
  * Decodes a request from the dispatcher to a provider, returning the params as a string with one character per byte.
  * @internal
  */
-export const upstreamKey: Readable<{ key: string; trace?: Trace; execution?: string }> = {
+export const upstreamKey: Readable<{ key: string; trace?: Trace; execution?: string; declared?: string }> = {
   decode(bytes) {
-    const { params, traceparent, tracestate, execution } = generated.upstream.decode(bytes);
+    const { params, traceparent, tracestate, execution, declared } = generated.upstream.decode(bytes);
     return {
       key: paramsKey(params),
       ...(traceparent && { trace: { traceparent, ...(tracestate && { tracestate }) } }),
       ...(execution && { execution }),
+      ...(declared && { declared }),
     };
   },
   read: readUpstreamKey,
@@ -395,11 +413,12 @@ export const upstreamKey: Readable<{ key: string; trace?: Trace; execution?: str
 
 function readUpstreamKey(batch: Uint8Array, start: number, end: number): { key: string } | undefined {
   reader.begin(batch, start, end);
-  const fields: { key: string; execution?: string } = { key: '' };
+  const fields: { key: string; execution?: string; declared?: string } = { key: '' };
   while (reader.more) {
     const tag = reader.tag();
     if (tag === 0x0a) fields.key = reader.key();
-    else if (tag === 0x22) fields.execution = readExecution();
+    else if (tag === 0x22) fields.execution = readNonEmpty();
+    else if (tag === 0x2a) fields.declared = readNonEmpty();
     else reader.odd = true;
   }
   return reader.finish(fields);

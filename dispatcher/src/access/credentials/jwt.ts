@@ -10,14 +10,13 @@ import {
   type JWTPayload,
 } from 'jose';
 import { parseJsonBody } from '../../filters/json-body.js';
-import type { Claims, JwtDefinition } from '../access.js';
+import { type Claims, type JwtDefinition, MAX_JWT_NAME } from '../access.js';
 import { AuthenticationError, quoted } from '../authentication-error.js';
 import { PUBLIC_KEY_ALGORITHMS } from '../options.js';
 import type { PublicKey } from './public-keys.js';
 
 /** Default for the allowed clock skew between the token issuer and the dispatcher, in milliseconds. */
 const CLOCK_TOLERANCE = 5000;
-const MAX_NAME = 256;
 /** The curve that each ECDSA algorithm uses, by its OpenSSL name. */
 const CURVES: Readonly<Record<string, string>> = { ES256: 'prime256v1', ES384: 'secp384r1', ES512: 'secp521r1' };
 
@@ -36,7 +35,7 @@ export async function verifyJwt(token: string, keys: readonly PublicKey[], defin
   checkRecipient(payload, definition);
   const expires = checkValidity(payload, definition);
   const readAll = claimsReader(token);
-  const name = userOf(payload, definition, readAll).slice(0, MAX_NAME);
+  const name = userOf(payload, definition, readAll).slice(0, MAX_JWT_NAME);
   return { name, role: rolesOf(payload, definition), expires, readAll };
 }
 

@@ -20,9 +20,8 @@ export const invalidate: Action = {
   async run(dispatcher, fields) {
     const { core, registry, sourceRunners } = dispatcher;
     const code = fields.code as number;
-    const { paramsSchema } = serviceOf(dispatcher, code);
-    const given = fields.params === undefined ? undefined : keyOf(fields.params);
-    const params = given === undefined ? undefined : (paramsSchema?.normalize(given) ?? given);
+    const service = serviceOf(dispatcher, code);
+    const params = fields.params === undefined ? undefined : service.normalize(keyOf(fields.params));
     // The source must forget its results first, because they could fill the cache again.
     const told = sourceRunners?.hasSource(code) && {
       runners: sourceRunners.invalidate(

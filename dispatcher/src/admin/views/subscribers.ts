@@ -112,6 +112,6 @@ export function findStream(dispatcher: AdminContext, { line, code, params }: Fie
 export function streamFor({ registry }: AdminContext, { code, params }: Fields): Stream | undefined {
   if (code === undefined) return invalid('specify either line, or code and params');
   const key = Array.from(encodeParams(params), (byte) => String.fromCharCode(byte)).join('');
-  const schema = registry.service(code as number)?.paramsSchema;
-  return registry.find(code as number, key) ?? (schema && registry.find(code as number, schema.normalize(key)));
+  const service = registry.service(code as number);
+  return registry.find(code as number, key) ?? (service && registry.find(code as number, service.normalize(key)));
 }

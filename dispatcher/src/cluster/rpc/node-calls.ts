@@ -24,6 +24,7 @@ const callCodes = {
   push: 6,
   rows: 7,
   queueName: 8,
+  pushPerUser: 9,
 } as const;
 export type CallKind = keyof typeof callCodes;
 type CallHandler = (request: Uint8Array) => Promise<Uint8Array>;

@@ -33,6 +33,8 @@ export const nodeAdmission: Admission = {
 
   admit(_peer, service, code, fields) {
     const { placement } = service;
+    if (fields.userVerified !== service.definition.perUser)
+      throw new TrunklineError('NOT_PROVIDED', 'the option "perUser" differs at the owner node', { retryable: true });
     // A service with `cache` ignores the key.
     const execution = service.definition.cache === undefined ? fields.execution : '';
     if (placement?.servesNodes(code, fields.key, execution) !== true) {

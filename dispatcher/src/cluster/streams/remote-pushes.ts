@@ -2,7 +2,7 @@ import { joinBytes, keyBytes, knownCode, paramsKey, readU32, Timer, TrunklineErr
 import { sleep, withDeadline } from '../../core/waiting.js';
 import { notPushed, type PushedEvent, type PushOutcome, type PushRouter, type Receipt } from '../../protocol/pushes.js';
 import type { ClusterHost } from '../cluster-node.js';
-import { type NodeCalls, UnreceivedCallError } from '../rpc/node-calls.js';
+import { type CallKind, type NodeCalls, UnreceivedCallError } from '../rpc/node-calls.js';
 import type { StreamRouter } from './stream-router.js';
 
 /** Interval at which events are offered again while their stream has no owner, in ms. */
@@ -18,6 +18,9 @@ interface Attempt {
   readonly node: string;
   readonly ended: Promise<unknown>;
 }
+
+/** A separate call, which an older owner refuses. It would treat `user` as an ordinary param. */
+const callKindOf = (perUser: PushedEvent['perUser']) => (perUser ? 'pushPerUser' : 'push');
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -37,7 +40,10 @@ export class RemotePushes implements PushRouter {
     private readonly router: StreamRouter,
     private readonly calls: NodeCalls,
   ) {
-    calls.serve('push', async (request) => encoder.encode(JSON.stringify(this.receive(request))));
+    for (const perUser of [undefined, true] as const)
+      calls.serve(callKindOf(perUser), async (request) =>
+        encoder.encode(JSON.stringify(this.receive(request, perUser))),
+      );
   }
 
   get isBusy(): boolean {
@@ -128,10 +134,12 @@ export class RemotePushes implements PushRouter {
   private async send(node: string, code: number, events: PushedEvent[], deadline: number): Promise<PushOutcome[]> {
     if (node === this.router.self) return this.accept(code, events);
     if (this.router.routeTo(node) === undefined || this.host.core.now() >= deadline) return events.map(() => 'unowned');
+    const { perUser } = events[0]!;
     this.awaitedCalls++;
     try {
       this.checkBacklog(code, events.length);
-      const answers: Answer[] = JSON.parse(decoder.decode(await this.call(node, encodeEvents(code, events), deadline)));
+      const reply = await this.call(node, callKindOf(perUser), encodeEvents(code, events), deadline);
+      const answers: Answer[] = JSON.parse(decoder.decode(reply));
       return answers.map((answer) =>
         answer !== 'unowned' && 'code' in answer
           ? new TrunklineError(knownCode(answer.code, 'REFUSED'), answer.message, { retryable: answer.retryable })
@@ -139,7 +147,8 @@ export class RemotePushes implements PushRouter {
       );
     } catch (error) {
       if (!(error instanceof TrunklineError)) throw error;
-      const failure = error instanceof UnreceivedCallError ? 'unowned' : explained(error, node);
+      const failure =
+        error instanceof UnreceivedCallError ? 'unowned' : explained(error, node, perUser ? 'perUser' : 'push');
       return events.map(() => failure);
     } finally {
       this.awaitedCalls--;
@@ -152,11 +161,11 @@ export class RemotePushes implements PushRouter {
     return events.map((event) => (isUnheard ? 'unowned' : this.host.pushes.accept(code, event)));
   }
 
-  private call(node: string, request: Uint8Array, deadline: number): Promise<Uint8Array> {
+  private call(node: string, kind: CallKind, request: Uint8Array, deadline: number): Promise<Uint8Array> {
     const { core } = this.host;
     // No closure may refer to `request`, or the backlog would hold each event twice.
     const bytes = request.length + CALL_BYTES;
-    const answer = this.calls.call(node, 'push', request);
+    const answer = this.calls.call(node, kind, request);
     const release = () => {
       this.backlogBytes -= bytes;
     };
@@ -180,7 +189,7 @@ export class RemotePushes implements PushRouter {
     });
   }
 
-  private receive(request: Uint8Array): Answer[] {
+  private receive(request: Uint8Array, perUser: PushedEvent['perUser']): Answer[] {
     const { registry } = this.host;
     const code = readU32(request, 0);
     if (!registry.service(code)?.definition.push) {
@@ -192,7 +201,7 @@ export class RemotePushes implements PushRouter {
       const start = at + 4 + readU32(request, at);
       const params = paramsKey(request.subarray(at + 4, start));
       at = start + readU32(request, start);
-      events.push({ params, message: request.subarray(start, at) });
+      events.push({ params, message: request.subarray(start, at), perUser });
     }
     return this.accept(code, events).map((outcome) =>
       outcome instanceof TrunklineError
@@ -213,10 +222,10 @@ function u32(value: number): Uint8Array {
   return bytes;
 }
 
-function explained(error: TrunklineError, node: string): TrunklineError {
+function explained(error: TrunklineError, node: string, option: string): TrunklineError {
   const owner = `node ${node}, which owns the stream,`;
   if (error.code === 'UNKNOWN_SERVICE')
-    return new TrunklineError('NOT_PROVIDED', `${owner} does not support "push": upgrade it`, { retryable: true });
+    return new TrunklineError('NOT_PROVIDED', `${owner} does not support "${option}": upgrade it`, { retryable: true });
   if (error.code !== 'TIMEOUT' && error.code !== 'DISCONNECTED') return error;
   const message = `${owner} has not answered; the event may have been delivered`;
   return new TrunklineError(error.code, message, { retryable: true });

@@ -1,6 +1,6 @@
 import { paramsKey, TrunklineError } from '@trunkline/proto';
 import type { AdminContext } from '../../admin/context.js';
-import { streamParamsOf } from '../../protocol/admission.js';
+import { clientParamsOf } from '../../protocol/admission.js';
 import { DirectReads, type Found, type Read, type Reader } from '../../protocol/direct-reads.js';
 import type { Service } from '../../streams/services.js';
 import type { Configuration } from '../../table/configuration.js';
@@ -13,7 +13,7 @@ interface Resolved {
   readonly service: Service;
   readonly code: number;
   readonly linger: number;
-  /** The stream of a `value` call, once a caller has been allowed to use the service. */
+  /** The stream of a `value` call, once a caller has been allowed to use the service, unless that is per user. */
   read: Read | undefined;
 }
 
@@ -40,9 +40,11 @@ export class DirectCalls {
     const target = this.resolve(route, reader);
     if (target === undefined) return undefined;
     try {
-      target.read ??= readOf(route, target, route.options.params(target.service.paramsSchema?.rule));
-      if (route.options.choice('final') === 'true') return this.reads.answer(reader, target.read);
-      return this.reads.value(reader, target.read, target.linger);
+      const { service } = target;
+      const read = target.read ?? readOf(route, target, route.options.params(service.paramsSchema?.rule), reader);
+      if (!service.definition.perUser) target.read = read;
+      if (route.options.choice('final') === 'true') return this.reads.answer(reader, read);
+      return this.reads.value(reader, read, target.linger);
     } catch (error) {
       return leaveToSession(error);
     }
@@ -58,7 +60,7 @@ export class DirectCalls {
   answer(route: Route, reader: Reader, params: (service: Service) => Uint8Array): Found | undefined {
     const target = this.resolve(route, reader);
     try {
-      return target && this.reads.answer(reader, readOf(route, target, params(target.service)));
+      return target && this.reads.answer(reader, readOf(route, target, params(target.service), reader));
     } catch (error) {
       return leaveToSession(error);
     }
@@ -84,8 +86,9 @@ export class DirectCalls {
   }
 }
 
-function readOf({ options }: Route, { service, code }: Resolved, params: Uint8Array): Read {
-  return { service, code, params: streamParamsOf(service, paramsKey(params)), filter: options.text('filter').trim() };
+function readOf({ options }: Route, { service, code }: Resolved, given: Uint8Array, { principal }: Reader): Read {
+  const params = clientParamsOf(service, paramsKey(given), principal);
+  return { service, code, params, filter: options.text('filter').trim() };
 }
 
 /** The session fails for the same reason, and reports it in the right order and with its counters. */

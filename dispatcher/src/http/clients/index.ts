@@ -288,7 +288,7 @@ export class HttpClients implements StreamServices {
     const { format, after, heartbeat, isLive } = terms;
     const { KEPT, LIVE, AFTER } = payload.StartFrom;
     const from = isLive ? LIVE : KEPT;
-    const { session, code, service } = opened;
+    const { session, peer, code, service } = opened;
     const params = options.params(service?.paramsSchema?.rule);
     const message = requestMessage(session, code, {
       request: 1,
@@ -314,7 +314,7 @@ export class HttpClients implements StreamServices {
     const isFromStart = after === undefined && from === KEPT && options.text('group') === '';
     new StreamResponse(this, session, response, {
       code,
-      key: `${code} ${paramsKey(params)}`,
+      key: `${code} ${paramsKey(params)}${service?.definition.perUser ? ` ${peer.id}` : ''}`,
       format,
       after,
       isFromStart,
@@ -333,7 +333,7 @@ export class HttpClients implements StreamServices {
     const { core } = this.dispatcher;
     const admission = new ClientAdmission(core, { maxSubscriptions: 1 });
     const fields = payload.readPayload(payload.keyedRequest, message, 0);
-    fields.key = admission.streamParams(service, fields);
+    fields.key = admission.streamParams(service, fields, peer);
     admission.admit(peer, service, code, fields);
     admission.laneOptions(peer, service, fields, code);
   }

@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Flag, HEADER_BYTES, type Meta, paramsKey, TrunklineError, Type } from '@trunkline/proto';
 import type { AdminContext } from '../../admin/context.js';
 import { keyOf } from '../../params/rule.js';
-import { streamParamsOf, unknownService } from '../../protocol/admission.js';
+import { pushParamsOf, unknownService } from '../../protocol/admission.js';
 import { notPushed, type PushedEvent, type PushOutcome } from '../../protocol/pushes.js';
 import type { Service } from '../../streams/services.js';
 import { type PublishedLine, pushedLine } from '../json-lines/published-line.js';
@@ -50,6 +50,7 @@ export class Post {
   error: TrunklineError | undefined = undefined;
   private readonly code: number;
   private readonly service: Service;
+  private readonly perUser: true | undefined;
   private readonly options: Options;
   private readonly events: PushedEvent[] = [];
   private readonly sequences: (number | null)[] = [];
@@ -72,6 +73,7 @@ export class Post {
     if (!service.definition.push) throw notPushed(code);
     this.code = code;
     this.service = service;
+    this.perUser = service.definition.perUser;
     this.options = options;
     this.url = valuesOf(options, service);
   }
@@ -88,7 +90,7 @@ export class Post {
       const line = pushedLine(bytes);
       if (line === undefined) return;
       this.add(
-        line.params === undefined ? this.defaultParams : streamParamsOf(this.service, keyOf(line.params)),
+        line.params === undefined ? this.defaultParams : pushParamsOf(this.service, keyOf(line.params)),
         line.content,
         line.meta,
       );
@@ -97,7 +99,7 @@ export class Post {
 
   private get defaultParams(): string {
     const { url, service, options } = this;
-    url.params ??= streamParamsOf(service, paramsKey(options.params(service.paramsSchema?.rule)));
+    url.params ??= pushParamsOf(service, paramsKey(options.params(service.paramsSchema?.rule)));
     return url.params;
   }
 
@@ -111,7 +113,7 @@ export class Post {
     }
     const header = { type: Type.RESPONSE, code, flags: json ? Flag.JSON : 0 };
     const message = pooledMessage(header, body, meta && url.meta ? { ...url.meta, ...meta } : (meta ?? url.meta));
-    const event = { params, message };
+    const event = { params, message, perUser: this.perUser };
     const { maxMessage } = this.dispatcher.core.context.limits;
     if (sizeOf(event) > maxMessage) {
       const problem = `the event and its params take ${sizeOf(event)} bytes, but session.maxMessage is ${maxMessage}`;

@@ -153,6 +153,7 @@ export class Relay implements RelayPort {
       removals,
       call: isForwardedAsCall(stream),
       execution: stream.execution,
+      userVerified: stream.service.definition.perUser === true,
     };
     if (terms.execution !== '' && !session.peerHas('callers'))
       warnOnce(stream.service, stream, IGNORES_EXECUTION, { provider: upstream.provider.label });

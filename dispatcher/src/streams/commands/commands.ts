@@ -1,6 +1,7 @@
 // Decides whether a request starts a command, joins one, or gets a kept outcome (PROTOCOL.md §43).
-import { OUTCOME_UNKNOWN, payload, TrunklineError } from '@trunkline/proto';
+import { decodeParams, keyBytes, OUTCOME_UNKNOWN, payload, TrunklineError } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
+import { addUser } from '../../params/per-user.js';
 import type { Peer, Refusal } from '../../peers/peer.js';
 import { parseProviderName } from '../../table/relay-name.js';
 import type { Service } from '../services.js';
@@ -34,9 +35,11 @@ function share(known: Command | Outcome, attempt: Attempt): Command | Outcome {
 }
 
 /** Whether params differ only in the defaults of the current schema. */
-function completesTo({ paramsSchema }: Service, given: string, completed: string): boolean {
+function completesTo({ paramsSchema, definition }: Service, given: string, completed: string): boolean {
   try {
-    return paramsSchema?.normalize(given) === completed;
+    if (!definition.perUser) return paramsSchema?.normalize(given) === completed;
+    const { user } = decodeParams(keyBytes(completed)) as { user: string };
+    return addUser(paramsSchema, given, user) === completed;
   } catch (error) {
     if (error instanceof TrunklineError) return false;
     throw error;

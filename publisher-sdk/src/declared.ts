@@ -1,0 +1,17 @@
+// Lets a layer above the SDK compare a request with the service that its handler expects (PROTOCOL.md §46.3).
+
+/** A registered symbol, because a test runner can load a second copy of the SDK. */
+const ASKS = Symbol.for('trunkline.asksForDeclaration');
+
+/** Marks a handler that is about to be passed to `provide`, `provideCall` or `provideTable`, and returns it. */
+export const askForDeclaration = <Handler extends (argument: never) => unknown>(handler: Handler): Handler =>
+  Object.defineProperty(handler, ASKS, { value: true });
+
+export const asksForDeclaration = (handler: unknown): boolean => typeof handler === 'function' && ASKS in handler;
+
+/**
+ * Returns what the dispatcher has reported for the subscription, call or table that a marked handler has received, such
+ * as `table per user`. Undefined only if the dispatcher is too old to report it.
+ */
+export const declarationOf = (argument: object): string | undefined =>
+  (argument as { dispatcherDeclaration?: string }).dispatcherDeclaration;
