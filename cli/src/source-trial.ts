@@ -58,7 +58,7 @@ export async function runTrial(input: Input, path: string): Promise<number> {
     throw new Failure(Exit.USAGE, `no service ${wanted} with a source in ${path}${await didYouMean(wanted, names)}`);
   }
   const service = definition.services.find(({ code }) => code === entry.code)!;
-  const lender = new TrialRecords(path, service.code);
+  const lender = new TrialRecords(path, service.code, entry.name);
   const stopping = new AbortController();
   for (const name of ['SIGINT', 'SIGTERM']) process.once(name, () => stopping.abort());
   try {

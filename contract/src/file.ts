@@ -30,7 +30,7 @@ export interface ContractFile {
 type Side = 'input' | 'output';
 type Json = Record<string, unknown>;
 /** The extension that Standard JSON Schema adds to a schema. */
-type Converter = { readonly jsonSchema?: Record<Side, (options: { target: string }) => Json> };
+type Converter = { readonly jsonSchema?: Record<Side, (options: { target: string; libraryOptions?: Json }) => Json> };
 
 /** Whether a value is the result of `defineContract`, from any copy of this package. */
 export function isContract(value: unknown): value is Contract {
@@ -86,11 +86,18 @@ function checkParams({ name, perUser }: Service, { type = 'object', properties =
     throw invalid(`${name} is per user, so the dispatcher sets the param "user": remove it from the schema`);
 }
 
+/** Valibot converts a loose object like any other, so a dispatcher would refuse its undeclared fields. */
+const valibotOptions = {
+  overrideSchema: ({ valibotSchema, jsonSchema }: Record<'valibotSchema' | 'jsonSchema', Json>) =>
+    valibotSchema.type === 'loose_object' ? { ...jsonSchema, additionalProperties: {} } : undefined,
+};
+
 function jsonSchemaOf(schema: Schema, side: Side): Json {
   const { vendor, jsonSchema } = schema['~standard'] as Schema['~standard'] & Converter;
   if (jsonSchema === undefined) throw new Error(`this ${vendor} schema does not implement Standard JSON Schema`);
+  const options = { target: 'draft-2020-12', ...(vendor === 'valibot' && { libraryOptions: valibotOptions }) };
   // The copy also proves that the file can hold the schema.
-  const { $schema: _, ...converted } = JSON.parse(JSON.stringify(jsonSchema[side]({ target: 'draft-2020-12' })));
+  const { $schema: _, ...converted } = JSON.parse(JSON.stringify(jsonSchema[side](options)));
   return converted;
 }
 

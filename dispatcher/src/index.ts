@@ -49,9 +49,9 @@ export {
   sessionDefaults,
   type VirtualHostInput,
 } from './config/index.js';
-export type { EmbeddedConfiguration } from './config/origin.js';
+export type { ContractConfiguration, EmbeddedConfiguration } from './config/origin.js';
 export { accessFromDefinitions } from './config/rabbitmq-users.js';
-export { Daemon, type DaemonOptions, type EmbeddedOptions } from './daemon/daemon.js';
+export { type ContractOptions, Daemon, type DaemonOptions, type EmbeddedOptions } from './daemon/daemon.js';
 export { createLog, type DaemonLog } from './daemon/log.js';
 export { runDaemon } from './daemon/run-daemon.js';
 export { TrialRecords } from './daemon/trial-records.js';

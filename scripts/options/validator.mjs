@@ -3,7 +3,8 @@ import { writeFileSync } from 'node:fs';
 import { Ajv } from 'ajv';
 import standalone from 'ajv/dist/standalone/index.js';
 import { transformSync } from 'esbuild';
-import { configurationSchema, editorKeywords } from '../../dispatcher/dist/config/schema.js';
+import { contractFile } from '../../dispatcher/dist/config/contracts/schema.js';
+import { configurationFile, editorKeywords } from '../../dispatcher/dist/config/schema.js';
 import { queueSection } from '../../dispatcher/dist/queues/options.js';
 
 // The output embeds the schema, of which error messages need only the titles.
@@ -44,9 +45,13 @@ const ajv = new Ajv({
   messages: false,
   code: { source: true, esm: true },
 });
-const { $schema, ...file } = configurationSchema;
-ajv.addSchema(withDefinitions(withoutDescriptions({ file, queue: queueSection.schema })), 'all');
-const compiled = standalone(ajv, { validate: 'all#/definitions/file', validateQueue: 'all#/definitions/queue' })
+const roots = { file: configurationFile.schema, contract: contractFile.schema, queue: queueSection.schema };
+ajv.addSchema(withDefinitions(withoutDescriptions(roots)), 'all');
+const compiled = standalone(ajv, {
+  validate: 'all#/definitions/file',
+  validateContract: 'all#/definitions/contract',
+  validateQueue: 'all#/definitions/queue',
+})
   // Ajv copies all earlier errors after each failed reference, which takes quadratic time.
   .replaceAll('vErrors.concat(', 'append(vErrors, ')
   .concat('function append(errors, more) { for (const error of more) errors.push(error); return errors; }');

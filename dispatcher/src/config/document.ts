@@ -23,6 +23,19 @@ interface TextRange {
   readonly end: number;
 }
 
+/** A value in a document. */
+export interface Place {
+  readonly document: JsonDocument;
+  readonly path: Path;
+}
+
+/** A file that another includes. */
+interface IncludedFile {
+  readonly path: string;
+  /** The path as the including file has it. */
+  readonly name: string;
+}
+
 /**
  * A parsed JSON file with source positions and syntax errors. `JSON.parse` stops at the first error and silently keeps
  * the last of two duplicate keys. This class reports all syntax errors and duplicate keys, and still provides a value
@@ -34,9 +47,13 @@ export class JsonDocument {
    * value only to find more problems.
    */
   readonly value: unknown;
-  readonly problems: ConfigurationProblem[] = [];
+  /** The errors, including those of included files. */
+  readonly problems: ConfigurationProblem[];
   /** Settings that are valid but probably unintended. */
-  readonly warnings: ConfigurationProblem[] = [];
+  readonly warnings: ConfigurationProblem[];
+  readonly #file: IncludedFile | undefined;
+  /** Where the values that were added to `value` are written, by formatted path. */
+  readonly #relocated = new Map<string, Place>();
   readonly #reported = new Set<string>();
   readonly #root: Node | undefined;
   /**
@@ -48,7 +65,10 @@ export class JsonDocument {
   /** Text ranges with syntax errors or unusable values. Later checks do not report the values in these ranges again. */
   #damaged: TextRange[] = [];
 
-  constructor(bytes: Uint8Array) {
+  constructor(bytes: Uint8Array, inclusion?: { readonly file: IncludedFile; readonly parent: JsonDocument }) {
+    this.problems = inclusion?.parent.problems ?? [];
+    this.warnings = inclusion?.parent.warnings ?? [];
+    this.#file = inclusion?.file;
     const { text, problem } = decodeText(bytes);
     this.#text = text;
     this.#lines = new LineMap(text);
@@ -64,36 +84,71 @@ export class JsonDocument {
     }
   }
 
+  /** Whether this file has errors of its own. */
+  get hasProblems(): boolean {
+    return this.#reported.size > 0;
+  }
+
+  /** Parses another file, whose errors and warnings are listed with those of this one. */
+  include(file: IncludedFile, bytes: Uint8Array): JsonDocument {
+    return new JsonDocument(bytes, { file, parent: this });
+  }
+
+  /** Makes the problems at and below a path point at the place from which its value was taken. */
+  relocate(path: Path, place: Place): void {
+    this.#relocated.set(formatPath(path), place);
+  }
+
+  /** Returns the place at which the value of a path is written. */
+  locate(path: Path): Place {
+    for (let length = this.#relocated.size === 0 ? 0 : path.length; length > 0; length--) {
+      const place = this.#relocated.get(formatPath(path.slice(0, length)));
+      if (place !== undefined) return { document: place.document, path: [...place.path, ...path.slice(length)] };
+    }
+    return { document: this, path };
+  }
+
   /** Adds a warning at a path. Warnings do not make the file invalid. */
-  warn(path: Path, message: string): void {
-    const node = this.#find(path, 'value');
-    this.warnings.push({ path: formatPath(path), message, ...this.#lines.at(node?.offset ?? 0) });
+  warn(at: Path, message: string): void {
+    const { document, path } = this.locate(at);
+    this.warnings.push(document.#problem(document.#find(path, 'value')?.offset ?? 0, path, message));
   }
 
   /** Reports an error at a JSON path. The error points at the value, or at its key if `place` is `key`. */
-  report(path: Path, message: string, place: 'value' | 'key' = 'value'): void {
-    const node = this.#find(path, place);
-    if (node !== undefined && this.#isDamaged(node)) return;
-    this.#report(node?.offset ?? 0, path, message);
+  report(at: Path, message: string, place: 'value' | 'key' = 'value'): void {
+    const { document, path } = this.locate(at);
+    const node = document.#find(path, place);
+    if (node !== undefined && document.#isDamaged(node)) return;
+    document.#report(node?.offset ?? 0, path, message);
   }
 
   /** Reports a value that cannot be validated further. Later checks do not report the value again. */
   reportUnusable(path: Path, message: string): void {
     this.report(path, message);
-    const node = this.#find(path, 'value');
-    if (node !== undefined) this.#damaged.push({ start: node.offset, end: node.offset + node.length });
+    this.ignore(path);
+  }
+
+  /** Keeps later checks from reporting a value, because another error is the cause. */
+  ignore(at: Path): void {
+    const { document, path } = this.locate(at);
+    const node = document.#find(path, 'value');
+    if (node !== undefined) document.#damaged.push({ start: node.offset, end: node.offset + node.length });
   }
 
   /** Formats a location as `$.services[2].code (line 12)`, for messages that refer to a second location. */
-  placeOf(path: Path): string {
-    const node = this.#find(path, 'value');
-    return `${formatPath(path)} (line ${this.#lines.at(node?.offset ?? 0).line})`;
+  placeOf(at: Path): string {
+    const { document, path } = this.locate(at);
+    const { line } = document.#lines.at(document.#find(path, 'value')?.offset ?? 0);
+    return `${formatPath(path)} (${document.#file === undefined ? '' : `${document.#file.name}, `}line ${line})`;
+  }
+
+  #problem(offset: number, path: Path, message: string): ConfigurationProblem {
+    return { path: formatPath(path), message, ...this.#lines.at(offset), ...(this.#file && { file: this.#file.path }) };
   }
 
   #report(offset: number, path: Path, message: string): void {
-    const text = formatPath(path);
-    const key = `${text}: ${message}`;
-    if (!this.#reported.has(key)) this.problems.push({ path: text, message, ...this.#lines.at(offset) });
+    const key = `${formatPath(path)}: ${message}`;
+    if (!this.#reported.has(key)) this.problems.push(this.#problem(offset, path, message));
     this.#reported.add(key);
   }
 
@@ -167,7 +222,7 @@ export class JsonDocument {
         /^[\w.:+ \t-]*$/.test(this.#text.slice(last.end, error.offset));
       last = { start: error.offset, end: Math.max(last?.end ?? 0, error.offset + error.length) };
       if (follows) continue;
-      if (this.problems.length >= maxSyntaxProblems) return;
+      if (this.#reported.size >= maxSyntaxProblems) return;
       const { path } = getLocation(this.#text, error.offset);
       const { offset, message } = this.#syntaxProblem(kind, error);
       this.#report(

@@ -20,6 +20,15 @@ export function readKeyFile(path: string): string {
   return text;
 }
 
+/** Returns a reader that reads each file once, unless `known` has it, and notes the contents in `read`. */
+export function recordingReader(read: Map<string, string>, known: ReadonlyMap<string, string>) {
+  return (path: string): string => {
+    const text = read.get(path) ?? known.get(path) ?? readKeyFile(path);
+    read.set(path, text);
+    return text;
+  };
+}
+
 function readRegular(path: string): Uint8Array {
   try {
     // Accept only regular files, because reading a pipe would block the whole process.

@@ -8,6 +8,8 @@ import { checkAccess } from './access.js';
 import { availableMemory, checkMemoryLimit } from './available-memory.js';
 import { buildConfiguration } from './build.js';
 import { checkSchema } from './check-schema.js';
+import { checkDuplicates } from './contracts/duplicates.js';
+import { Contracts } from './contracts/include.js';
 import { JsonDocument } from './document.js';
 import { describeFileError } from './file-errors.js';
 import { checkCurve, readKeyFile } from './key-files.js';
@@ -42,7 +44,9 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
   const document = new JsonDocument(bytes);
   const placeholders = new Placeholders(document, options);
   const files = new ReferencedFiles(document, options);
+  const contracts = new Contracts(document, options);
   if (document.value !== undefined) {
+    checkDuplicates(document, contracts.indexes);
     checkSchema(document, validate);
     checkRules(document, options, files);
     checkCertificates(document, files);
@@ -66,6 +70,7 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
     ...(sources && { sources }),
     ...(sourceServices.length > 0 && { sourceServices }),
     ...(sourcesHash && { sourcesHash }),
+    ...(contracts.schemas.length > 0 && { contractSchemas: contracts.schemas }),
   };
   checkMemoryLimit(document, configuration.memoryLimit, options.availableMemory);
   return {
@@ -75,7 +80,7 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
 }
 
 export const byPlace = (a: ConfigurationProblem, b: ConfigurationProblem): number =>
-  (a.line ?? 0) - (b.line ?? 0) || (a.column ?? 0) - (b.column ?? 0);
+  (a.file ?? '').localeCompare(b.file ?? '') || (a.line ?? 0) - (b.line ?? 0) || (a.column ?? 0) - (b.column ?? 0);
 
 /**
  * Reads and validates a configuration file and its key files, and checks that the referenced modules exist. Startup and
@@ -89,20 +94,21 @@ export async function readConfiguration(file: string): Promise<LoadedConfigurati
 
 /**
  * Like `readConfiguration`, for a file that has been read already.
- * @param readKeyFile Returns the contents of a file that the configuration refers to.
+ * @param readKey Returns the contents of a file that the configuration refers to, other than a contract.
  */
 export function parseFile(
   file: string,
   bytes: Uint8Array,
-  readKeyFile: (path: string) => string,
-  more: Pick<RuleOptions, 'onUnavailable' | 'onDefault'> = {},
+  readKey: (path: string) => string,
+  more: Pick<RuleOptions, 'onUnavailable' | 'onDefault' | 'readContract'> = {},
 ): LoadedConfiguration {
   try {
     return parseConfiguration(bytes, {
       baseDirectory: dirname(resolve(file)),
       moduleExists: existsSync,
       availableMemory: availableMemory(),
-      readKeyFile,
+      readKeyFile: readKey,
+      readContract: readKeyFile,
       ...more,
     });
   } catch (error) {

@@ -12,6 +12,8 @@ export interface ConfigurationProblem {
    */
   readonly line?: number;
   readonly column?: number;
+  /** The contract that has the problem. Absent for a problem in the configuration itself. */
+  readonly file?: string;
 }
 
 /**
@@ -43,7 +45,7 @@ function summary(problems: readonly ConfigurationProblem[], file: string | undef
  */
 export function formatProblem(file: string, problem: ConfigurationProblem): string {
   const place = problem.line === undefined ? '' : `:${problem.line}:${problem.column ?? 1}`;
-  return `${file}${place}: ${problem.path}: ${problem.message}`;
+  return `${problem.file ?? file}${place}: ${problem.path}: ${problem.message}`;
 }
 
 export type { Path };

@@ -33,6 +33,8 @@ export interface RuleOptions {
    * a key file is rejected.
    */
   readonly readKeyFile?: (path: string) => string;
+  /** Like `readKeyFile`, for a contract. A changed contract applies only at a reload, so its file is not watched. */
+  readonly readContract?: (path: string) => string;
   /** The variables for `${NAME}` placeholders. Default: `process.env`. */
   readonly environment?: Readonly<Record<string, string | undefined>>;
   /** Called with each value whose placeholder names a variable or file that is not available. */
@@ -184,7 +186,11 @@ function checkQueue(document: JsonDocument, root: Dictionary, { at, options }: O
   const storage = own(options, 'storage') ?? queueOptionDefaults.storage;
   if (storage === 'disk' && own(root, 'dataDirectory') === undefined) {
     const path = Object.hasOwn(options, 'storage') ? [...at, 'storage'] : at;
-    document.report(path, 'a queue on disk requires dataDirectory; set it, or use "storage": "memory"');
+    const remedy =
+      document.locate(at).path === at
+        ? 'use "storage": "memory"'
+        : `add {"name": "${options.name}", "storage": "memory"} to "services"`;
+    document.report(path, `a queue on disk requires dataDirectory; set it, or ${remedy}`);
   }
   const deadLetter = own(options, 'deadLetter');
   if (deadLetter !== undefined && deadLetter === code) {

@@ -8,12 +8,13 @@ import { queueOptions, queuePlacement, queueRetryForms, queueScheduling } from '
 import { serviceSourceOption, sourcesOption } from '../sources/schema.js';
 import { ownServiceOptions, serviceOptions } from '../streams/options.js';
 import { settings } from '../table/options.js';
+import { contractsOption } from './contracts/schema.js';
 
 /** The keys of every entry in `services`. */
 export const entryOptions = {
   code: codeOrRange(
     `a service code from 1 to ${maxCode} (0 is reserved for the protocol) or a range of codes such as "5000-5999"`,
-    `A [service code](concepts.md#service-codes) from 1 to ${maxCode}, or a range such as \`"5000-5999"\`.`,
+    `A [service code](concepts.md#service-codes) from 1 to ${maxCode}, or a range such as \`"5000-5999"\`. An entry without it adds options to the service of a [contract](configuration.md#contracts).`,
   ).required(),
   name: nonEmpty(
     'a string of 1 to 128 characters without control characters',
@@ -62,9 +63,10 @@ export const service = section(
 /** The top-level options apart from `settings`. */
 export const fileOptions = {
   $schema: string('a string', 'Path or URL of the [JSON Schema](configuration.md#editor-support), for editors.'),
+  contracts: contractsOption,
   services: list(
     'a list of services',
-    'The forwarding table, which is a list of [services](configuration.md#services) and [queues](configuration.md#queues).',
+    'The forwarding table, which is a list of [services](configuration.md#services) and [queues](configuration.md#queues). A file with `contracts` can omit it.',
     service,
   ).required(),
   sources: sourcesOption,
@@ -88,13 +90,29 @@ export const configurationFile: AnyOption = section('Configuration of the Trunkl
   ...Object.fromEntries(editorKeywords.map((keyword) => [keyword, true])),
 });
 
+const { properties } = configurationFile.schema;
+
 /**
- * JSON Schema of the configuration file. `config/schema/trunkline.schema.json` is generated from this object.
+ * JSON Schema of the configuration file as it is written, whereas `configurationFile` applies once its contracts are
+ * expanded. `config/schema/trunkline.schema.json` is generated from this object.
  * @internal
  */
 export const configurationSchema: Schema = {
   $schema: 'http://json-schema.org/draft-07/schema#',
   ...configurationFile.schema,
+  required: ['listen'],
+  properties: {
+    ...properties,
+    services: {
+      ...properties!.services,
+      items: { ...service.schema, required: [], if: { required: ['name'] }, else: { required: ['code'] } },
+    },
+  },
+  if: { required: ['contracts'] },
+  else: {
+    required: ['services'],
+    properties: { services: { type: 'array', items: { type: 'object', required: ['code'] } } },
+  },
 };
 
 /** The contents of a configuration file. */

@@ -13,9 +13,9 @@ const keepsState = (keep: unknown): boolean =>
 
 const lacksDeadline = (options: Dictionary): boolean => parseDuration(own(options, 'deadline') ?? '0s') === 0;
 
-const isRelay = (provider: unknown): boolean => own(asDictionary(provider), 'kind') === 'dispatcher';
+export const isRelay = (provider: unknown): boolean => own(asDictionary(provider), 'kind') === 'dispatcher';
 
-function hasOnlyRelays(providers: unknown): boolean {
+export function hasOnlyRelays(providers: unknown): boolean {
   const list = asList(providers);
   return list.length > 0 && list.every(isRelay);
 }

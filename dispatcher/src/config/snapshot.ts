@@ -1,4 +1,4 @@
-import { readKeyFile } from './key-files.js';
+import { readKeyFile, recordingReader } from './key-files.js';
 import { type LoadedConfiguration, parseFile, readBytes } from './load.js';
 import { ConfigurationError, formatProblem } from './problems.js';
 
@@ -20,36 +20,36 @@ export interface Renewal {
 
 /**
  * A valid configuration together with the contents of all files that it was built from. A renewed certificate is
- * combined with this saved copy, so that edits to the configuration file take effect only on a reload.
+ * combined with this saved copy, so that edits to the configuration file and its contracts take effect only on a reload.
  */
 export class ConfigurationSnapshot {
   readonly loaded: LoadedConfiguration;
   private readonly contents = new Map<string, string>();
+  private readonly contracts = new Map<string, string>();
 
   /** @throws ConfigurationError */
   private constructor(
     private readonly file: string,
     readonly bytes: Uint8Array,
     known: Contents,
+    knownContracts: Contents,
   ) {
-    this.loaded = parseFile(file, bytes, (path) => {
-      const text = this.contents.get(path) ?? known.get(path) ?? readKeyFile(path);
-      this.contents.set(path, text);
-      return text;
-    });
+    const readContract = recordingReader(this.contracts, knownContracts);
+    this.loaded = parseFile(file, bytes, recordingReader(this.contents, known), { readContract });
   }
 
   /** @throws ConfigurationError if the file is invalid, missing or unreadable. */
   static async read(file: string): Promise<ConfigurationSnapshot> {
-    return new ConfigurationSnapshot(file, await readBytes(file), new Map());
+    return new ConfigurationSnapshot(file, await readBytes(file), new Map(), new Map());
   }
 
   /**
    * Like `read`, for contents that are in memory. Relative paths refer to the directory of `file`.
+   * @param contracts The contracts that are in memory too.
    * @throws ConfigurationError
    */
-  static of(file: string, bytes: Uint8Array): ConfigurationSnapshot {
-    return new ConfigurationSnapshot(file, bytes, new Map());
+  static of(file: string, bytes: Uint8Array, contracts: Contents = new Map()): ConfigurationSnapshot {
+    return new ConfigurationSnapshot(file, bytes, new Map(), contracts);
   }
 
   /** Paths of the certificates, keys and other files that the configuration file refers to. */
@@ -76,7 +76,7 @@ export class ConfigurationSnapshot {
       if (group.some((path) => accepted.includes(path))) continue;
       try {
         const contents = new Map([...snapshot.contents, ...[...changed].filter(([path]) => group.includes(path))]);
-        snapshot = new ConfigurationSnapshot(this.file, this.bytes, contents);
+        snapshot = new ConfigurationSnapshot(this.file, this.bytes, contents, this.contracts);
         accepted.push(...group);
       } catch (error) {
         if (!(error instanceof ConfigurationError)) throw error;

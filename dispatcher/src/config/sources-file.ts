@@ -7,9 +7,10 @@ import { SourceModules } from '../sources/modules/source-modules.js';
 import { checkSources } from '../sources/rules.js';
 import { settings } from '../table/options.js';
 import { checkSchema } from './check-schema.js';
+import { Contracts } from './contracts/include.js';
 import { JsonDocument } from './document.js';
 import { FileWatcher } from './file-watcher.js';
-import { readKeyFile } from './key-files.js';
+import { readKeyFile, recordingReader } from './key-files.js';
 import { byPlace, readBytes } from './load.js';
 import { Placeholders } from './placeholders.js';
 import { ConfigurationError, formatPath } from './problems.js';
@@ -32,6 +33,8 @@ export interface SourcesFileEvents {
 /** A valid file. */
 interface Parsed {
   readonly bytes: Uint8Array;
+  /** The contents of its contracts, by path. */
+  readonly contracts: ReadonlyMap<string, string>;
   readonly secretFiles: readonly string[];
   readonly definition: SourcesDefinition;
   readonly logLevel: string;
@@ -89,7 +92,7 @@ export class SourcesFile {
     // A reload that is testing its modules would replace the new secret with the one that it has read.
     if (this.reads > 0) return false;
     try {
-      this.apply(this.parse(this.current!.bytes));
+      this.apply(this.parse(this.current!.bytes, this.current!.contracts));
     } catch (error) {
       this.events.onInvalid(error as Error);
     }
@@ -108,14 +111,16 @@ export class SourcesFile {
   }
 
   /** @throws ConfigurationError */
-  private parse(bytes: Uint8Array): Parsed {
+  private parse(bytes: Uint8Array, knownContracts: Parsed['contracts'] = new Map()): Parsed {
     const document = new JsonDocument(bytes);
     const { value } = document;
     if (isObject(value)) keepSourceSettings(value);
     const baseDirectory = dirname(resolve(this.file));
     const secretFiles = new Set<string>();
+    const contracts = new Map<string, string>();
     const options = {
       baseDirectory,
+      readContract: recordingReader(contracts, knownContracts),
       readKeyFile(path: string) {
         secretFiles.add(path);
         return readKeyFile(path);
@@ -123,6 +128,7 @@ export class SourcesFile {
     };
     const placeholders = new Placeholders(document, options);
     const files = new ReferencedFiles(document, options);
+    const { indexes } = new Contracts(document, options);
     if (value !== undefined) checkSchema(document, validate);
     if (isObject(value)) {
       sourceSettings.check(value, [], (at, message) => document.report(at, message));
@@ -130,12 +136,20 @@ export class SourcesFile {
     }
     const { problems } = document;
     if (problems.length > 0) throw new ConfigurationError(placeholders.redact(problems).sort(byPlace), this.file);
-    const { sources = {}, services, log } = value as ConfigurationInput;
+    const { sources = {}, services: entries, defaults, log } = value as ConfigurationInput;
+    const services = entries.map((entry, index) => (indexes.has(index) ? { ...defaults, ...entry } : entry));
     const definition = buildSources(sources, services, files, placeholders);
     if (definition === undefined) {
       throw new ConfigurationError([{ path: '$.services', message: 'no service has a "source"' }], this.file);
     }
-    return { bytes, secretFiles: [...secretFiles], definition, logLevel: settings.log.read(log).level, services };
+    return {
+      bytes,
+      contracts,
+      secretFiles: [...secretFiles],
+      definition,
+      logLevel: settings.log.read(log).level,
+      services,
+    };
   }
 }
 
@@ -143,14 +157,20 @@ export class SourcesFile {
 function keepSourceSettings(root: Record<string, unknown>): void {
   const defaults = isObject(root.defaults) ? root.defaults : {};
   for (const name of Object.keys(configurationSchema.properties!)) {
-    if (!['sources', 'services', 'log'].includes(name)) delete root[name];
+    if (!['sources', 'contracts', 'services', 'log'].includes(name)) delete root[name];
   }
   root.listen = ['unused'];
+  if (Array.isArray(root.contracts)) {
+    root.contracts = root.contracts.map((item: unknown) => (isObject(item) ? { file: item.file } : item));
+    // A contract's service inherits this option only if its kind does not imply it.
+    if (defaults.retry !== undefined) root.defaults = { retry: defaults.retry };
+  }
   if (!Array.isArray(root.services)) return;
   // Every entry keeps its index, which error messages use to find its position.
   root.services = root.services.map((service: unknown) => {
     if (!isObject(service) || service.source === undefined) return { code: 1 };
-    const { code, name, params, keep, source, retry = defaults.retry, cache = defaults.cache } = service;
+    const inherited = service.code === undefined ? {} : defaults;
+    const { code, name, params, keep, source, retry = inherited.retry, cache = inherited.cache } = service;
     return { code, name, params, keep, source, retry, cache };
   });
 }

@@ -2,4 +2,5 @@
 import type { ValidateFunction } from 'ajv';
 
 export const validate: ValidateFunction;
+export const validateContract: ValidateFunction;
 export const validateQueue: ValidateFunction;

@@ -3,7 +3,13 @@ import type { LogOutput } from '@trunkline/proto/connect';
 import { checkCertificates, readCertificates } from '../config/certificates.js';
 import { checkHandlerModules } from '../config/check-handlers.js';
 import { FileWatcher } from '../config/file-watcher.js';
-import { type ConfigurationOrigin, type EmbeddedConfiguration, fileOrigin, objectOrigin } from '../config/origin.js';
+import {
+  type ConfigurationOrigin,
+  type ContractConfiguration,
+  type EmbeddedConfiguration,
+  fileOrigin,
+  objectOrigin,
+} from '../config/origin.js';
 import type { ConfigurationProblem } from '../config/problems.js';
 import type { ConfigurationSnapshot } from '../config/snapshot.js';
 import { writtenConfiguration } from '../config/written.js';
@@ -33,6 +39,12 @@ export interface EmbeddedOptions extends Omit<DaemonOptions, 'file'> {
   readonly configuration: EmbeddedConfiguration;
   /** The directory that relative paths in the configuration refer to. Default: the current directory. */
   readonly directory?: string;
+}
+
+/** Options for starting a daemon from a configuration object that has `contracts`. */
+export interface ContractOptions extends Omit<EmbeddedOptions, 'configuration'> {
+  /** The configuration, which is read again on every reload. */
+  readonly configuration: ContractConfiguration;
 }
 
 /** Runs a dispatcher from a configuration, together with its transports, HTTP and AMQP listeners, and logs. */
@@ -67,15 +79,14 @@ export class Daemon {
    * cannot be loaded, CONFIG_INVALID or OPTION_INVALID if the configuration would delete stored messages, or
    * STORE_DAMAGED, STORE_LOCKED, STORE_FULL or STORE_FAILED if the store cannot be opened.
    */
-  static async start(options: Lenient<DaemonOptions | EmbeddedOptions>): Promise<Daemon> {
+  static async start(options: Lenient<DaemonOptions | EmbeddedOptions | ContractOptions>): Promise<Daemon> {
     const origin = originOf(options);
     const { file } = origin;
     const { log, output } = logOf(options);
     const snapshot = await origin.read();
     const { configuration, warnings } = snapshot.loaded;
     log.level = configuration.log.level;
-    for (const { path, message } of [...warnings, ...(await checkCertificates(configuration))])
-      log.warn({ file, path }, message);
+    logWarnings(log, file, [...warnings, ...(await checkCertificates(configuration))]);
     let daemon: Daemon | undefined;
     const parts = new Parts(log);
     parts.add({
@@ -163,8 +174,7 @@ export class Daemon {
     const { reloader } = this.dispatcher;
     try {
       const snapshot = await this.origin.read();
-      for (const { path, message } of snapshot.loaded.warnings)
-        this.log.warn({ file: this.origin.file, path }, message);
+      logWarnings(this.log, this.origin.file, snapshot.loaded.warnings);
       await this.prepare(snapshot.loaded.configuration, options);
       const report = await this.apply(snapshot, options);
       reloader.refusedAt = undefined;
@@ -200,7 +210,7 @@ export class Daemon {
     this.dispatcher.reloader.logEffects(report.effects ?? []);
     if (diff.restart.length > 0) this.log.warn({ restart: diff.restart }, 'reload: some changes need a restart');
     const expiring = await checkCertificates(configuration);
-    for (const { path, message } of expiring) this.log.warn({ file: this.origin.file, path }, message);
+    logWarnings(this.log, this.origin.file, expiring);
     return withWarnings(report, expiring);
   }
 
@@ -265,15 +275,25 @@ export class Daemon {
 }
 
 /** @throws TrunklineError OPTION_INVALID */
-function originOf(options: Lenient<DaemonOptions | EmbeddedOptions>): ConfigurationOrigin {
-  const { file, configuration, directory }: Lenient<Partial<DaemonOptions & EmbeddedOptions>> = options;
+function originOf(options: Lenient<DaemonOptions | EmbeddedOptions | ContractOptions>): ConfigurationOrigin {
+  const { file, configuration, directory }: Lenient<Partial<DaemonOptions & (EmbeddedOptions | ContractOptions)>> =
+    options;
   if (configuration === undefined && file !== undefined) return fileOrigin(file);
   if (configuration !== undefined && file === undefined) return objectOrigin(configuration, directory);
   throw new TrunklineError('OPTION_INVALID', 'pass either the option file or the option configuration');
 }
 
+function logWarnings(log: DaemonLog, ownFile: string | undefined, warnings: readonly ConfigurationProblem[]): void {
+  for (const { file = ownFile, path, message } of warnings) log.warn({ file, path }, message);
+}
+
 function withWarnings(report: ReloadReport, problems: readonly ConfigurationProblem[]): ReloadReport {
-  const warnings = problems.map(({ path, message }): Effect => ({ kind: 'warning', text: `${path}: ${message}` }));
+  const warnings = problems.map(
+    ({ file, path, message }): Effect => ({
+      kind: 'warning',
+      text: `${file === undefined ? '' : `${file}: `}${path}: ${message}`,
+    }),
+  );
   return { ...report, effects: [...(report.effects ?? []), ...warnings] };
 }
 

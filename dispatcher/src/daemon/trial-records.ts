@@ -20,10 +20,14 @@ export class TrialRecords {
   private directory = '';
   private bucket: BucketVisit | undefined = undefined;
 
-  /** @param file The configuration file, which has a service with this code. */
+  /**
+   * @param file The configuration file, which has a service with this code.
+   * @param name The name of the service, which identifies its entry if a contract has the code.
+   */
   constructor(
     private readonly file: string,
     private readonly code: number,
+    private readonly name?: string,
   ) {}
 
   /**
@@ -58,7 +62,7 @@ export class TrialRecords {
   }
 
   private async open(): Promise<void> {
-    const { file, code } = this;
+    const { file, code, name } = this;
     const directory = await readDataDirectory(file);
     if (directory === undefined) throw new Error('set "dataDirectory", where the trial can leave the next token');
     this.directory = directory;
@@ -71,7 +75,7 @@ export class TrialRecords {
     // The file of an external runner names a directory on another machine.
     const service = asList(services)
       .map(asDictionary)
-      .find((each) => each.code === code);
+      .find((each) => (each.code === undefined ? each.name === name : each.code === code));
     if (service?.providers !== undefined && !hasStore(directory))
       throw new Error(
         `no dispatcher has used ${directory}; run the trial on the dispatcher's machine, after its first start`,

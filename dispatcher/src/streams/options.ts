@@ -67,7 +67,7 @@ const keep = either(
     ),
 ).default('none');
 
-const provider = shorthand(
+export const provider = shorthand(
   'an address, or {"address": ADDRESS, "serverKey": KEY}',
   'A static provider or upstream dispatcher, which the dispatcher connects to.',
   'address',

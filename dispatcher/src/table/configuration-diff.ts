@@ -111,6 +111,7 @@ export function diffConfigurations(before: Configuration, after: Configuration):
   if (!sameValue(byCode(before), byCode(after))) live.add('queues');
   if ((['sources', 'sourceServices', 'sourcesHash'] as const).some((key) => !sameValue(before[key], after[key])))
     live.add('sources');
+  if (!sameValue(before.contractSchemas, after.contractSchemas)) live.add('contracts');
   if (!sameValue(before.relayTokens ?? {}, after.relayTokens ?? {})) live.add('token');
   if (!sameValue(before.serverKeys, after.serverKeys)) live.add('serverKey');
   for (const name of changedListening(before, after)) live.add(name);

@@ -19,6 +19,13 @@ export interface ConfiguredQueue extends QueueDeclaration {
   readonly home?: string;
 }
 
+/** The complete JSON Schemas of a contract's service, of which the dispatcher may enforce only a part. */
+export interface ContractSchemas {
+  readonly code: number;
+  readonly params?: object;
+  readonly body?: object;
+}
+
 /**
  * A TLS certificate chain and its private key, in PEM format.
  * @internal
@@ -54,6 +61,8 @@ export interface Configuration extends Omit<Settings, 'access' | 'http' | 'sessi
    * @internal
    */
   readonly sourcesHash?: string;
+  /** @internal */
+  readonly contractSchemas?: readonly ContractSchemas[];
   readonly http?: HttpDefinition | undefined;
   readonly session: SessionDefinition;
   /** Roles and permissions. If undefined, every authenticated client has full access. */
