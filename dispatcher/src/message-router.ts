@@ -92,7 +92,8 @@ export class MessageRouter {
     sourceRunners.closed(peer);
     queueMessages.blocked.closed(peer);
     if (reason.code === 'SHUTTING_DOWN') drain?.count(peer);
-    if (!reason.retryable) subscriptions.closed(peer);
+    if (reason.retryable) this.modules.pushMessages.waiting.abandon(peer);
+    else subscriptions.closed(peer);
     registry.commands.receipts.closed(peer, reason.retryable && registry.hasCommands);
     peerTable.closed(peer, reason);
     clustering.closed(peer, reason.code === 'SESSION_LOST');
@@ -117,6 +118,9 @@ export class MessageRouter {
         return;
       case Type.OFFER:
         if (!clustering.turnsAway(peer)) offers.offer(peer, batch, at);
+        return;
+      case Type.PUSH:
+        if (!clustering.turnsAway(peer)) this.modules.pushMessages.receive(peer, batch, at);
         return;
       case Type.WITHDRAW:
         offers.withdraw(peer, batch, at);

@@ -2,6 +2,7 @@ import { Timer } from '@trunkline/proto';
 import type { Core } from './core/core.js';
 import type { Modules } from './modules.js';
 import { Drain, LAST_PART } from './peers/drain.js';
+import type { Peer } from './peers/peer.js';
 import { Departures } from './protocol/departures.js';
 import { providersOfCalls } from './streams/answers/calls.js';
 import { providersOfRuns } from './streams/answers/declared-calls.js';
@@ -61,8 +62,9 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
   for (const { provider } of peers.values()) if (provider?.isNode === false) provider.pacer.paused = true;
   for (const stream of modules.registry.allStreams()) if (stream.command?.isWaiting) stream.end(STOPPING);
   // The handover in a cluster has already used part of the time for recordings, posts and the calls from before it.
+  const { waiting: pushes } = modules.pushMessages;
   const awaitsNodes = () =>
-    modules.recorder.isBusy || modules.pushes.router?.isBusy === true || queueMessages.awaitsHome;
+    modules.recorder.isBusy || modules.pushes.router?.isBusy === true || pushes.isBusy || queueMessages.awaitsHome;
   const inFlight = () => hasJobs() || (core.now() < callsUntil && awaitsNodes());
   const working = () => {
     const providers = providersOfCalls(peers.values(), core.now() < callsUntil ? undefined : core.now() - limit);
@@ -72,7 +74,9 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
     return new Set([...providers, ...sourceRunners.unsaved(providers)]);
   };
   const remaining = cluster === undefined ? Math.max(jobsUntil - core.now(), limit * LAST_PART) : limit;
-  const drain = new Drain(core, peers, remaining, inFlight, working);
+  // The route to the owner of a stream ends with that node's session.
+  const carriesPushes = (peer: Peer) => (peer.provider?.isNode ? pushes.isBusy : pushes.has(peer));
+  const drain = new Drain(core, peers, remaining, inFlight, working, carriesPushes);
   modules.drain = drain;
   await drain.done();
   modules.departures.close();

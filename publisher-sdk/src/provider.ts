@@ -29,6 +29,8 @@ import { ProviderSession, type ProviderSide, type Reply } from './provider-sessi
 import type { PublishMessage } from './publish-many.js';
 import { knownToPublish, type PublishOptions } from './publish-options.js';
 import { Publishing } from './publishing.js';
+import { type PushOptions, SEND_PUSH } from './push.js';
+import { Pushing } from './pushing.js';
 import { type Codes, type Registration, Registrations } from './registrations.js';
 import { type StopOptions, Stopping, stopPolicy, stopTimeout } from './stopping.js';
 import type { Handler, Subscription } from './subscription.js';
@@ -123,6 +125,12 @@ const taken = new WeakSet<Connection>();
 export class Provider implements AsyncDisposable {
   static {
     keepUnproxied(Provider, 'Provider');
+    Object.defineProperty(Provider.prototype, SEND_PUSH, {
+      value(this: Provider, code: number, body: unknown, options: Lenient<PushOptions>) {
+        this.assertPublishing();
+        return this.pushedEventSender.push(code, body, options);
+      },
+    });
   }
 
   /** Current connection state. */
@@ -143,6 +151,7 @@ export class Provider implements AsyncDisposable {
 
   private readonly registrations = new Registrations();
   private readonly publishing: Publishing;
+  private readonly pushedEventSender: Pushing;
   private readonly sessions = new Map<Session, ProviderSession>();
   private readonly counts = new Map<number, number>();
   private readonly events: Emitter<ProviderEvents>;
@@ -158,6 +167,7 @@ export class Provider implements AsyncDisposable {
   constructor(options: Lenient<ProviderOptions> = {}) {
     this.log = guardedLog(options.log ?? silentLog);
     this.publishing = new Publishing(this.log);
+    this.pushedEventSender = new Pushing(this.log, this.sessions);
     if (options.dispose !== undefined) this.disposals.push(options.dispose);
     this.events = new Emitter<ProviderEvents>((cause, name) => this.listenerFailed(cause, name));
     const { events } = this;
@@ -377,10 +387,11 @@ export class Provider implements AsyncDisposable {
     }
     this.connection = connection;
     this.publishing.use(connection.context);
+    this.pushedEventSender.use(connection.context);
     this.offerAt(connection);
   }
 
-  /** @internal Serves requests on an additional connection. Publishes use only one connection at a time. */
+  /** @internal Serves requests on an additional connection. Publishes and pushes use only one connection at a time. */
   offerAt(connection: Connection): void {
     taken.add(connection);
     let current: Session | undefined;
@@ -436,6 +447,7 @@ export class Provider implements AsyncDisposable {
   host(context: SessionContext, options: Lenient<HostOptions> = {}): SessionHost {
     if (this.state === 'closed') throw new TrunklineError('CLOSED', 'the provider is closed');
     this.publishing.use(context);
+    this.pushedEventSender.use(context);
     const named = (nonce: Uint8Array) => [...host.all()].find((session) => sameBytes(session.nonce, nonce));
     const host: SessionHost = new SessionHost({
       context,
@@ -473,6 +485,7 @@ export class Provider implements AsyncDisposable {
     if (this.stopCoordinator === undefined) provided.offer(this.registrations.all());
     else this.stopCoordinator.add(provided);
     this.publishing.open(session);
+    this.pushedEventSender.send();
     if (this.state === 'disconnected') this.move('connected');
   }
 
@@ -485,6 +498,7 @@ export class Provider implements AsyncDisposable {
 
   private control(session: Session, type: number, batch: Uint8Array, at: number): boolean {
     if (type === Type.PUBLISHED) return this.publishing.published(session, batch, at);
+    if (type === Type.PUSHED) return this.pushedEventSender.pushed(session, batch, at);
     if (type === Type.AGAIN) return this.publishing.again(session, batch, at);
     if (type === Type.WITHDRAW && this.stopCoordinator !== undefined) {
       const provided = this.sessions.get(session);
@@ -514,6 +528,7 @@ export class Provider implements AsyncDisposable {
     provided.finish(reason);
     provided.discardBacklogs();
     this.publishing.lost(session);
+    this.pushedEventSender.lost(session, reason);
     const [next] = this.sessions.keys();
     if (next !== undefined) this.publishing.open(next);
     if (this.sessions.size === 0 && this.state === 'connected') this.move('disconnected');
@@ -535,6 +550,7 @@ export class Provider implements AsyncDisposable {
     this.move('closed');
     for (const session of this.sessions.values()) session.finish(reason);
     this.publishing.close(reason);
+    this.pushedEventSender.close(reason);
   }
 
   /**
@@ -557,7 +573,7 @@ export class Provider implements AsyncDisposable {
 
   /**
    * Closes the provider: ends all subscriptions, sends their buffered responses, withdraws all handlers and rejects
-   * unconfirmed publishes. Waits up to 4 seconds for unfinished handlers, and 5 for a cleanup function or generator.
+   * unconfirmed publishes and pushes. Waits up to 4 seconds for unfinished handlers, and 5 for a cleanup function or generator.
    * Their answers are discarded, so use `stop` to let running calls finish.
    * The connection closes unless a client shares it. Never rejects, may be called in any state,
    * and leaves nothing that keeps the process alive.

@@ -9,7 +9,7 @@ import type { StreamResponse } from './response.js';
 import type { RespondOptions, Subscription } from './subscription.js';
 
 /** A body that is JSON text already, which the option `json` marks. */
-type Encoded = string | Uint8Array;
+export type Encoded = string | Uint8Array;
 
 /** The provider's side of a stream, with the service's params and body types. */
 export interface TypedSubscription<Params, Body> extends Subscription {

@@ -35,6 +35,8 @@ export class Drain implements TimerOwner {
     private readonly inFlight: () => boolean,
     /** Returns the providers that are working on a call. */
     private readonly working: () => ReadonlySet<object>,
+    /** Returns true if unanswered pushes need the peer's session. */
+    private readonly carriesPushes: (peer: Peer) => boolean,
   ) {
     this.end = core.now() + limit;
     this.awaitsCalls = this.hasCalls(working());
@@ -92,7 +94,7 @@ export class Drain implements TimerOwner {
       busy = true;
       const owes = provider.pacer.unanswered > 0 || peer.waiting || working.has(provider) || peer.hasUnacknowledged;
       // A client that waits for a call keeps the streams that other nodes own.
-      const stays = owes || (provider.isNode && this.awaitsCalls);
+      const stays = owes || this.carriesPushes(peer) || (provider.isNode && this.awaitsCalls);
       if (late || !stays) session.leave('SHUTTING_DOWN', provider.address !== undefined);
     }
     return busy;

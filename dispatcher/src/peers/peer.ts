@@ -140,7 +140,7 @@ export class Peer implements TimerOwner {
   isInterrupted = false;
   /** Until when the client may close the session because this node has asked it to move (PROTOCOL.md §23.3). */
   mayMoveUntil: number | undefined = undefined;
-  /** @internal Number of publish batches, acknowledgements and admin requests that this dispatcher has yet to answer. */
+  /** @internal Number of publish batches, pushes, acknowledgements and admin requests that this dispatcher has yet to answer. */
   owedReplies = 0;
   /** Number of reloads that the session has requested and that have not been answered yet. */
   private reloads = 0;

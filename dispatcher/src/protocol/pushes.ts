@@ -10,6 +10,10 @@ import type { ProviderMessages } from './provider-messages.js';
 
 /** Maximum size of a service's events that wait for a recording queue or a blocking subscriber, in bytes. */
 const MAX_HELD = 16 * MIB;
+/** Maximum size of the body of a post or a PUSH, in bytes. */
+export const MAX_POST = 16 * MIB;
+/** Interval at which events are offered again while their stream has no owner, in ms. */
+export const OFFER_INTERVAL = 50;
 
 export interface PushedEvent {
   /** The params that identify the stream, with one character per byte. */
@@ -34,6 +38,8 @@ export interface PushRouter {
   readonly isBusy?: boolean;
   /** Resolves with the outcome of each event after at most `timeout` ms. The events of one stream keep their order. */
   push(code: number, events: readonly PushedEvent[], timeout: number): Promise<PushOutcome[]>;
+  /** @internal Makes one attempt for the events of one stream, and waits for its outcomes until the time `deadline`. */
+  offer(code: number, events: readonly PushedEvent[], deadline: number): Promise<PushOutcome[]>;
 }
 
 export const notPushed = (code: number, where = ''): TrunklineError =>
@@ -43,6 +49,13 @@ const otherUsers = ({ definition }: Service): TrunklineError =>
   new TrunklineError(
     'NOT_PROVIDED',
     `the option "perUser" of service ${definition.name} has just changed, or differs between the nodes, so the event was not delivered: retry when all nodes have the same configuration`,
+    { retryable: true },
+  );
+
+export const noOwner = (): TrunklineError =>
+  new TrunklineError(
+    'NOT_PROVIDED',
+    'the owner of the stream was not available within the timeout, so the event was not delivered: retry later, and check that the nodes reach NATS',
     { retryable: true },
   );
 

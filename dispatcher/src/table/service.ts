@@ -24,7 +24,7 @@ export interface ServiceDefinition extends Omit<Options, 'providers'> {
   readonly providers: 'dynamic' | readonly string[];
   /** JSON Schema for the params of requests. If undefined, params are opaque bytes. */
   readonly params?: object | undefined;
-  /** Set if the responses are posted over HTTP. `providers` is then empty. */
+  /** Set if the responses are pushed by a backend. `providers` is then empty. */
   readonly push?: true;
   /** Set if the dispatcher sets the param `user`, which `params` then does not describe. */
   readonly perUser?: true;

@@ -51,6 +51,7 @@ export const FEATURES = [
   'permanent',
   'users',
   'declared',
+  'push',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 /** The features in the released type of `Session.peerFeatures`, which must not widen. Test others with `peerHas`. */
@@ -69,6 +70,7 @@ export type ReleasedFeature = Exclude<
   | 'permanent'
   | 'users'
   | 'declared'
+  | 'push'
 >;
 
 /** The session that sends a HELLO or WELCOME. */

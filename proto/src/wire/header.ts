@@ -80,6 +80,8 @@ export const Type = {
   DETACH: 61,
   MARKED: 62,
   BEHIND: 63,
+  PUSH: 64,
+  PUSHED: 65,
 } as const;
 /**
  * What a LOAD message reports in its `sequence` field (PROTOCOL.md §31).

@@ -262,6 +262,14 @@ export const share = generated.share;
 /** @internal */
 export type Share = generated.Share;
 /** @internal */
+export const push = generated.push;
+/** @internal */
+export type Push = generated.Push;
+/** @internal */
+export const pushed = generated.pushed;
+/** @internal */
+export type Pushed = generated.Pushed;
+/** @internal */
 export const renew = generated.renew;
 /** @internal */
 export const expiry = tolerant(generated.expiry);

@@ -2,7 +2,7 @@
 
 from . import sync
 from ._cancellation import Cancellation, cancellation
-from ._client import Client, command, connect
+from ._client import Client, command, connect, push
 from ._commands import execution
 from ._connection import ConnectionState, ConnectOptions
 from ._consuming import Consumer, QueueMessage
@@ -13,6 +13,7 @@ from ._messages import After, Event, Gap, Live, Message, Publication, Request, R
 from ._provided_table import ProvidedTable
 from ._publishing import PublishOptions
 from ._purging import PurgeResult
+from ._pushing import PushOptions, PushResult
 from ._queues import GroupInfo, PeekedMessage, QueueInfo, Queues, RedriveResult
 from ._subscribing import SubscribeOptions, Subscription
 from ._table_state import TableOptions, TableStatus
@@ -40,6 +41,8 @@ __all__ = [
     "PublishManyError",
     "PublishOptions",
     "PurgeResult",
+    "PushOptions",
+    "PushResult",
     "QueueInfo",
     "QueueMessage",
     "Queues",
@@ -60,6 +63,7 @@ __all__ = [
     "command",
     "connect",
     "execution",
+    "push",
     "sync",
     "trace_context",
 ]

@@ -19,6 +19,7 @@ from ._messages import Message, Publication
 from ._owner import Owner
 from ._providing import Provider, code_range
 from ._publishing import DEFAULT_TIMEOUT, Publisher, PublishOptions, encode_publication
+from ._pushing import PUSH_TIMEOUT, Push, Pusher, PushOptions, PushResult
 from ._queues import Queues
 from ._requests import RequestTable
 from ._session import Session, decode
@@ -52,6 +53,7 @@ class Router:
         self.tables: set[TableState] = set()
         self.provider = Provider(options)
         self.publisher = Publisher()
+        self.pusher = Pusher()
         self.closed = asyncio.Event()
         self.failure: TrunklineError | None = None
 
@@ -68,6 +70,7 @@ class Router:
         self.provider.on_open(session)
         self.requests.on_open(session)
         self.publisher.on_open(session)
+        self.pusher.on_open(session)
 
     def on_credit(self) -> None:
         self.provider.on_credit()
@@ -78,6 +81,7 @@ class Router:
         self._set_state("disconnected", reason)
         self.provider.on_lost()
         self.publisher.on_lost()
+        self.pusher.on_lost(reason)
         self.requests.on_lost(reason.message or reason.code)
 
     def on_failed(self, reason: TrunklineError) -> None:
@@ -92,7 +96,9 @@ class Router:
                 table.finish(failure, "the client was closed")
             self.requests.close(failure)
             self.provider.on_lost()
-            self.publisher.close(failure or TrunklineError("CLOSED", "the client was closed"))
+            reason = failure or TrunklineError("CLOSED", "the client was closed")
+            self.publisher.close(reason)
+            self.pusher.close(reason)
 
     def on_message(self, item: Frame | Run) -> None:
         if isinstance(item, Run):
@@ -105,6 +111,8 @@ class Router:
             self.requests.session.send(Type.SYNC, None, item.route)
         elif item.type == Type.PUBLISHED and (published := decode(payloads.Published, item)):
             self.publisher.on_published(item.route.code, published)
+        elif item.type == Type.PUSHED:
+            self.pusher.on_pushed(item)
         elif item.type == Type.AGAIN and (again := decode(payloads.Again, item)):
             if again.request == 0:
                 self.publisher.on_again(item.route)
@@ -235,6 +243,10 @@ class Client:
     async def _run_command(self, attempt: Command, timeout: float | None) -> Message:
         self._check_open()
         return await attempt.run(check_timeout(timeout), lambda: self._connection.problem)
+
+    async def _push(self, event: Push, timeout: float | None) -> PushResult:
+        self._check_open()
+        return await self._router.pusher.push(event, check_timeout(timeout))
 
     def _explain(self, stream: Stream) -> str:
         if self.address is None:
@@ -392,6 +404,26 @@ async def command(
         text = "the client must be from trunkline.connect: use trunkline.sync.command for a blocking one"
         raise TrunklineError("OPTION_INVALID", text)
     return await client._run_command(Command(client._router.requests, code, params, execution, trace), timeout)
+
+
+async def push(
+    client: Client,
+    code: int,
+    body: object,
+    *,
+    params: object = None,
+    timeout: float | None = PUSH_TIMEOUT,
+    **options: Unpack[PushOptions],
+) -> PushResult:
+    """Sends an event to the subscribers of a service with `"push": true` that have these `params`.
+
+    The event is never sent twice. After TIMEOUT, DISCONNECTED or a cancellation, it may have been delivered, unless the
+    error says that it was not sent. Concurrent pushes to one stream keep the order in which they start.
+    """
+    if not isinstance(client, Client):
+        text = "the client must be from trunkline.connect: use trunkline.sync.push for a blocking one"
+        raise TrunklineError("OPTION_INVALID", text)
+    return await client._push(Push(code, body, params, options), timeout)
 
 
 class Connecting:

@@ -234,6 +234,25 @@ class Again(Payload):
 
 
 @dataclass
+class Push(Payload):
+    params: bytes = b""
+    meta: bytes = b""
+    body: bytes = b""
+    json: bool = False
+    timeout_ms: int = 0
+    declared: str = ""
+
+
+@dataclass
+class Pushed(Payload):
+    sequence: int = 0
+    subscribed: bool = False
+    code: str = ""
+    message: str = ""
+    retryable: bool = False
+
+
+@dataclass
 class Renew(Payload):
     token: str = field(default="", repr=False)
 

@@ -86,6 +86,9 @@ class Session:
     def send(self, kind: Type, payload: Payload | None = None, route: Route = NO_ROUTE) -> None:
         self._enqueue(_control(kind, payload, route))
 
+    def send_encoded(self, kind: Type, payload: bytes, route: Route) -> None:
+        self._enqueue(encode_message(kind, route, Content(0, b"", payload)))
+
     def send_data(self, message: bytes) -> None:
         self.credit -= len(message)
         self._enqueue(message)

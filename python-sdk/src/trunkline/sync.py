@@ -18,6 +18,7 @@ from ._errors import TrunklineError, check_timeout, is_async
 from ._loop_thread import LoopStoppedError, LoopThread
 from ._messages import Event, Message
 from ._publishing import DEFAULT_TIMEOUT, PublishOptions, check_messages
+from ._pushing import PUSH_TIMEOUT, Push, PushOptions, PushResult
 from ._queues import BlockingQueues as Queues
 from ._requests import Reader
 from ._settlements import ACK, Settlement
@@ -26,7 +27,7 @@ from ._subscribing import Stream, SubscribeOptions, SubscriptionInfo, deadline_o
 from ._table_state import TableOptions, TableState
 from ._tables import TableView
 
-__all__ = ["Client", "Consumer", "QueueMessage", "Queues", "Subscription", "Table", "command", "connect"]
+__all__ = ["Client", "Consumer", "QueueMessage", "Queues", "Subscription", "Table", "command", "connect", "push"]
 
 V = TypeVar("V")
 
@@ -484,6 +485,30 @@ def command(
         return client._loop.wait(lambda: client._client._run_command(attempt, timeout))
     # The loop has stopped, and only the attempt knows whether it had been sent.
     return attempt.result()
+
+
+def push(
+    client: Client,
+    code: int,
+    body: object,
+    *,
+    params: object = None,
+    timeout: float | None = PUSH_TIMEOUT,
+    **options: Unpack[PushOptions],
+) -> PushResult:
+    """Sends an event to the subscribers of a service with `"push": true` that have these `params`.
+
+    The event is never sent twice. After TIMEOUT, DISCONNECTED or Ctrl-C, it may have been delivered, unless the
+    error says that it was not sent. While the client is disconnected, the call waits for up to `timeout` seconds.
+    """
+    if not isinstance(client, Client):
+        text = "the client must be from trunkline.sync.connect: use trunkline.push for an asyncio one"
+        raise TrunklineError("OPTION_INVALID", text)
+    event = Push(code, body, params, options)
+    with contextlib.suppress(LoopStoppedError):
+        return client._loop.wait(lambda: client._client._push(event, timeout))
+    # The loop has stopped, and only the event knows whether it had been sent.
+    return event.result()
 
 
 def connect(address: str | Sequence[str], **options: Unpack[ConnectOptions]) -> Client:

@@ -31,6 +31,7 @@ const USED_FIELDS: Record<number, readonly Field[]> = {
 };
 
 const FEATURE_OF: Record<number, string> = {
+  [Type.PUSH]: 'push',
   [Type.FLOW]: 'flow',
   [Type.RENEW]: 'renew',
   [Type.STATUS]: 'source',

@@ -108,9 +108,13 @@ export class ScriptedCluster {
     return { client: new Client(this.connect(process, nodes)), process };
   }
 
+  connection(...nodes: string[]): Connection {
+    return this.connect(new SimProcess(this.world, `publisher ${++this.processes}`, limits), nodes);
+  }
+
   /** Connects a publisher or provider that fails over between the nodes. */
   publisher(...nodes: string[]): { readonly publisher: Provider; readonly connection: Connection } {
-    const connection = this.connect(new SimProcess(this.world, `publisher ${++this.processes}`, limits), nodes);
+    const connection = this.connection(...nodes);
     const publisher = new Provider();
     publisher.attach(connection);
     return { publisher, connection };

@@ -1,12 +1,17 @@
 import { joinBytes, keyBytes, knownCode, paramsKey, readU32, Timer, TrunklineError, writeU32 } from '@trunkline/proto';
 import { sleep, withDeadline } from '../../core/waiting.js';
-import { notPushed, type PushedEvent, type PushOutcome, type PushRouter, type Receipt } from '../../protocol/pushes.js';
+import {
+  notPushed,
+  OFFER_INTERVAL,
+  type PushedEvent,
+  type PushOutcome,
+  type PushRouter,
+  type Receipt,
+} from '../../protocol/pushes.js';
 import type { ClusterHost } from '../cluster-node.js';
 import { type CallKind, type NodeCalls, UnreceivedCallError } from '../rpc/node-calls.js';
 import type { StreamRouter } from './stream-router.js';
 
-/** Interval at which events are offered again while their stream has no owner, in ms. */
-const RETRY_MS = 50;
 /** Heap size of an unanswered call without its events, in bytes. */
 const CALL_BYTES = 2048;
 const BACKLOG_FULL = 'pushed events that wait for slow nodes or links have reached memory.limit';
@@ -94,11 +99,16 @@ export class RemotePushes implements PushRouter {
     await this.inTurn(waiting.map(keyOf), deadline, async () => {
       for (;;) {
         await Promise.all(group().map(sendTo));
-        if (!outcomes.includes('unowned') || core.stopping || core.now() + RETRY_MS >= deadline) return;
-        await sleep(core.context.timers, RETRY_MS);
+        if (!outcomes.includes('unowned') || core.stopping || core.now() + OFFER_INTERVAL >= deadline) return;
+        await sleep(core.context.timers, OFFER_INTERVAL);
       }
     });
     return outcomes;
+  }
+
+  async offer(code: number, events: readonly PushedEvent[], deadline: number): Promise<PushOutcome[]> {
+    const owner = this.router.ownerOf(code, events[0]!.params);
+    return owner === undefined ? events.map(() => 'unowned') : this.send(owner, code, events, deadline);
   }
 
   private endInTime(attempts: readonly Promise<unknown>[], deadline: number): Promise<boolean> {
@@ -131,7 +141,12 @@ export class RemotePushes implements PushRouter {
     });
   }
 
-  private async send(node: string, code: number, events: PushedEvent[], deadline: number): Promise<PushOutcome[]> {
+  private async send(
+    node: string,
+    code: number,
+    events: readonly PushedEvent[],
+    deadline: number,
+  ): Promise<PushOutcome[]> {
     if (node === this.router.self) return this.accept(code, events);
     if (this.router.routeTo(node) === undefined || this.host.core.now() >= deadline) return events.map(() => 'unowned');
     const { perUser } = events[0]!;

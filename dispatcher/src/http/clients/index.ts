@@ -5,6 +5,7 @@ import type { AdminContext } from '../../admin/context.js';
 import type { MemoryAccount } from '../../memory/accounts.js';
 import type { Peer } from '../../peers/peer.js';
 import { ClientAdmission, overflowOfPage, unknownService } from '../../protocol/admission.js';
+import { MAX_POST } from '../../protocol/pushes.js';
 import { validTrace } from '../../protocol/trace-context.js';
 import { checkKind } from '../../streams/commands/commands.js';
 import { StreamMember } from '../../streams/delivery/member.js';
@@ -452,7 +453,7 @@ export class HttpClients implements StreamServices {
     let post = this.postOf(call, principal);
     if (request.headers['idempotency-key'] !== undefined)
       throw invalidOption('only queues deduplicate by Idempotency-Key: put an ID in the event instead');
-    const body = arrivedBody(request) ?? (await this.bodies.read(response, MAX_PUBLISH_BODY));
+    const body = arrivedBody(request) ?? (await this.bodies.read(response, MAX_POST));
     // The token may have expired, and the configuration changed, while the client was sending.
     const current = await dispatcher.authenticator.refresh(principal, address);
     if (current instanceof TrunklineError) throw current;

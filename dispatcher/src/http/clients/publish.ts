@@ -24,7 +24,7 @@ import { pooledMessage } from './pooled-bytes.js';
 /** Maximum number of lines in one request. */
 const MAX_LINES = 10_000;
 /** Size at which a batch of messages is closed, and after which parsing yields to the event loop, in bytes. */
-export const BATCH_BYTES = 64 * 1024;
+const BATCH_BYTES = 64 * 1024;
 const LINE_FEED = 0x0a;
 
 export const BODY_TYPES = ['application/json', 'application/x-ndjson', 'application/octet-stream'] as const;
