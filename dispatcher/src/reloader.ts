@@ -24,6 +24,7 @@ import { type ConfigurationDiff, diffConfigurations, withRestartSettings } from 
 import { accessEffects } from './table/plan/access-effects.js';
 import { type Effect, needsAttention } from './table/plan/effect.js';
 import { effectsAtHomes } from './table/plan/home-effects.js';
+import { nameEffects } from './table/plan/name-effects.js';
 import { planOutdated } from './table/plan/outdated-file.js';
 import {
   type Conflict,
@@ -237,6 +238,7 @@ export class Reloader implements ConfigurationState {
       (active.queues.find((queue) => queue.code === code) ?? this.parts.queues().entry(code)?.declaration)?.name;
     const effects = [
       ...accessEffects(active, next),
+      ...nameEffects(active, next),
       ...atQueues,
       ...(this.effectsAtHome.get(configuration) ?? []),
       ...streamEffects(this.parts.registry, next, sources, replacedServices(active, next, sources.outdated)),

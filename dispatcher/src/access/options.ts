@@ -1,20 +1,14 @@
-import {
-  codeOrRange,
-  dictionary,
-  distinct,
-  distinctAndNotEmpty,
-  either,
-  list,
-  section,
-} from '../options/containers.js';
+import { dictionary, distinct, distinctAndNotEmpty, either, list, section } from '../options/containers.js';
 import type { In, Out, Table } from '../options/option.js';
-import { maxCode } from '../options/units.js';
+import { maxCode, parseCode } from '../options/units.js';
 import {
+  checkRange,
   choice,
   count,
   duration,
   durationOrZero,
   flag,
+  integer,
   matching,
   nonEmpty,
   secret,
@@ -40,13 +34,24 @@ const name = (text: string) => short('a string of 1 to 256 characters', text).re
 const roleName = (text: string) => short('the name of a role', text);
 const all = choice(['all']);
 
-const CODES = '"all", or a list of service codes and ranges such as [1001, "2000-2999"]';
+const CODES = '"all", or a list of service codes, ranges and names such as [1001, "2000-2999", "orders"]';
+const SERVICE = `a service code from 1 to ${maxCode}, a range such as "2000-2999", or the name of a service`;
+
+/** Converts to a range of codes, or stays a name. */
+const service = either(
+  SERVICE,
+  '',
+  integer(1, maxCode, '').convert((code) => ({ from: code, to: code })),
+  matching('[^0-9]', SERVICE, '')
+    .convert((text) => parseCode(text) ?? text)
+    .checking(checkRange),
+);
 const codes = (text: string) =>
   either(
     CODES,
-    `${text}: \`"all"\`, or a list of codes and ranges.`,
+    `${text}: \`"all"\`, or a list of codes, ranges and [names](authorization.md#service-names).`,
     all,
-    list(CODES, '', codeOrRange(`a service code from 1 to ${maxCode}, or a range such as "2000-2999"`)),
+    list(CODES, '', service),
   );
 
 const names = (text: string) =>
@@ -77,10 +82,11 @@ export const role = section('Permissions of the clients that have this role. Any
     .default('')
     .convert((filter) => filter.trim()),
   restrict: dictionary(
-    '[Expressions over `params` and `claims`](authorization.md#per-user-authorization) that a subscription or a [post](push.md#access) must satisfy, by service code, range or `"all"`.',
+    '[Expressions over `params` and `claims`](authorization.md#per-user-authorization) that a subscription or a [post](push.md#access) must satisfy, by service code, range, name or `"all"`.',
     string('an expression', 'Expression that must be true.'),
   ).with({
-    title: 'an object with an expression per service code or range, such as {"1001": "params.account == claims.sub"}',
+    title:
+      'an object with an expression per service code, range or name, such as {"1001": "params.account == claims.sub"}',
   }),
   groups: either(
     GROUPS,

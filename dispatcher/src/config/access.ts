@@ -11,18 +11,26 @@ import { Pattern } from '../filters/pattern.js';
 import { hint } from '../options/hint.js';
 import { asDictionary, asList, type Dictionary } from '../options/json.js';
 import { maxCode, parseCode } from '../options/units.js';
+import { codeOptions } from '../table/plan/permission-changes.js';
 import type { JsonDocument } from './document.js';
 import { buildJwt, checkJwt } from './jwt.js';
 import type { Path } from './problems.js';
 import type { ReferencedFiles } from './referenced-files.js';
+import { isReserved, type ServiceNames } from './service-names.js';
 
 /** Validates the `access` section beyond its schema. `allowedKeys` is the allowlist of the `curve` section. */
-export function checkAccess(document: JsonDocument, files: ReferencedFiles, allowedKeys?: readonly string[]): void {
+export function checkAccess(
+  document: JsonDocument,
+  files: ReferencedFiles,
+  names: ServiceNames,
+  allowedKeys?: readonly string[],
+): void {
   const root = asDictionary(document.value);
   if (root.access === undefined) return;
   const access = asDictionary(root.access);
   const roles = asDictionary(access.roles);
-  for (const [name, role] of Object.entries(roles)) checkRole(document, ['access', 'roles', name], asDictionary(role));
+  for (const [name, role] of Object.entries(roles))
+    checkRole(document, ['access', 'roles', name], asDictionary(role), names);
   const checkRoleName = (path: Path, role: unknown) => {
     if (typeof role !== 'string' || role === '' || Object.hasOwn(roles, role)) return;
     document.report(path, `unknown role "${role}"${hint(role, Object.keys(roles))}`);
@@ -39,7 +47,8 @@ export function checkAccess(document: JsonDocument, files: ReferencedFiles, allo
   if (jwt === access.jwt) checkJwt(document, jwt, files);
 }
 
-function checkRole(document: JsonDocument, at: Path, role: Dictionary): void {
+function checkRole(document: JsonDocument, at: Path, role: Dictionary, names: ServiceNames): void {
+  for (const option of codeOptions) checkNames(document, [...at, option], role[option], names);
   for (const [vhost, allowed] of Object.entries(asDictionary(role.amqp))) {
     for (const [right, pattern] of Object.entries(asDictionary(allowed))) {
       if (typeof pattern === 'string') checkPattern(document, [...at, 'amqp', vhost, right], pattern);
@@ -47,7 +56,12 @@ function checkRole(document: JsonDocument, at: Path, role: Dictionary): void {
   }
   for (const [codes, expression] of Object.entries(asDictionary(role.restrict))) {
     const path = [...at, 'restrict', codes];
-    checkRestrictedCodes(document, path, restrictedCodes(codes));
+    if (isReserved(codes)) {
+      names.checkReserved(path, codes);
+      checkRestrictedCodes(document, path, restrictedCodes(codes));
+    } else if (names.check(path, codes, RESTRICT_KEY, 'key')) {
+      for (const range of names.codesOf(codes)) checkRestrictedCodes(document, path, range);
+    }
     if (typeof expression === 'string') checkExpression(document, path, () => compileRestriction(expression));
   }
   const { filter } = role;
@@ -57,7 +71,21 @@ function checkRole(document: JsonDocument, at: Path, role: Dictionary): void {
   );
 }
 
-/** Parses a key of `restrict`: a service code, a range or "all". */
+function checkNames(document: JsonDocument, at: Path, permission: unknown, names: ServiceNames): void {
+  if (permission === 'all') names.checkReserved(at, permission);
+  for (const [index, text] of asList(permission).entries()) {
+    if (typeof text !== 'string' || text === '') continue;
+    const path = [...at, index];
+    if (text === 'all')
+      document.report(path, 'write "all" in place of the list; a service of that name needs its code');
+    else if (isReserved(text)) names.checkReserved(path, text);
+    else names.check(path, text, 'use a code, a range, or a name from "services" or a contract');
+  }
+}
+
+const RESTRICT_KEY = `the key must be a service code from 1 to ${maxCode}, a range such as "2000-2999", the name of a service, or "all"`;
+
+/** Parses a key of `restrict` that is a service code, a range or "all". */
 function restrictedCodes(text: string): AllowedCodes | undefined {
   return text === 'all' ? allCodes()[0] : parseCode(/^\d+$/.test(text) ? Number(text) : text);
 }
@@ -65,7 +93,7 @@ function restrictedCodes(text: string): AllowedCodes | undefined {
 /** A restriction that silently applied to nothing would leave a service open. */
 function checkRestrictedCodes(document: JsonDocument, at: Path, range: AllowedCodes | undefined): void {
   if (range === undefined || range.from > range.to || range.to > maxCode) {
-    document.report(at, `the key must be a service code from 1 to ${maxCode}, a range such as "2000-2999", or "all"`);
+    document.report(at, RESTRICT_KEY);
     return;
   }
   const services = asList(asDictionary(document.value).services).map(asDictionary);
@@ -180,30 +208,31 @@ function checkKeys(
 }
 
 /** Cluster nodes of different versions compare a hash of the result as JSON, so the order of the keys must stay. */
-export function buildAccess({
-  roles,
-  tokens,
-  users,
-  keys,
-  certificates,
-  jwt,
-  anonymous,
-}: AccessValues): AccessDefinition {
-  const built = Object.entries(roles).map(([name, role]) => buildRole(name, role));
+export function buildAccess(
+  { roles, tokens, users, keys, certificates, jwt, anonymous }: AccessValues,
+  names: ServiceNames,
+): AccessDefinition {
+  const built = Object.entries(roles).map(([name, role]) => buildRole(name, role, names));
   return { roles: built, tokens, users, keys, certificates, jwt: jwt && buildJwt(jwt), anonymous };
 }
 
-function buildRole(name: string, role: AccessValues['roles'][string]): RoleDefinition {
+function buildRole(name: string, role: AccessValues['roles'][string], names: ServiceNames): RoleDefinition {
   const { subscribe, provide, publish, consume, invalidate, filter, restrict = {}, amqp, admin, ...rest } = role;
-  const codes = verbs.map((verb) => [verb, role[verb] === 'all' ? allCodes() : joinedCodes([...(role[verb] ?? [])])]);
-  const restrictions = Object.entries(restrict).map(([key, expression]) => ({ ...restrictedCodes(key)!, expression }));
+  const codesOf = (permission: typeof subscribe = []) =>
+    permission === 'all'
+      ? allCodes()
+      : joinedCodes(permission.flatMap((each) => (typeof each === 'string' ? names.codesOf(each) : each)));
+  const codes = verbs.map((verb) => [verb, codesOf(role[verb])]);
+  const restrictions = Object.entries(restrict).flatMap(([key, expression]) =>
+    (isReserved(key) ? [restrictedCodes(key)!] : names.codesOf(key)).map((range) => ({ ...range, expression })),
+  );
   return {
     name,
     codes: Object.fromEntries(codes),
     admin: (admin ?? []) as Right[],
     filter,
     ...(restrictions.length > 0 && { restrictions }),
-    ...(invalidate && { invalidate: invalidate === 'all' ? allCodes() : joinedCodes([...invalidate]) }),
+    ...(invalidate && { invalidate: codesOf(invalidate) }),
     ...rest,
     amqp: amqp === 'all' ? amqp : Object.entries(amqp ?? {}).map(([vhost, allowed]) => ({ vhost, ...allowed })),
     ...(amqp === undefined && admin !== undefined && { managesAllVirtualHosts: true }),

@@ -10,11 +10,12 @@ import { relayName } from '../table/relay-name.js';
 import type { RecordDefinition, ServiceDefinition } from '../table/service.js';
 import { buildAccess } from './access.js';
 import { type ConfigurationInput, liveEntry, queueEntry, type ServiceInput } from './schema.js';
+import type { ServiceNames } from './service-names.js';
 
 const settingsSection = section('', settings).required();
 
 /** Builds the configuration from validated input and applies the defaults. */
-export function buildConfiguration(input: ConfigurationInput, files: Files): Configuration {
+export function buildConfiguration(input: ConfigurationInput, files: Files, names: ServiceNames): Configuration {
   const { access, ...values } = settingsSection.read(input, files);
   return {
     ...values,
@@ -22,7 +23,7 @@ export function buildConfiguration(input: ConfigurationInput, files: Files): Con
       .filter(({ kind }) => kind !== 'queue')
       .map((service) => buildService(service, defaultsOf(service, input))),
     queues: input.services.filter(({ kind }) => kind === 'queue').map(buildQueue),
-    access: access && buildAccess(access),
+    access: access && buildAccess(access, names),
     auditFile: access?.audit?.file,
     relayTokens: byProviderAddress(input, 'token'),
     serverKeys: byProviderAddress(input, 'serverKey'),

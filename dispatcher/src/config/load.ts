@@ -19,6 +19,7 @@ import { ConfigurationError, type ConfigurationProblem } from './problems.js';
 import { ReferencedFiles } from './referenced-files.js';
 import { checkRules, type RuleOptions } from './rules.js';
 import type { ConfigurationInput } from './schema.js';
+import { ServiceNames } from './service-names.js';
 import { validate } from './validator.js';
 import { checkCertificates } from './web-listen.js';
 
@@ -45,12 +46,13 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
   const placeholders = new Placeholders(document, options);
   const files = new ReferencedFiles(document, options);
   const contracts = new Contracts(document, options);
+  const names = new ServiceNames(document, contracts);
   if (document.value !== undefined) {
     checkDuplicates(document, contracts.indexes);
     checkSchema(document, validate);
     checkRules(document, options, files);
     checkCertificates(document, files);
-    checkAccess(document, files, checkCurve(document, files));
+    checkAccess(document, files, names, checkCurve(document, files));
   }
   if (document.problems.length > 0) throw new ConfigurationError(placeholders.redact(document.problems).sort(byPlace));
   const input = document.value as ConfigurationInput;
@@ -66,10 +68,11 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
   const sources = buildSources(input.sources ?? {}, served, files, placeholders);
   const sourcesHash = input.cluster && sourcesFingerprint(input.sources ?? {}, input.services, placeholders);
   const configuration = {
-    ...buildConfiguration(input, files),
+    ...buildConfiguration(input, files, names),
     ...(sources && { sources }),
     ...(sourceServices.length > 0 && { sourceServices }),
     ...(sourcesHash && { sourcesHash }),
+    ...(names.used.size > 0 && { namesInRoles: [...names.used] }),
     ...(contracts.schemas.length > 0 && { contractSchemas: contracts.schemas }),
   };
   checkMemoryLimit(document, configuration.memoryLimit, options.availableMemory);

@@ -89,7 +89,7 @@ export function size(text: string, { min = 1, max = maxSize } = {}) {
     });
 }
 
-function checkRange(given: unknown, at: Path, report: Report): void {
+export function checkRange(given: unknown, at: Path, report: Report): void {
   const range = parseCode(given);
   if (range === undefined) return;
   if (range.to > maxCode) report(at, `the highest service code is ${maxCode}`);

@@ -63,6 +63,11 @@ export interface Configuration extends Omit<Settings, 'access' | 'http' | 'sessi
   readonly sourcesHash?: string;
   /** @internal */
   readonly contractSchemas?: readonly ContractSchemas[];
+  /**
+   * The service names that the roles in `access` were resolved from.
+   * @internal
+   */
+  readonly namesInRoles?: readonly string[];
   readonly http?: HttpDefinition | undefined;
   readonly session: SessionDefinition;
   /** Roles and permissions. If undefined, every authenticated client has full access. */
