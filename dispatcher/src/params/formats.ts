@@ -6,6 +6,8 @@ export interface Format {
   /** Whether the values are too uniform to name an arbitrary file or host, so that a command may receive them. */
   readonly isPlain?: boolean;
   test(text: string): boolean;
+  /** Continues `expected` for a refused text that may look right to its sender. */
+  explain?(text: string): string;
 }
 
 const MINUTES_PER_DAY = 24 * 60;
@@ -60,14 +62,26 @@ function isIpv6(text: string): boolean {
   return isComplete && groups.every((group) => /^[\da-f]{1,4}$/i.test(group));
 }
 
-/** Checks the characters and the escapes. Brackets may only enclose an IPv6 address in the place of the host. */
-function isUriReference(text: string): boolean {
+/** Returns a character that a URI must have percent-encoded. Brackets may only enclose an IPv6 address as the host. */
+function unescapedIn(text: string): string | undefined {
   const found = /^((?:[a-z][a-z\d+.-]*:)?\/\/(?:[^/?#@[]*@)?)\[([^\]]*)\](?::\d*)?(?=[/?#]|$)/i.exec(text);
-  if (found !== null && !isIpv6(found[2]!)) return false;
+  if (found !== null && !isIpv6(found[2]!)) return '[';
   const rest = found === null ? text : found[1] + text.slice(found[0].length);
-  return !/[^\w.~!$&'()*+,;=:@/?#%-]|%(?![\da-f]{2})/i.test(rest) && rest.indexOf('#') === rest.lastIndexOf('#');
+  const at = rest.search(/[^\w.~!$&'()*+,;=:@/?#%-]|%(?![\da-f]{2})/i);
+  if (at >= 0) return String.fromCodePoint(rest.codePointAt(at)!);
+  return rest.indexOf('#') === rest.lastIndexOf('#') ? undefined : '#';
 }
 
+function explainUri(text: string): string {
+  const character = unescapedIn(text)?.toWellFormed();
+  if (character === undefined) return '';
+  const name = /[\p{L}\p{N}\p{P}\p{S} ]/u.test(character)
+    ? `the character ${JSON.stringify(character)}`
+    : 'an invisible character';
+  return `, in which ${name} is percent-encoded as ${encodeURIComponent(character)}`;
+}
+
+const isUriReference = (text: string): boolean => unescapedIn(text) === undefined;
 const isUri = (text: string): boolean => /^[a-z][a-z\d+.-]*:[^?#]/i.test(text) && isUriReference(text);
 const isUuid = (text: string): boolean => /^(?:urn:uuid:)?[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i.test(text);
 const isBase64 = (text: string): boolean => text.length % 4 === 0 && /^[a-z\d+/]*={0,2}$/i.test(text);
@@ -97,9 +111,9 @@ export function formatNamed(name: string): Format | undefined {
     case 'ipv6':
       return { test: isIpv6, expected: 'an IPv6 address' };
     case 'uri':
-      return { test: isUri, expected: 'an absolute URI' };
+      return { test: isUri, explain: explainUri, expected: 'an absolute URI' };
     case 'uri-reference':
-      return { test: isUriReference, expected: 'a URI or a relative reference' };
+      return { test: isUriReference, explain: explainUri, expected: 'a URI or a relative reference' };
     case 'uuid':
       return { test: isUuid, isPlain: true, expected: 'a UUID' };
     case 'byte':

@@ -204,7 +204,7 @@ export class Validation implements Budget {
     }
     if (format !== undefined && this.options.ignoresFormats !== true) {
       this.spend(RULE_STEPS * 4 + text.length);
-      if (!format.test(text)) return fail(`must be ${format.expected}`);
+      if (!format.test(text)) return fail(`must be ${format.expected}${format.explain?.(text) ?? ''}`);
     }
     return pattern?.test(text, this) === false ? fail(`must match the pattern ${shortened(pattern.text)}`) : undefined;
   }
