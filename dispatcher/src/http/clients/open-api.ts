@@ -1,8 +1,9 @@
 import { payload } from '@trunkline/proto';
 import type { AccessRole } from '../../access/role.js';
-import { type EmbeddedSchema, embedSchema } from '../../params/embedded-schema.js';
+import type { EmbeddedSchema } from '../../params/embedded-schema.js';
 import type { Configuration } from '../../table/configuration.js';
 import { type ApiObject, type ClientApi, errorSchema, json } from '../open-api.js';
+import { ANY, type Schemas, schemasOf } from './open-api-schemas.js';
 import { optionSchemas, optionsOf, type Verb } from './options.js';
 import { namesOf } from './targets.js';
 
@@ -30,15 +31,15 @@ const components = {
   },
 };
 
-const answer = {
+const answer = ({ body }: Schemas) => ({
   200: {
     description: 'The body of the response, with the content type that the provider gave it.',
     headers: { 'Trunkline-Status': { schema: { enum: ['live', 'stale'] } } },
-    content: { '*/*': {} },
+    content: body === undefined ? { '*/*': {} } : json(body),
   },
   204: { description: 'The stream completed without a response, or the table has no matching key.' },
   default: failure,
-};
+});
 
 function header(name: string, description: string): ApiObject {
   return { name, in: 'header', description, schema: { type: 'string' } };
@@ -49,16 +50,6 @@ const options = (verb: Verb): ApiObject[] => optionsOf[verb].map(reference);
 
 function pathParameter(name: string): ApiObject {
   return { name, in: 'path', required: true, description: `Code or name of the ${name}.`, schema: { type: 'string' } };
-}
-
-const ANY_PARAMS: EmbeddedSchema = { schema: {}, components: [], fields: [] };
-/** The rewritten schemas of the current services, because the document is built for every request. */
-const embedded = new WeakMap<object, EmbeddedSchema>();
-
-function schemaOf(service: Configuration['services'][number]): EmbeddedSchema {
-  if (service.params === undefined) return ANY_PARAMS;
-  if (!embedded.has(service)) embedded.set(service, embedSchema(service.params, `Params${service.from}`));
-  return embedded.get(service)!;
 }
 
 /** Describes params as one `params.NAME` for each field of the schema, or else as one JSON text. */
@@ -81,17 +72,13 @@ const paramsBody = ({ schema }: EmbeddedSchema): ApiObject => ({
 });
 
 /** Describes the paths of one service. `suffix` makes the operation IDs unique. */
-function servicePaths(
-  segment: string,
-  suffix: string,
-  params: EmbeddedSchema,
-  given: ApiObject[],
-): [string, ApiObject][] {
+function servicePaths(segment: string, suffix: string, schemas: Schemas, given: ApiObject[]): [string, ApiObject][] {
+  const { params } = schemas;
   const operation = (verb: Verb, summary: string, parameters: ApiObject[]) => ({
     operationId: `${verb}Service${suffix}`,
     summary,
     parameters: [...given, ...parameters, ...options(verb)],
-    responses: answer,
+    responses: answer(schemas),
   });
   const stream = {
     ...operation('stream', 'Subscribes to a stream.', [...queryParams(params), reference('lastEventId')]),
@@ -112,7 +99,7 @@ function servicePaths(
 }
 
 /** A service of commands has only this path. */
-function commandPaths(segment: string, suffix: string, params: EmbeddedSchema): [string, ApiObject][] {
+function commandPaths(segment: string, suffix: string, schemas: Schemas): [string, ApiObject][] {
   const error = (description: string) => ({ description, content: json(errorSchema) });
   const notStarted = error('This attempt has not started, and can be repeated.');
   const key = {
@@ -126,9 +113,9 @@ function commandPaths(segment: string, suffix: string, params: EmbeddedSchema): 
     operationId: `commandService${suffix}`,
     summary: 'Sends a command, which starts at most once, and returns its answer.',
     parameters: [key, ...options('request')],
-    requestBody: paramsBody(params),
+    requestBody: paramsBody(schemas.params),
     responses: {
-      ...answer,
+      ...answer(schemas),
       204: { description: 'The command has completed, and a filter hides its answer.' },
       429: notStarted,
       502: error('The handler has failed, or with OUTCOME_UNKNOWN, may have run.'),
@@ -138,16 +125,27 @@ function commandPaths(segment: string, suffix: string, params: EmbeddedSchema): 
   return [[`/services/${segment}/request`, { post }]];
 }
 
-function pushPath(segment: string, suffix: string, params: EmbeddedSchema, given: ApiObject[]): [string, ApiObject] {
+const postedBody = ({ body = {} }: Schemas): ApiObject => ({
+  required: true,
+  content: { ...json(body), 'application/x-ndjson': {}, ...binary },
+});
+
+/** A push to a per-user service names its user, whereas the dispatcher sets the user of every other request. */
+function withUser(params: EmbeddedSchema): EmbeddedSchema {
+  const schema = { type: 'string', minLength: 1, description: 'The user who receives the event. Required.' };
+  return { ...params, fields: [...params.fields, { name: 'user', schema, isRequired: true, isObject: false }] };
+}
+
+function pushPath(segment: string, suffix: string, schemas: Schemas, given: ApiObject[]): [string, ApiObject] {
   const integer = { type: 'integer' };
   const properties = { accepted: integer, subscribed: integer, sequence: integer, sequences: integers };
   // The lines of NDJSON can have their own params.
-  const optional = queryParams(params).map((parameter) => ({ ...parameter, required: false }));
+  const optional = queryParams(schemas.params).map((parameter) => ({ ...parameter, required: false }));
   const post = {
     operationId: `publishToService${suffix}`,
     summary: 'Pushes one event, or one event for each line of NDJSON.',
     parameters: [...given, ...optional, ...options('push')],
-    requestBody: { required: true, content: { ...json({}), 'application/x-ndjson': {}, ...binary } },
+    requestBody: postedBody(schemas),
     responses: {
       200: { description: 'The events are accepted.', content: json({ type: 'object', properties }) },
       default: failure,
@@ -156,13 +154,13 @@ function pushPath(segment: string, suffix: string, params: EmbeddedSchema, given
   return [`/services/${segment}/publish`, { post }];
 }
 
-function queuePath(segment: string, suffix: string, given: ApiObject[]): [string, ApiObject] {
+function queuePath(segment: string, suffix: string, schemas: Schemas, given: ApiObject[]): [string, ApiObject] {
   const stored = { type: 'object', properties: { sequence: { type: 'integer' }, sequences: integers } };
   const post = {
     operationId: `publishToQueue${suffix}`,
     summary: 'Stores one message, or one message for each line of NDJSON.',
     parameters: [...given, reference('idempotencyKey'), ...options('publish')],
-    requestBody: { required: true, content: { ...json({}), 'application/x-ndjson': {}, ...binary } },
+    requestBody: postedBody(schemas),
     responses: { 201: { description: 'The messages are stored.', content: json(stored) }, default: failure },
   };
   return [`/queues/${segment}`, { post }];
@@ -179,20 +177,32 @@ export function clientPaths(configuration: Configuration, role: AccessRole | und
   const pushed = configuration.services
     .filter(({ from, to, push }) => push && from === to && role?.allows('provide', from))
     .slice(0, MAX_NAMED);
-  const queues = configuration.queues.filter(({ code }) => role?.allows('publish', code));
+  const queues = configuration.queues.filter(({ code }) => role?.allows('publish', code)).slice(0, MAX_NAMED);
+  const of = schemasOf(configuration);
   const paths = [
-    ...servicePaths('{service}', '', ANY_PARAMS, [pathParameter('service')]),
-    pushPath('{service}', '', ANY_PARAMS, [pathParameter('service')]),
-    queuePath('{queue}', '', [pathParameter('queue')]),
+    ...servicePaths('{service}', '', ANY, [pathParameter('service')]),
+    pushPath('{service}', '', ANY, [pathParameter('service')]),
+    queuePath('{queue}', '', ANY, [pathParameter('queue')]),
     ...services.flatMap((service) => {
       const pathsOf = service.serves === 'commands' ? commandPaths : servicePaths;
-      return pathsOf(segmentOf('subscribe', service.name, service.from), `${service.from}`, schemaOf(service), []);
+      return pathsOf(
+        segmentOf('subscribe', service.name, service.from),
+        `${service.from}`,
+        of(service.from, service.params),
+        [],
+      );
     }),
-    ...pushed.map((service) =>
-      pushPath(segmentOf('subscribe', service.name, service.from), `${service.from}`, schemaOf(service), []),
-    ),
-    ...queues.slice(0, MAX_NAMED).map(({ name, code }) => queuePath(segmentOf('publish', name, code), `${code}`, [])),
+    ...pushed.map(({ name, from: code, params, perUser }) => {
+      const schemas = of(code, params);
+      const posted = perUser ? { ...schemas, params: withUser(schemas.params) } : schemas;
+      return pushPath(segmentOf('subscribe', name, code), `${code}`, posted, []);
+    }),
+    ...queues.map(({ name, code }) => queuePath(segmentOf('publish', name, code), `${code}`, of(code), [])),
   ];
-  const schemas = Object.fromEntries([...services, ...pushed].flatMap((service) => schemaOf(service).components));
+  const described = [
+    ...[...services, ...pushed].map(({ from, params }) => of(from, params)),
+    ...queues.map(({ code }) => of(code)),
+  ];
+  const schemas = Object.fromEntries(described.flatMap((each) => each.components));
   return { paths: Object.fromEntries(paths), components: { ...components, schemas } };
 }
