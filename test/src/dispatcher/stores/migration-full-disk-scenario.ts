@@ -31,7 +31,9 @@ assert.ok(inspect(directory).tables > POOL_TABLES, 'the migration is unfinished'
 let store = new SqliteStore({ directory });
 await store.open();
 fill(filler);
-await rejects(store.commit(commit({ append: [chunk(QUEUES + 2, 1, 1, 2_000_000)] })), 'STORE_FULL');
+// The store uses the pages that the migration frees in the background. A commit takes space in both the log and the
+// database, so one of a quarter of the disk cannot fit, however far the migration has come.
+await rejects(store.commit(commit({ append: [chunk(QUEUES + 2, 1, 1, (blocks * bsize) / 4)] })), 'STORE_FULL');
 for (let round = 1; round <= 500; round++) await store.commit(commit({ put: put({ group: String(round) }) }));
 const [dropped, trimmed] = [POOL_TABLES + 1, POOL_TABLES + 3];
 await store.commit(commit({ drop: [dropped], trim: [{ queue: trimmed, upTo: 3 }] }));
