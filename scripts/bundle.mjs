@@ -77,6 +77,16 @@ function groupedBy(entries) {
   return { groups: [{ name, debugName: 'entry points' }], includeDependenciesRecursively: false };
 }
 
+/** Maps the module that a workspace imports from another to its twin for browsers. */
+const browserTwins = new Map(
+  packages.flatMap((folder) =>
+    Object.values(manifestOf(folder).exports ?? {})
+      .filter(({ browser }) => browser !== undefined)
+      .map((targets) => [join(folder, targets.default), join(folder, targets.browser)]),
+  ),
+);
+const browserTwinOf = (id, importer) => importer && browserTwins.get(resolve(dirname(importer), id));
+
 function prepare(entries, platform) {
   return rolldown({
     input: Object.fromEntries([...entries].map(([file, name]) => [basename(name, '.js'), file])),
@@ -90,7 +100,7 @@ function prepare(entries, platform) {
     experimental: { chunkOptimization: { mergeCommonChunks: false } },
     // The directive "use client" is kept, because it is in an entry point.
     checks: { moduleLevelDirective: false },
-    plugins: [{ name: 'compiled-modules', load }],
+    plugins: [{ name: 'compiled-modules', load, ...(platform === 'browser' && { resolveId: browserTwinOf }) }],
   });
 }
 

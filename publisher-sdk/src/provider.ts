@@ -118,6 +118,9 @@ export interface Provided extends AsyncDisposable {
  */
 const taken = new WeakSet<Connection>();
 
+/** Emits a provider's `error` event, or logs the error if the event has no listener. */
+export let reportError: (provider: Provider, error: TrunklineError) => void;
+
 /**
  * Serves requests for service codes and publishes to queues. Create a provider with `connect` or `bind`. The class does
  * no I/O itself: it uses an outgoing connection (`attach`) or accepts connections from dispatchers (`host`).
@@ -357,6 +360,10 @@ export class Provider implements AsyncDisposable {
   /** Removes a listener that was added with `on`. */
   off<Name extends keyof ProviderEvents>(name: Name, listener: (...args: ProviderEvents[Name]) => unknown): void {
     this.events.off(name, listener);
+  }
+
+  static {
+    reportError = (provider, error) => provider.report(error);
   }
 
   private report(error: TrunklineError): void {

@@ -1,5 +1,4 @@
 import {
-  type ErrorCode,
   Flag,
   isThenable,
   keepUnproxied,
@@ -11,14 +10,13 @@ import {
 } from '@trunkline/proto';
 import { messageOf } from '@trunkline/proto/internal/thrown';
 import { type Deferred, deferred } from './deferred.js';
-import { handlerFailure } from './handler-failure.js';
 import type { ProvidedTable, RowKey, RowOptions, TableHandler } from './provided-table.js';
 import type { ProviderSubscription } from './provider-subscription.js';
+import { retryUnlessRefused } from './retried-failure.js';
 import type { Handler } from './subscription.js';
 import { ABSENT, type EncodedRow, MAX_ROWS, PendingReplacements, TableRows, TableTooLarge } from './table-rows.js';
 import { TableSender } from './table-sender.js';
 
-const REFUSALS: readonly ErrorCode[] = ['REFUSED', 'PARAMS_INVALID', 'FORBIDDEN'];
 /** Bytes of rows that are encoded per event-loop turn. A large table would otherwise stop the session's heartbeats. */
 const SLICE_BYTES = 512 * 1024;
 
@@ -178,21 +176,9 @@ class TableCall implements ProvidedTable {
   }
 
   #fail(error: unknown): void {
-    const subscription = this.#subscription;
-    if (subscription.over) {
-      if (error !== this.#failure) subscription.failed(error);
-      return;
-    }
-    this.#failure = error;
-    const { sent, reported } = handlerFailure(error, subscription.code);
-    const { code, message } = sent;
-    const isRefusal = REFUSALS.includes(code) && !sent.retryable;
-    const retryable = !isRefusal && !(reported instanceof TableTooLarge);
-    if (!isRefusal) subscription.peer.report(reported);
-    // This accepts the request and declares the table, which makes the dispatcher retry without the option `retry`.
-    if (retryable) subscription.stale(message);
-    if (subscription.accepted) subscription.end({ code, message, retryable });
-    else subscription.refuse(code, message);
+    if (!this.#subscription.over) this.#failure = error;
+    else if (error === this.#failure) return;
+    retryUnlessRefused(this.#subscription, error);
   }
 }
 

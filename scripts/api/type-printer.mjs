@@ -86,6 +86,8 @@ export class TypePrinter {
       return (isBoolean ? ['boolean', ...parts.filter((part) => !/^(true|false)$/.test(part))] : parts).join(' | ');
     }
     if (type.isIntersection()) return type.types.map((part) => this.#operand(part)).join(' & ');
+    // `NoInfer` affects only inference.
+    if (type.flags & TypeFlags.Substitution) return this.print(type.baseType);
     if (type.flags & TypeFlags.Index) return `keyof ${this.#operand(type.type)}`;
     if (type.flags & TypeFlags.IndexedAccess) {
       const index = this.print(type.indexType);

@@ -17,6 +17,7 @@ import { bind, bindings, definitions, exchange, exchanges, vhost, vhosts } from 
 import { check } from './check.js';
 import { completion } from './completion.js';
 import { consume } from './consume.js';
+import { contract } from './contract.js';
 import { dispatcher } from './dispatcher.js';
 import { init } from './init.js';
 import { keygen } from './keygen.js';
@@ -46,6 +47,7 @@ export const groups: readonly CommandGroup[] = [
       { command: init, example: 'trunkline init' },
       { command: dispatcher, example: 'trunkline dispatcher --config trunkline.json' },
       { command: check, example: 'trunkline check trunkline.json' },
+      { command: contract, example: 'trunkline contract shop.ts shop.contract.json' },
     ],
   },
   {

@@ -15,7 +15,12 @@ export function valuesOf({ value, choices }: Option): Values | undefined {
 export function operandsOf({ command: { operands = '' } }: HelpEntry, { codes }: CommandGroup): Values | undefined {
   const [first = ''] = operands.replaceAll(/[[\]…]/g, '').split(' ');
   if (first.includes('|')) return first.split('|');
-  const kinds: Readonly<Record<string, Values>> = { FILE: 'files', DIRECTORY: 'directories', CODE: codes };
+  const kinds: Readonly<Record<string, Values>> = {
+    FILE: 'files',
+    MODULE: 'files',
+    DIRECTORY: 'directories',
+    CODE: codes,
+  };
   return kinds[first];
 }
 

@@ -39,10 +39,17 @@ function parse(line: string) {
 /** Returns the import specifier for a qualified name: `proto_zmq.Address` is in `@trunkline/proto/zmq`. */
 const specifierOf = (name: string) => `@trunkline/${name.split('.')[0]!.replace('_', '/').replace('$', '-')}`;
 
+/** Returns the names in a list of type parameters, whose constraints can have type arguments of their own. */
+function parameterNames(parameters: string): string[] {
+  let list = parameters.slice(1, -1).replaceAll('=>', '');
+  while (list.includes('<')) list = list.replaceAll(/<[^<>]*>/g, '');
+  return [...list.matchAll(/(?:^|, )(\w+)(?= extends|,|$)/g)].map(([, name]) => name!);
+}
+
 /** Translates a report line into a statement that compiles only if the declaration is still compatible. */
 function assertionOf(line: string, index: number): string {
   const { kind, name, parameters, key = '', optional, type } = parse(line);
-  const names = [...parameters.matchAll(/(?:^<|, )(\w+)(?= extends|,|>$)/g)].map(([, parameter]) => parameter);
+  const names = parameterNames(parameters);
   const subject = names.length === 0 ? name : `${name}<${names.join(', ')}>`;
   const keyType = key.startsWith('[') ? `typeof ${key.slice(1, -1)}` : key.replace(/^[\w$]+$/, '"$&"');
   // `Pick` rejects a member that has become private, which a plain indexed access would accept.

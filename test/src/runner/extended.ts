@@ -1,7 +1,7 @@
 // Divides the short tests between `npm test`, which must take under five minutes on two cores, and `npm run test:extended`.
 
 /** `npm test` runs these folders, apart from `SLOW_FILES`. */
-const WHOLE_FOLDERS = ['dispatcher', 'proto', 'publisher', 'queues', 'subscriber'];
+const WHOLE_FOLDERS = ['contract', 'dispatcher', 'proto', 'publisher', 'queues', 'subscriber'];
 
 export const SLOW_FILES = [
   'dispatcher/access/admin-scope',

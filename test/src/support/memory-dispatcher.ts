@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import {
   type Configuration,
   Dispatcher,
@@ -221,7 +222,8 @@ export const noHandlers: Handlers = { send: new Map(), return: new Map(), probe:
 export function configure(services: object[], more: object = {}): Configuration {
   const file = { listen: [ADDRESS], ...more, services };
   const bytes = new TextEncoder().encode(JSON.stringify(file));
-  return parseConfiguration(bytes, { baseDirectory: '/', moduleExists: () => true }).configuration;
+  const readContract = (path: string) => readFileSync(path, 'utf8');
+  return parseConfiguration(bytes, { baseDirectory: '/', moduleExists: () => true, readContract }).configuration;
 }
 
 /** The dispatcher core on an in-memory network with a virtual clock. */

@@ -1,0 +1,91 @@
+// Checks a request against its definition before the handler runs.
+import { TrunklineError } from '@trunkline/proto';
+import { declarationOf } from '@trunkline/publisher/internal/declared';
+import { hidden, throwHidden } from './bodies.js';
+import type { Service } from './service.js';
+import { isPromise, parse } from './validation.js';
+
+/** The subscription, call or table of the plain SDK. */
+interface Plain {
+  readonly params: unknown;
+  readonly signal: AbortSignal;
+}
+
+/** Emits the provider's `error` event, or logs the error. */
+export type Report = (error: TrunklineError) => void;
+
+/** What a handler receives, apart from the members of its kind. */
+export class ParsedRequest<Inner extends Plain> {
+  readonly #inner: Inner;
+
+  constructor(
+    inner: Inner,
+    readonly params: unknown,
+    readonly user: string | undefined,
+  ) {
+    this.#inner = inner;
+  }
+
+  /** A getter, because the SDK creates a signal only when it is read. */
+  get signal(): AbortSignal {
+    return this.#inner.signal;
+  }
+}
+
+/** How a dispatcher describes a service that matches the definition. */
+export const declarationFor = ({ kind, perUser }: Service): string => (perUser ? `${kind} per user` : kind);
+
+/** Returns a function that refuses a request unless the dispatcher's service is the one that the handler expects. */
+function declarationCheck(service: Service, report: Report): (inner: Plain) => void {
+  const expected = declarationFor(service);
+  let logged = '';
+  return (inner) => {
+    const declared = declarationOf(inner);
+    // An older dispatcher reports nothing, which matters only to a handler that is about to trust the user.
+    if (declared === expected || (declared === undefined && !service.perUser)) {
+      logged = '';
+      return;
+    }
+    const problem =
+      declared === undefined
+        ? 'the dispatcher is too old for per-user services: upgrade it'
+        : `the dispatcher has "${declared}": export the contract with "trunkline contract", and reload`;
+    const message = `${service.name} is defined as "${expected}", but ${problem}`;
+    const error = new TrunklineError('REFUSED', message);
+    if (message !== logged) report(error);
+    logged = message;
+    throw error;
+  };
+}
+
+/** The user never passes through the schema, which could strip or rewrite it. */
+function withoutUser({ name }: Service, given: unknown): [params: unknown, user: string] {
+  const { user, ...params } = (given ?? {}) as { user?: unknown };
+  if (typeof user !== 'string') throw new TrunklineError('FORBIDDEN', `${name} is per user, but the request has none`);
+  return [params, user];
+}
+
+/** Returns a handler for the plain SDK, which calls `run` with the parsed params of each valid request. */
+export function checkedHandler<Inner extends Plain>(
+  service: Service,
+  report: Report,
+  run: (inner: Inner, params: unknown, user: string | undefined) => unknown,
+): (inner: Inner) => unknown {
+  const checkDeclaration = declarationCheck(service, report);
+  const guarded: typeof run = (inner, params, user) => {
+    try {
+      const result = run(inner, params, user);
+      return isPromise(result) ? result.then(undefined, throwHidden) : result;
+    } catch (error) {
+      throw hidden(error);
+    }
+  };
+  return (inner) => {
+    checkDeclaration(inner);
+    const [given, user] = service.perUser ? withoutUser(service, inner.params) : [inner.params];
+    const params = parse(service, 'params', given);
+    if (!isPromise(params)) return guarded(inner, params, user);
+    // A handler that starts after the end of its request would never see the abort event.
+    return params.then((parsed) => (inner.signal.aborted ? undefined : guarded(inner, parsed, user)));
+  };
+}

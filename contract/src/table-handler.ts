@@ -1,0 +1,78 @@
+import { TrunklineError } from '@trunkline/proto';
+import type { ProvidedTable, RowKey, RowOptions, TableHandler } from '@trunkline/publisher/core';
+import { asJson, parseBody, throwHidden } from './bodies.js';
+import { checkedHandler, ParsedRequest, type Report } from './requests.js';
+import type { Service } from './service.js';
+import { isPromise } from './validation.js';
+
+type KeyOf = (row: unknown) => RowKey | (RowOptions & { readonly key: RowKey });
+
+/** An item of `replace`. It is parsed when the SDK asks for its key, so a large table is parsed in the SDK's time slices. */
+class Item {
+  row: unknown = undefined;
+
+  constructor(readonly given: unknown) {}
+
+  toJSON(): unknown {
+    return this.row;
+  }
+}
+
+/** Passes on anything but an iterable, which the SDK then refuses. */
+function itemsOf(rows: unknown): Iterable<Item> {
+  const isList = typeof rows === 'object' && rows !== null && Symbol.iterator in rows;
+  return isList ? wrapped(rows as Iterable<unknown>) : (rows as never);
+}
+
+function* wrapped(rows: Iterable<unknown>): Iterable<Item> {
+  for (const row of rows) yield new Item(row);
+}
+
+function pairOf(item: unknown): readonly [RowKey, unknown] {
+  if (Array.isArray(item) && item.length === 2) return item as [RowKey, unknown];
+  throw new TrunklineError(
+    'OPTION_INVALID',
+    "replace needs a function that returns a row's key, or pairs of key and row",
+  );
+}
+
+class Table extends ParsedRequest<ProvidedTable> {
+  readonly #service: Service;
+  readonly #table: ProvidedTable;
+  readonly delete: ProvidedTable['delete'];
+  readonly stale: ProvidedTable['stale'];
+
+  constructor(service: Service, table: ProvidedTable, params: unknown, user: string | undefined) {
+    super(table, params, user);
+    this.#service = service;
+    this.#table = table;
+    this.delete = table.delete;
+    this.stale = table.stale;
+  }
+
+  readonly replace = (rows: unknown, keyOf?: KeyOf): Promise<void> =>
+    this.#table.replace(isPromise(rows) ? rows.then(itemsOf, throwHidden) : itemsOf(rows), (item) => {
+      const [key, row] = keyOf === undefined ? pairOf(item.given) : [keyOf(item.given), item.given];
+      try {
+        item.row = parseBody(this.#service, row);
+      } catch (error) {
+        throwHidden(error);
+      }
+      return key;
+    });
+
+  readonly set = (key: RowKey, row: unknown, options?: RowOptions): void => {
+    try {
+      this.#table.set(key, asJson(parseBody(this.#service, row)), options);
+    } catch (error) {
+      // The SDK treats a failed `replace` as an exception of the handler.
+      void this.#table.replace({ [Symbol.iterator]: () => throwHidden(error) });
+    }
+  };
+}
+
+export function tableHandler(service: Service, report: Report, handler: (table: Table) => unknown): TableHandler {
+  return checkedHandler<ProvidedTable>(service, report, (table, params, user) =>
+    handler(new Table(service, table, params, user)),
+  );
+}
