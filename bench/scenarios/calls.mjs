@@ -20,33 +20,36 @@ async function open({ name: system, service }) {
   return { caller, pids, close: () => processes.close() };
 }
 
+/** Measures the rate of calls at each number in flight, and returns one row for each. */
+async function rateRows(bench, start, name, title) {
+  const { count, warmMs, ms } = bench.quick ? QUICK_WINDOW : WINDOW;
+  const results = await interleave({ ...bench, rounds: bench.rounds * count }, start, {
+    async measure({ caller, pids }, window) {
+      const byRow = {};
+      for (const inFlight of IN_FLIGHT) {
+        if (window === 0) await caller.call('measure', { inFlight, ms: warmMs });
+        const { value, seconds } = await cpuOf(pids, () => caller.call('measure', { inFlight, ms }));
+        byRow[inFlight] = { rate: value.rate, cpuUs: (seconds * 1e6) / value.count };
+      }
+      return byRow;
+    },
+  });
+  return IN_FLIGHT.map((inFlight) => ({
+    name: `${name}-${inFlight}`,
+    title: `${title}, ${inFlight} in flight`,
+    unit: 'requests/s',
+    value: 'rate',
+    better: 'more',
+    results: pick(results, inFlight),
+  }));
+}
+
 const requests = {
   name: 'request',
   title: 'request and reply',
   systems: ['trunkline', 'nats'],
   quick: ['trunkline', 'nats'],
-  async run(bench) {
-    const { count, warmMs, ms } = bench.quick ? QUICK_WINDOW : WINDOW;
-    const results = await interleave({ ...bench, rounds: bench.rounds * count }, open, {
-      async measure({ caller, pids }, window) {
-        const byRow = {};
-        for (const inFlight of IN_FLIGHT) {
-          if (window === 0) await caller.call('measure', { inFlight, ms: warmMs });
-          const { value, seconds } = await cpuOf(pids, () => caller.call('measure', { inFlight, ms }));
-          byRow[inFlight] = { rate: value.rate, cpuUs: (seconds * 1e6) / value.count };
-        }
-        return byRow;
-      },
-    });
-    return IN_FLIGHT.map((inFlight) => ({
-      name: `request-${inFlight}`,
-      title: `request and reply, ${inFlight} in flight`,
-      unit: 'requests/s',
-      value: 'rate',
-      better: 'more',
-      results: pick(results, inFlight),
-    }));
-  },
+  run: (bench) => rateRows(bench, open, 'request', 'request and reply'),
 };
 
 const KINDS = [
@@ -86,4 +89,25 @@ const commands = {
   },
 };
 
-export default [requests, commands];
+/** The two variants have equal dispatchers and data, and differ only in their clients. */
+const contracts = {
+  name: 'contract',
+  title: 'a call through a contract, compared with a plain one',
+  systems: ['trunkline'],
+  quick: [],
+  async run(bench) {
+    const variants = { ...bench, systems: [{ name: 'trunkline' }, { name: 'plain' }] };
+    return rateRows(variants, ({ name }) => openVariant(name === 'plain'), 'contract', 'a call through a contract');
+  },
+};
+
+async function openVariant(isPlain) {
+  const services = [{ code: STORM, serves: 'calls', deadline: '20s' }];
+  const processes = new ProcessGroup(trunkline, await trunkline.start({ services }));
+  const [provider, caller] = [processes.worker('contract-caller'), processes.worker('contract-caller')];
+  await provider.call('answer', { url: processes.url, code: STORM, isPlain });
+  await caller.call('open', { url: processes.url, code: STORM, isPlain });
+  return { caller, pids: [processes.server.pid, provider.pid, caller.pid], close: () => processes.close() };
+}
+
+export default [requests, commands, contracts];
