@@ -136,6 +136,13 @@ class Driver:
         sequence = await self.client.publish(command["code"], command["body"], id=command.get("messageId"), **options)
         write("done", command, sequence=sequence)
 
+    async def push(self, command: Command) -> None:
+        options = pick(command, "key", "tag", "attrs")
+        event = await trunkline.push(
+            self.client, command["code"], command["body"], params=params_of(command), **options
+        )
+        write("done", command, sequence=event.sequence, subscribed=event.subscribed)
+
     async def consume(self, command: Command) -> None:
         async def handle(message: QueueMessage) -> None:
             delivery = next(self.numbers)

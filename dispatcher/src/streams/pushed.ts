@@ -1,4 +1,4 @@
-// A stream of a service with the option `push` has no upstream subscription: its owner serves it from what is posted.
+// A stream of a service with the option `push` has no upstream subscription: its owner serves it from what is pushed.
 import type { Core } from '../core/core.js';
 import { createHistory } from './retained/retention.js';
 import { RingHistory } from './retained/ring.js';

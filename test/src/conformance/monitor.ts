@@ -24,6 +24,7 @@ const USED_FIELDS: Record<number, readonly Field[]> = {
   [Type.SYNC]: ['sequence'],
   [Type.MARKED]: ['sequence'],
   [Type.PUBLISH]: ['code', 'line', 'sequence', 'flags'],
+  [Type.PUSH]: ['code', 'line', 'sequence'],
   [Type.ACK]: ['code', 'line'],
   [Type.NACK]: ['code', 'line'],
   [Type.EXTEND]: ['code', 'line'],

@@ -19,6 +19,7 @@ export const OTHER = 1003;
 export const KEYED = 1004;
 /** A live service that caches its answers. */
 export const CACHED = 1005;
+export const PUSHED = 1006;
 export const QUEUE = 4001;
 /** A queue that holds two messages. */
 export const SMALL_QUEUE = 4002;
@@ -174,6 +175,7 @@ export class Scene {
         { code: OTHER },
         { code: KEYED, keep: 'lastPerKey', loadWait: '10m' },
         { code: CACHED, cache: '10m' },
+        { code: PUSHED, push: true },
         { code: QUEUE, kind: 'queue', storage: 'memory', retry: 'immediate', ackTimeout: '10m', ...queue },
         { code: SMALL_QUEUE, kind: 'queue', storage: 'memory', maxMessages: 2 },
       ],

@@ -1,7 +1,9 @@
 // `push` against a real dispatcher, compared with the HTTP post.
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
+import { promisify } from 'node:util';
 import type { TrunklineError } from '@trunkline/proto';
 import { connect, type Provider, type PushOptions, push } from '@trunkline/publisher';
 import * as subscriber from '@trunkline/subscriber';
@@ -210,4 +212,15 @@ test('a push to a per-user service must name its user, and no other user receive
     [ofAda, ofBob].map((messages) => messages.map((message) => message.text())),
     [['for ada'], ['for bob']],
   );
+});
+
+test('an ignored rejection ends the process, as that of publish does', async (t) => {
+  const { local } = await start(t);
+  for (const call of ['push(provider, 9, 1)', 'provider.publish(9, 1)']) {
+    const source = `import { connect, push } from ${JSON.stringify(import.meta.resolve('@trunkline/publisher'))};
+      const provider = await connect(process.argv[1]);
+      ${call};`;
+    const run = promisify(execFile)(process.execPath, ['--input-type=module', '-e', source, local.address]);
+    await assert.rejects(run, { code: 1, stderr: /UNKNOWN_SERVICE/ });
+  }
 });

@@ -22,6 +22,10 @@ test(
       await succeed(t, commandOf('ticker.py'), options);
     });
 
+    await t.test('an event is pushed', async (t) => {
+      assert.equal(await succeed(t, commandOf('notify.py'), options), '1 False\n');
+    });
+
     await t.test('connection options and errors work', async (t) => {
       assert.equal(await succeed(t, commandOf('connect.py'), options), 'connected\n');
       assert.equal(await succeed(t, commandOf('failure.py'), options), 'UNKNOWN_SERVICE\n');

@@ -39,7 +39,7 @@ export async function followGuide(t: TestContext, guide: string) {
     listen: ['tcp://127.0.0.1:*'],
     dataDirectory: 'data',
     defaults,
-    services: services.filter((service) => !('source' in service)),
+    services: [...services.filter((service) => !('source' in service)), { code: 1300, push: true }],
     log: { level: 'error' },
   });
   const address = daemon.dispatcher.addresses[0]!;

@@ -3,6 +3,7 @@ import { answerCases } from './answers.js';
 import { consumerCases } from './consumer.js';
 import { providerCases } from './provider.js';
 import { publisherCases } from './publisher.js';
+import { pushCases } from './push.js';
 import { resumeCases } from './resume.js';
 import { sessionCases } from './session.js';
 import { subscriberCases } from './subscriber.js';
@@ -14,6 +15,7 @@ const profiles = {
   table: tableCases,
   provider: providerCases,
   publisher: publisherCases,
+  push: pushCases,
   consumer: consumerCases,
 };
 

@@ -1,6 +1,6 @@
 import { createInterface } from 'node:readline';
 import { type Attributes, decodeParams, type ErrorCode, TrunklineError } from 'trunkline/proto';
-import { connect as connectProvider, type Provider, type Subscription as Stream } from 'trunkline/publisher';
+import { connect as connectProvider, type Provider, push, type Subscription as Stream } from 'trunkline/publisher';
 import { type Client, type ConnectOptions, connect, type Message, type QueueMessage } from 'trunkline/subscriber';
 
 /** The fields of all commands (docs/internals/writing-an-sdk.md). Each command has only some of them. */
@@ -105,6 +105,10 @@ export class Driver {
       case 'publish': {
         const options = { ...metaOf(command), ...(command.messageId !== undefined && { id: command.messageId }) };
         return this.write('done', id, { sequence: await this.provider.publish(code, command.body, options) });
+      }
+      case 'push': {
+        const options = { ...metaOf(command), params: this.paramsOf(command) };
+        return this.write('done', id, { ...(await push(this.provider, code, command.body, options)) });
       }
       case 'consume':
         return this.consume(command);

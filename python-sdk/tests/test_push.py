@@ -1,0 +1,129 @@
+"""Pushes. The conformance suite covers their order, lost answers and older dispatchers."""
+
+import asyncio
+import hashlib
+
+import pytest
+from support import in_loop, until
+
+import trunkline
+from trunkline import PushResult, TrunklineError
+
+INBOX, QUEUE = 1, 2
+SERVICES = [{"code": INBOX, "push": True}, {"code": QUEUE, "kind": "queue", "storage": "memory"}]
+
+
+@pytest.fixture
+def dispatcher(start_dispatcher):
+    return start_dispatcher(services=SERVICES)
+
+
+def start(client, body, **options):
+    return asyncio.ensure_future(trunkline.push(client, INBOX, body, **options))
+
+
+def withhold_answers(client):
+    """Returns the list that receives the client's PUSHED messages from now on."""
+    frames = []
+    client._router.pusher.on_pushed = frames.append
+    return frames
+
+
+def test_a_blocking_push_encodes_bodies_like_publish(dispatcher):
+    with trunkline.sync.connect(dispatcher.address) as client, client.subscribe(INBOX, {"user": "ada"}) as inbox:
+        inbox.accepted()
+        assert trunkline.sync.push(client, INBOX, "other") == PushResult(1, subscribed=False)
+        events = [({"n": 1}, {}), ("text", {"content_type": "text/x"}), (b"A", {}), (None, {}), ("1.0", {"json": True})]
+        for sequence, (body, options) in enumerate(events, 1):
+            result = trunkline.sync.push(client, INBOX, body, params={"user": "ada"}, timeout=None, **options)
+            assert result == PushResult(sequence, subscribed=True)
+        messages = [inbox.receive() for _ in events]
+    assert [each.text() for each in messages] == ['{"n":1}', "text", "A", "", "1.0"]
+    assert [each.is_json for each in messages] == [True, False, False, False, True]
+    assert messages[1].content_type == "text/x"
+    with pytest.raises(TrunklineError, match="CLOSED"):
+        trunkline.sync.push(client, INBOX, 1)
+
+
+@in_loop
+async def test_errors_name_the_cause(dispatcher):
+    async with trunkline.connect(dispatcher.address) as client:
+        for call, expected in [
+            (trunkline.push(client, QUEUE, 1), r"OPTION_INVALID.*use publish\(\)"),
+            (client.publish(INBOX, 1), r"UNKNOWN_SERVICE.*use push\(\)"),
+            (trunkline.push(client, INBOX, "{", json=True), "BODY_INVALID"),
+            (trunkline.push(client, INBOX, trunkline.Publication(1)), "BODY_INVALID.*queues"),
+            (trunkline.push(client, INBOX, 1, params=float("nan")), "PARAMS_INVALID"),
+            (trunkline.push(client, INBOX, 1, key=1), "META_INVALID"),
+            (trunkline.push(client, INBOX, 1, timeout=-1), "OPTION_INVALID"),
+            (trunkline.push(client, INBOX, bytes(client._router.requests.session.peer.max_message)), "TOO_LARGE"),
+            (trunkline.push(object(), INBOX, 1), "trunkline.sync.push"),
+        ]:
+            with pytest.raises(TrunklineError, match=expected):
+                await call
+        with pytest.raises(TypeError, match="ttl"):
+            await trunkline.push(client, INBOX, 1, ttl=1)
+        with pytest.raises(TrunklineError, match=r"use trunkline\.push"):
+            trunkline.sync.push(client, INBOX, 1)
+        assert (await trunkline.push(client, INBOX, 1)).sequence == 1
+
+
+def test_a_push_to_a_per_user_service_reaches_only_its_user(start_dispatcher):
+    roles = {"backend": {"provide": [INBOX]}, "user": {"subscribe": [INBOX]}}
+    tokens = [
+        {"name": name, "role": role, "sha256": hashlib.sha256(f"token-of-{name}".encode()).hexdigest()}
+        for name, role in [("shop", "backend"), ("ada", "user"), ("bob", "user")]
+    ]
+    services = [{"code": INBOX, "push": True, "perUser": True}]
+    address = start_dispatcher(services=services, access={"roles": roles, "tokens": tokens}).address
+    with (
+        trunkline.sync.connect(address, token="token-of-shop") as shop,
+        trunkline.sync.connect(address, token="token-of-bob") as bob,
+    ):
+        with pytest.raises(TrunklineError, match="PARAMS_INVALID"):
+            trunkline.sync.push(shop, INBOX, "for nobody")
+        with pytest.raises(TrunklineError, match="FORBIDDEN"):
+            trunkline.sync.push(bob, INBOX, "forged", params={"user": "token:bob"})
+        for name in ("ada", "bob"):
+            trunkline.sync.push(shop, INBOX, f"for {name}", params={"user": f"token:{name}"})
+        assert bob.subscribe(INBOX).receive().text() == "for bob"
+
+
+@in_loop
+async def test_a_push_waits_for_a_connection_within_its_timeout(dispatcher):
+    async with trunkline.connect(dispatcher.address) as client:
+        dispatcher.kill()
+        await until(lambda: client.state == "disconnected")
+        cancelled, waiting = start(client, "cancelled"), start(client, "waiting", timeout=None)
+        with pytest.raises(trunkline.TrunklineTimeoutError, match="was not sent"):
+            await trunkline.push(client, INBOX, "late", timeout=0.01)
+        cancelled.cancel()
+        await asyncio.to_thread(dispatcher.start)
+        assert (await waiting).sequence == 1
+        assert (await trunkline.push(client, INBOX, "next")).sequence == 2
+
+
+@pytest.mark.parametrize("end", ["stop", "close"])
+@in_loop
+async def test_a_sent_push_without_an_answer_may_have_been_delivered(dispatcher, end):
+    client = await trunkline.connect(dispatcher.address)
+    withhold_answers(client)
+    pending = start(client, 1, timeout=None)
+    with pytest.raises(trunkline.TrunklineTimeoutError, match="may have been delivered"):
+        await trunkline.push(client, INBOX, 2, timeout=0.01)
+    await getattr(client, end)()
+    with pytest.raises(TrunklineError, match=r"DISCONNECTED.*may have been delivered"):
+        await pending
+
+
+@pytest.mark.parametrize(("size", "sent", "total"), [(0, 4096, 65_536), (512 * 1024, 9, 128)])
+@in_loop
+async def test_the_pushes_in_progress_are_limited(dispatcher, size, sent, total):
+    async with trunkline.connect(dispatcher.address) as client:
+        answers = withhold_answers(client)
+        tasks = [start(client, bytes(size), timeout=None) for _ in range(total)]
+        await until(lambda: len(answers) >= sent)
+        with pytest.raises(TrunklineError, match="LIMIT_EXCEEDED"):
+            await trunkline.push(client, INBOX, 1)
+    errors = await asyncio.gather(*tasks, return_exceptions=True)
+    assert ["not sent" in each.message for each in errors] == [False] * sent + [True] * (total - sent)
