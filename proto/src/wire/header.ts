@@ -328,9 +328,6 @@ export class BatchError extends TrunklineError {
   }
 }
 
-if (OFFSET.reserved + 2 !== HEADER_BYTES || HEADER_WORDS * 4 !== HEADER_BYTES)
-  throw new Error('the header offsets do not match the header size');
-
 /**
  * Returns true if `generation` is newer than `other`. Generations wrap around at 2^32, so serial number arithmetic is
  * used.

@@ -5,6 +5,7 @@ import {
   checkBatch,
   FIRST_APPLICATION_TYPE,
   HEADER_BYTES,
+  HEADER_WORDS,
   hasGoodHeaders,
   headerFault,
   isData,
@@ -191,4 +192,8 @@ test('survives fuzzed headers and batches', () => {
     fuzzHeader(seededRandom(seed), 2000);
     fuzzBatch(seededRandom(seed), 500);
   }
+});
+
+test('the offsets and the word count match the size of the header', () => {
+  assert.deepEqual([OFFSET.reserved + 2, HEADER_WORDS * 4], [HEADER_BYTES, HEADER_BYTES]);
 });
