@@ -7,7 +7,7 @@ import pytest
 from support import in_loop, until
 
 import trunkline
-from trunkline import PushResult, TrunklineError
+from trunkline import PushResult, TrunklineError, _pushing
 
 INBOX, QUEUE = 1, 2
 SERVICES = [{"code": INBOX, "push": True}, {"code": QUEUE, "kind": "queue", "storage": "memory"}]
@@ -116,9 +116,11 @@ async def test_a_sent_push_without_an_answer_may_have_been_delivered(dispatcher,
         await pending
 
 
-@pytest.mark.parametrize(("size", "sent", "total"), [(0, 4096, 65_536), (512 * 1024, 9, 128)])
+@pytest.mark.parametrize(("size", "sent", "total"), [(0, 4096, 5000), (512 * 1024, 9, 128)])
 @in_loop
-async def test_the_pushes_in_progress_are_limited(dispatcher, size, sent, total):
+async def test_the_pushes_in_progress_are_limited(dispatcher, monkeypatch, size, sent, total):
+    assert _pushing.MAX_UNCONFIRMED == 65_536
+    monkeypatch.setattr(_pushing, "MAX_UNCONFIRMED", 5000)
     async with trunkline.connect(dispatcher.address) as client:
         answers = withhold_answers(client)
         tasks = [start(client, bytes(size), timeout=None) for _ in range(total)]

@@ -24,7 +24,7 @@ export function sliceLength({ context }: Core, events: readonly PushedEvent[], s
 /** The service to which one user pushes. It checks each event, whether that comes from a post or from a session. */
 export class PushTarget {
   readonly service: Service;
-  private readonly perUser: true | undefined;
+  private readonly perUser: true | undefined = undefined;
   private hasCheckedClaims = false;
 
   /**

@@ -70,6 +70,7 @@ test('only the pages covered by this file contain runnable TypeScript snippets',
       'docs/embedding.md',
       'docs/provider-reference.md',
       'docs/providers.md',
+      'docs/push.md',
       'docs/queues.md',
       'docs/sdk.md',
       'docs/subscribers.md',
@@ -79,6 +80,11 @@ test('only the pages covered by this file contain runnable TypeScript snippets',
 
 test('the embedding example starts a dispatcher, gets a response and exits', async (t) => {
   assert.match(await outputOf(t, 'docs/embedding.md'), /\{ price: 42 \}/);
+});
+
+test('the push example sends an event', async (t) => {
+  const { address } = await InProcessDaemon.start(t, [{ code: 1001, push: true }]);
+  assert.equal(await outputOf(t, 'docs/push.md', address), 'event 1 had no subscriber\n');
 });
 
 test('the TypeScript example compiles, and its test passes', async (t) => {
