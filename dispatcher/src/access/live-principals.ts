@@ -9,6 +9,8 @@ const CONCURRENT_CHECKS = 32;
 export interface PrincipalHolder {
   /** Called when the permissions have changed. The holder must end whatever the new principal does not allow. */
   permissionsChanged(before: Principal): void;
+  /** Called when a reload has given the credentials another name, which makes them a different user. */
+  userChanged?(): void;
   /** Called once when the credentials have expired or were withdrawn. The holder must close. */
   accessRevoked(revocation: Revocation): void;
   /** Replaces `accessRevoked` when an operator disconnects the user. Returns whether a connection was closed. */
@@ -60,6 +62,7 @@ export class LivePrincipal implements TimerOwner {
     const before = this.principal;
     this.principal = principal;
     if (principal.expires !== before.expires) this.watchExpiry();
+    if (principal.name !== before.name) this.holder.userChanged?.();
     if (!principal.role.equals(before.role)) this.holder.permissionsChanged(before);
   }
 

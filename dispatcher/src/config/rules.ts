@@ -14,6 +14,7 @@ import type { JsonDocument } from './document.js';
 import { ServerKeyCheck } from './key-files.js';
 import { addressAt, checkAmqp, checkHttp, checkListen, type Listening } from './listen-rules.js';
 import { checkParamsSchema } from './params-rules.js';
+import { checkPerUser } from './per-user-rules.js';
 import type { Path } from './problems.js';
 import type { ReferencedFiles } from './referenced-files.js';
 import { RelayTokenCheck } from './relays.js';
@@ -76,6 +77,7 @@ export function checkRules(document: JsonDocument, options: RuleOptions, files: 
     if (isQueue(owner)) continue;
     checkServes(document, owner.at, owner.options, defaults.options);
     checkOrder(document, owner.at, owner.options, defaults.options);
+    checkPerUser(document, owner.at, owner.options, defaults.options);
     checkCombinations(document, owner, defaults, asDictionary(root.session));
   }
 }

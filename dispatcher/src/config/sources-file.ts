@@ -170,7 +170,7 @@ function keepSourceSettings(root: Record<string, unknown>): void {
   root.services = root.services.map((service: unknown) => {
     if (!isObject(service) || service.source === undefined) return { code: 1 };
     const inherited = service.code === undefined ? {} : defaults;
-    const { code, name, params, keep, source, retry = inherited.retry, cache = inherited.cache } = service;
-    return { code, name, params, keep, source, retry, cache };
+    const { code, name, params, perUser, keep, source, retry = inherited.retry, cache = inherited.cache } = service;
+    return { code, name, params, perUser, keep, source, retry, cache };
   });
 }

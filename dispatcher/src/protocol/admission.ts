@@ -31,7 +31,7 @@ export interface Admission {
    * Returns the params that identify the request's stream, with one character per byte.
    * @throws TrunklineError to refuse the request.
    */
-  streamParams(service: Service, fields: payload.KeyedRequest, peer: Peer): string;
+  streamParams(service: Service, fields: payload.KeyedRequest, peer: Peer, code: number): string;
   /** Checks the limits and returns the overflow policy. @throws TrunklineError to refuse the request. */
   admit(peer: Peer, service: Service, code: number, fields: payload.KeyedRequest): Overflow;
   /**
@@ -43,6 +43,8 @@ export interface Admission {
 
 export const unknownService = (code: number): TrunklineError =>
   new TrunklineError('UNKNOWN_SERVICE', `no service has the code ${code}`);
+
+const NO_RELAYS = 'is per user, so a relay cannot subscribe to it: connect to the dispatcher of its providers';
 
 /** Relays of other releases match this text, so it must not change. */
 const OVERSIZED = 'bytes long, but the service allows';
@@ -113,13 +115,17 @@ export class ClientAdmission implements Admission {
     private readonly formerPeers?: FormerPeers,
   ) {}
 
-  streamParams(service: Service, fields: payload.KeyedRequest, peer: Peer): string {
-    if (fields.userVerified) throw new TrunklineError('FORBIDDEN', 'only a cluster node may set user_verified');
-    if (service.definition.perUser && peer.isDownstream) {
-      const problem = `service ${service.definition.name} is per user, and a relay cannot subscribe for its clients`;
-      throw new TrunklineError('FORBIDDEN', `${problem}: connect them to the dispatcher of its providers`);
+  streamParams(service: Service, fields: payload.KeyedRequest, peer: Peer, code: number): string {
+    const { perUser, name } = service.definition;
+    try {
+      if (fields.userVerified) throw new TrunklineError('FORBIDDEN', 'only a cluster node may set user_verified');
+      if (perUser && peer.isDownstream) throw new TrunklineError('FORBIDDEN', `service ${name} ${NO_RELAYS}`);
+      return clientParamsOf(service, fields.key, peer.principal);
+    } catch (error) {
+      if (error instanceof TrunklineError && error.code === 'FORBIDDEN')
+        this.core.audit.note(peer.subject, 'subscribe', `${code}`, error.code);
+      throw error;
     }
-    return clientParamsOf(service, fields.key, peer.principal);
   }
 
   admit(peer: Peer, service: Service, code: number, fields: payload.KeyedRequest): Overflow {

@@ -21,6 +21,13 @@ export class SessionAccess implements PrincipalHolder {
     return true;
   }
 
+  userChanged(): void {
+    const message = 'the service is per user, and a reload has changed the name of the client: subscribe again';
+    for (const member of subscriptionsOf(this.peer)) {
+      if (isPerUser(member)) forbid(member, message);
+    }
+  }
+
   /** Ends the subscriptions that are no longer permitted. A change that affects anything else closes the session. */
   permissionsChanged({ role: before }: Principal): void {
     const { peer } = this;
@@ -33,12 +40,18 @@ export class SessionAccess implements PrincipalHolder {
     peer.core.bulkTasks.each(forbidden.values(), (member) => {
       if (member.left || peer.session.state !== 'open') return;
       peer.core.claimWarnings.check(peer.principal, member);
-      const { code, message } = role.allowsStream(member.code, member.params)
+      const { message } = role.allowsStream(member.code, member.params)
         ? peer.forbiddenGroup('subscribe', member.code, member.lane.options.group)
         : peer.forbidden('subscribe', member.code);
-      revoke(member, member.lane.stream.command === undefined ? { code, message } : unknownOutcome(message));
+      forbid(member, message);
     });
   }
+}
+
+export const isPerUser = ({ lane }: StreamMember): boolean => lane.stream.service.definition.perUser === true;
+
+function forbid(member: StreamMember, message: string): void {
+  revoke(member, member.lane.stream.command === undefined ? { code: 'FORBIDDEN', message } : unknownOutcome(message));
 }
 
 /** What another role means for a session. */

@@ -8,7 +8,7 @@ import type { Configuration } from '../table/configuration.js';
 import { ForwardingTable } from '../table/forwarding-table.js';
 import { isOpen } from '../table/plan/clients.js';
 import { type Effect, labelOf } from '../table/plan/effect.js';
-import { judgeRole, subscriptionsOf } from './session-access.js';
+import { isPerUser, judgeRole, subscriptionsOf } from './session-access.js';
 
 /** The connected clients, and the names of the queues that they use. */
 interface Connected {
@@ -32,6 +32,8 @@ const TEXTS = {
     `${ending(count, noun)} with UNAUTHENTICATED, unless the client has other credentials`,
   undecided: (count: number, noun: string) =>
     `${ending(count, noun)} with FORBIDDEN, unless "restrict" allows the request with the defaults of the current params schema`,
+  renamed: (count: number, noun: string) =>
+    `${ending(count, noun)} with FORBIDDEN, because the client gets another name`,
   unprovided: (count: number) =>
     `${counted(count, 'stream loses its', 'streams lose their')} provider, whose access is revoked`,
   resubscribed: (count: number) =>
@@ -81,6 +83,10 @@ class Losses {
   add(peer: Peer, access: Access): void {
     const { principal } = peer;
     const kept = access.recheck(principal);
+    if (kept !== undefined && kept.name !== principal.name) {
+      for (const member of subscriptionsOf(peer))
+        if (isPerUser(member)) this.atService(member.code, 'renamed', member.requestCount);
+    }
     if (kept?.role.equals(principal.role)) return;
     const role = (kept ?? access.identifyAgain(principal))?.role;
     const loss = role === undefined ? 'unauthenticated' : 'forbidden';

@@ -181,7 +181,7 @@ export class Subscriptions {
     if (fields.removals && known instanceof StreamMember) known.lane.stream.askForRemovals();
     if (known?.repeat(request, code, fields.key)) return;
     if (known instanceof StreamMember && known.code === code) {
-      if (known.repeat(request, code, admission.streamParams(known.lane.stream.service, fields, peer))) return;
+      if (known.repeat(request, code, admission.streamParams(known.lane.stream.service, fields, peer, code))) return;
     }
     if (known !== undefined || peer.consumers.has(request)) {
       throw new TrunklineError('REQUEST_INVALID', `request ID ${request} is already in use`);
@@ -197,7 +197,7 @@ export class Subscriptions {
       );
     }
     checkKind(peer, service, attempt !== undefined);
-    fields.key = admission.streamParams(service, fields, peer);
+    fields.key = admission.streamParams(service, fields, peer, code);
     const overflow = admission.admit(peer, service, code, fields);
     const options = admission.laneOptions(peer, service, fields, code);
     if (peer.principal.role.hasLimits) this.limitUser(incoming, service, options);

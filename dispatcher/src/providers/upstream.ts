@@ -342,7 +342,9 @@ export class Upstream extends Timer {
 
   /** @internal Sends an unanswered request again without waiting for `resendAfter`. */
   repeatRequest(): void {
-    if (this.state === 'requested' && this.obstacle === undefined) this.send(Type.REQUEST);
+    if (this.state !== 'requested' || this.obstacle !== undefined) return;
+    this.send(Type.REQUEST);
+    this.stream.service.demand?.requested(this);
   }
 
   /** Sends a PROBE. A provider that has lost the subscription recreates it from the PROBE (protocol rule 5). */

@@ -22,6 +22,7 @@ export interface ServiceWithSource {
   readonly retry?: unknown;
   readonly cache?: string | undefined;
   readonly providers?: unknown;
+  readonly perUser?: boolean;
   readonly limits?: { readonly maxKept?: unknown };
   readonly source?: ServiceSourceInput;
 }
@@ -111,6 +112,7 @@ function buildService(
     ...own,
     retention,
     ...retry,
+    ...(service.perUser && { perUser: true }),
     ...(given.once && serviceOptions.cache.read(service.cache) !== undefined && { isCached: true }),
     ...read(kind.service.options, maxSavedAge ? { ...given, maxSavedAge } : given),
     ...(saveResults && { saveResults }),

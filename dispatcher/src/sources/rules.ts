@@ -39,7 +39,12 @@ export function checkSources(problems: Problems, root: Dictionary, files: FileCh
     if (kind === undefined) continue;
     checkKeys(problems, at, service.source, kind, 'service');
     const source = asDictionary(own(asDictionary(root.sources), String(service.source.name)));
-    kind.service.check?.(problems, at, service.source, new TemplateCheck(problems, service.params), source);
+    const isPerUser = service.perUser === true;
+    const templates = new TemplateCheck(problems, service.params, isPerUser);
+    kind.service.check?.(problems, at, service.source, templates, source);
+    // Commands and modules receive all params.
+    if (isPerUser && !templates.namesUser && kind.source !== undefined && source.module === undefined)
+      problems.warn?.(at, 'no template contains {user}, so every user of this per-user service gets the same data');
   }
 }
 

@@ -17,6 +17,9 @@ const MAX_OFFSET = 36_525 * 86_400_000;
 const LIKE_TIME = /\{\$now[+:-][^{}]*\}/;
 const TIME_FORMS = `write {$now}, with an optional offset and format as in {$now-1h:unix}; the formats are ${TIME_FORMATS.join(', ')}`;
 
+const USER_ARGUMENT =
+  "a user's name can be any text, such as the path of a file; let the program read it from TRUNKLINE_PARAMS";
+
 const SCALAR_TYPES: readonly unknown[] = ['string', 'number', 'integer', 'boolean'];
 
 export const fieldsOf = (template: unknown): string[] =>
@@ -41,10 +44,13 @@ const isRestricted = (rule: Rule): boolean =>
 /** Checks the templates of one service against its params schema, so that every valid request can fill them. */
 export class TemplateCheck {
   private readonly params: Rule;
+  /** Whether a template of a per-user service has named the user. */
+  namesUser = false;
 
   constructor(
     private readonly document: Problems,
     params: unknown,
+    private readonly isPerUser = false,
   ) {
     // `checkParamsSchema` reports the errors in the schema.
     this.params = new ParamsSchema(params ?? {}, () => {}).rule;
@@ -118,6 +124,10 @@ export class TemplateCheck {
     for (const [index, argument] of args.entries()) {
       this.times([...at, index + 1], argument, true);
       for (const name of paramsOf(argument)) {
+        if (this.isPerUser && name === 'user') {
+          this.document.report([...at, index + 1], USER_ARGUMENT);
+          continue;
+        }
         if (!this.param([...at, index + 1], name) || this.isAlways(name, isRestricted)) continue;
         this.document.report(
           [...at, index + 1],
@@ -134,6 +144,10 @@ export class TemplateCheck {
 
   /** Returns whether a template can use a param, and reports the reason if it cannot. */
   private param(at: Path, name: string): boolean {
+    if (this.isPerUser && name === 'user') {
+      this.namesUser = true;
+      return true;
+    }
     const { params, document } = this;
     const names = fieldNamesOf(params);
     const provides = ({ required, properties }: Rule) =>

@@ -19,6 +19,7 @@ from ._subscribing import SubscribeOptions, Subscription
 from ._table_state import TableOptions, TableStatus
 from ._tables import Table
 from ._trace import trace_context
+from ._users import user
 
 __all__ = [
     "After",
@@ -66,4 +67,5 @@ __all__ = [
     "push",
     "sync",
     "trace_context",
+    "user",
 ]

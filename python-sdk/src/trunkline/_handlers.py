@@ -83,14 +83,18 @@ class Handler:
         # The only parameter receives all params if its type is a dataclass or a Pydantic model.
         self._model = next(iter(self._hints), None) if len(parameters) == 1 else None
         self._model_fields = None if self._model is None else field_names(self._hints[self._model])
+        takes_any = any(each.kind == inspect.Parameter.VAR_KEYWORD for each in free)
+        self._takes_user = takes_any or "user" in named or "user" in (self._model_fields or ())
 
-    def bind(self, request: Request) -> Callable[..., object]:
+    def bind(self, request: Request, *, is_per_user: bool = False) -> Callable[..., object]:
         """Returns the call for a request. Raises PARAMS_INVALID if the params do not fit the signature."""
         if self._raw:
             return lambda *table: self._function(*table, request)
         params = request.params if request.params_bytes else {}
         if not isinstance(params, dict):
             raise TrunklineError("PARAMS_INVALID", "the params must be a JSON object")
+        if is_per_user and not self._takes_user:
+            params = {name: value for name, value in params.items() if name != "user"}
         if self._model is not None and self._is_whole_model(self._model, params):
             model = self._to_model(self._model, params)
             self.undeclared.check_param(request.code, self._model, self._hints[self._model], params)

@@ -84,6 +84,7 @@ class Request(Payload):
     tracestate: str = ""
     command: bool = False
     origin: bytes = b""
+    user_verified: bool = False
 
 
 @dataclass
@@ -92,6 +93,7 @@ class Upstream(Payload):
     traceparent: str = ""
     tracestate: str = ""
     execution: str = ""
+    declared: str = ""
 
 
 @dataclass
@@ -180,6 +182,7 @@ class Notice(Payload):
 class Offer(Payload):
     codes: list[int] = field(default_factory=list)
     ranges: list[int] = field(default_factory=list)
+    declared: bool = False
 
 
 @dataclass

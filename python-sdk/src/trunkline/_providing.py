@@ -108,7 +108,10 @@ class Provider:
     def _offer(self, kind: Type, handler: Handler) -> None:
         if self._session is not None:
             first, last = handler.codes[0], handler.codes[-1]
-            self._session.send(kind, payloads.Offer([first]) if first == last else payloads.Offer([], [first, last]))
+            offer = payloads.Offer([first]) if first == last else payloads.Offer([], [first, last])
+            # Any handler may call `user()`. No request precedes the first OFFER, so none can lack the declaration.
+            offer.declared = kind == Type.OFFER and self._session.supports("declared")
+            self._session.send(kind, offer)
 
     def _not_provided(self, route: Route) -> None:
         if self._session is not None:
@@ -174,6 +177,7 @@ class Provider:
             is_table=frame.route.sequence == TABLE,
             execution=request.execution or None,
         )
+        upstream.is_per_user = request.declared.endswith(" per user")
         upstream.start(handler)
         return upstream
 

@@ -7,7 +7,7 @@ from collections.abc import AsyncGenerator, AsyncIterable, Callable, Iterator
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Literal, TypeAlias
 
-from . import _cancellation, _commands, _trace
+from . import _cancellation, _commands, _trace, _users
 from . import _payloads as payloads
 from ._content import FINAL, JSON, REMOVED, SNAPSHOT, SNAPSHOT_END, Content, Meta, encode_body, encode_meta
 from ._errors import TrunklineError, check_integer, log, shorten, warn_once
@@ -81,6 +81,8 @@ class Upstream:
         self.request = request
         # The key, if the request is a command.
         self.execution = execution
+        # Whether the dispatcher has set the param `user`.
+        self.is_per_user = False
         self.is_accepted = False
         self.is_over = False
         # Whether the next handler of the request does not wait for this one, which may hang or is a command.
@@ -197,8 +199,9 @@ class Upstream:
         _cancellation.current.set(self.cancellation)
         _trace.current.set(self.request.trace)
         _commands.current.set(self.execution)
+        _users.current.set(self.request if self.is_per_user else None)
         try:
-            call = self.handler.bind(self.request)
+            call = self.handler.bind(self.request, is_per_user=self.is_per_user)
             if self.execution is None:
                 await self._provider.cleanups.wait_for_previous(self)
             if self.handler.is_async:

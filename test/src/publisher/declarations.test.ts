@@ -15,21 +15,18 @@ test('a handler that asks receives the kind of its service', async () => {
     { code: 3, keep: { ring: 5 } },
     { code: 4 },
     { code: 5, serves: 'calls', deadline: '1s' },
-    { code: 6, serves: 'commands', deadline: '1s' },
     { code: 7, keep: 'lastPerKey' },
   ]);
   const [provider, client] = [system.provider(), system.client()];
   const seen = new Map<number, string | undefined>();
   const note = askForDeclaration((argument: { code: number }) => void seen.set(argument.code, declarationOf(argument)));
   provider.provide({ from: 1, to: 4 }, note);
-  provider.provideCall({ from: 5, to: 6 }, note);
+  provider.provideCall(5, note);
   provider.provideTable(7, note);
   for (const code of [1, 2, 3, 4, 5, 7]) record(client.subscribe(code));
-  const done = command(client, 6);
   await system.settle();
-  await done;
   const kinds = [...seen].sort().map(([, declared]) => declared);
-  assert.deepEqual(kinds, ['value', 'events', 'stream', 'stream', 'call', 'command', 'table']);
+  assert.deepEqual(kinds, ['value', 'events', 'stream', 'stream', 'call', 'table']);
 });
 
 test('a provider that has not asked receives no declaration', async () => {
@@ -90,7 +87,10 @@ test('a command that crosses the OFFER of a handler that asks fails as not start
   const failed = assert.rejects(command(client, 1), { code: 'NOT_PROVIDED', retryable: true });
   await system.settle();
   await failed;
-  assert.deepEqual(seen, []);
+  const repeated = command(client, 1);
+  await system.settle();
+  await repeated;
+  assert.deepEqual(seen, ['command']);
 });
 
 test('a provider that shares its connection with a client receives the declaration', async () => {

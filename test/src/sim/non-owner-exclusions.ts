@@ -31,8 +31,13 @@ export const exclusions: readonly { readonly reason: string; readonly tests: rea
     tests: ['dispatcher/reload/plan: the plan warns of subscriptions whose delivery mode'],
   },
   {
+    reason: 'A node sends commands only to its own providers (docs/commands.md).',
+    tests: ['publisher/declarations: a command'],
+  },
+  {
     reason: 'One session is both a provider and a subscriber, so it cannot be connected to different nodes.',
     tests: [
+      'publisher/declarations: a provider that shares its connection',
       'dispatcher/protocol/arbitrary-messages:',
       'dispatcher/streams/notices: a client without the notice feature',
     ],

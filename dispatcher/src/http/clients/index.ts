@@ -334,7 +334,7 @@ export class HttpClients implements StreamServices {
     const { core } = this.dispatcher;
     const admission = new ClientAdmission(core, { maxSubscriptions: 1 });
     const fields = payload.readPayload(payload.keyedRequest, message, 0);
-    fields.key = admission.streamParams(service, fields, peer);
+    fields.key = admission.streamParams(service, fields, peer, code);
     admission.admit(peer, service, code, fields);
     admission.laneOptions(peer, service, fields, code);
   }

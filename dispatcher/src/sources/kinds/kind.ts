@@ -46,6 +46,7 @@ export type ServiceOf<Kind extends SourceKind> = Kind extends SourceKind
       readonly retry?: Backoff | false;
       /** Set for a service with `once` and `cache`. */
       readonly isCached?: true;
+      readonly perUser?: true;
     } & (Kind extends {
         readonly source: object;
       }

@@ -11,6 +11,7 @@ import type { Leave } from './source.js';
 export function canMove(previous: SourceServiceDefinition, next: SourceServiceDefinition): boolean {
   // The dispatcher discards what it has retained when these options change.
   if (previous.kind !== next.kind || !isDeepStrictEqual(previous.retention, next.retention)) return false;
+  if (previous.perUser !== next.perUser) return false;
   // The outlet does not know which values a command's plain lines have left behind.
   return [previous, next].every((each) => each.kind !== 'command' || each.every !== undefined || selectsItems(each));
 }

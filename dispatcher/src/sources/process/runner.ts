@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
-import { decodeParams, type Log, payload } from '@trunkline/proto';
+import { decodeParams, type Log, payload, TrunklineError } from '@trunkline/proto';
 import type { Provided, Provider, Subscription } from '@trunkline/publisher';
+import { askForDeclaration, declarationOf } from '@trunkline/publisher/internal/declared';
 import { changesValues } from '../changed-values.js';
 import type { SourceDefinition, SourceServiceDefinition, SourcesDefinition } from '../definitions.js';
 import { createContext } from './context.js';
@@ -55,6 +56,18 @@ interface Tenure extends Stake {
 /** The value of `Standing.pace` for the normal rate. */
 const FULL_PACE = 1000;
 const NO_LIMITS: Standing = { left: 0, pauseMs: 0, waitMs: 0, pace: 0 };
+
+/**
+ * Keeps a client's own `user` out of the templates. The error is retryable, because a reload reaches the dispatcher and
+ * the runner at different times.
+ * @throws TrunklineError FORBIDDEN
+ */
+function checkPerUser({ code, perUser }: SourceServiceDefinition, subscription: Subscription): void {
+  if ((declarationOf(subscription)?.endsWith(' per user') === true) === (perUser === true)) return;
+  const [has, lacks] = perUser ? ['source runner', 'dispatcher'] : ['dispatcher', 'source runner'];
+  const message = `service ${code} has "perUser" at the ${has}, but not at the ${lacks}: give both the same configuration`;
+  throw new TrunklineError('FORBIDDEN', message, { retryable: true });
+}
 
 /** Provides the services of a configuration from their sources, and applies changes without ending streams. */
 export class SourceRunner implements Reporter {
@@ -111,7 +124,10 @@ export class SourceRunner implements Reporter {
     // The dispatchers must know a source before its offer, which would otherwise attract streams to a standby.
     this.dispatchers.report();
     for (const [code, served] of this.services) {
-      served.provided ??= this.provider.provide(code, (request) => this.open(served, request));
+      served.provided ??= this.provider.provide(
+        code,
+        askForDeclaration((request: Subscription) => this.open(served, request)),
+      );
     }
   }
 
@@ -298,6 +314,7 @@ export class SourceRunner implements Reporter {
   }
 
   private open({ definition, running, outlets }: Served, subscription: Subscription): Leave | Promise<Leave> {
+    checkPerUser(definition, subscription);
     const outlet = new Outlet(subscription, definition);
     this.outlets.set(subscription, outlet);
     const attached = (leave: Leave): Leave => {

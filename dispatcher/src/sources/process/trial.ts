@@ -1,6 +1,8 @@
-import { encodeParams, silentLog, TrunklineError } from '@trunkline/proto';
+import { decodeParams, encodeParams, keyBytes, silentLog, TrunklineError } from '@trunkline/proto';
 import type { EndOptions, RespondOptions, Subscription } from '@trunkline/publisher';
 import { ParamsSchema } from '../../params/params-schema.js';
+import { normalizeWithUser } from '../../params/per-user.js';
+import { keyOf } from '../../params/rule.js';
 import type { SourceServiceDefinition, SourcesDefinition } from '../definitions.js';
 import type { SavedRecord } from '../records.js';
 import { createContext } from './context.js';
@@ -33,14 +35,20 @@ export interface Trial {
   print(step: string, text: string): void;
 }
 
+function paramsOf({ service, params, paramsSchema }: Trial): unknown {
+  const schema = paramsSchema && new ParamsSchema(paramsSchema);
+  if (service.perUser) return decodeParams(keyBytes(normalizeWithUser(schema, keyOf(params))));
+  return schema === undefined ? params : schema.apply(params);
+}
+
 /**
  * Serves one stream without a dispatcher, for `trunkline sources --try`. Resolves with the reason why the stream has
  * failed, or with undefined.
  * @throws TrunklineError PARAMS_INVALID
  */
 export async function trySource(trial: Trial): Promise<string | undefined> {
-  const { definition, service, paramsSchema, signal } = trial;
-  const params = paramsSchema === undefined ? trial.params : new ParamsSchema(paramsSchema).apply(trial.params);
+  const { definition, service, signal } = trial;
+  const params = paramsOf(trial);
   const base = createContext(silentLog, () => definition.secrets);
   const print = (step: string, text: string) => trial.print(step, base.redact(text));
   const context: SourceContext = { ...base, trace: print };

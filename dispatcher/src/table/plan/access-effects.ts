@@ -9,6 +9,7 @@ import {
 import { listText } from '../../core/words.js';
 import { sameValue } from '../../options/json.js';
 import type { Configuration, ConfiguredQueue } from '../configuration.js';
+import { ForwardingTable } from '../forwarding-table.js';
 import { type Clients, groupClients } from './clients.js';
 import { type Effect, labelOf, quoted } from './effect.js';
 import {
@@ -41,9 +42,11 @@ export function accessEffects(running: Configuration, next: Configuration): Effe
   const [old, fresh] = [entriesOf(running), entriesOf(next)];
   const arrivals = arrivalsOf(old, fresh);
   const renamed = amqpRenames(running, next);
+  const perUser = perUserChanges(running, next);
   const effects = groupClients(running, next).flatMap((clients) => [
     ...roleEffects(clients, old, fresh),
     ...arrivalEffects(clients, arrivals),
+    ...perUserEffects(clients, perUser, fresh),
     ...amqpNameEffects(clients, renamed),
   ]);
   return [...effects, ...admissionEffects(running, next)];
@@ -182,6 +185,34 @@ function arrivalEffects(clients: Clients, arrivals: readonly Arrival[]): Effect[
       `${lead === undefined ? `${kind} ` : ''}${parts.join('; ')}`,
       permissions,
     );
+  });
+}
+
+const PER_USER_TEXTS = {
+  restricted: '"perUser" now limits each client to its own data in',
+  unrestricted: '"perUser" no longer limits each client to its own data in',
+};
+type PerUserChanges = Record<keyof typeof PER_USER_TEXTS, readonly AllowedCodes[]>;
+
+/** Returns the codes that gain or lose `perUser`, also by passing to another entry. */
+function perUserChanges(running: Configuration, next: Configuration): PerUserChanges {
+  const [old, fresh] = [running, next].map(({ services }) => new ForwardingTable(services).pieces());
+  const codes = (pieces: typeof old, perUser: true | undefined) =>
+    joinedCodes(pieces!.filter(({ service }) => service.perUser === perUser));
+  return {
+    restricted: common(codes(old, undefined), codes(fresh, true)),
+    unrestricted: common(codes(old, true), codes(fresh, undefined)),
+  };
+}
+
+function perUserEffects(clients: Clients, changes: PerUserChanges, entries: readonly Entry[]): Effect[] {
+  const { after } = clients;
+  if (after === undefined) return [];
+  return (['restricted', 'unrestricted'] as const).flatMap((kind) => {
+    const ranges = common(changes[kind], codesOf(after, 'subscribe'));
+    if (ranges.length === 0) return [];
+    const what = `${PER_USER_TEXTS[kind]} ${codesText(ranges, entries, 'subscribe')}`;
+    return effectOf(kind, clients, what, { subscribe: ranges.map(rangeText) });
   });
 }
 

@@ -15,7 +15,7 @@ export type PolledService = Omit<Selection, 'topic'> &
   Repeatable &
   Pick<
     HttpServiceDefinition,
-    'code' | 'isCached' | 'every' | 'batch' | 'maxPages' | 'post' | 'saveResults' | 'maxSavedAge'
+    'code' | 'isCached' | 'perUser' | 'every' | 'batch' | 'maxPages' | 'post' | 'saveResults' | 'maxSavedAge'
   > & {
     readonly retention?: Retention;
   };

@@ -167,7 +167,8 @@ export class PollTable<Service extends PolledService> {
     const key = batch && keyOf(batch, params);
     // A batch remembers items as they were selected, so they belong to one definition of the service.
     const owner = batch ? writeJson({ ...service, ...POLL_LIMITS }) : once ? this.onceCount++ : '';
-    const first = `${this.fetcher.identify(target, key)} ${owner}`;
+    // A result that was fetched for a verified user must not reach a client that merely names that user.
+    const first = `${this.fetcher.identify(target, key)} ${owner}${service.perUser ? ' per user' : ''}`;
     const request = `${first}${this.fetcher.pagingOf?.(service) ?? ''}`;
     const id = `${request}${key ?? ''}`;
     return { id, firstPageId: batch ? id : first, request, key };
