@@ -1,6 +1,6 @@
 // Compiles schemas/*.proto into src/generated (not committed) when the schemas are newer than the output.
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -16,7 +16,8 @@ const types = join(root, 'src', 'generated', 'schema.d.ts');
 const fields = join(root, 'src', 'generated', 'fields.js');
 const distFields = join(root, 'dist', 'generated', 'fields.js');
 const payloads = join(root, 'src', 'generated', 'payloads.ts');
-const newest = Math.max(...[...schemas, join(root, 'scripts', 'payloads.mjs')].map((file) => statSync(file).mtimeMs));
+const scripts = ['generate.mjs', 'payloads.mjs'].map((name) => join(root, 'scripts', name));
+const newest = Math.max(...[...schemas, ...scripts].map((file) => statSync(file).mtimeMs));
 
 if (![types, distOutput, distFields, payloads].every((file) => existsSync(file)) || statSync(types).mtimeMs < newest) {
   const cli = dirname(createRequire(import.meta.url).resolve('protobufjs-cli/package.json'));
@@ -27,6 +28,7 @@ if (![types, distOutput, distFields, payloads].every((file) => existsSync(file))
   const options = ['-t', 'static-module', '-w', 'es6', '--es6', '--no-create', '--no-verify', '--no-delimited'];
   run('pbjs', ...options, '--no-convert', '--dependency', 'protobufjs/minimal.js', '-o', output, ...schemas);
   run('pbts', '-o', types, output);
+  writeFileSync(output, withOwnRoot(readFileSync(output, 'utf8')));
   copyFileSync(output, distOutput);
   const tables = tablesOf(run('pbjs', '-t', 'json', ...schemas));
   writeFileSync(payloads, payloadsOf(tables));
@@ -35,6 +37,13 @@ if (![types, distOutput, distFields, payloads].every((file) => existsSync(file))
   writeFileSync(fields, `export const fields = ${short};\n`);
   writeFileSync(fields.replace('.js', '.d.ts'), 'export const fields: Readonly<Record<string, string>>;\n');
   copyFileSync(fields, distFields);
+}
+
+/** In the shared root of protobufjs, another release in the same process would replace these types with its own. */
+function withOwnRoot(source) {
+  const shared = /^const \$root = \$protobuf\.roots.*$/m;
+  if (!shared.test(source)) throw new Error('pbjs no longer declares $root as expected');
+  return source.replace(shared, () => 'const $root = {};');
 }
 
 /** Builds the field tables for `small-codec.ts` and `payloads.mjs`: each message's fields in field-number order, as `name:type:rule`. */
