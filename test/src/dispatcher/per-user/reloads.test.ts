@@ -47,7 +47,10 @@ for (const perUser of [true, false]) {
     await running;
     assert.deepEqual(lines, ['live', 'ada before', 'end PARAMS_INVALID']);
     assert.deepEqual(
-      effects.filter(({ kind }) => kind === 'ended').map(({ text }) => text).sort(),
+      effects
+        .filter(({ kind }) => kind === 'ended')
+        .map(({ text }) => text)
+        .sort(),
       [1, 2, 4, 5].map((code) => `service ${code}: 1 stream ends, because "perUser" changes`),
     );
     const pushed = record(second.client.subscribe(5, { params: second.params }));
