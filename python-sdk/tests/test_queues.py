@@ -3,6 +3,7 @@
 import asyncio
 import threading
 from datetime import UTC, datetime
+from types import SimpleNamespace
 
 import pytest
 from support import IMPATIENT_QUEUE, QUEUE, in_loop, until
@@ -10,6 +11,8 @@ from support import IMPATIENT_QUEUE, QUEUE, in_loop, until
 import trunkline
 from trunkline import Publication, PublishManyError, TrunklineError
 from trunkline._deliveries import _reason_of
+from trunkline._messages import Gap
+from trunkline._resume_position import ResumePosition
 
 
 @in_loop
@@ -161,6 +164,38 @@ async def test_a_consumer_without_a_group_receives_each_scheduled_message_once_a
         dispatcher.restart()
         await client.publish(QUEUE, "plain")
         assert {early.sequence} | {(await consumer.receive(20)).sequence for _ in range(2)} == {1, 2, 3}
+
+
+@in_loop
+async def test_a_consumer_without_a_group_does_not_repeat_a_scheduled_message_that_was_due(start_dispatcher):
+    dispatcher = start_dispatcher()
+    async with trunkline.connect(dispatcher.address) as client:
+        await client.publish(QUEUE, "open")
+        await client.publish(QUEUE, "scheduled", delay=0.001)
+        async with client.consumer(QUEUE, start="earliest") as first:
+            assert {(await first.receive(10)).sequence for _ in range(2)} == {1, 2}
+        async with client.consumer(QUEUE, start="earliest") as consumer:
+            _, scheduled = [await consumer.receive(10) for _ in range(2)]
+            await scheduled.ack()
+            dispatcher.restart()
+            await client.publish(QUEUE, "plain")
+            assert [(await consumer.receive(20)).sequence for _ in range(2)] == [1, 3]
+
+
+def test_a_recall_reopens_only_the_messages_that_were_acknowledged_in_this_session():
+    position = ResumePosition(b"", 0)
+    position.apply_gap(Gap(0, 3, 3, "scheduled"))
+    for sequence in (1, 2, 4, 5):
+        position.receive(SimpleNamespace(sequence=sequence))
+    position.acknowledged(1)
+    position.request()
+    position.begin_session(reports_scheduled=True)
+    position.apply_gap(Gap(0, 1, 1, "scheduled"))
+    position.apply_gap(Gap(0, 2, 2, "dead letter"))
+    for sequence in (3, 4):
+        position.acknowledged(sequence)
+    position.reopen([(1, 4)], 10, {2})
+    assert [position.receive(SimpleNamespace(sequence=each)) for each in (1, 2, 3, 4)] == [False, False, True, True]
 
 
 def test_the_reason_of_a_key_error_has_its_type():

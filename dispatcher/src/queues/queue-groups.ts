@@ -90,7 +90,7 @@ export class QueueGroups {
       });
     }
     const compiled = text === '' ? undefined : this.queue.host.compile(text);
-    const own = name === '' && typeof start === 'object' ? this.reattach(terms.consumer) : undefined;
+    const own = name === '' && typeof start === 'object' ? this.reattach(terms.consumer, start.after) : undefined;
     if (own !== undefined) {
       // The filter includes the filter of the consumer's role, which a reload may have changed.
       own.setFilter(compiled);
@@ -101,7 +101,7 @@ export class QueueGroups {
     const from = this.isAmqpGroup(name) || terms.selector !== undefined ? 'earliest' : start;
     const after = from === 'earliest' ? queue.floor : from === 'latest' ? queue.last : from.after;
     const opened = this.open(name, compiled, after);
-    if (typeof from === 'object') opened.missRemoved();
+    if (typeof from === 'object') opened.losses.missRemoved();
     return opened.join(port, terms);
   }
 
@@ -176,10 +176,11 @@ export class QueueGroups {
    * Restores the saved state of a reconnected consumer that named no group. Its position settles nothing, because it may
    * have passed scheduled messages.
    */
-  private reattach(consumer: string | undefined): Group | undefined {
+  private reattach(consumer: string | undefined, after: number): Group | undefined {
     const group = consumer === undefined ? undefined : this.detached?.take(consumer);
     if (group === undefined) return undefined;
     this.unnamed.add(group);
+    group.positionReports!.resumedAfter(after);
     return group;
   }
 

@@ -28,6 +28,7 @@ from ._errors import (
 from ._failures import describe, describe_permanent, is_permanent
 from ._messages import After, Gap, Message
 from ._requests import Reader, RequestTable, pairs
+from ._resume_position import ResumePosition
 from ._session import Session, decode
 from ._settlements import ACK, Settlement, Settlements
 from ._subscribing import HISTORY_LOST, start_after
@@ -89,11 +90,6 @@ def extend_settlement(name: str, seconds: float | None) -> Settlement:
     return Settlement(Type.EXTEND, None if seconds is None else round(check_seconds(name, seconds, 0.001) * 1000))
 
 
-# Maximum number of unfinished messages among which a consumer without a group tracks scheduled ones singly.
-MAX_TRACKED = 100_000
-MAX_SEQUENCE = 2**53
-
-
 def _reason_of(error: BaseException) -> str:
     """The text of a KeyError is only the key, so it needs its type."""
     return f"{type(error).__name__}: {describe(error)}" if isinstance(error, KeyError) else describe(error)
@@ -103,13 +99,6 @@ def _failure_settlement(error: BaseException) -> Settlement:
     if is_permanent(error):
         return nack_settlement(None, describe_permanent(error), permanent=True)
     return nack_settlement(None, _reason_of(error))
-
-
-def _is_scheduled(message: Message) -> bool:
-    try:
-        return message._decoded_meta().delay_ms > 0
-    except TrunklineError:
-        return False
 
 
 class Deliveries(Reader):
@@ -155,24 +144,14 @@ class Deliveries(Reader):
         self._published_ms: int | None = None
         # The dispatcher stores no position for a private group, so the consumer tracks one.
         self.is_private = group == ""
-        self._epoch: bytes | None = None
-        self._highest = 0
-        self._unacknowledged: set[int] = set()
-        # The first scheduled message that did not fit into that set. None until the dispatcher has reported one (M-99).
-        self._untracked_from: int | None = None
-        # Up to this sequence number, the set had all outstanding scheduled messages at the last reconnect.
-        self._tracked_up_to = 0
-        self._requested_after = 0
+        # None until the dispatcher has accepted the consumer.
+        self._position: ResumePosition | None = None
         self._options = options
 
     def request(self, session: Session) -> payloads.Request:
         request = dataclasses.replace(self._request, request=self.id)
-        if self._epoch is not None:
-            after = self._highest
-            if self._untracked_from is not None:
-                after = self._tracked_up_to = min(after, self._untracked_from - 1)
-            self._requested_after = min(after, min(self._unacknowledged, default=MAX_SEQUENCE) - 1)
-            request.start = payloads.Start(payloads.AFTER, self._requested_after, self._epoch)
+        if self._position is not None:
+            request.start = payloads.Start(payloads.AFTER, self._position.request(), self._position.epoch)
         return request
 
     # ---- Calls from the application ----
@@ -286,9 +265,8 @@ class Deliveries(Reader):
         """Opens a consumer that continues where this one was left. Only `close` ends it."""
         other = Deliveries(self.table, self.code, self._options)
         other.is_scoped = True
-        other._epoch, other._highest = self._epoch, self._highest
-        other._untracked_from = self._untracked_from
-        other._unacknowledged = self._unacknowledged - self._held.keys()
+        if self._position is not None:
+            other._position = self._position.without(self._held.keys())
         self.table.add(other)
         return other
 
@@ -331,8 +309,8 @@ class Deliveries(Reader):
             raise TrunklineError("NOT_HELD", f"{text} ({hint})")
         if delivery.is_settled:
             del self._held[sequence]
-        if settlement.type == Type.ACK:
-            self._unacknowledged.discard(sequence)
+        if settlement.type == Type.ACK and self._position is not None:
+            self._position.acknowledged(sequence)
         if settlement.permanent and not self._fails_permanently:
             warn_once(
                 f"queue {self.code} treats permanent failures as ordinary ones, and retries their messages: "
@@ -369,16 +347,21 @@ class Deliveries(Reader):
             self._settlements = Settlements(self.table.session, Route(self.code, route.line))
             self._fails_permanently = self.table.session.supports("permanent") and not accepted.no_permanent
         self._published_ms = None
-        if self.is_private and (self._epoch != accepted.epoch or route.sequence < self._requested_after):
-            if self._epoch is not None:
-                self._report(HISTORY_LOST)
-            self._epoch = accepted.epoch
-            self._highest = route.sequence
-            self._unacknowledged.clear()
-            self._untracked_from, self._tracked_up_to = None, 0
+        if self.is_private:
+            self._resume(accepted.epoch, route.sequence)
         if self.is_stopping:
             self._stop()
             self._close_if_left()
+
+    def _resume(self, epoch: bytes, sequence: int) -> None:
+        """Continues from the position of a private group, unless the queue has restarted its sequence numbering."""
+        position = self._position
+        if position is None or position.epoch != epoch or sequence < position.requested:
+            if position is not None:
+                self._report(HISTORY_LOST)
+            position = self._position = ResumePosition(epoch, sequence)
+        # The feature `permanent` implies that the queue's node reports scheduled messages (M-99).
+        position.begin_session(reports_scheduled=self._fails_permanently)
 
     def _report(self, gap: Gap) -> None:
         log.warning("queue %d: lost %s messages (%s)", self.code, gap.count or "some", gap.reason)
@@ -398,39 +381,12 @@ class Deliveries(Reader):
             if message._has(REDELIVERED) and message.sequence in self._held:
                 # The new delivery replaces one that a handler may still be processing (M-111).
                 self._held.pop(message.sequence).abort()
-            if self.is_private and not self._is_new(message):
+            if self._position is not None and not self._position.receive(message):
                 settlements.add(ACK, message.sequence)
             else:
                 self._waiting.append(Delivery(message, size, settlements.received, self._published_ms))
         self.table.flow.hold(self.backlog, size * (len(self._waiting) - before))
         self.changed.set()
-
-    def _is_new(self, message: Message) -> bool:
-        """Detects duplicates. After a reconnect, a private group restarts at its oldest unacknowledged message.
-
-        A scheduled message arrives after later ones, so it is a duplicate only if all outstanding ones are known.
-        """
-        sequence = message.sequence
-        is_passed = sequence <= self._highest and sequence not in self._unacknowledged
-        if is_passed and (sequence <= self._tracked_up_to or not _is_scheduled(message)):
-            return False
-        self._highest = max(self._highest, sequence)
-        self._unacknowledged.add(sequence)
-        return True
-
-    def _track_scheduled(self, first: int, last: int) -> None:
-        """Keeps the resume position before scheduled messages that later ones are about to overtake."""
-        end = min(last + 1, first + max(0, MAX_TRACKED - len(self._unacknowledged)))
-        self._unacknowledged.update(range(first, end))
-        self._untracked_from = min(self._untracked_from or MAX_SEQUENCE, end if end <= last else MAX_SEQUENCE)
-
-    def _forget(self, first: int, last: int) -> None:
-        if first == last:
-            self._unacknowledged.discard(first)
-        else:
-            self._unacknowledged = {each for each in self._unacknowledged if not first <= each <= last}
-        if self._untracked_from is not None and first <= self._untracked_from <= last:
-            self._untracked_from = last + 1
 
     def on_frame(self, frame: Frame) -> None:
         if frame.type == Type.TIMESTAMP:
@@ -444,34 +400,21 @@ class Deliveries(Reader):
             self._report_idle()
             self._close_if_left()
         elif frame.type == Type.GAP and (gap := decode(payloads.Gap, frame)):
-            if gap.reason == "deleted":
-                self._on_deleted(gap.first, gap.last)
-                return
-            if gap.count == 0 and gap.reason == "scheduled":
-                self._track_scheduled(gap.first, gap.last)
-            else:
-                self._forget(gap.first, gap.last)
-            # A range with a count of 0 lists dead letters or scheduled messages, which are not lost (M-99).
-            if gap.count > 0 or gap.first == 0:
-                self._report(Gap(gap.count, gap.first, gap.last, gap.reason))
+            self._on_gap_frame(Gap(gap.count, gap.first, gap.last, gap.reason))
         elif frame.type == Type.END and (end := decode(payloads.End, frame)):
             self.finish(TrunklineError(end.code or "SERVICE_REMOVED", end.message))
 
-    def _on_deleted(self, first: int, last: int) -> None:
-        """Reports the messages after the resume position that are gone, except those that the consumer has finished."""
-        gone, unfinished = range(first, last + 1), self._unacknowledged
-        known = min(last, self._highest, (self._untracked_from or MAX_SEQUENCE) - 1)
-        awaited = {each for each in min(gone, unfinished, key=len) if each in gone and each in unfinished}
-        unfinished -= awaited
-        unseen = range(max(first, known + 1), last + 1)
-        if count := len(unseen) + sum(each <= known for each in awaited):
-            self._report(Gap(count, min({unseen.start, *awaited}), last, "retention"))
+    def _on_gap_frame(self, gap: Gap) -> None:
+        loss = gap if self._position is None else self._position.apply_gap(gap)
+        # A range with a count of 0 lists dead letters or scheduled messages, which are not lost (M-99).
+        if loss is not None and (loss.count > 0 or loss.first == 0):
+            self._report(loss)
 
     def _on_settled(self, settled: payloads.Settled) -> None:
-        if self.is_private:
-            # A message whose ACK failed is delivered again, and must not be mistaken for a duplicate.
-            for first, last in pairs(settled.failed):
-                self._unacknowledged.update(range(first, min(last, self._highest, first + self._request.window) + 1))
+        session = self.table.session
+        # A RECALL is exact and precedes the redelivery, whereas this reply can follow it.
+        if self._position is not None and session is not None and not session.supports("recall"):
+            self._position.reopen(pairs(settled.failed), self._request.window)
         if self._settlements is not None:
             self._settlements.on_settled(settled)
 
@@ -479,6 +422,9 @@ class Deliveries(Reader):
         def is_recalled(delivery: Delivery) -> bool:
             return any(first <= delivery.message.sequence <= last for first, last in ranges)
 
+        if self._position is not None and ranges:
+            held = self._held.keys() | {each.message.sequence for each in self._waiting}
+            self._position.reopen(ranges, self._request.window, held)
         self.table.flow.release(self.backlog, sum(each.size for each in self._waiting if is_recalled(each)))
         self._waiting = deque(each for each in self._waiting if not is_recalled(each))
         for delivery in list(filter(is_recalled, self._held.values())):

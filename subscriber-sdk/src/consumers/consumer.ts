@@ -22,6 +22,7 @@ import type { AcceptedEvent, GapEvent, ReadingEvents } from '../subscriptions/su
 import type { WindowShare } from '../window-share.js';
 import { PermanentError } from './permanent-error.js';
 import { MAX_REASON, type NackOptions, notHeld, QueueMessage } from './queue-message.js';
+import { ResumePosition } from './resume-position.js';
 import { type ConsumerProgress, Settlements } from './settlements.js';
 import { TimeSlice } from './time-slice.js';
 import { SELF, unproxied } from './unproxied.js';
@@ -69,8 +70,6 @@ interface ConsumerTarget {
 }
 
 const NOTHING = new Uint8Array(0);
-/** Maximum number of unfinished messages among which a consumer without a group tracks scheduled ones singly. */
-const MAX_TRACKED = 100_000;
 
 /**
  * Reads a queue, alone or as a member of a consumer group. Create a consumer with `client.consume`. Messages are
@@ -104,32 +103,13 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   private readonly settlements: Settlements;
   /** Pending `accepted` calls. */
   private readonly acceptance = new Waiters();
-  private readonly private: boolean;
-  /**
-   * Highest sequence number received so far. A consumer without a group uses it to detect duplicates after a reconnect.
-   */
-  private highestSequence = 0;
-  /**
-   * Whether the dispatcher has accepted this consumer before. If so, a consumer without a group resumes from its last
-   * position after a reconnect.
-   */
-  private hasPosition = false;
   /**
    * ID of the queue's sequence numbering. It changes if the queue loses its messages and starts numbering again.
    * @internal
    */
   epoch: Uint8Array = NOTHING;
-  /** The sequence number that the consumer sent as its resume position in its last request. */
-  private requestedAfter = 0;
-  /** The unacknowledged messages of a consumer without a group, and the scheduled ones that it has passed. */
-  private readonly inFlight = new Set<number>();
-  /**
-   * The first scheduled message that did not fit into `inFlight`. Undefined until the dispatcher has reported a
-   * scheduled message, which release 1.0.0 never does.
-   */
-  private untrackedFrom: number | undefined = undefined;
-  /** Up to this sequence number, `inFlight` had all outstanding scheduled messages at the last reconnect. */
-  private trackedUpTo = 0;
+  /** Undefined for a member of a group, and until the dispatcher has accepted the consumer. */
+  private resumePosition: ResumePosition | undefined = undefined;
   private wasAccepted = false;
   private running = 0;
   /** Whether the dispatcher may still count a handler as occupied by a message that it has taken back. */
@@ -162,7 +142,6 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     private readonly side: ConsumerSide,
   ) {
     super(side.log);
-    this.private = fields.group === '';
     this.slice = new TimeSlice(side.context, () => this.resume());
     const { flusher } = side.context;
     const report = (error: TrunklineError) => this.report(error);
@@ -210,7 +189,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   ack(message: QueueMessage): Promise<void> {
     this.finishIteration(message);
     if (!this.holds(message)) return Promise.reject(this.notHeldError(message));
-    this.inFlight.delete(message.sequence);
+    this.resumePosition?.acknowledged(message.sequence);
     this.release(message);
     return this.settlements.ack(message.sequence);
   }
@@ -317,7 +296,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     }
     if (this.unsettled.size > 0) this.release(message);
     if (failure === undefined) {
-      this.inFlight.delete(message.sequence);
+      this.resumePosition?.acknowledged(message.sequence);
       this.settlements.ackSilently(message.sequence);
     } else {
       const isPermanent = failure.cause instanceof PermanentError && this.checkPermanentFailures();
@@ -485,19 +464,14 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * @internal
    */
   resumeAfter(): number | undefined {
-    if (!this.private || !this.hasPosition) return undefined;
-    let after = Math.min(this.highestSequence, (this.untrackedFrom ?? Number.POSITIVE_INFINITY) - 1);
-    if (this.untrackedFrom !== undefined) this.trackedUpTo = after;
-    for (const sequence of this.inFlight) after = Math.min(after, sequence - 1);
-    this.requestedAfter = after;
-    return after;
+    return this.resumePosition?.request();
   }
 
   /** @internal */
   receive(batch: Uint8Array, at: number): void {
     const message = new QueueMessage(this, this.life, ++this.progress.received, batch, at);
     if (this.unsettled.size > 0 && message.redelivered) this.replace(message.sequence);
-    if (this.private && !this.isNew(message)) {
+    if (this.resumePosition?.receive(message) === false) {
       this.target?.share.consume(message.length);
       message.settled = true;
       this.settlements.ackSilently(message.sequence);
@@ -528,6 +502,10 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    */
   recalled({ ranges, handBack }: payload.Recall): void {
     if (handBack && this.waiting.size > 0) this.handBack(false);
+    if (this.resumePosition !== undefined && ranges.length > 0) {
+      const held = new Set([...this.waiting.values(), ...this.unsettled].map(({ sequence }) => sequence));
+      this.resumePosition.reopen(ranges, this.fields.window, held);
+    }
     const isRecalled = ({ sequence }: QueueMessage) => {
       for (let index = 0; index + 1 < ranges.length; index += 2) {
         if (sequence >= ranges[index]! && sequence <= ranges[index + 1]!) return true;
@@ -557,20 +535,6 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   }
 
   /**
-   * Deduplicates messages for a consumer without a group. After a reconnect, the dispatcher redelivers everything from
-   * the oldest unacknowledged message onwards. A scheduled message arrives after later ones, so it is a duplicate only
-   * if the dispatcher has reported all outstanding ones.
-   */
-  private isNew(message: QueueMessage): boolean {
-    const { sequence } = message;
-    const isPassed = sequence <= this.highestSequence && !this.inFlight.has(sequence);
-    if (isPassed && (sequence <= this.trackedUpTo || !isScheduled(message))) return false;
-    this.highestSequence = Math.max(this.highestSequence, sequence);
-    this.inFlight.add(sequence);
-    return true;
-  }
-
-  /**
    * Passes newly buffered messages to the handler or the `for await` loop.
    * @internal
    */
@@ -585,90 +549,37 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     this.target = target;
     this.publishedAt = undefined;
     Object.assign(this.progress, { begun: 0, received: 0 });
-    if (this.private) this.checkHistory(accepted.epoch, accepted.sequence);
+    if (this.fields.group === '') this.resumeIn(target, accepted);
     this.wasAccepted = true;
     this.acceptance.resolve();
     if (this.hasListener('accepted')) this.emit('accepted', { ...accepted, epoch: accepted.epoch.slice() });
     this.move('active');
   }
 
-  /**
-   * Checks after a reconnect whether the queue has restarted its sequence numbering. If so, the consumer resets its
-   * position and reports a gap. Only consumers without a group need this check.
-   */
-  private checkHistory(epoch: Uint8Array, position: number): void {
-    const other = this.hasPosition && !sameBytes(this.epoch, epoch);
-    const restarted = other || position < this.requestedAfter;
+  /** Continues from the position of a consumer without a group, unless the queue has restarted its sequence numbering. */
+  private resumeIn({ failsPermanently }: ConsumerTarget, { epoch, sequence }: AcceptedEvent): void {
+    const before = this.resumePosition;
+    const isKept = before !== undefined && sameBytes(this.epoch, epoch) && sequence >= before.requested;
     this.epoch = epoch.slice();
-    if (this.hasPosition && !restarted) return;
-    this.requestedAfter = 0;
-    this.highestSequence = position;
-    this.inFlight.clear();
-    this.untrackedFrom = undefined;
-    this.trackedUpTo = 0;
-    if (!this.hasPosition) this.hasPosition = true;
-    else this.gap({ count: 0, first: 0, last: 0, reason: 'history lost' });
+    this.resumePosition = isKept ? before : new ResumePosition(sequence);
+    // The feature `permanent` implies that the queue's node reports scheduled messages (PROTOCOL.md M-99).
+    this.resumePosition.beginSession(failsPermanently === true);
+    if (before !== undefined && !isKept) this.gap({ count: 0, first: 0, last: 0, reason: 'history lost' });
   }
 
   /** @internal */
   settledBy(settled: payload.Settled): void {
-    if (this.private) this.reopen(settled.failed);
+    // A RECALL is exact and precedes the redelivery, whereas this reply can follow it.
+    if (this.target?.session.peerHas('recall') !== true)
+      this.resumePosition?.reopen(settled.failed, this.fields.window);
     this.settlements.settled(settled);
-  }
-
-  /**
-   * Marks messages whose acknowledgement failed as in flight again, so that their redelivery is not dropped as a
-   * duplicate.
-   */
-  private reopen(failed: readonly number[]): void {
-    for (let index = 0; index + 1 < failed.length; index += 2) {
-      const last = Math.min(failed[index + 1]!, this.highestSequence, failed[index]! + this.fields.window);
-      for (let sequence = failed[index]!; sequence <= last; sequence++) this.inFlight.add(sequence);
-    }
   }
 
   /** @internal */
   gap(gap: GapEvent): void {
-    if (gap.count === 0 && gap.reason === 'scheduled') {
-      this.trackScheduled(gap);
-      return;
-    }
-    if (gap.reason === 'deleted') {
-      this.deleted(gap);
-      return;
-    }
-    const covers = (sequence: number) => sequence >= gap.first && sequence <= gap.last;
-    // Stop tracking the lost messages as in flight, so that the consumer does not ask for them again after a reconnect.
-    for (const sequence of gap.first === gap.last ? [gap.first] : this.inFlight)
-      if (covers(sequence)) this.inFlight.delete(sequence);
-    if (this.untrackedFrom !== undefined && covers(this.untrackedFrom)) this.untrackedFrom = gap.last + 1;
-    // Emit no `gap` event for dead-lettered messages. The dispatcher reports them as a gap that has a sequence range
-    // but a count of 0.
-    if (gap.count > 0 || gap.first === 0) this.emit('gap', gap);
-  }
-
-  /** Reports the messages after the resume position that are gone, without those that this consumer has finished. */
-  private deleted({ first, last }: GapEvent): void {
-    const inFlight = this.inFlight;
-    const known = Math.min(last, this.highestSequence, (this.untrackedFrom ?? Number.POSITIVE_INFINITY) - 1);
-    let from = Math.max(first, known + 1);
-    let count = last - from + 1;
-    const candidates =
-      last - first < inFlight.size ? Array.from({ length: last - first + 1 }, (_, at) => first + at) : inFlight;
-    for (const sequence of candidates) {
-      if (sequence < first || sequence > last || !inFlight.delete(sequence) || sequence > known) continue;
-      from = Math.min(from, sequence);
-      count++;
-    }
-    if (count > 0) this.emit('gap', { count, first: from, last, reason: 'retention' });
-  }
-
-  /** Keeps the resume position before scheduled messages that later ones are about to overtake. */
-  private trackScheduled({ first, last }: GapEvent): void {
-    let sequence = first;
-    while (sequence <= last && this.inFlight.size < MAX_TRACKED) this.inFlight.add(sequence++);
-    this.untrackedFrom ??= Number.POSITIVE_INFINITY;
-    if (sequence <= last) this.untrackedFrom = Math.min(this.untrackedFrom, sequence);
+    const loss = this.resumePosition === undefined ? gap : this.resumePosition.applyGap(gap);
+    // A gap with a sequence range but a count of 0 lists dead-lettered or scheduled messages, which are not lost.
+    if (loss !== undefined && (loss.count > 0 || loss.first === 0)) this.emit('gap', loss);
   }
 
   /** @internal */
@@ -777,14 +688,5 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   /** Closes the consumer at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
-  }
-}
-
-function isScheduled(message: QueueMessage): boolean {
-  try {
-    return (message.meta.delayMs ?? 0) > 0;
-  } catch {
-    // The dispatcher does not delay a message whose metadata is malformed.
-    return false;
   }
 }

@@ -11,6 +11,7 @@ import {
   stored,
   texts,
 } from '../support/memory-queue-system.js';
+import { repeated, startTenants } from './tenants.js';
 
 const bodies = (...texts: string[]) => texts.map((body) => ({ body }));
 
@@ -171,4 +172,138 @@ test('messages that were deleted behind a scheduled one are a gap, unless the co
     ['gap 2 retention', 'gap 3 retention'],
   );
   assert.deepEqual(texts(got), ['finished', 'held', 'scheduled']);
+});
+
+/** Starts a queue that keeps its messages, with a consumer without a group whose jobs end when the test settles them. */
+async function startLoner(options: object = {}) {
+  const tenants = await startTenants({ retain: '1h', ...options });
+  const { system } = tenants;
+  const start = async () => {
+    const worker = await tenants.watch({ start: 'earliest' });
+    const cut = async () => {
+      (worker.client.connection.session!.link as MemoryLink).cut();
+      await system.settle();
+    };
+    return { ...worker, cut };
+  };
+  const reconnect = async () => {
+    system.server.network.restore(system.server.configuration.listen[0]!.address);
+    await system.advance(3000);
+  };
+  const restart = async () => {
+    await system.server.restart();
+    await system.advance(3000);
+  };
+  const deadLetters = async () =>
+    (await settled(system, tenants.admin.queues.peek(RING))).map(({ attrs }) => attrs!.deadSequence);
+  const privateGroup = () => [...system.server.owner.queues.find(QUEUE)!.allGroups()][0]!;
+  return { ...tenants, privateGroup, start, reconnect, restart, deadLetters };
+}
+
+test('a consumer without a group does not repeat a scheduled job that was already due when it was read', async () => {
+  const { publish, system, start, restart } = await startLoner({ order: 'key' });
+  await publish('b1');
+  await publish('a1', { delayMs: 10 });
+  await publish('a2');
+  await system.advance(100);
+  const { started, ack } = await start();
+  await ack('a1');
+  await ack('a2');
+  await restart();
+  assert.equal(started(), 'b1 a1 a2 b1');
+});
+
+test('a consumer without a group does not repeat a finished job that is held during a reconnect', async () => {
+  const { publish, start, restart, reconnect, privateGroup } = await startLoner({ order: 'key' });
+  await publish('b1 a1 a2');
+  const { started, ack, cut, consumer } = await start();
+  await ack('a1');
+  await ack('a2');
+  // The acknowledgement of the duplicate of a1 is lost, so that a2 is still held at the next reconnect.
+  const received = consumer.received.bind(consumer);
+  consumer.received = () => {
+    consumer.received = received;
+    void cut();
+  };
+  await restart();
+  assert.equal(privateGroup().states.heldCount, 1);
+  await reconnect();
+  assert.equal(started(), 'b1 a1 a2 b1');
+});
+
+test('a consumer without a group runs a job again if its acknowledgement crosses the redelivery, and then moves on', async () => {
+  const { publish, system, start, restart, privateGroup } = await startLoner({ order: 'key' });
+  await publish('a1 a2');
+  const { started, ack, last } = await start();
+  const late = last('a1').ack();
+  privateGroup().redeliver();
+  await assert.rejects(settled(system, late), { code: 'NOT_HELD' });
+  assert.equal(started(), 'a1 a1');
+  await ack('a1');
+  await ack('a2');
+  await restart();
+  assert.equal(started(), 'a2');
+});
+
+test('a consumer without a group does not run a duplicate whose acknowledgement is refused', async () => {
+  const { publish, system, start, restart, privateGroup } = await startLoner();
+  await publish('b1 a1');
+  const { started, ack, consumer } = await start();
+  consumer.on('error', () => {});
+  await ack('a1');
+  const received = consumer.received.bind(consumer);
+  consumer.received = () => {
+    consumer.received = received;
+    const group = privateGroup();
+    group.pause(true);
+    group.redeliver();
+  };
+  await restart();
+  privateGroup().pause(false);
+  await stored(system);
+  assert.equal(started(), 'b1 a1 b1');
+});
+
+test('an expired job of a consumer without a group becomes a dead letter after a crash has prevented that', async () => {
+  const { publish, system, start, restart, deadLetters } = await startLoner({ deadLetter: RING });
+  await publish('a1', { ttlMs: 10 });
+  await publish('b1');
+  await system.advance(100);
+  system.server.disk.behaviour.flush = [2000, 2000];
+  const { started, ack } = await start();
+  await ack('b1');
+  system.server.disk.behaviour.flush = [1, 1];
+  await restart();
+  assert.deepEqual([started(), await deadLetters()], ['b1', [1]]);
+});
+
+test('a consumer without a group learns of a dead letter that was stored while it was disconnected', async () => {
+  const { publish, start, restart, reconnect, deadLetters } = await startLoner({ deadLetter: RING, maxDeliveries: 1 });
+  await publish('a1');
+  const { started, last, cut, consumer } = await start();
+  const gap = consumer.gap.bind(consumer);
+  consumer.gap = () => {};
+  await Promise.all([last('a1').nack(), publish('b1')]);
+  await cut();
+  consumer.gap = gap;
+  await reconnect();
+  await restart();
+  assert.deepEqual([started().match(/a1/g), (await deadLetters()).filter((each) => each === 1)], [['a1'], [1]]);
+});
+
+test('a reconnected consumer without a group is told again of the latest 1,024 dead letters', async () => {
+  const { publish, start, reconnect, system } = await startLoner({ deadLetter: RING });
+  await publish('a1');
+  await publish(repeated(1100, String), { ttlMs: 10 });
+  await system.advance(100);
+  const { cut, consumer } = await start();
+  await system.advance(1000);
+  await cut();
+  const reported: number[] = [];
+  consumer.gap = ({ first }) => void reported.push(first);
+  await reconnect();
+  assert.deepEqual(
+    reported,
+    repeated(1024, (index) => 78 + index),
+  );
 });

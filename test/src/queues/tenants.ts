@@ -1,4 +1,4 @@
-import type { ConsumeOptions, QueueMessage } from '@trunkline/subscriber/core';
+import type { Client, ConsumeOptions, QueueMessage } from '@trunkline/subscriber/core';
 import { configure } from '../support/memory-dispatcher.js';
 import { DEAD, QUEUE, settled, stored } from '../support/memory-queue-system.js';
 import { MemorySystem } from '../support/memory-system.js';
@@ -22,9 +22,9 @@ export async function startTenants(options: object = {}, more: object = {}) {
     await stored(system);
   };
   /** Starts a consumer whose jobs end when the test settles them. */
-  const worker = async (own: ConsumeOptions = {}, client = system.client()) => {
+  const watch = async (own: ConsumeOptions, client = system.client()) => {
     const got: QueueMessage[] = [];
-    const consumer = client.consume(QUEUE, { group: 'g', ack: 'manual', concurrency: 20, ...own }, (job) => {
+    const consumer = client.consume(QUEUE, { ack: 'manual', concurrency: 20, ...own }, (job) => {
       got.push(job);
     });
     await stored(system);
@@ -44,6 +44,7 @@ export async function startTenants(options: object = {}, more: object = {}) {
       nack: (name: string, delayMs?: number) => settled(system, last(name).nack(delayMs ? { delayMs } : {})),
     };
   };
+  const worker = (own: ConsumeOptions = {}, client?: Client) => watch({ group: 'g', ...own }, client);
   const reload = async (own: object) => {
     system.server.configuration = configure(servicesOf(own), settings);
     system.server.reload(system.server.configuration);
@@ -51,5 +52,5 @@ export async function startTenants(options: object = {}, more: object = {}) {
   };
   const ask = async <T>(params: object) => (await settled(system, admin.request(0, { params }))).json() as T;
   const group = async () => (await settled(system, admin.queues.list()))[0]!.groups[0]!;
-  return { system, admin, provider, publish, worker, reload, ask, group };
+  return { system, admin, provider, publish, watch, worker, reload, ask, group };
 }

@@ -56,7 +56,7 @@ export class CrashSuspects {
     for (const first of sequencesOf(begun))
       (this.roleOf(first) === 'excused' ? excused : failed).push({ first, last: first });
     for (const { first } of excused) this.roles.set(first, 'deciding');
-    this.group.requeueInterrupted({ begun: excused, buffered: [] });
+    this.group.failures.requeueInterrupted({ begun: excused, buffered: [] });
     return failed;
   }
 

@@ -176,7 +176,7 @@ export class DeadLetterer {
     const { group } = this;
     const { maxDeliveries } = group.queue.options;
     if (maxDeliveries > 0 && group.states.countOf(sequence) >= maxDeliveries) {
-      group.noteDiscarded(1, 'delivered too often');
+      group.failures.noteDiscarded(1, 'delivered too often');
       group.finishDeadLetter(sequence);
       return;
     }

@@ -1,34 +1,29 @@
-import { MAX_DELAY, readU32, Timer } from '@trunkline/proto';
+import { readU32, Timer } from '@trunkline/proto';
 import type { Range } from '../ranges.js';
 import type { CachedChunk } from '../storage/cached-chunk.js';
-import { SharedChunk } from '../storage/shared-chunk.js';
-import { isConditional, isTimed, timesOf } from '../storage/stored-message.js';
+import { isConditional, isTimed } from '../storage/stored-message.js';
 import { DeliveryRate } from './delivery-rate.js';
+import { DueCheck } from './due-check.js';
 import type { Group } from './group.js';
 import { GroupReader } from './group-reader.js';
+import { expiresUnread, HeadExpiry } from './head-expiry.js';
 import type { KeyOrder } from './key-order.js';
 import type { Member } from './member.js';
 import { MemberChoice } from './member-choice.js';
 import { State } from './message-page.js';
 import type { ReadyRun } from './message-states.js';
+import { OversizedMessages } from './oversized-messages.js';
 import { Rebalancer } from './rebalancer.js';
 import { TurnBudget } from './turn-budget.js';
 
 /** Maximum size of one delivery batch, in bytes. A single message may exceed the limit. */
 const RUN_BYTES = 65536;
-/** Delivery of new messages pauses while this many messages are waiting for the dead letter queue. */
-const MAX_DEAD = 100_000;
 /** The delivery loop yields to the event loop after skipping this many messages. */
 const MAX_SKIPPED = 2048;
-/** Delay before retrying a message that is too large for every available consumer, in ms. */
-const TOO_LARGE_RETRY = 1000;
-/** A message that is too large for every consumer of the group is dead-lettered after this time, in ms. */
-const TOO_LARGE_LIMIT = 60_000;
 /** Delay before deliveries resume after an internal error, in ms. */
 const FAULT_RETRY = 1000;
 /** Delay before retrying a message that must not run beside another suspect of a crash, in ms. */
 const SUSPECT_RETRY = 1000;
-const UNTIMED = { due: 0, expires: Number.POSITIVE_INFINITY };
 
 /** A consumer's pending request for a single message, as with AMQP `basic.get`. */
 interface SingleTake {
@@ -38,8 +33,6 @@ interface SingleTake {
 
 /** Delivers a consumer group's messages to its consumers. */
 export class DeliveryLoop {
-  /** Time since which the next message has exceeded the size limit of every consumer in the group, or undefined. */
-  tooLargeSince: number | undefined = undefined;
   readonly reader: GroupReader;
   private running = false;
   private closed = false;
@@ -48,23 +41,26 @@ export class DeliveryLoop {
   private hasSkipped = false;
   /** The group's number of expired messages when the loop last had nothing left to do. */
   private expiredAtRest = 0;
-  /** The earliest expiry of the messages that `isDue` has passed for the next delivery. */
-  private firstExpiry = Number.POSITIVE_INFINITY;
   private readonly choice: MemberChoice;
+  private readonly check: DueCheck;
+  private headExpiry: HeadExpiry | undefined = undefined;
+  private oversized: OversizedMessages | undefined = undefined;
   private rebalancer: Rebalancer | undefined = undefined;
   private rate: DeliveryRate | undefined = undefined;
   /** Maximum number of messages that the current step may deliver. */
   private allowance = Number.POSITIVE_INFINITY;
   private takes: SingleTake[] = [];
   private readonly later = new Timer({ onTimer: () => this.run() });
-  /** Cached expiry time of the first undelivered message. */
-  private head = { sequence: 0, messageTtl: 0, due: 0, expires: 0 };
-  private readonly headTimer = new Timer({ onTimer: () => this.run() });
 
   constructor(private readonly group: Group) {
     this.reader = new GroupReader(group, () => this.run());
     this.skips = new TurnBudget(group.queue, MAX_SKIPPED, () => this.run());
     this.choice = new MemberChoice(group);
+    this.check = new DueCheck(group);
+  }
+
+  get tooLargeSince(): number | undefined {
+    return this.oversized?.since;
   }
 
   /** Whether the loop has used up its time slice, and continues in the next turn of the event loop. */
@@ -84,7 +80,7 @@ export class DeliveryLoop {
   /** Whether the group has unread messages, and no limit keeps it from reading them. */
   private get canRead(): boolean {
     const { group } = this;
-    return group.next <= group.lastReadable && group.pendingDeadLetters < MAX_DEAD;
+    return group.next <= group.lastReadable && !group.hasTooManyDeadLetters;
   }
 
   run(): void {
@@ -126,7 +122,7 @@ export class DeliveryLoop {
   private step(): boolean {
     const { group } = this;
     const take = this.takes[0];
-    this.firstExpiry = Number.POSITIVE_INFINITY;
+    this.check.beginDelivery();
     if (take !== undefined && (group.paused || group.readyCount === 0)) {
       this.takes.shift();
       take.done(false);
@@ -135,7 +131,7 @@ export class DeliveryLoop {
     const unlisted = group.keyOrder?.firstUnlisted();
     if (unlisted !== undefined) return this.list(group.keyOrder!, unlisted);
     const member = take?.member ?? (group.paused ? undefined : this.choice.next());
-    if (member === undefined || !this.updateAllowance()) return this.expiresUnread && this.expireHead();
+    if (member === undefined || !this.updateAllowance()) return expiresUnread(group) && this.expireHead();
     if (group.queue.holdsDeliveries()) return false;
     const { selection, overdue } = member;
     if (overdue !== undefined && take === undefined) return this.deliverOverdue(member, overdue);
@@ -222,65 +218,11 @@ export class DeliveryLoop {
     if (this.takes.length > 0) this.takes = this.takes.filter((take) => take.member !== member);
   }
 
-  /** Whether messages expire although no consumer asks for them. A busy group skips the check unless the queue has a TTL. */
-  private get expiresUnread(): boolean {
-    const { rules, isNamed, members, queue } = this.group;
-    if (queue.awaitsBroker) return false;
-    return rules.expireHead || (isNamed && (members.length === 0 || queue.options.messageTtl > 0));
-  }
-
-  /**
-   * Expires the first undelivered message, or sets a timer for its expiry. Used while no consumer can accept messages.
-   * Returns true if the delivery loop should continue.
-   */
   private expireHead(): boolean {
-    const { group, head } = this;
-    const { queue, states } = group;
-    const ready = states.firstReady(1);
-    const sequence = ready?.first ?? queue.firstFrom(group.next);
-    const isArriving = group.rules.expireHead && sequence >= queue.arriving;
-    if (sequence > queue.last || isArriving || group.pendingDeadLetters >= MAX_DEAD) return false;
-    const { messageTtl } = queue.options;
-    if (head.sequence !== sequence || head.messageTtl !== messageTtl) {
-      const times = this.expiryOf(sequence);
-      if (times === undefined) return false;
-      this.head = { sequence, messageTtl, due: times.due, expires: times.expires };
-    }
-    const left = this.head.expires - queue.time();
-    // A scheduled message must not keep the later ones from expiring.
-    const isDelayed = messageTtl > 0 && ready === undefined && left > 0 && this.head.due > queue.time();
-    if (left > 0 && (!isDelayed || group.keyLimit !== undefined)) {
-      if (left < Number.POSITIVE_INFINITY) queue.timers.start(this.headTimer, Math.min(left, MAX_DELAY));
-      return false;
-    }
-    const chunk = group.rules.expireHead && !isDelayed ? undefined : this.reader.chunkAt(sequence);
-    if (chunk === undefined && (isDelayed || !group.rules.expireHead)) return false;
-    this.countSkip();
-    if (ready === undefined) {
-      if (sequence > group.next) group.settle(group.next, sequence - 1);
-      group.advanceTo(sequence + 1);
-    }
-    if (chunk === undefined) group.expire(sequence);
-    else this.deferOrSettle(chunk, chunk.offsetOf(sequence), sequence, ready);
-    return true;
-  }
-
-  /** Returns the times at which a message is due and expires, or undefined while the message is being loaded. */
-  private expiryOf(sequence: number): { due: number; expires: number } | undefined {
-    const { options, chunks } = this.group.queue;
-    // Reading a fanned-out message would copy its whole chunk, once for every queue that has no consumer.
-    const resident = options.messageTtl === 0 ? chunks.cache.find(sequence) : undefined;
-    if (resident instanceof SharedChunk && resident.isUntimed(sequence)) return UNTIMED;
-    const chunk = this.reader.chunkAt(sequence);
-    return chunk && this.timesOf(chunk.bytes, chunk.offsetOf(sequence));
-  }
-
-  /** Returns the times at which a message becomes due and expires for this group. */
-  private timesOf(bytes: Uint8Array, at: number, now = this.group.queue.time()): { due: number; expires: number } {
-    const { queue, rules } = this.group;
-    const times = timesOf(bytes, at, queue.options.messageTtl, now);
-    if (rules.expireHead && times.expires === times.due + 1) times.expires = times.due;
-    return times;
+    this.headExpiry ??= new HeadExpiry(this.group, this.reader, this.check, () => this.run());
+    const hasPassed = this.headExpiry.step();
+    if (hasPassed) this.countSkip();
+    return hasPassed;
   }
 
   /** Returns the number of messages to deliver to the consumer in this batch. */
@@ -326,7 +268,7 @@ export class DeliveryLoop {
       }
       const length = readU32(bytes, at);
       if (length > member.port.maxMessage || (sequence > next && at + length - start > maxBytes)) break;
-      skip = (needsChecks || isConditional(bytes, at)) && !this.isDue(chunk, at, sequence);
+      skip = (needsChecks || isConditional(bytes, at)) && !this.check.isDue(chunk, at, sequence);
       excluded = !skip && !member.selects(bytes, at);
       if (skip || excluded) break;
       at += length;
@@ -343,7 +285,7 @@ export class DeliveryLoop {
       this.exclude(member, sequence);
     } else if (sequence === next) {
       this.reader.advance(chunk, sequence + 1, at + readU32(bytes, at));
-      if (!this.isDue(chunk, at, sequence)) this.deferOrSettle(chunk, at, sequence);
+      if (!this.check.isDue(chunk, at, sequence)) this.check.deferOrSettle(chunk, at, sequence);
       else this.deliverLarge(chunk, at, { first: sequence, last: sequence, count: 0, fresh: !redelivered });
     }
     return true;
@@ -364,82 +306,26 @@ export class DeliveryLoop {
     group.changed(false);
   }
 
-  /** Whether the message can be delivered now: it matches the filter, its delay has elapsed and it has not expired. */
-  private isDue({ bytes }: CachedChunk, at: number, sequence: number): boolean {
-    const { queue, rules } = this.group;
-    const { messageTtl } = queue.options;
-    if (!this.group.wants(bytes, at, sequence)) return false;
-    if (messageTtl === 0 && !isTimed(bytes, at)) return true;
-    const now = queue.time();
-    const { due, expires } = this.timesOf(bytes, at, now);
-    const isDue = due <= now && (now < expires || (rules.expireHead && sequence >= queue.arriving));
-    if (isDue && expires < this.firstExpiry) this.firstExpiry = expires;
-    return isDue;
-  }
-
   /** Advances past a message that is delayed, expired or filtered out. */
   private skip(chunk: CachedChunk, at: number, sequence: number): void {
     this.countSkip();
     this.reader.advance(chunk, sequence + 1, at + readU32(chunk.bytes, at));
-    this.deferOrSettle(chunk, at, sequence);
+    this.check.deferOrSettle(chunk, at, sequence);
   }
 
-  /**
-   * Skips, delays or expires a message that cannot be delivered now.
-   * @param ready Undefined for a message that has just been read.
-   */
-  private deferOrSettle({ bytes }: CachedChunk, at: number, sequence: number, ready?: ReadyRun): void {
-    const { group } = this;
-    if (!group.wants(bytes, at, sequence)) {
-      group.skip(bytes, at, sequence, ready === undefined);
-      return;
-    }
-    const { due, expires } = this.timesOf(bytes, at);
-    // The message may have become due since the caller read the clock. Its timer then fires at once.
-    if (group.queue.time() < expires && due < expires) group.delay(sequence, due, ready?.fresh ?? true);
-    else group.expire(sequence);
-  }
-
-  /**
-   * Redirects a message that exceeds the chosen consumer's size limit to another consumer. If no consumer can take the
-   * message, it is delayed so that later messages are not blocked.
-   */
-  private deliverLarge(chunk: CachedChunk, at: number, { first, count, fresh }: ReadyRun): void {
-    const { group } = this;
-    const end = at + readU32(chunk.bytes, at);
-    const allowed = group.members.filter((member) => member.selects(chunk.bytes, at));
-    if (allowed.length === 0) {
-      group.states.leaveReady(first, fresh);
-      return;
-    }
-    const takers = allowed.filter(({ port }) => port.maxMessage >= end - at);
-    const taker = takers.find(({ room }) => room > 0);
-    if (takers.length > 0) this.tooLargeSince = undefined;
-    if (taker !== undefined) {
-      group.states.deliver(first, first);
-      this.deliver(taker, chunk, at, end, first, first, count, !fresh);
-      return;
-    }
-    const now = group.queue.time();
-    if (takers.length === 0 && this.tooLargeSince === undefined) {
-      this.tooLargeSince = now;
-      const fields = { group: group.name, sequence: first, bytes: end - at };
-      group.queue.log.warn(
-        { failure: 'delivery', ...fields },
-        'a message exceeds the maximum message size of every consumer in the group',
-      );
-    }
-    const waited = now - (this.tooLargeSince ?? now);
-    // If there is no dead letter queue, keep retrying the oversized message. Dead-lettering would drop a message that
-    // no consumer has seen.
-    if (waited < TOO_LARGE_LIMIT || !group.queue.hasDeadLetters) {
-      group.delay(first, now + TOO_LARGE_RETRY, fresh);
-    } else group.deadLetterer.add(first, count, 'too large for every consumer');
+  /** Redirects a message that exceeds the chosen consumer's size limit. */
+  private deliverLarge(chunk: CachedChunk, at: number, run: ReadyRun): void {
+    this.oversized ??= new OversizedMessages(this.group);
+    const taker = this.oversized.findTaker(chunk.bytes, at, run);
+    if (taker === undefined) return;
+    const { first, count, fresh } = run;
+    this.group.states.deliver(first, first);
+    this.deliver(taker, chunk, at, at + readU32(chunk.bytes, at), first, first, count, !fresh);
   }
 
   private redeliver(member: Member, run: ReadyRun): boolean {
     const { group } = this;
-    const { states, keyOrder } = group;
+    const { states, keyOrder, interruptions } = group;
     const { first, last, count, fresh } = run;
     const { maxDeliveries, messageTtl } = group.queue.options;
     if (fresh && !group.storage.mayDeliverFresh) {
@@ -464,9 +350,9 @@ export class DeliveryLoop {
       states.hold(first);
       return true;
     }
-    if (!this.isDue(chunk, start, first)) {
+    if (!this.check.isDue(chunk, start, first)) {
       this.countSkip();
-      this.deferOrSettle(chunk, start, first, run);
+      this.check.deferOrSettle(chunk, start, first, run);
       return true;
     }
     if (!member.selects(bytes, start)) {
@@ -489,7 +375,7 @@ export class DeliveryLoop {
     while (!isAlone && sequence <= Math.min(last, chunk.last) && !group.isSuspect(sequence)) {
       if (messageTtl > 0 || isTimed(bytes, at) || !group.wants(bytes, at, sequence)) break;
       if (keyOrder?.mustHold(bytes, at, sequence)) break;
-      if (!member.selects(bytes, at) || group.interruptionsOf(sequence) !== group.interruptionsOf(first)) break;
+      if (!member.selects(bytes, at) || interruptions?.countOf(sequence) !== interruptions?.countOf(first)) break;
       if (at + readU32(bytes, at) - start > Math.min(RUN_BYTES, member.port.maxMessage)) break;
       group.queue.chunks.noteSize(sequence, readU32(bytes, at));
       at += readU32(bytes, at);
@@ -525,7 +411,7 @@ export class DeliveryLoop {
     const count = last - first + 1;
     const deadline = group.queue.deadline();
     if (!member.noAck) member.inFlight.add(first, last, deadline);
-    if (this.firstExpiry !== Number.POSITIVE_INFINITY) member.expiresAt(this.firstExpiry);
+    if (this.check.firstExpiry !== Number.POSITIVE_INFINITY) member.expiresAt(this.check.firstExpiry);
     member.noteDelivery(first, count, before > 0);
     const { rate } = group.queue.options;
     if (rate !== undefined) this.rate!.spend(rate, count);
@@ -537,7 +423,7 @@ export class DeliveryLoop {
     group.changed(false);
     const take = this.takes[0]?.member === member ? this.takes.shift() : undefined;
     if (take === undefined) this.choice.served();
-    const delivery = before + group.interruptionsOf(first) + 1;
+    const delivery = before + (group.interruptions?.countOf(first) ?? 0) + 1;
     member.port.deliver(bytes, start, end, { count, delivery, redelivered });
     if (member.noAck) member.settled(first, last);
     take?.done(true);
@@ -550,7 +436,7 @@ export class DeliveryLoop {
     this.rate?.close();
     this.group.queue.timers.stop(this.later);
     this.skips.close();
-    this.group.queue.timers.stop(this.headTimer);
+    this.headExpiry?.close();
     for (const { done } of this.takes.splice(0)) done(false);
   }
 }

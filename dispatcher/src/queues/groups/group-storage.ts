@@ -112,7 +112,7 @@ export class GroupStorage {
     const { position } = states;
     const filter = group.filter?.text ?? '';
     const pages = states.takeChanges();
-    const interrupted = group.unfinishedInterruptions();
+    const interrupted = group.interruptions?.unfinished();
     const begun = this.begun();
     return {
       head: encodeGroup({ filter, position, next, reserved, begun, lost, active, paused, interrupted, hadConsumer }),

@@ -1,66 +1,59 @@
-import { MAX_DELAY, Timer, type TimerOwner } from '@trunkline/proto';
+import type { TimerOwner } from '@trunkline/proto';
 import type { MessageFilter, QueueScheduling } from '../options.js';
 import type { Queue } from '../queue.js';
-import { type Range, Ranges } from '../ranges.js';
+import type { Range } from '../ranges.js';
 import type { CachedChunk } from '../storage/cached-chunk.js';
 import { isForGroup } from '../storage/stored-message.js';
-import { backoffDelay } from './backoff.js';
 import { CrashSuspects } from './crash-suspects.js';
 import { DeadLetterer } from './dead-letterer.js';
 import { DeliveryLoop } from './delivery-loop.js';
+import { DeprecatedGroup } from './deprecated-group.js';
+import { FailedMessages } from './failed-messages.js';
 import { currentPort, type FirstMemberPort } from './first-member-port.js';
+import { GroupLosses } from './group-losses.js';
 import type { GroupState, LostMessages } from './group-record.js';
 import { type GroupRules, groupDefaults } from './group-rules.js';
 import { GroupStorage } from './group-storage.js';
-import type { Reclaimed } from './in-flight.js';
+import { GroupTimer, nextDueOf } from './group-timer.js';
+import type { Interruptions } from './interruptions.js';
 import { type KeyLimit, KeyOrder } from './key-order.js';
 import { Member, type MemberPort, type MemberTerms, type RetryDelay } from './member.js';
-import { PAGE_MESSAGES, State } from './message-page.js';
+import { PAGE_MESSAGES } from './message-page.js';
 import type { MessageStates } from './message-states.js';
+import { PositionReports } from './position-reports.js';
 import { ReadyMessages } from './ready-messages.js';
-import { StallGrace } from './stall-grace.js';
 
-/** Maximum number of delayed messages released per timer event, so that other work is not starved. */
-const MAX_DUE_AT_ONCE = 4096;
-/** Maximum number of messages whose interrupted deliveries are counted. Every commit of the group writes the counts. */
-const MAX_INTERRUPTED = 1024;
+/** A group reads no further message while this many are waiting for the dead letter queue. */
+const MAX_DEAD = 100_000;
 
-const DELETION_CAUSES = new Map([
-  ['expired', 'their TTL expired'],
-  ['maxlen', 'the queue exceeded x-max-length or x-max-length-bytes'],
-  ['rejected', 'a consumer rejected them'],
-  ['delivered too often', 'they reached maxDeliveries or x-delivery-limit'],
-]);
 /**
  * A consumer group: consumers that share one read position in a queue. Each message is unread, in flight to a consumer,
  * waiting (for redelivery, a delay, its key or dead-lettering), or settled (finished).
  * @internal
  */
-export class Group implements TimerOwner {
+export class Group extends DeprecatedGroup implements TimerOwner {
   readonly states: MessageStates;
   /** The group's consumers, sorted by descending priority. */
   readonly members: Member[] = [];
   readonly readyMessages = new ReadyMessages(this);
   readonly storage: GroupStorage;
+  readonly losses: GroupLosses;
+  /** Undefined for a named group. */
+  readonly positionReports: PositionReports | undefined = undefined;
   /** Number of messages that the group's consumers have acknowledged since the dispatcher started. */
   acknowledged = 0;
   private nextUnread: number;
   private currentRules: GroupRules = groupDefaults;
-  private unreported: LostMessages;
-  /** Reported one by one, because a consumer without a group still waits for the messages between them. */
-  private missed: Range[] | undefined = undefined;
   private isPaused: boolean;
   private isClosed = false;
-  private readonly totals = { redelivered: 0, deadLettered: 0, expired: 0 };
+  private redeliveries = 0;
   private isStopped = false;
   private wasConsumed: boolean;
-  /** Deliveries that the dispatcher has interrupted, by sequence number. They raise the delivery count, but have not failed. */
-  private interrupted: Map<number, number> | undefined = undefined;
   // The timer and the helpers are created on first use, which saves 1.6 kB per idle group.
-  private timer: Timer | undefined = undefined;
+  private timer: GroupTimer | undefined = undefined;
   private loop: DeliveryLoop | undefined = undefined;
   private letterer: DeadLetterer | undefined = undefined;
-  private grace: StallGrace | undefined = undefined;
+  private failed: FailedMessages | undefined = undefined;
   private suspects: CrashSuspects | undefined = undefined;
   private keys: KeyOrder | undefined = undefined;
 
@@ -73,9 +66,11 @@ export class Group implements TimerOwner {
     private currentFilter: MessageFilter | undefined,
     { next, reserved, lost, states, paused = false, hadConsumer = false }: GroupState,
   ) {
+    super();
     this.states = states;
     this.nextUnread = next;
-    this.unreported = lost;
+    this.losses = new GroupLosses(this, lost);
+    if (name === '') this.positionReports = new PositionReports(this);
     this.isPaused = paused;
     this.wasConsumed = hadConsumer;
     this.storage = new GroupStorage(this, reserved);
@@ -91,6 +86,16 @@ export class Group implements TimerOwner {
   get deadLetterer(): DeadLetterer {
     this.letterer ??= this.adopt(new DeadLetterer(this));
     return this.letterer;
+  }
+
+  get failures(): FailedMessages {
+    this.failed ??= new FailedMessages(this);
+    return this.failed;
+  }
+
+  /** Undefined until a message has failed or been interrupted. */
+  get interruptions(): Interruptions | undefined {
+    return this.failed?.interruptions;
   }
 
   get crashSuspects(): CrashSuspects {
@@ -129,6 +134,10 @@ export class Group implements TimerOwner {
     return this.letterer?.size ?? 0;
   }
 
+  get hasTooManyDeadLetters(): boolean {
+    return this.pendingDeadLetters >= MAX_DEAD;
+  }
+
   /** Whether the group is in the middle of expiring many messages. */
   get isExpiring(): boolean {
     return this.loop?.isExpiring === true;
@@ -158,7 +167,7 @@ export class Group implements TimerOwner {
    * join.
    */
   get lost(): LostMessages {
-    return this.unreported;
+    return this.losses.unreported;
   }
 
   /** Whether an operator has paused deliveries. Consumers can still acknowledge messages in flight. */
@@ -171,15 +180,15 @@ export class Group implements TimerOwner {
   }
 
   get redelivered(): number {
-    return this.totals.redelivered;
+    return this.redeliveries;
   }
 
   get deadLettered(): number {
-    return this.totals.deadLettered;
+    return this.failed?.deadLettered ?? 0;
   }
 
   get expired(): number {
-    return this.totals.expired;
+    return this.failed?.expired ?? 0;
   }
 
   /** Time since which the next message has exceeded the size limit of every consumer in the group, or undefined. */
@@ -292,13 +301,8 @@ export class Group implements TimerOwner {
   }
 
   countRedeliveries(count: number): void {
-    this.totals.redelivered += count;
+    this.redeliveries += count;
     this.queue.counters.redelivered += count;
-  }
-
-  private countDeadLetters(count: number): void {
-    this.totals.deadLettered += count;
-    this.queue.counters.deadLettered += count;
   }
 
   // ---- Members ----
@@ -325,60 +329,14 @@ export class Group implements TimerOwner {
     };
   }
 
-  /** Notes that a new group, which asked for all messages after its position, will miss those that are deleted already. */
-  missRemoved(): void {
-    const { queue, next } = this;
-    const missed = [...queue.removed.overlapping(next, queue.last)].map(({ first, last }) => ({
-      first: Math.max(first, next),
-      last,
-    }));
-    if (!this.isNamed) this.missed = missed;
-    else for (const { first, last } of missed) this.addUnreported(last - first + 1, first, last);
-  }
-
-  private addUnreported(count: number, first: number, last: number): void {
-    const { lost } = this;
-    this.unreported = { count: lost.count + count, first: lost.first || first, last };
-  }
-
   /** Tells the group's consumers about messages that the queue dropped while the group had no consumers. */
   notifyLost(): void {
-    const { count, first, last } = this.lost;
-    for (const { port } of count > 0 || this.missed !== undefined ? this.members : []) {
-      if (count > 0) port.lost(count, first, last, 'retention');
-      for (const range of this.missed ?? [])
-        port.lost(range.last - range.first + 1, range.first, range.last, 'deleted');
-    }
-    this.missed = undefined;
-    if (count === 0) return;
-    this.unreported = { count: 0, first: 0, last: 0 };
-    this.changed();
-  }
-
-  /** Tells a reconnected consumer without a group about its scheduled messages, in case it has missed the reports. */
-  notifyScheduled(): void {
-    if (this.isNamed) return;
-    const { states, next } = this;
-    let sequence = this.position + 1;
-    for (const { first, last } of [...states.settledIn(sequence, next - 1), { first: next, last: next }]) {
-      for (; sequence < first; sequence++) if (this.isScheduled(sequence)) this.reportScheduled(sequence);
-      sequence = last + 1;
-    }
-  }
-
-  private isScheduled(sequence: number): boolean {
-    const state = this.states.stateOf(sequence);
-    return (state === State.DELAYED || state === State.HELD) && this.states.countOf(sequence) === 0;
-  }
-
-  private reportScheduled(sequence: number): void {
-    if (!this.isNamed) for (const { port } of this.members) port.scheduled?.(sequence);
+    this.losses.notify();
   }
 
   /** Finishes a message that an operator has removed after the group had read it. */
   removed(sequence: number): void {
-    if (!this.isNamed && this.isScheduled(sequence))
-      for (const { port } of this.members) port.lost(0, sequence, sequence, 'removed');
+    this.positionReports?.removed(sequence);
     this.settle(sequence, sequence);
     for (const member of this.members) member.removed(sequence);
     this.pump();
@@ -397,13 +355,8 @@ export class Group implements TimerOwner {
       return;
     }
     const taken = member.inFlight.takeAll(lost);
-    if (isInterrupted) this.requeueInterrupted(taken);
-    else {
-      const suspects = lost && this.queue.options.maxDeliveries > 0 ? this.crashSuspects : undefined;
-      const begun = suspects?.requeueExcused(taken.begun) ?? taken.begun;
-      this.requeueReclaimed({ ...taken, begun }, member.retryDelay, 'the consumer left');
-      suspects?.crashed(taken.begun);
-    }
+    if (isInterrupted) this.failures.requeueInterrupted(taken);
+    else this.failures.requeueAbandoned(taken, member.retryDelay, lost);
     this.changed(false);
     this.pump();
   }
@@ -503,159 +456,32 @@ export class Group implements TimerOwner {
    * @returns The number of messages that had failed before and are delayed now.
    */
   requeue(parts: readonly Range[], delay: RetryDelay, reason: string, counted = true): number {
-    if (parts.length === 0) return 0;
-    const { states } = this;
-    let failedAgain = 0;
-    const { maxDeliveries, retry } = this.queue.options;
-    for (const { first, last } of parts) {
-      if (delay === 0 && (maxDeliveries === 0 || !counted)) {
-        states.requeue(first, last, counted);
-        continue;
-      }
-      for (let sequence = first; sequence <= last; sequence++) {
-        if (states.isSettled(sequence)) continue;
-        const count = states.countOf(sequence) + (counted ? 1 : 0);
-        states.setCount(sequence, count);
-        const wait = delay === 'backoff' ? backoffDelay(retry, count, sequence) : delay;
-        if (maxDeliveries > 0 && count >= maxDeliveries) this.deadLetterer.add(sequence, count, reason);
-        else if (wait > 0) {
-          if (counted && count > 1) failedAgain++;
-          this.delay(sequence, this.queue.time() + wait, false);
-        } else states.requeue(sequence, sequence, false);
-      }
-    }
-    this.changed(false);
-    return failedAgain;
+    return parts.length === 0 ? 0 : this.failures.requeue(parts, delay, reason, counted);
   }
 
   /** Drops up to `count` of the oldest ready messages. Returns the number dropped. */
   dropReady(count: number, reason: 'purged' | 'maxlen'): number {
-    let dropped = this.readyMessages.drop(count, reason);
-    if (reason === 'purged') {
-      for (const member of this.members) dropped += this.purgePrefetched(member);
-      this.noteDeleted(dropped, 'the queue was purged');
-    }
+    const dropped = reason === 'purged' ? this.readyMessages.purge(count) : this.readyMessages.drop(count, reason);
     this.pump();
     return dropped;
   }
 
-  /** Drops the messages that an SDK consumer in the group of the AMQP consumers has not started. */
-  private purgePrefetched(member: Member): number {
-    let count = 0;
-    for (const { first, last } of member.inFlight.unstarted()) {
-      count += this.states.countOpen(first, last);
-      this.settle(first, last);
-    }
-    member.askToHandBack();
-    return count;
-  }
-
   /** Dead-letters messages, or drops them if the queue has no dead letter destination. */
   reject(parts: readonly Range[], reason: string, deliveries = 0): void {
-    const { states, queue } = this;
-    for (const { first, last } of parts) {
-      if (queue.hasDeadLetters) {
-        for (let sequence = first; sequence <= last; sequence++) {
-          this.deadLetterer.add(sequence, states.countOf(sequence) + deliveries, reason);
-        }
-        continue;
-      }
-      this.countDeadLetters(last - first + 1);
-      this.noteDiscarded(last - first + 1, reason);
-      this.settle(first, last);
-    }
-  }
-
-  /** Dead-letters messages after their current attempt, or drops them if the queue has no dead letter destination. */
-  failPermanently(parts: readonly Range[], reason: string): void {
-    const { states, queue } = this;
-    // A dead letter exchange knows only RabbitMQ's reasons, and drops a message with any other one if it returns.
-    const cause = queue.options.deadLetter === 0 ? 'rejected' : reason;
-    for (const { first, last } of parts) {
-      for (let sequence = first; sequence <= last; sequence++) {
-        if (states.isSettled(sequence)) continue;
-        states.setCount(sequence, states.countOf(sequence) + 1);
-        if (queue.hasDeadLetters) this.deadLetterer.add(sequence, states.countOf(sequence), cause);
-        else {
-          queue.host.noteFailure('queue_discarded', queue, 1);
-          queue.host.noteDeleted(queue, 1, 'a handler failed them permanently', this.name, reason);
-          this.countDeadLetters(1);
-          this.reportDeadLetter(sequence);
-          this.settle(sequence, sequence);
-        }
-      }
-    }
-  }
-
-  private requeueReclaimed({ begun, buffered }: Reclaimed, delay: RetryDelay, reason: string): number {
-    const failedAgain = this.requeue(begun, delay, reason);
-    this.requeue(buffered, 0, reason, false);
-    return failedAgain;
-  }
-
-  /** Requeues messages without counting a failed attempt. */
-  requeueInterrupted({ begun, buffered }: Reclaimed, delay = 0): void {
-    this.unfinishedInterruptions();
-    this.interrupt(begun);
-    this.requeue([...begun, ...buffered], delay, '', false);
-  }
-
-  /** Counts a delivery, but no failed attempt, for started messages that a shutdown, crash or operator has taken back. */
-  interrupt(begun: readonly Range[]): void {
-    for (const { first, last } of begun) {
-      for (let sequence = first; sequence <= Math.min(last, this.next - 1); sequence++) {
-        if (!this.isDone(sequence)) this.countInterruptions(sequence, 1);
-      }
-    }
-  }
-
-  countInterruptions(sequence: number, count: number): void {
-    this.interrupted ??= new Map();
-    const before = this.interruptionsOf(sequence);
-    if (before > 0 || this.interrupted.size < MAX_INTERRUPTED) this.interrupted.set(sequence, before + count);
-  }
-
-  interruptionsOf(sequence: number): number {
-    return this.interrupted?.get(sequence) ?? 0;
-  }
-
-  /** Forgets the interruptions of finished messages, and returns the others. */
-  unfinishedInterruptions(): ReadonlyMap<number, number> | undefined {
-    const { interrupted } = this;
-    if (interrupted === undefined) return undefined;
-    for (const sequence of interrupted.keys()) if (this.isDone(sequence)) interrupted.delete(sequence);
-    if (interrupted.size === 0) this.interrupted = undefined;
-    return this.interrupted;
+    this.failures.reject(parts, reason, deliveries);
   }
 
   /** Delays a message until `due`. `fresh` is true if the message has never been delivered. */
   delay(sequence: number, due: number, fresh: boolean): void {
     this.states.delay(sequence, due, fresh);
-    if (fresh) this.reportScheduled(sequence);
+    if (fresh) this.positionReports?.pending(sequence);
     this.changed(false);
     this.arm();
   }
 
   /** Dead-letters a message whose TTL has expired, or drops it if the queue has no dead letter destination. */
   expire(sequence: number): void {
-    this.totals.expired++;
-    if (this.queue.hasDeadLetters) this.deadLetterer.add(sequence, this.states.countOf(sequence), 'expired');
-    else {
-      this.noteDiscarded(1, 'expired');
-      if (this.states.stateOf(sequence) === State.READY) this.reportDeadLetter(sequence);
-      this.settle(sequence, sequence);
-    }
-  }
-
-  /** Notes messages that are lost because the queue has no dead letter destination. */
-  noteDiscarded(count: number, reason: string): void {
-    const cause = reason === 'maxlen' ? 'queue_overflow' : reason === 'expired' ? 'queue_expired' : 'queue_discarded';
-    this.queue.host.noteFailure(cause, this.queue, count);
-    this.noteDeleted(count, DELETION_CAUSES.get(reason) ?? reason);
-  }
-
-  private noteDeleted(count: number, cause: string): void {
-    this.queue.host.noteDeleted(this.queue, count, cause, this.name);
+    this.failures.expire(sequence);
   }
 
   /**
@@ -663,15 +489,8 @@ export class Group implements TimerOwner {
    * is configured.
    */
   finishDeadLetter(sequence: number): void {
-    this.countDeadLetters(1);
-    this.reportDeadLetter(sequence);
-    this.settle(sequence, sequence);
+    this.failures.finish(sequence);
     if (this.loop?.hasYielded !== true) this.pump();
-  }
-
-  /** A consumer without a group tracks its own position, and needs to know that no redelivery will follow. */
-  private reportDeadLetter(sequence: number): void {
-    if (!this.isNamed) for (const { port } of this.members) port.lost(0, sequence, sequence, 'dead letter');
   }
 
   /**
@@ -679,37 +498,14 @@ export class Group implements TimerOwner {
    * messages keep their due time.
    */
   redeliver(): number {
-    let count = this.states.endRetryDelays();
-    for (const { inFlight, port } of this.members) {
-      for (const { first, last } of inFlight.all()) count += this.states.countOpen(first, last);
-      const taken = inFlight.takeAll(false);
-      this.requeueInterrupted(taken);
-      port.recall([...taken.begun, ...taken.buffered]);
-    }
-    this.changed(false);
+    const count = this.failures.redeliverAll();
     this.pump();
     return count;
   }
 
   /** Skips messages that the queue has dropped or cannot read, and reports the loss to the group's consumers. */
   skipTo(from: number, to: number, reason: string): void {
-    const { states } = this;
-    const start = Math.max(from, states.position + 1);
-    if (start > to) return;
-    const unread = states.waitingCount > 0 ? start : Math.max(start, this.next);
-    let lost = states.countOpen(start, to);
-    if (this.next <= to) lost -= this.queue.removed.countIn(Math.max(start, this.next), to);
-    for (const member of this.members) for (const part of member.inFlight.all()) lost -= overlap(part, start, to);
-    // A group that has earlier messages to read passes over these when it reaches them.
-    if (start <= this.next) {
-      this.nextUnread = Math.max(this.next, to + 1);
-      this.settle(start, to);
-    }
-    this.changed();
-    if (lost <= 0) return;
-    if (reason === 'damaged') this.noteDeleted(lost, 'the store cannot read them');
-    for (const { port } of this.members) port.lost(lost, unread, to, reason);
-    if (this.members.length === 0) this.addUnreported(lost, unread, to);
+    this.losses.skip(from, to, reason);
   }
 
   // ---- Timers ----
@@ -717,43 +513,14 @@ export class Group implements TimerOwner {
   /**
    * Ensures that the timer fires no later than `deadline`, which defaults to the due time of the next delayed message.
    */
-  arm(deadline = this.nextDue()): void {
+  arm(deadline = nextDueOf(this)): void {
     if (this.closed || deadline === Number.POSITIVE_INFINITY) return;
-    this.timer ??= new Timer(this);
-    const { timer, queue } = this;
-    const now = queue.clock.now();
-    const wait = Math.min(MAX_DELAY, Math.max(0, deadline - now));
-    if (!timer.active || timer.deadline > now + wait) queue.timers.start(timer, wait);
-  }
-
-  /** Returns the due time of the next delayed message on the monotonic clock. */
-  private nextDue(): number {
-    const { earliestDue } = this.states;
-    const { clock } = this.queue;
-    return earliestDue === undefined ? Number.POSITIVE_INFINITY : clock.now() + earliestDue - this.queue.time();
+    this.timer ??= new GroupTimer(this);
+    this.timer.arm(deadline);
   }
 
   onTimer(): void {
-    const now = this.queue.clock.now();
-    let next = Number.POSITIVE_INFINITY;
-    const { consumerCount } = this;
-    this.grace ??= new StallGrace();
-    const cutoff = this.grace.cutoff(now, now - this.timer!.deadline, this.queue.options.ackTimeout);
-    for (const member of this.members) {
-      const { inFlight, port, retryDelay, window } = member;
-      const isAlone = window > 0 && consumerCount === 1;
-      const taken = inFlight.takeDue(cutoff, isAlone ? this.queue.deadline() : undefined);
-      if (taken.begun.length + taken.buffered.length > 0) {
-        member.timedOut(taken.begun);
-        if (port.isShuttingDown) this.requeueInterrupted(taken);
-        else member.yieldPlaces(this.requeueReclaimed(taken, retryDelay, 'not acknowledged in time'));
-        port.recall([...taken.begun, ...taken.buffered]);
-      }
-      next = Math.min(next, Math.max(inFlight.earliestDeadline, this.grace.until), member.recallExpired(now));
-      next = Math.min(next, member.probe?.onTimer(now) ?? next);
-    }
-    if (this.states.endDelays(this.queue.time(), MAX_DUE_AT_ONCE) > 0) this.changed(false);
-    this.arm(Math.min(next, this.nextDue()));
+    this.timer!.fire();
     this.pump();
   }
 
@@ -768,7 +535,7 @@ export class Group implements TimerOwner {
 
   stopTimers(): void {
     this.isStopped = true;
-    if (this.timer !== undefined) this.queue.timers.stop(this.timer);
+    this.timer?.stop();
     this.loop?.close();
     this.letterer?.close();
     this.readyMessages.close();
@@ -783,100 +550,9 @@ export class Group implements TimerOwner {
     this.storage.close();
     for (const member of this.members) member.worker?.remove(member);
   }
-
-  // ---- Names of earlier releases ----
-
-  /** @deprecated Use `isDone`. Returns a copy. */
-  get acked(): Ranges {
-    return rangesOf([...readSequences(this)].filter((sequence) => this.isDone(sequence)));
-  }
-
-  /** @deprecated Use `states.ready`. Returns a copy. */
-  get ready(): Ranges {
-    return rangesOf(this.states.ready());
-  }
-
-  /** @deprecated Use `states.countOf`. Returns a copy. */
-  get counts(): Map<number, number> {
-    const counts = [...readSequences(this)].map((sequence) => [sequence, this.countOf(sequence)] as const);
-    return new Map(counts.filter(([sequence, count]) => count > 1 && !this.isDone(sequence)));
-  }
-
-  /** @deprecated Use `storage.reserved`. */
-  get reserved(): number {
-    return this.storage.reserved;
-  }
-
-  /** @deprecated Use `storage.hasGroup`. */
-  get stored(): boolean {
-    return this.storage.hasGroup;
-  }
-
-  /** @deprecated Use `inFlightCount`. */
-  get outstanding(): number {
-    return this.inFlightCount;
-  }
-
-  /** @deprecated Use `states.waitingCount`. */
-  get heldBack(): number {
-    return this.states.waitingCount;
-  }
-
-  /** @deprecated Use `states.countOf`, which does not count a delivery that is still in flight. */
-  countOf(sequence: number): number {
-    const { states, members } = this;
-    const contains = ({ first, last }: Range) => first <= sequence && sequence <= last;
-    const inFlight = members.some((member) => [...member.inFlight.all()].some(contains));
-    return Math.max(1, states.countOf(sequence) + (inFlight ? 1 : 0));
-  }
-
-  /** @deprecated Use `notifyLost`. */
-  tellLost(): void {
-    this.notifyLost();
-  }
-
-  /** @deprecated Use `requeue`. */
-  giveBack(parts: readonly Range[], delay: number, reason: string): void {
-    this.requeue(parts, delay, reason);
-  }
-
-  /** @deprecated Use `finishDeadLetter`. */
-  buried(sequence: number): void {
-    this.finishDeadLetter(sequence);
-  }
-
-  /** @deprecated Use `skipTo`. */
-  moveUp(from: number, to: number, reason: string): void {
-    this.skipTo(from, to, reason);
-  }
-
-  /** @deprecated Use `changed`. */
-  touch(urgent?: boolean): void {
-    this.changed(urgent);
-  }
-
-  /** @deprecated Use `storage.whenStored`. */
-  whenStored(done: () => void): void {
-    this.storage.whenStored(done);
-  }
 }
 
 function isComplete(rules: Partial<GroupRules>): rules is GroupRules {
   const { deal, expireHead, maxReady, maxReadyBytes } = rules;
   return deal !== undefined && expireHead !== undefined && maxReady !== undefined && maxReadyBytes !== undefined;
-}
-
-function overlap({ first, last }: Range, from: number, to: number): number {
-  return Math.max(0, Math.min(last, to) - Math.max(first, from) + 1);
-}
-
-/** Yields the sequence numbers that the group has read and that are above its position. */
-function* readSequences({ position, next }: Group): Generator<number> {
-  for (let sequence = position + 1; sequence < next; sequence++) yield sequence;
-}
-
-function rangesOf(sequences: Iterable<number>): Ranges {
-  const ranges = new Ranges();
-  for (const sequence of sequences) ranges.add(sequence, sequence);
-  return ranges;
 }

@@ -1,7 +1,7 @@
 import type { MessageFilter } from '../options.js';
 import type { Range } from '../ranges.js';
 import type { Group } from './group.js';
-import { InFlight } from './in-flight.js';
+import { InFlight, type Reclaimed } from './in-flight.js';
 import { MemberHealth } from './member-health.js';
 import { State } from './message-page.js';
 import { PrefetchExpiry } from './prefetch-expiry.js';
@@ -51,7 +51,7 @@ export interface MemberPort {
   askToHandBack?(): void;
   /** Reports that the queue dropped `count` messages in the range before any consumer of the group received them. */
   lost(count: number, first: number, last: number, reason: string): void;
-  /** Tells a consumer without a group that later messages will overtake this scheduled one. */
+  /** Tells a consumer without a group that later messages will overtake this one, which is scheduled or has expired. */
   scheduled?(sequence: number): void;
   /** Reports that the queue or group no longer exists. No further messages follow. */
   ended(reason: string): void;
@@ -258,6 +258,13 @@ export class Member {
     this.heldUp = { first: newest.last + 1, last: queue.last };
   }
 
+  /** Tells the consumer about messages that the group has taken back and requeued. */
+  recall({ begun, buffered }: Reclaimed): void {
+    const ranges = [...begun, ...buffered];
+    this.port.recall(ranges);
+    this.group.positionReports?.recalled(ranges);
+  }
+
   /** The messages that were waiting behind a job that timed out. This consumer gets them before that job's retry. */
   get overdue(): Range | undefined {
     return this.heldUp;
@@ -329,7 +336,7 @@ export class Member {
   /** Starts deliveries after the consumer has been accepted. */
   start(): void {
     this.group.notifyLost();
-    this.group.notifyScheduled();
+    this.group.positionReports?.repeat();
     this.group.pump();
   }
 
@@ -398,7 +405,7 @@ export class Member {
   nack(ranges: readonly Range[], delay: RetryDelay, reason: string): readonly Range[] {
     const taken = this.take(ranges);
     if (this.port.isShuttingDown)
-      this.group.requeueInterrupted({ begun: taken.parts, buffered: [] }, delay === 'backoff' ? 0 : delay);
+      this.group.failures.requeueInterrupted({ begun: taken.parts, buffered: [] }, delay === 'backoff' ? 0 : delay);
     else {
       if (taken.parts.length > 0) this.failed(taken.parts);
       this.yieldPlaces(this.group.requeue(taken.parts, delay, reason || 'rejected'));
@@ -445,11 +452,7 @@ export class Member {
         purged.first = Math.min(purged.first, first);
         purged.last = Math.max(purged.last, end);
       }
-      // A consumer without a group tracks its own position, which must move past a removed message.
-      if (group.isNamed) continue;
-      for (let sequence = Math.max(first, end + 1); sequence <= last; sequence++) {
-        if (group.isDone(sequence)) port.lost(0, sequence, sequence, 'removed');
-      }
+      group.positionReports?.recalled([{ first: Math.max(first, end + 1), last }]);
     }
     if (purged.count > 0) port.lost(purged.count, purged.first, purged.last, 'purged');
   }
@@ -460,7 +463,7 @@ export class Member {
    */
   reject(ranges: readonly Range[]): readonly Range[] {
     const taken = this.take(ranges);
-    if (this.port.isShuttingDown) this.group.requeueInterrupted({ begun: taken.parts, buffered: [] });
+    if (this.port.isShuttingDown) this.group.failures.requeueInterrupted({ begun: taken.parts, buffered: [] });
     else this.group.reject(taken.parts, 'rejected', 1);
     this.group.pump();
     return taken.failed;
@@ -472,7 +475,7 @@ export class Member {
    */
   failPermanently(ranges: readonly Range[], reason: string): readonly Range[] {
     const taken = this.take(ranges);
-    this.group.failPermanently(taken.parts, reason || 'failed permanently');
+    this.group.failures.failPermanently(taken.parts, reason || 'failed permanently');
     this.group.pump();
     return taken.failed;
   }

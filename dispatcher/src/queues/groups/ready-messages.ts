@@ -76,6 +76,21 @@ export class ReadyMessages {
     return dropped;
   }
 
+  /** Like `drop`, and also drops the messages that SDK consumers in the group of the AMQP consumers have not started. */
+  purge(count: number): number {
+    const { group } = this;
+    let dropped = this.drop(count, 'purged');
+    for (const member of group.members) {
+      for (const { first, last } of member.inFlight.unstarted()) {
+        dropped += group.states.countOpen(first, last);
+        group.settle(first, last);
+      }
+      member.askToHandBack();
+    }
+    group.queue.host.noteDeleted(group.queue, dropped, 'the queue was purged', group.name);
+    return dropped;
+  }
+
   /** Returns the ranges of the first `max` unread messages. */
   private unread(max: number): Range[] {
     const { queue, next } = this.group;

@@ -162,11 +162,11 @@ export class Restorer {
       const state = this.stateOf(queue, name, head, pages?.get(name) ?? []);
       const group = queue.groupSet.attach(name, this.filter(head.filter), state);
       for (const [sequence, count] of head.interrupted ?? []) {
-        if (sequence < group.next) group.countInterruptions(sequence, count);
+        if (sequence < group.next) group.failures.interruptions.add(sequence, count);
       }
       // As in RabbitMQ, a crash counts toward the `x-delivery-limit` of a queue that an AMQP client has declared.
       if (by === 'amqp') group.states.countFailures(head.begun, group.next - 1);
-      else group.interrupt(head.begun);
+      else if (head.begun.length > 0) group.failures.interruptions.addAll(head.begun);
       group.storage.restored();
       if (pages?.has(name) || !isAtRest(head, queue.last)) group.changed();
     }

@@ -151,15 +151,11 @@ export class Checker {
 
   // ---- Checks ----
 
-  /**
-   * Without a dead letter queue, nobody sees a job expire. A consumer without a group resumes past an expired job even if
-   * a crash has prevented its dead letter.
-   */
-  private deletedAt({ name }: GroupPlan, { job }: Copy, sequence: number): number {
+  /** Without a dead letter queue, nobody sees a job expire. */
+  private deletedAt({ job }: Copy, sequence: number): number {
     // A job that would expire before it is due is dropped at once.
     const lifetime = job.ttlMs > job.delayMs ? job.ttlMs : 0;
-    const expiresAt =
-      job.ttlMs > 0 && (!this.scenario.hasDeadLetters || name === '') ? job.sentAt + lifetime : Infinity;
+    const expiresAt = job.ttlMs > 0 && !this.scenario.hasDeadLetters ? job.sentAt + lifetime : Infinity;
     return Math.min(expiresAt, sequence === job.sequence ? (job.removedAt ?? Infinity) : Infinity);
   }
 
@@ -168,8 +164,7 @@ export class Checker {
     for (const [group, copies] of this.copies) {
       const open = [...copies].filter(([, { job }]) => select(job, group));
       const isOver = ([sequence, copy]: [number, Copy]) =>
-        copy.attempts.some(({ hasSucceeded }) => hasSucceeded) ||
-        this.deletedAt(group, copy, sequence) <= this.world.now;
+        copy.attempts.some(({ hasSucceeded }) => hasSucceeded) || this.deletedAt(copy, sequence) <= this.world.now;
       const over = new Set(open.filter(isOver).map(([, { job }]) => job));
       for (const [sequence, { job }] of open) {
         if (!over.has(job) && !this.deadLetters.has(`${group.name} ${job.id}`))
@@ -192,15 +187,8 @@ export class Checker {
     return hasQueueTtl || this.disturbances.length > 0 || troubles.includes('worker stop');
   }
 
-  /** Nothing is stored for a consumer without a group, so it can repeat a job that had succeeded before a reconnect. */
-  private withoutReplays(attempts: readonly Attempt[]): readonly Attempt[] {
-    const success = attempts.find(({ hasSucceeded }) => hasSucceeded)?.endedAt ?? Infinity;
-    return attempts.filter(({ startedAt }) => startedAt <= success || !this.isDisturbed(success, startedAt));
-  }
-
-  private messageOf(group: GroupPlan, sequence: number, copy: Copy): QueuedMessage {
-    const { job, deadLetteredAt = Infinity } = copy;
-    const attempts = group.name === '' ? this.withoutReplays(copy.attempts) : copy.attempts;
+  private messageOf(sequence: number, copy: Copy): QueuedMessage {
+    const { job, attempts, deadLetteredAt = Infinity } = copy;
     const runs = attempts.map((attempt) => {
       // The answer to an outcome can wait long for the disk, so any later disturbance may be why it is missing.
       const hasCause = this.scenario.hasTimeouts || this.isDisturbed(attempt.startedAt, Infinity);
@@ -208,7 +196,7 @@ export class Checker {
       return { ...attempt, mayHaveLapsed: !attempt.isAccepted && hasCause };
     });
     const unorderedFrom = this.unordered.find(({ to }) => to >= job.sentAt)?.from;
-    const message = { sequence, key: job.key, runs, deletedAt: this.deletedAt(group, copy, sequence), unorderedFrom };
+    const message = { sequence, key: job.key, runs, deletedAt: this.deletedAt(copy, sequence), unorderedFrom };
     if (!this.mayExpireUnread) return { ...message, deadLetteredAt };
     return { ...message, deletedAt: Math.min(message.deletedAt, deadLetteredAt) };
   }
@@ -216,7 +204,7 @@ export class Checker {
   /** Checks the recorded runs. The dead letter queue must have been read since the last of them. */
   review(): void {
     for (const [group, copies] of this.copies) {
-      for (const { check, what } of findDisorder([...copies].map((entry) => this.messageOf(group, ...entry))))
+      for (const { check, what } of findDisorder([...copies].map((entry) => this.messageOf(...entry))))
         this.fail(check, `group "${group.name}": ${what}`);
       const starts = [...copies.values()].flatMap(({ attempts }) => attempts.map(({ startedAt }) => startedAt));
       this.checkRate(

@@ -1,0 +1,62 @@
+import { MAX_DELAY, Timer } from '@trunkline/proto';
+import type { Group } from './group.js';
+import type { Member } from './member.js';
+import { StallGrace } from './stall-grace.js';
+
+/** Maximum number of delayed messages released per timer event, so that other work is not starved. */
+const MAX_DUE_AT_ONCE = 4096;
+
+/** Returns the due time of a group's next delayed message on the monotonic clock. */
+export function nextDueOf({ states, queue }: Group): number {
+  const { earliestDue } = states;
+  return earliestDue === undefined ? Number.POSITIVE_INFINITY : queue.clock.now() + earliestDue - queue.time();
+}
+
+/** The one timer for a group's acknowledgement timeouts and delays. */
+export class GroupTimer {
+  private readonly timer: Timer;
+  private grace: StallGrace | undefined = undefined;
+
+  constructor(private readonly group: Group) {
+    this.timer = new Timer(group);
+  }
+
+  arm(deadline: number): void {
+    const { timer } = this;
+    const { clock, timers } = this.group.queue;
+    const now = clock.now();
+    const wait = Math.min(MAX_DELAY, Math.max(0, deadline - now));
+    if (!timer.active || timer.deadline > now + wait) timers.start(timer, wait);
+  }
+
+  /** Takes back the messages that have timed out, ends the delays that are over, and waits for the next deadline. */
+  fire(): void {
+    const { group } = this;
+    const { queue, consumerCount } = group;
+    const now = queue.clock.now();
+    let next = Number.POSITIVE_INFINITY;
+    this.grace ??= new StallGrace();
+    const cutoff = this.grace.cutoff(now, now - this.timer.deadline, queue.options.ackTimeout);
+    for (const member of group.members) {
+      this.timeOut(member, cutoff, member.window > 0 && consumerCount === 1);
+      next = Math.min(next, Math.max(member.inFlight.earliestDeadline, this.grace.until), member.recallExpired(now));
+      next = Math.min(next, member.probe?.onTimer(now) ?? next);
+    }
+    if (group.states.endDelays(queue.time(), MAX_DUE_AT_ONCE) > 0) group.changed(false);
+    group.arm(Math.min(next, nextDueOf(group)));
+  }
+
+  private timeOut(member: Member, cutoff: number, isAlone: boolean): void {
+    const { group } = this;
+    const taken = member.inFlight.takeDue(cutoff, isAlone ? group.queue.deadline() : undefined);
+    if (taken.begun.length + taken.buffered.length === 0) return;
+    member.timedOut(taken.begun);
+    if (member.port.isShuttingDown) group.failures.requeueInterrupted(taken);
+    else member.yieldPlaces(group.failures.requeueReclaimed(taken, member.retryDelay, 'not acknowledged in time'));
+    member.recall(taken);
+  }
+
+  stop(): void {
+    this.group.queue.timers.stop(this.timer);
+  }
+}
