@@ -7,7 +7,7 @@
  *   queueType              The `x-queue-type` of an AMQP broker's queues.
  *   version()              Returns the server version. Throws NotInstalledError if the server is not installed.
  *   start()                Starts the server with its data in `scratch()` and returns { url, pid, stop() }.
- *   startWithBacklogs(count, retry)  Replaces `start` in `bad-tenant` if the server must know its queues in advance.
+ *   startWithBacklogs(count, retry)  Replaces `start` in the rows with keys if the server must know its queues in advance.
  *   connect(url)           Runs in a client process and returns a client:
  *     create(queue, groups)  Creates an empty durable queue. Each consumer group receives all messages.
  *     remove(queue, groups)  Deletes the queue.

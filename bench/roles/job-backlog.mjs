@@ -1,23 +1,13 @@
 import { setTimeout as pause } from 'node:timers/promises';
+import { addJobs, backlog } from '../lib/backlog-client.mjs';
 import { withDeadline } from '../lib/deadline.mjs';
 import { DeliveryTally } from '../lib/delivery-tally.mjs';
-import { JOB_CONCURRENCY, loadQueueSystem } from '../lib/queue-system.mjs';
+import { JOB_CONCURRENCY } from '../lib/queue-system.mjs';
 
-const BATCH_SIZE = 1000;
+export { createQueue, open } from '../lib/backlog-client.mjs';
+
 const FAILS_EVERY = 20;
 const POLL_MS = 50;
-
-let client;
-let queues = 0;
-let backlog;
-
-export async function open({ system, url }) {
-  client = await (await loadQueueSystem(system)).connect(url);
-}
-
-export async function createQueue({ retry }) {
-  backlog = await client.backlog(++queues, retry);
-}
 
 /** Runs a batch in which every twentieth job fails all of its attempts. */
 export function failing(load) {
@@ -36,12 +26,9 @@ export function delayed(load) {
   return run(load, { fails: () => false, nextDelay });
 }
 
-async function fill({ count, size }, nextDelay) {
+function fill({ count, size }, nextDelay) {
   const text = 'x'.repeat(size - JSON.stringify({ job: count, text: '' }).length);
-  for (let first = 0; first < count; first += BATCH_SIZE) {
-    const length = Math.min(BATCH_SIZE, count - first);
-    await backlog.add(Array.from({ length }, (_, at) => ({ data: { job: first + at, text }, delayMs: nextDelay() })));
-  }
+  return addJobs(count, (job) => ({ data: { job, text }, delayMs: nextDelay() }));
 }
 
 /** Adds all jobs, then starts the worker, and waits until the server has no unfinished job. */

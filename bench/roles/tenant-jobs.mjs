@@ -1,25 +1,16 @@
-// Adds and runs the jobs of healthy tenants, behind those of one tenant whose jobs fail slowly.
+// Adds and runs the jobs of healthy tenants, behind those of one tenant whose jobs fail.
 import { setTimeout as pause } from 'node:timers/promises';
+import { addJobs, backlog, createQueue } from '../lib/backlog-client.mjs';
 import { withDeadline } from '../lib/deadline.mjs';
 import { DeliveryTally } from '../lib/delivery-tally.mjs';
-import { JOB_CONCURRENCY, loadQueueSystem } from '../lib/queue-system.mjs';
+import { JOB_CONCURRENCY } from '../lib/queue-system.mjs';
+
+export { createQueue, open } from '../lib/backlog-client.mjs';
 
 const HEALTHY_TENANTS = 100;
 const HEALTHY_MS = 5;
 const FAILING_TENANT = 'failing';
 const TEXT = 'x'.repeat(460);
-
-let client;
-let queues = 0;
-let backlog;
-
-export async function open({ system, url }) {
-  client = await (await loadQueueSystem(system)).connect(url);
-}
-
-export async function createQueue({ retry }) {
-  backlog = await client.backlog(++queues, retry);
-}
 
 const jobOf = (job, tenant) => ({ key: tenant, data: { job, tenant, text: TEXT } });
 
@@ -56,7 +47,7 @@ export async function besideFailingTenant({ count, rate, failing, failMs, limitM
     tally.record(job);
   };
   const work = async () => {
-    await backlog.add(Array.from({ length: failing }, (_, job) => jobOf(job, FAILING_TENANT)));
+    await addJobs(failing, (job) => jobOf(job, FAILING_TENANT));
     const stop = await backlog.work(JOB_CONCURRENCY, handle);
     begin = performance.now();
     await Promise.all([addHealthy(count, dueAt), tally.ended]);
@@ -67,4 +58,31 @@ export async function besideFailingTenant({ count, rate, failing, failMs, limitM
   delays.sort();
   const percentile = (share) => delays[Math.ceil(share * count) - 1];
   return { healthyRate: (rate * finishedInTime) / count, p50: percentile(0.5), p99: percentile(0.99), failures };
+}
+
+const addTenants = ({ count, keys }) => addJobs(count, (job) => jobOf(job, `tenant-${job % keys}`));
+
+/** Runs a worker until it has finished `count` healthy jobs. */
+export async function drain({ count, limitMs }) {
+  const tally = new DeliveryTally(count);
+  const handle = ({ job, tenant }) => {
+    if (tenant === FAILING_TENANT) throw new Error('the job failed');
+    tally.record(job);
+  };
+  const work = async () => {
+    const stop = await backlog.work(JOB_CONCURRENCY, handle);
+    await tally.ended;
+    await stop();
+    tally.verify();
+  };
+  await withDeadline(work(), limitMs, () => tally.progress);
+}
+
+/** Creates a queue whose group has read `blocked` jobs of the failing tenant, and adds the healthy jobs behind them. */
+export async function storeBehindBlockedKey({ blocked, count, keys, limitMs }) {
+  await createQueue({});
+  await addJobs(blocked, (job) => jobOf(job, FAILING_TENANT));
+  await addTenants({ count: keys, keys });
+  await drain({ count: keys, limitMs });
+  await addTenants({ count, keys });
 }

@@ -26,7 +26,28 @@ const TENANT_ROWS = [
   { suffix: '-p99', label: 'their p99 delay', unit: 'ms', value: 'p99', better: 'less' },
 ];
 
-/** `prepare` and `measured` are functions of the role. Each receives one of the `loads`. */
+/** An unordered queue has no blocked key, because it would run all jobs of that key. */
+function blockedKey(keys, count) {
+  const loadOf = (blocked, jobs) => ({ blocked, count: jobs, keys });
+  return {
+    name: `bad-blocked-key-${keys}`,
+    title: `a backlog of ${keys} keys behind a blocked key`,
+    systems: ['trunkline', 'trunkline-ordered'],
+    role: 'tenant-jobs',
+    start: (system) => system.startWithBacklogs?.(2) ?? system.start(),
+    adapt: (load, system) => (system.name === 'trunkline' ? { ...load, blocked: 0 } : load),
+    prepare: 'storeBehindBlockedKey',
+    measured: 'drain',
+    loads: {
+      full: loadOf(200_000, count),
+      quick: loadOf(200_000, count / 4),
+      warm: loadOf(1000, count / 2),
+      smoke: loadOf(10, 50),
+    },
+  };
+}
+
+/** `prepare` and `measured` are functions of the role. Each receives one of the `loads`, which `adapt` may change for a system. */
 export const workloads = [
   {
     ...JOBS,
@@ -71,6 +92,9 @@ export const workloads = [
       smoke: { count: 20, rate: 200, failing: 5, failMs: 10, retry: FULL_RETRY },
     },
   },
+  blockedKey(1000, 200_000),
+  blockedKey(100, 100_000),
+  blockedKey(10, 20_000),
   {
     ...AMQP,
     name: 'bad-wait-queue',
@@ -100,7 +124,7 @@ export const workloads = [
 ];
 
 /** Starts a server and a client process. `measure` runs a load on new queues, and throws unless it completes. */
-export async function openWorkload({ name, role, start, prepare, measured }, system) {
+export async function openWorkload({ name, role, start, adapt, prepare, measured }, system) {
   const processes = new ProcessGroup(system, await start(system));
   const { pid, url } = processes.server;
   const client = processes.worker(role);
@@ -112,10 +136,11 @@ export async function openWorkload({ name, role, start, prepare, measured }, sys
     throw error;
   }
   return {
-    async measure(load) {
+    async measure(given) {
+      const load = { limitMs: LIMIT_MS, ...(adapt?.(given, system) ?? given) };
       await setUp(prepare, load);
       const [before, begin] = [treeCpuSeconds(pid), performance.now()];
-      const counts = await client.call(measured, { limitMs: LIMIT_MS, ...load });
+      const counts = await client.call(measured, load);
       const serverCpu = treeCpuSeconds(pid) - before;
       const seconds = (performance.now() - begin) / 1000;
       return { cpuUs: (serverCpu * 1e6) / load.count, serverCpu, seconds, count: load.count, ...counts };
