@@ -223,6 +223,16 @@ test('distinguishes long keys with a common beginning', async () => {
   assert.match((await group()).blockedKey!.key, /^x(😀){127}…[0-9a-f]+$/u);
 });
 
+test('finds the key in any metadata', async () => {
+  const { publish, worker } = await startTenants(ORDERED);
+  await publish('a1');
+  await publish('a2', { ttlMs: 60_000 });
+  await publish('a3', { attrs: { text: 'x'.repeat(200) } });
+  await publish('a4', { tag: 'é' });
+  await publish('é1 é2 b1');
+  assert.equal((await worker()).started(), 'a1 é1 b1');
+});
+
 test('a group that has used up the memory for keys reports that, and continues when other groups release it', async () => {
   const { publish, worker, system, ask, group } = await startTenants({ ...ORDERED, ackTimeout: '0s' });
   const { memory } = system.server.owner.core;

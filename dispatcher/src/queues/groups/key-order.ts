@@ -13,10 +13,11 @@ import { Fifo } from '@trunkline/proto';
 import { hashOf } from '../../core/hash.js';
 import { exactText } from '../../core/words.js';
 import { Ranges } from '../ranges.js';
-import { nativeMetaOf } from '../storage/stored-message.js';
+import { keyOfMessage } from '../storage/stored-message.js';
 import type { Group } from './group.js';
 import type { Member } from './member.js';
 import { State } from './message-page.js';
+import { TurnoverMap } from './turnover-map.js';
 
 /** A group reads no further message while it holds this many, or while this many keys have an unfinished message. */
 const MAX_HELD = 1_000_000;
@@ -67,11 +68,11 @@ interface KeyMessages {
 }
 
 export class KeyOrder {
-  private readonly keys = new Map<string, KeyMessages>();
+  private readonly keys = new TurnoverMap<string, KeyMessages>();
   /** The keys whose head is unfinished, by its sequence number. */
-  private readonly heads = new Map<number, KeyMessages>();
+  private readonly heads = new TurnoverMap<number, KeyMessages>();
   /** The keys that have later messages, the longest blocked first. */
-  private readonly blocked = new Set<KeyMessages>();
+  private readonly blocked = new TurnoverMap<KeyMessages, KeyMessages>();
   /** The keys whose head has been acknowledged, or has finished otherwise, and whose commit has ended. */
   private acknowledged: KeyMessages[] = [];
   private withdrawn: KeyMessages[] = [];
@@ -112,7 +113,7 @@ export class KeyOrder {
 
   get longestBlocked(): BlockedKey | undefined {
     const { states, queue } = this.group;
-    for (const { key, head, later, since } of this.blocked) {
+    for (const { key, head, later, since } of this.blocked.values()) {
       for (let index = later!.size - 1; index >= 0; index--) {
         if (!states.isSettled(later!.at(index)!))
           return { key, sequence: head, blockedMs: Math.round(queue.clock.now() - since) };
@@ -140,8 +141,8 @@ export class KeyOrder {
 
   /** Whether a message must wait for an earlier one. The first call lists it, so first calls must be in sequence order. */
   mustHold(bytes: Uint8Array, at: number, sequence: number): boolean {
-    if (this.heads.has(sequence)) return false;
-    const key = shortened(nativeMetaOf(bytes, at, this.group.queue.host.readNative)?.key ?? '');
+    if (sequence <= this.listedUpTo && this.heads.get(sequence) !== undefined) return false;
+    const key = shortened(keyOfMessage(bytes, at, this.group.queue.host.readNative));
     if (sequence <= this.listedUpTo) return key !== '';
     this.listedUpTo = sequence;
     if (key === '') return false;
@@ -174,8 +175,7 @@ export class KeyOrder {
 
   private block(messages: KeyMessages): void {
     messages.since = this.group.queue.clock.now();
-    this.blocked.delete(messages);
-    this.blocked.add(messages);
+    this.blocked.set(messages, messages);
   }
 
   /**
@@ -191,7 +191,9 @@ export class KeyOrder {
         const messages = heads.get(sequence);
         if (messages !== undefined) finished.push(messages);
       }
-    } else for (const [head, messages] of heads) if (head >= first && head <= last) finished.push(messages);
+    } else
+      for (const messages of heads.values())
+        if (messages.head >= first && messages.head <= last) finished.push(messages);
     for (const { head } of finished) heads.delete(head);
     if (finished.length > 0) this.awaitCommit(finished, isAcknowledged);
   }
@@ -276,7 +278,10 @@ export class KeyOrder {
       const head = later.shift()!;
       messages.head = head;
       this.heads.set(head, messages);
-      this.block(messages);
+      if (later.size > 0) {
+        this.blocked.delete(messages);
+        this.block(messages);
+      }
       if (states.stateOf(head) === State.HELD) states.requeue(head, head, false);
     }
     this.shrunk(messages, before);
@@ -286,7 +291,7 @@ export class KeyOrder {
   private dropDeleted(): void {
     const { states } = this.group;
     this.deleted = 0;
-    for (const messages of this.blocked) {
+    for (const messages of [...this.blocked.values()]) {
       const before = messages.later!.size;
       messages.later!.retain((sequence) => !states.isSettled(sequence));
       this.shrunk(messages, before);
@@ -316,7 +321,7 @@ export class KeyOrder {
   /** Makes all held messages ready, because the queue is no longer ordered. */
   releaseAll(): void {
     const { states } = this.group;
-    for (const { later } of this.blocked) {
+    for (const { later } of this.blocked.values()) {
       for (const sequence of later!.take()) {
         if (states.stateOf(sequence) === State.HELD) states.requeue(sequence, sequence, false);
       }

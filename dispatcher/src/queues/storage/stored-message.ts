@@ -5,6 +5,7 @@ import {
   Flag,
   HEADER_BYTES,
   type Meta,
+  MetaScan,
   metaStart,
   OFFSET,
   readU32,
@@ -106,6 +107,18 @@ export function metaOf(bytes: Uint8Array, at: number): Meta | undefined {
 /** Like `metaOf`, but also for a message in AMQP format. */
 export function nativeMetaOf(bytes: Uint8Array, at: number, read: NativeReader | undefined): Meta | undefined {
   return read !== undefined && isAmqpForm(bytes, at) ? metaOf(read(bytes, at), 0) : metaOf(bytes, at);
+}
+
+const scan = new MetaScan();
+const NOTHING = new Uint8Array(0);
+
+/** Returns a message's key, or an empty string. Common metadata is not decoded as a whole. */
+export function keyOfMessage(bytes: Uint8Array, at: number, read: NativeReader | undefined): string {
+  const isScanned = !isAmqpForm(bytes, at) && scan.begin(bytes, metaStart(bytes, at), bodyStart(bytes, at));
+  const key = isScanned ? scan.key : (nativeMetaOf(bytes, at, read)?.key ?? '');
+  // The scanner must not keep the chunk in memory.
+  scan.begin(NOTHING, 0, 0);
+  return key;
 }
 
 export interface DeliveryFields {
