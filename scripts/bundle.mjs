@@ -77,6 +77,15 @@ function groupedBy(entries) {
   return { groups: [{ name, debugName: 'entry points' }], includeDependenciesRecursively: false };
 }
 
+/**
+ * Gives each module a chunk of its own. An application's bundler omits an unused file, but keeps every class with a
+ * static block and every top-level call in a file that it uses.
+ */
+const SEPARATE = {
+  groups: [{ name: (id) => relative(root, id).replaceAll(sep, '-'), debugName: 'modules' }],
+  includeDependenciesRecursively: false,
+};
+
 /** Maps the module that a workspace imports from another to its twin for browsers. */
 const browserTwins = new Map(
   packages.flatMap((folder) =>
@@ -109,7 +118,7 @@ async function bundle(entries, dir, platform) {
   const { output: files } = await build.generate({
     dir,
     chunkFileNames: 'chunk-[hash].js',
-    codeSplitting: groupedBy(entries),
+    codeSplitting: platform === 'browser' ? SEPARATE : groupedBy(entries),
     keepNames: true,
     minifyInternalExports: false,
     sourcemap: 'inline',

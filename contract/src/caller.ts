@@ -35,14 +35,21 @@ export type ContractSubscription<Body> = {
 type WithParams<Options, S extends Service> = Omit<Lenient<Options>, 'params'> & ParamsOption<S>;
 type ClientListener<Name extends keyof ClientEvents> = (...args: ClientEvents[Name]) => unknown;
 
+/** The members that a page's client has too. */
+export type Reader = Pick<Client, 'state' | 'connection' | 'request' | 'subscribe' | 'table' | 'on' | 'off'>;
+
+/** The plain client of each caller. With `instanceof` in its place, every page would contain the class. */
+export const readers = new WeakMap<object, Reader>();
+
 /** Reads the live services of a contract. Pages get it from `useClient`. */
 export class ContractCaller {
   /** A page's client lacks the methods for queues, so only `ContractClient` exposes it. */
-  protected readonly client: Client;
+  protected readonly client: Reader;
 
   /** @internal */
-  constructor(client: Client) {
+  constructor(client: Reader) {
     this.client = client;
+    readers.set(this, client);
   }
 
   /** Current connection state. */
@@ -85,7 +92,7 @@ export class ContractCaller {
   command(service: Service, options: Lenient<CommandOptions> = {}): Promise<Message> {
     return checked(
       () => checkCall(service, 'command', 'command', options),
-      () => command(this.client, service.code, withTimeout(service, options)),
+      () => command(this.client as Client, service.code, withTimeout(service, options)),
     );
   }
 

@@ -14,6 +14,8 @@ const DEFAULT_GROUP = 'workers';
 
 /** A client whose methods take the definitions of a contract. Create it with `connect`. */
 export class ContractClient extends ContractCaller implements AsyncDisposable {
+  declare protected readonly client: Client;
+
   /** The client that takes codes, for services outside a contract and for queue administration. */
   get plain(): Client {
     return this.client;

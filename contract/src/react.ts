@@ -1,17 +1,31 @@
 'use client';
 import type { Lenient } from '@trunkline/proto';
 import type { Client } from '@trunkline/subscriber/core';
+import { useLiveClient, useLiveProvider } from '@trunkline/subscriber/internal/react';
 import * as hooks from '@trunkline/subscriber/react';
-import { ContractCaller, type ContractMessage, withTimeout } from './caller.js';
+import type { ReactElement } from 'react';
+import { ContractCaller, type ContractMessage, type Reader, readers, withTimeout } from './caller.js';
+import type { ContractClient } from './client.js';
 import { type BodyOf, codeOf, type MayOmit, type ParamsAnd, type ParamsOf, type Service } from './service.js';
 
 export { isOutcomeUnknown, TrunklineError } from '@trunkline/proto/errors';
-export { keepPreviousData, TrunklineProvider } from '@trunkline/subscriber/react';
+export { keepPreviousData } from '@trunkline/subscriber/react';
 export type { ContractCaller } from './caller.js';
 export { ValidationError } from './validation.js';
 
 /** The options of a plain hook, without `decode`, because the definition gives the type. */
 type OptionsOf<Hook extends (...args: never[]) => unknown> = Omit<NonNullable<Parameters<Hook>[2]>, 'decode'>;
+
+type ProviderProps = Omit<Parameters<typeof hooks.TrunklineProvider>[0], 'client'> & {
+  /** The result of `connect`, of a contract or plain, to use instead of connecting. The application closes it. */
+  readonly client?: ContractClient | Client | undefined;
+};
+
+/** Gives the hooks below it one shared connection, which opens after the component has mounted. */
+export function TrunklineProvider({ client, ...props }: ProviderProps): ReactElement {
+  const plain = (client && readers.get(client)) ?? client;
+  return useLiveProvider({ ...props, client: plain as Client | undefined });
+}
 
 /** Returns the latest response of a `value`, and renders the component again when it changes. */
 export function useValue<S extends Service<'value'>>(
@@ -50,11 +64,11 @@ export function useEvents<S extends Service<'events' | 'push'>>(
   return hooks.useEvents(codeOf(service, 'useEvents', ['events', 'push']), params, onEvent, options);
 }
 
-const callers = new WeakMap<Client, ContractCaller>();
+const callers = new WeakMap<Reader, ContractCaller>();
 
 /** Returns the provider's client, for `request` and `command`. It is undefined until the component has mounted. */
 export function useClient(): ContractCaller | undefined {
-  const client = hooks.useClient();
+  const client = useLiveClient();
   if (client !== undefined && !callers.has(client)) callers.set(client, new ContractCaller(client));
   return client && callers.get(client);
 }

@@ -1,5 +1,6 @@
 import { type BodyOf, type CodeOf, type Lenient, type ServiceType, TrunklineError } from '@trunkline/proto';
-import { type Client, SEND_COMMAND } from './client.js';
+import type { Client } from './client.js';
+import { SEND_COMMAND } from './live-client.js';
 import type { Message } from './message.js';
 import type { CommandOptions } from './options.js';
 import type { Arguments, TypedClient, TypedMessage } from './typed-client.js';

@@ -186,7 +186,7 @@ const knownToSubscribe = new KnownOptions<SubscribeOptions>('subscribe', {
   ordered: true,
   signal: true,
 });
-const knownToConsume = new KnownOptions<ConsumeOptions>('consume', {
+const knownToConsume = /* @__PURE__ */ new KnownOptions<ConsumeOptions>('consume', {
   group: true,
   filter: true,
   window: true,

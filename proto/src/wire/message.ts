@@ -23,7 +23,7 @@ import { MetaWriter } from './meta-writer.js';
 import { isWellFormed } from './text.js';
 
 const NOTHING = new Uint8Array(0);
-const encoder = new TextEncoder();
+const encoder = /* @__PURE__ */ new TextEncoder();
 /** Strict decoders: invalid UTF-8 is an error for that message and is never replaced with U+FFFD. */
 const exactText = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const jsonText = new TextDecoder('utf-8', { fatal: true });
@@ -128,7 +128,7 @@ function toJson(body: unknown, log: Log | undefined): string {
   return text;
 }
 
-const single = new MessageEncoder();
+const single = /* @__PURE__ */ new MessageEncoder();
 
 /**
  * Encodes a body and returns its bytes with the required header flags.

@@ -30,9 +30,9 @@ export {
 } from './request-payload.js';
 
 /** @internal */
-export const status = tolerant(generated.status);
+export const status = /* @__PURE__ */ tolerant(generated.status);
 /** @internal */
-export const gap = tolerant(generated.gap);
+export const gap = /* @__PURE__ */ tolerant(generated.gap);
 /** @internal */
 export type Gap = generated.Gap;
 
@@ -42,7 +42,7 @@ export const hello = generated.hello;
 export type Hello = generated.Hello;
 
 /** @internal */
-export const welcome = tolerant(generated.welcome);
+export const welcome = /* @__PURE__ */ tolerant(generated.welcome);
 /** @internal */
 export type Welcome = generated.Welcome;
 
@@ -51,16 +51,16 @@ export const heartbeat = generated.heartbeat;
 /** @internal */
 export type Heartbeat = generated.Heartbeat;
 /** @internal */
-export const bye = tolerant(generated.bye);
+export const bye = /* @__PURE__ */ tolerant(generated.bye);
 /** @internal */
 export const credit = generated.credit;
 
 /** @internal */
-export const refused = tolerant(generated.refused);
+export const refused = /* @__PURE__ */ tolerant(generated.refused);
 /** @internal */
 export type Refused = generated.Refused;
 /** @internal */
-export const end = tolerant(generated.end);
+export const end = /* @__PURE__ */ tolerant(generated.end);
 /** @internal */
 export const notice = generated.notice;
 /** @internal */
@@ -242,13 +242,13 @@ export interface Settle
     Partial<Pick<generated.Settle, SettleExtension>> {}
 type SettleExtension = 'immediate' | 'handBack' | 'stop' | 'draining' | 'reportsIdle' | 'idle';
 /** @internal */
-export const settle: Codec<Settle> = tolerant(generated.settle);
+export const settle: Codec<Settle> = /* @__PURE__ */ tolerant(generated.settle);
 /** @internal */
-export const settled = tolerant(generated.settled);
+export const settled = /* @__PURE__ */ tolerant(generated.settled);
 /** @internal */
 export type Settled = generated.Settled;
 /** @internal */
-export const recall: Codec<Recall> = tolerant(generated.recall);
+export const recall: Codec<Recall> = /* @__PURE__ */ tolerant(generated.recall);
 /** @internal */
 export type Recall = Omit<generated.Recall, 'handBack'> & { handBack?: boolean };
 /** @internal */
@@ -272,6 +272,6 @@ export type Pushed = generated.Pushed;
 /** @internal */
 export const renew = generated.renew;
 /** @internal */
-export const expiry = tolerant(generated.expiry);
+export const expiry = /* @__PURE__ */ tolerant(generated.expiry);
 /** @internal */
 export type Expiry = generated.Expiry;

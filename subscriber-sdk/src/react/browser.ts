@@ -3,6 +3,7 @@
 import type { Lenient } from '@trunkline/proto';
 import { consoleLog, openConnection } from '@trunkline/proto/browser';
 import type { ReactElement } from 'react';
+import { Client } from '../client.js';
 import { type TrunklineProviderProps, useProvider } from './provider.js';
 
 export {
@@ -36,5 +37,5 @@ export type {
 export function TrunklineProvider(
   props: Lenient<Omit<TrunklineProviderProps, 'children'>> & Pick<TrunklineProviderProps, 'children'>,
 ): ReactElement {
-  return useProvider(props, openConnection, consoleLog);
+  return useProvider(props, { openConnection, consoleLog, Client });
 }

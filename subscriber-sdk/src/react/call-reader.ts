@@ -1,6 +1,6 @@
 import { TrunklineError } from '@trunkline/proto';
 import { messageOf } from '@trunkline/proto/internal/thrown';
-import type { Client } from '../client.js';
+import type { LiveClient } from '../live-client.js';
 import type { Message } from '../message.js';
 import type { ClientSource } from './client-source.js';
 import { Store } from './store.js';
@@ -8,7 +8,7 @@ import { type Early, unloaded, type View } from './stores.js';
 import type { HookState } from './types.js';
 
 interface Call<Value> {
-  send(client: Client, signal: AbortSignal): Promise<Message>;
+  send(client: LiveClient, signal: AbortSignal): Promise<Message>;
   decode(message: Message): Value;
 }
 
@@ -52,7 +52,7 @@ export class CallReader<Value> {
     return unloaded(state, this.early, () => undefined);
   }
 
-  private async request(client: Client | TrunklineError, signal: AbortSignal): Promise<{ data: Value }> {
+  private async request(client: LiveClient | TrunklineError, signal: AbortSignal): Promise<{ data: Value }> {
     if (client instanceof TrunklineError) throw client;
     // Report why the client has closed, such as a rejected token.
     if (client.state === 'closed' && client.connection.closedBy !== undefined) throw client.connection.closedBy;
@@ -76,7 +76,7 @@ export function renewExecutionKey(code: number): void {
 }
 
 /** @param own The hook's own key, which must not keep a refetch from starting a new run. */
-export function executionKeyOf(code: number, { connection }: Client, own: string | undefined): string | undefined {
+export function executionKeyOf(code: number, { connection }: LiveClient, own: string | undefined): string | undefined {
   // Plain HTTP pages lack `crypto.randomUUID`.
   if (executionKeys.get(code) === '') executionKeys.set(code, connection.context.random.bytes(16).join('.'));
   return executionKeys.has(code) ? `${executionKeys.get(code)} ${own ?? ''}` : own;

@@ -1,17 +1,17 @@
 import { TrunklineError } from '@trunkline/proto';
-import type { Client } from '../client.js';
+import type { LiveClient } from '../live-client.js';
 import { Lease } from './lease.js';
 import type { Login } from './login.js';
 
 /** The client of one provider component, which is open while the component or one of its hooks is mounted. */
 export class ClientSource {
-  private opened: Client | TrunklineError | undefined = undefined;
+  private opened: LiveClient | TrunklineError | undefined = undefined;
   private readonly lease: Lease;
 
   /** @param replace Makes the provider component use a new source. Undefined if the application owns the client. */
   constructor(
     readonly login: Login,
-    open: () => Client,
+    open: () => LiveClient,
     private readonly replace: (() => void) | undefined,
   ) {
     this.lease = new Lease(() => {
@@ -28,7 +28,7 @@ export class ClientSource {
   }
 
   /** Returns the client, or the error that prevented creating it, and the function that releases it. */
-  take(): [Client | TrunklineError, () => void] {
+  take(): [LiveClient | TrunklineError, () => void] {
     const release = this.lease.take();
     return [this.opened!, release];
   }

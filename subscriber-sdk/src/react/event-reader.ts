@@ -1,5 +1,5 @@
 import { type Lenient, paramsKey, TrunklineError } from '@trunkline/proto';
-import type { Client } from '../client.js';
+import type { LiveClient } from '../live-client.js';
 import type { Message } from '../message.js';
 import type { SubscribeOptions } from '../options.js';
 import { type GapEvent, isSuccess, Subscription } from '../subscriptions/subscription.js';
@@ -78,7 +78,7 @@ export class EventReader {
     return { status: position === 'start' ? 'loading' : 'ended', reason: '', error: undefined, gaps };
   }
 
-  private subscribe(client: Client, signal: AbortSignal, outlet: Outlet): void {
+  private subscribe(client: LiveClient, signal: AbortSignal, outlet: Outlet): void {
     // Report why the client has closed, such as a rejected token.
     if (client.state === 'closed' && client.connection.closedBy !== undefined) throw client.connection.closedBy;
     const start = typeof this.position === 'object' ? this.position : (this.options.start ?? 'kept');

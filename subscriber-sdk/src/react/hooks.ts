@@ -8,7 +8,8 @@ import {
   type ServiceTypes,
 } from '@trunkline/proto';
 import { useCallback, useInsertionEffect, useMemo, useRef, useSyncExternalStore } from 'react';
-import { type Client, latestOf } from '../client.js';
+import { type Client, completed } from '../client.js';
+import { type LiveClient, latestOf } from '../live-client.js';
 import type { Message } from '../message.js';
 import type { TableOptions } from '../options.js';
 import type { Table } from '../table.js';
@@ -55,7 +56,7 @@ function useStable<Value>(create: () => Value, inputs: readonly unknown[]): Valu
 
 /** The differences between `useTable` and `useValue`. */
 interface Kind<Value, Data, Given> extends Shape<Value, Data> {
-  open(client: Client, code: number, params: unknown, options: Lenient<TableOptions<Value>>): Table<Value>;
+  open(client: LiveClient, code: number, params: unknown, options: Lenient<TableOptions<Value>>): Table<Value>;
   convert(given: Given): Data;
 }
 
@@ -84,7 +85,7 @@ function useSubscription<Value, Data, Given>(
       const { decode: newest } = latest.current;
       return newest ? newest(message) : (message.json() as Value);
     };
-    const open = (client: Client) => {
+    const open = (client: LiveClient) => {
       // A refetch must leave the old stream first, or it would join the call that it is meant to replace.
       if (opened.current?.attempt !== attempt) opened.current?.store.closeIfUnused();
       opened.current = { attempt, store };
@@ -203,7 +204,7 @@ export function useCall<Value = unknown>(
       latest.current.initialData,
       (value) => value,
     );
-    const send = (client: Client, signal: AbortSignal) =>
+    const send = (client: LiveClient, signal: AbortSignal) =>
       client.request(code, {
         ...latest.current.terms,
         params,
@@ -285,6 +286,12 @@ export function keepPreviousData<Data>(previous: Data | undefined): Data | undef
 
 /** Returns the provider's client, for calls such as `request`. It is undefined until the component has mounted. */
 export function useClient(): Client | undefined {
+  const client = useLiveClient();
+  return client && completed(client);
+}
+
+/** Like `useClient`, without adding the code for queues to the page. */
+export function useLiveClient(): LiveClient | undefined {
   const source = useClientSource();
   return useStore(useMemo(() => clientStore(source), [source]));
 }

@@ -2,6 +2,7 @@
 import type { Lenient } from '@trunkline/proto';
 import { consoleLog, openConnection } from '@trunkline/proto/connect';
 import type { ReactElement } from 'react';
+import { Client } from '../client.js';
 import { type TrunklineProviderProps, useProvider } from './provider.js';
 
 export {
@@ -35,5 +36,5 @@ export type {
 export function TrunklineProvider(
   props: Lenient<Omit<TrunklineProviderProps, 'children'>> & Pick<TrunklineProviderProps, 'children'>,
 ): ReactElement {
-  return useProvider(props, openConnection, consoleLog);
+  return useProvider(props, { openConnection, consoleLog, Client });
 }

@@ -12,7 +12,8 @@ import {
   useReducer,
   useRef,
 } from 'react';
-import { Client } from '../client.js';
+import type { Client } from '../client.js';
+import type { LiveClient } from '../live-client.js';
 import { ClientSource } from './client-source.js';
 import { Login } from './login.js';
 import { userOf } from './token-user.js';
@@ -40,7 +41,7 @@ export interface TrunklineProviderProps extends Optional<Omit<ConnectOptions, 's
 }
 
 /** The props as the component accepts them. */
-type GivenProps = Lenient<Omit<TrunklineProviderProps, 'children'>> & Pick<TrunklineProviderProps, 'children'>;
+export type GivenProps = Lenient<Omit<TrunklineProviderProps, 'children'>> & Pick<TrunklineProviderProps, 'children'>;
 
 const context = /* @__PURE__ */ createContext<ClientSource | undefined>(undefined);
 
@@ -64,16 +65,22 @@ export function useLatest<Value>(value: Value): { readonly current: Value } {
 /** Returns a number for the dependencies of a memo, and the function that changes it. */
 export const useCounter = (): [number, () => void] => useReducer((count: number) => count + 1, 0);
 
-type Open = (address: string | readonly string[], options: Lenient<ConnectOptions>) => Connection;
+/** What differs between the entry points. */
+interface Platform {
+  openConnection(address: string | readonly string[], options: Lenient<ConnectOptions>): Connection;
+  readonly consoleLog: Log;
+  readonly Client: typeof LiveClient;
+}
+
 type Latest = { readonly current: GivenProps };
 
-export function useProvider(props: GivenProps, open: Open, defaultLog: Log): ReactElement {
+export function useProvider(props: GivenProps, platform: Platform): ReactElement {
   const { client, token, onError, children } = props;
   const latest = useLatest(props);
   const [attempt, reconnect] = useCounter();
-  const login = useLogin(props, latest, reconnect, defaultLog);
+  const login = useLogin(props, latest, reconnect, platform.consoleLog);
   const source = useMemo(
-    () => new ClientSource(login, () => clientOf(latest, login, open, defaultLog), client ? undefined : reconnect),
+    () => new ClientSource(login, () => clientOf(latest, login, platform), client ? undefined : reconnect),
     [login, typeof token === 'string' && token, attempt],
   );
   useEffect(() => {
@@ -127,9 +134,9 @@ function useLogin(
   return login;
 }
 
-function clientOf(latest: Latest, login: Login, open: Open, defaultLog: Log): Client {
+function clientOf(latest: Latest, login: Login, platform: Platform): LiveClient {
   const { address = '/trunkline', client, children: _, userClaim: _claim, onError, ...given } = latest.current;
-  const { token, onWaiting, log = defaultLog } = given;
+  const { token, onWaiting, log = platform.consoleLog } = given;
   try {
     if (client !== undefined) {
       if (latest.current.address === undefined && Object.values(given).every((value) => value === undefined))
@@ -143,7 +150,7 @@ function clientOf(latest: Latest, login: Login, open: Open, defaultLog: Log): Cl
       ...given,
       token: typeof token === 'function' ? login.fetchToken : (token ?? undefined),
     } as ConnectOptions;
-    const created = new Client(open(address, options), { log });
+    const created = new platform.Client(platform.openConnection(address, options), { log });
     created.on('state', (state) => {
       if (state === 'connected') login.connected();
       else if (state === 'closed') login.closed(created);

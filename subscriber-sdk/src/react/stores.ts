@@ -1,5 +1,5 @@
 import { TrunklineError } from '@trunkline/proto';
-import { type Client, logOf } from '../client.js';
+import { type LiveClient, logOf } from '../live-client.js';
 import type { Table } from '../table.js';
 import type { ClientSource } from './client-source.js';
 import { cancelFrame, inNextFrame } from './frames.js';
@@ -35,7 +35,7 @@ export function unloaded<Data>(state: HookState, early: Early<Data> | undefined,
 /** Creates a store that follows a table, and changes at most once per frame. Without `open`, it never changes. */
 export function tableStore<Value, Data>(
   source: ClientSource,
-  open: ((client: Client) => Table<Value>) | undefined,
+  open: ((client: LiveClient) => Table<Value>) | undefined,
   shape: Shape<Value, Data>,
   given: Early<Data> | undefined,
 ): Store<View<Data>> {
@@ -99,8 +99,8 @@ export function tableStore<Value, Data>(
   });
 }
 
-export function clientStore(source: ClientSource): Store<Client | undefined> {
-  return new Store<Client | undefined>(undefined, (publish) => {
+export function clientStore(source: ClientSource): Store<LiveClient | undefined> {
+  return new Store<LiveClient | undefined>(undefined, (publish) => {
     const [client, release] = source.take();
     if (!(client instanceof TrunklineError)) publish(client);
     return () => void release();

@@ -1,16 +1,38 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import * as publisher from '@trunkline/publisher';
 import * as subscriber from '@trunkline/subscriber';
 import { build } from 'esbuild';
 import * as pagePublisher from '../../../publisher-sdk/dist/browser.js';
 import * as pageSubscriber from '../../../subscriber-sdk/dist/browser.js';
+import { read, root } from '../docs/repository.js';
 
-const root = fileURLToPath(new URL('../../..', import.meta.url));
-const KB = 1000;
+const ENTRIES = [
+  'subscriber',
+  'publisher',
+  'react',
+  'contract',
+  'contract/subscriber',
+  'contract/publisher',
+  'contract/react',
+];
+
+/** Returns a minified browser bundle of all exports of an entry point, without React. */
+async function bundle(entry: string) {
+  const { outputFiles } = await build({
+    stdin: { contents: `export * from '${entry}';`, resolveDir: root },
+    bundle: true,
+    minify: true,
+    format: 'esm',
+    platform: 'browser',
+    external: ['react'],
+    write: false,
+    logLevel: 'silent',
+  });
+  return outputFiles[0]!;
+}
 
 test('the browser entry points export the same names as the Node.js entry points', () => {
   assert.deepEqual(Object.keys(pageSubscriber), Object.keys(subscriber));
@@ -18,22 +40,23 @@ test('the browser entry points export the same names as the Node.js entry points
 });
 
 for (const name of ['subscriber', 'publisher']) {
-  test(`the ${name} SDK bundles for browsers without Node.js modules, in at most 60 KB gzipped`, async () => {
-    const { outputFiles } = await build({
-      stdin: { contents: `export * from '@trunkline/${name}';`, resolveDir: root },
-      bundle: true,
-      minify: true,
-      format: 'esm',
-      platform: 'browser',
-      write: false,
-      logLevel: 'silent',
-    });
-    const { contents, text } = outputFiles[0]!;
-    const { length } = gzipSync(contents);
-    // The limit is meant to catch an accidental dependency. Raise it when the code itself outgrows it.
-    assert.ok(length > 20 * KB && length <= 60 * KB, `${length} bytes`);
+  test(`the ${name} SDK bundles for browsers without Node.js modules`, async () => {
+    const { text } = await bundle(`@trunkline/${name}`);
     // A strict Content Security Policy forbids `eval` and `new Function`.
     assert.doesNotMatch(text, /\beval\(|new Function\b|\bFunction\(/);
+  });
+}
+
+for (const entry of ENTRIES.map((name) => `trunkline/${name}`)) {
+  test(`the browser bundle of ${entry} is within 5% of the size in the manual`, async (t) => {
+    const row = new RegExp(`^\\| \`${entry}\` \\| ([\\d.]+) kB \\|`, 'm');
+    const recorded = Number(row.exec(read('docs/performance.md'))?.[1]);
+    const size = gzipSync((await bundle(entry)).contents).length / 1000;
+    t.diagnostic(`${size} kB`);
+    assert.ok(
+      Math.abs(size - recorded) <= 0.05 * recorded,
+      `${size} kB instead of ${recorded} kB: if the change is intended, update docs/performance.md`,
+    );
   });
 }
 

@@ -99,7 +99,7 @@ test('the server renders initial data as stale', () => {
 });
 
 test("a Server Component gets a client module that resolves to the same build as the application's imports", async (t) => {
-  for (const name of ['trunkline/react', '@trunkline/subscriber/react']) {
+  for (const name of ['trunkline/react', '@trunkline/subscriber/react', 'trunkline/contract/react']) {
     const resolve = [
       '--conditions=react-server',
       '--input-type=module',

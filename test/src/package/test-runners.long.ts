@@ -18,7 +18,12 @@ const IMPORTS = {
   vue: 'createApp, onUnmounted, ref, shallowRef',
   react: 'createElement',
   'react-dom/client': 'createRoot',
-  'trunkline/react': 'TrunklineProvider, useEvents',
+  'trunkline/react': 'TrunklineProvider, useClient, useEvents',
+  zod: 'z',
+  'trunkline/contract': 'call, defineContract',
+  'trunkline/contract/publisher': 'connect as connectContractProvider',
+  'trunkline/contract/subscriber': 'connect as connectContractClient',
+  'trunkline/contract/react': 'TrunklineProvider as ContractRoot, useCall',
   'trunkline/proto': 'TrunklineError',
   'trunkline/subscriber/core': 'Client',
 };
@@ -96,6 +101,24 @@ if (globalThis.document) test('a React component receives events', async () => {
   page.render(createElement(TrunklineProvider, { client }, createElement(Probe)));
   await until(() => events[0] === 7);
   page.unmount();
+});
+
+test('a contract is served and read, also by a React component', async () => {
+  const contract = defineContract({ answer: call(1, { body: z.number() }) });
+  const own = await Daemon.start({ configuration: { ${JSDOM_LISTENER} contracts: [contract] } });
+  const [server, reader] = [await connectContractProvider(own.address), await connectContractClient(own.address)];
+  server.provideCall(contract.answer, () => 42);
+  expect((await reader.request(contract.answer)).json()).toBe(42);
+  if (globalThis.document) for (const props of [{ client: reader }, { address: own.address }]) {
+    const main = document.createElement('main');
+    const Probe = () => useCall(contract.answer).value + ' ' + (useClient() instanceof Client);
+    const page = createRoot(main);
+    page.render(createElement(ContractRoot, props, createElement(Probe)));
+    await until(() => main.textContent === '42 true');
+    page.unmount();
+  }
+  await Promise.all([reader.close(), server.close()]);
+  await own.stop();
 });`;
 
 const TRANSFORM = `exports.process = (text, file) => require(${JSON.stringify(join(root, 'node_modules/esbuild'))}).transformSync(text, {
@@ -128,7 +151,7 @@ test(
     const installation = await Installation.of(t, '--ignore-scripts', await packBuilt(t));
     const { folder } = installation;
     for (const name of ['vitest', 'vue']) symlinkSync(join(tools, name), join(folder, 'node_modules', name));
-    for (const name of ['react', 'react-dom'])
+    for (const name of ['react', 'react-dom', 'zod'])
       symlinkSync(join(root, 'node_modules', name), join(folder, 'node_modules', name));
     const key = new SigningKey('one');
     const tokens = [key.sign(), signWithSecret({ role: 'viewer', aud: 'trunkline' })];
@@ -141,7 +164,9 @@ test(
 
     await t.test('Jest without configuration', async () => {
       const text =
-        printed + imports.map(([from, names]) => `const { ${names} } = require('${from}');`).join('\n') + more;
+        printed +
+        imports.map(([from, names]) => `const { ${names.replace(' as ', ': ')} } = require('${from}');`).join('\n') +
+        more;
       installation.write('jest-node.test.js', text);
       installation.write(
         'jest-jsdom.test.js',

@@ -5,6 +5,9 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { runInNewContext } from 'node:vm';
+import { createElement } from 'react';
+import { renderToString } from 'react-dom/server';
+import { z } from 'zod';
 import { root } from '../docs/repository.js';
 import { requires } from '../support/requirements.js';
 import { run } from './installation.js';
@@ -37,7 +40,13 @@ test(
   },
 );
 
-for (const name of ['dispatcher', 'publisher', 'browser/subscriber']) {
+for (const name of [
+  'dispatcher',
+  'publisher',
+  'browser/subscriber',
+  'contract-publisher',
+  'browser/contract-subscriber',
+]) {
   test(`the CommonJS entry point ${name} prefers the ES module, and works if require cannot load that`, () => {
     const file = join(root, `lib/commonjs/${name}.cjs`);
     const native = createRequire(file);
@@ -50,5 +59,16 @@ for (const name of ['dispatcher', 'publisher', 'browser/subscriber']) {
     assert.equal(load(native.resolve), join(root, `lib/${name}.js`));
     const { connect, Daemon } = load(assert.fail);
     assert.equal(typeof (connect ?? Daemon), 'function');
+  });
+}
+
+for (const folder of ['commonjs', 'commonjs/browser']) {
+  test(`the React entry points in ${folder} share one context`, () => {
+    const load = (name: string) => createRequire(import.meta.url)(join(root, `lib/${folder}/copy-${name}.cjs`));
+    const [plain, hooks, { defineContract, value }] = ['react', 'contract-react', 'contract'].map(load);
+    const { price } = defineContract({ price: value(1, { body: z.number() }) });
+    const Page = () => `${plain.useValue(1).status} ${hooks.useValue(price).status}`;
+    for (const { TrunklineProvider } of [plain, hooks])
+      assert.equal(renderToString(createElement(TrunklineProvider, {}, createElement(Page))), 'loading loading');
   });
 }

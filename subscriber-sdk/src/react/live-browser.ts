@@ -1,0 +1,12 @@
+// The twin of `live.ts` for browsers and bundlers.
+import { consoleLog, openConnection } from '@trunkline/proto/browser';
+import type { ReactElement } from 'react';
+import { LiveClient } from '../live-client.js';
+import { type GivenProps, useProvider } from './provider.js';
+
+export { useLiveClient } from './hooks.js';
+
+/** Renders a `TrunklineProvider` that creates a `LiveClient`. */
+export function useLiveProvider(props: GivenProps): ReactElement {
+  return useProvider(props, { openConnection, consoleLog, Client: LiveClient });
+}

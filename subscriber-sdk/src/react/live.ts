@@ -1,0 +1,12 @@
+// The internal entry point for the hooks of contracts, whose pages need no queues.
+import { consoleLog, openConnection } from '@trunkline/proto/connect';
+import type { ReactElement } from 'react';
+import { LiveClient } from '../live-client.js';
+import { type GivenProps, useProvider } from './provider.js';
+
+export { useLiveClient } from './hooks.js';
+
+/** Renders a `TrunklineProvider` that creates a `LiveClient`. */
+export function useLiveProvider(props: GivenProps): ReactElement {
+  return useProvider(props, { openConnection, consoleLog, Client: LiveClient });
+}
