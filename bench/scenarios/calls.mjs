@@ -89,7 +89,7 @@ const commands = {
   },
 };
 
-/** The two variants have equal dispatchers and data, and differ only in their clients. */
+/** The plain variant has the same data and options, but checks nothing at the dispatcher or in its clients. */
 const contracts = {
   name: 'contract',
   title: 'a call through a contract, compared with a plain one',
@@ -102,8 +102,11 @@ const contracts = {
 };
 
 async function openVariant(isPlain) {
-  const services = [{ code: STORM, serves: 'calls', deadline: '20s' }];
-  const processes = new ProcessGroup(trunkline, await trunkline.start({ services }));
+  const { contractFile } = await import('../lib/echo-contract.mjs');
+  const options = isPlain
+    ? { services: [{ code: STORM, serves: 'calls', deadline: '20s' }] }
+    : { services: [], contracts: [contractFile(STORM)] };
+  const processes = new ProcessGroup(trunkline, await trunkline.start(options));
   const [provider, caller] = [processes.worker('contract-caller'), processes.worker('contract-caller')];
   await provider.call('answer', { url: processes.url, code: STORM, isPlain });
   await caller.call('open', { url: processes.url, code: STORM, isPlain });

@@ -45,7 +45,17 @@ const trunkline = {
    * @param services The `services` section of the configuration.
    * @param pollMs Interval at which the port is tried until the dispatcher listens.
    */
-  async start({ port, webSocket = false, cluster, http, defaults, modules, services = SERVICES, pollMs } = {}) {
+  async start({
+    port,
+    webSocket = false,
+    cluster,
+    http,
+    defaults,
+    modules,
+    contracts,
+    services = SERVICES,
+    pollMs,
+  } = {}) {
     const at = port ?? (await freePort());
     const tcp = `tcp://127.0.0.1:${at}`;
     const listen = webSocket ? [tcp, `ws://127.0.0.1:${await freePort()}`] : [tcp];
@@ -53,7 +63,17 @@ const trunkline = {
     const write = (access) =>
       writeFileSync(
         file,
-        JSON.stringify({ listen, defaults, modules, services, access, cluster, http, log: { level: 'warn' } }),
+        JSON.stringify({
+          listen,
+          defaults,
+          modules,
+          contracts,
+          services,
+          access,
+          cluster,
+          http,
+          log: { level: 'warn' },
+        }),
       );
     write();
     const args = [...profiling('daemon'), cliProgram(), 'dispatcher', '--config', file];

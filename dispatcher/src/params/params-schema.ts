@@ -1,6 +1,7 @@
 import { decodeParams, keyBytes, TrunklineError } from '@trunkline/proto';
 import { checkPrecision } from '@trunkline/proto/internal/json';
 import { compileSchema, type ReportFault } from './compile.js';
+import { flatParamsPattern } from './flat-params.js';
 import { isSimpleRule, Normalization } from './normalization.js';
 import { keyOf, type Rule } from './rule.js';
 import { typesOf } from './shape.js';
@@ -19,6 +20,7 @@ export class ParamsSchema {
   /** The value that stands for a request without params, or undefined if the service requires params. */
   private readonly absent: unknown;
   private readonly isSimple: boolean;
+  private readonly flat: RegExp | undefined = undefined;
 
   /**
    * @param report Receives the errors in the schema. By default, the first error is thrown as CONFIG_INVALID.
@@ -28,6 +30,7 @@ export class ParamsSchema {
     const { rule, nodes } = compileSchema(source, report, warn);
     this.rule = rule;
     this.isSimple = nodes.every((node) => isSimpleRule(node.rule));
+    this.flat = flatParamsPattern(rule);
     this.absent = rule.default === undefined && typesOf(rule)?.includes('object') ? {} : rule.default;
   }
 
@@ -46,6 +49,7 @@ export class ParamsSchema {
    * @throws TrunklineError PARAMS_INVALID
    */
   normalize(key: string): string {
+    if (this.flat?.test(key)) return key;
     const params = decodeParams(keyBytes(key));
     checkPrecision(key);
     return keyOf(this.apply(params, key.length));
