@@ -13,7 +13,7 @@ import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { fileOf, snippets } from './react-site.js';
 
-const PACKAGES = ['next@16.5.3', 'react@19.3.1', 'react-dom@19.3.1'];
+const PACKAGES = ['next@16.5.3', 'react@19.3.1', 'react-dom@19.3.1', 'zod@4.6.7'];
 /** Next.js installs these itself if they are missing. */
 const TYPES = ['typescript@5.9.3', '@types/react@19.3.4', '@types/node@20.19.43'];
 /** Records what a page logs as an error or throws, which includes a failed hydration. */
@@ -30,6 +30,20 @@ const APPLICATION = {
   'app/api/logout/route.ts': `export const POST = () => new Response('', { headers: { 'set-cookie': 'status=401; Path=/' } });`,
 };
 
+/** A Server Component that renders the provider of contracts, above hooks of both kinds. */
+const contractPage = (address: string) => ({
+  'app/contract/page.tsx': `import { TrunklineProvider } from 'trunkline/contract/react';
+    import { Counts } from './counts';
+    export default function Page() { return <TrunklineProvider address="${address}"><Counts /></TrunklineProvider>; }`,
+  'app/contract/counts.tsx': `'use client';
+    import { defineContract, table } from 'trunkline/contract';
+    import { useTable } from 'trunkline/contract/react';
+    import { useClient } from 'trunkline/react';
+    import { z } from 'zod';
+    const { prices } = defineContract({ prices: table(1100, { body: z.object({ price: z.number() }) }) });
+    export function Counts() { return <p>{[useTable(prices).rows.size, typeof useClient()?.consume].join()}</p>; }`,
+});
+
 test("the React guide's Next.js application", requires('npm-registry', 'chromium'), async (t) => {
   const installation = await Installation.of(t, '--ignore-scripts', await packBuilt(t), ...PACKAGES, ...TYPES);
   const port = String(await freePort());
@@ -45,7 +59,7 @@ test("the React guide's Next.js application", requires('npm-registry', 'chromium
     request.loaded();
     stream = request;
   });
-  for (const [file, code] of Object.entries(APPLICATION)) {
+  for (const [file, code] of Object.entries({ ...APPLICATION, ...contractPage(local.address) })) {
     mkdirSync(dirname(join(installation.folder, file)), { recursive: true });
     installation.write(file, code);
   }
@@ -82,6 +96,11 @@ test("the React guide's Next.js application", requires('npm-registry', 'chromium
 
       const says = (tab: typeof page, text: string) =>
         until(async () => (await tab.run(`document.body.innerText.replace(/\\s+/g, ' ').trim()`)) === text, text);
+      assert.match(await (await fetch(`${url}/contract`)).text(), /<p>0,undefined<\/p>/);
+      const mixed = await browser.open(`${url}/contract`, RECORD_ERRORS);
+      await says(mixed, '2,function');
+      assert.deepEqual(await mixed.run('errors'), []);
+
       await page.run(`document.cookie = 'status=500'`);
       const first = await browser.open(`${url}/account`, RECORD_ERRORS);
       await until(
