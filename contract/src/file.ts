@@ -40,12 +40,24 @@ export function isContract(value: unknown): value is Contract {
 }
 
 /**
- * @param warn Called for each schema that offers no JSON Schema.
+ * @param warn Called for each schema that offers no JSON Schema, and for a dead letter queue with another body.
  * @throws TrunklineError OPTION_INVALID if the dispatcher could not do what a definition says.
  */
 export function describeContract(contract: Contract, warn: (message: string) => void = () => {}): ContractFile {
-  const services = Object.values(contract).map((service) => [service.name, describeService(service, warn)]);
+  const services = Object.values(contract).map((service) => [service.name, describeService(service, warn)] as const);
+  checkDeadLetters(services, warn);
   return { contract: 1, services: Object.fromEntries(services) };
+}
+
+/** The next free code is often that of a dead letter queue, whose jobs a new queue's worker would then run. */
+function checkDeadLetters(services: readonly (readonly [string, DescribedService])[], warn: (message: string) => void) {
+  const byCode = new Map(services.map((entry) => [entry[1].code, entry]));
+  for (const [name, { deadLetter, body }] of services) {
+    const [target, described] = byCode.get(deadLetter ?? 0) ?? [];
+    if (described?.kind !== 'queue' || ['{}', JSON.stringify(body)].includes(JSON.stringify(described.body))) continue;
+    const remedy = 'give it another code, or a body that accepts anything if it is a dead letter queue';
+    warn(`${target} receives the dead letters of ${name}, but has another body: ${remedy}`);
+  }
 }
 
 function describeService(service: Service, warn: (message: string) => void): DescribedService {

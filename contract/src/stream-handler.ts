@@ -81,9 +81,9 @@ export function streamHandler(service: Service, report: Report, handler: (stream
   return (subscription) => {
     try {
       const result = checked(subscription);
-      return isPromise(result) ? result.then(undefined, (error) => fail(subscription, error)) : result;
+      return isPromise(result) ? result.then(undefined, (error) => retryUnlessRefused(subscription, error)) : result;
     } catch (error) {
-      return fail(subscription, error);
+      return retryUnlessRefused(subscription, error);
     }
   };
 }

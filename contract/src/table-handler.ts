@@ -3,7 +3,7 @@ import type { ProvidedTable, RowKey, RowOptions, TableHandler } from '@trunkline
 import { asJson, parseBody, throwHidden } from './bodies.js';
 import { checkedHandler, ParsedRequest, type Report } from './requests.js';
 import type { Service } from './service.js';
-import { isPromise } from './validation.js';
+import { isPromise, ValidationError } from './validation.js';
 
 type KeyOf = (row: unknown) => RowKey | (RowOptions & { readonly key: RowKey });
 
@@ -36,6 +36,17 @@ function pairOf(item: unknown): readonly [RowKey, unknown] {
   );
 }
 
+/** Names the key of an invalid row in the error, which is only logged. */
+function parseRow(service: Service, key: ReturnType<KeyOf>, row: unknown): unknown {
+  try {
+    return parseBody(service, row);
+  } catch (error) {
+    if (!(error instanceof ValidationError)) throw error;
+    const name = String(typeof key === 'object' ? key?.key : key);
+    throw new Error(`${error.message}, in the row ${JSON.stringify(name)}`, { cause: error });
+  }
+}
+
 class Table extends ParsedRequest<ProvidedTable> {
   readonly #service: Service;
   readonly #table: ProvidedTable;
@@ -53,17 +64,13 @@ class Table extends ParsedRequest<ProvidedTable> {
   readonly replace = (rows: unknown, keyOf?: KeyOf): Promise<void> =>
     this.#table.replace(isPromise(rows) ? rows.then(itemsOf, throwHidden) : itemsOf(rows), (item) => {
       const [key, row] = keyOf === undefined ? pairOf(item.given) : [keyOf(item.given), item.given];
-      try {
-        item.row = parseBody(this.#service, row);
-      } catch (error) {
-        throwHidden(error);
-      }
+      item.row = parseRow(this.#service, key, row);
       return key;
     });
 
   readonly set = (key: RowKey, row: unknown, options?: RowOptions): void => {
     try {
-      this.#table.set(key, asJson(parseBody(this.#service, row)), options);
+      this.#table.set(key, asJson(parseRow(this.#service, key, row)), options);
     } catch (error) {
       // The SDK treats a failed `replace` as an exception of the handler.
       void this.#table.replace({ [Symbol.iterator]: () => throwHidden(error) });

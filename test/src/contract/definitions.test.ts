@@ -67,6 +67,17 @@ test('a schema without a JSON Schema is a warning, but an error for the params o
   refuses(() => describeContract(defineContract({ a: withDefault })), /a\.params\.room has a default/);
 });
 
+test('the export warns if a queue with another body has the code of a dead letter queue', () => {
+  const warningsWith = (other: z.ZodType) => {
+    const warnings: string[] = [];
+    const shop = defineContract({ mail: queue(1, { body, deadLetter: 2 }), next: queue(2, { body: other }) });
+    describeContract(shop, (warning) => warnings.push(warning));
+    return warnings.join();
+  };
+  assert.match(warningsWith(z.string()), /^next receives the dead letters of mail, but has another body/);
+  assert.deepEqual([warningsWith(z.int()), warningsWith(z.unknown())], ['', '']);
+});
+
 test('params must be an object, without a user if the service is per user', () => {
   refuses(() => describeContract({ a: untyped(call)(1, { params: z.string() }) }), /must describe an object/);
   const params = z.object({ user: z.string() });

@@ -31,7 +31,7 @@ const libraries: Record<string, Schemas> = {
   'Valibot with JSON Schemas': { Form: toStandardJsonSchema(valibot.Form), Row: toStandardJsonSchema(valibot.Row) },
   ArkType: {
     Form: type({ name: 'string > 0', kg: 'number >= 1', speed: 'string = "normal"' }),
-    Row: type({ '+': 'delete', id: 'number' }),
+    Row: type({ id: 'number' }).onDeepUndeclaredKey('delete'),
   },
 };
 

@@ -106,6 +106,23 @@ for (const code of ['REFUSED', 'FORBIDDEN', 'PARAMS_INVALID'] as const) {
   });
 }
 
+test('invalid params end a value, events and a table, with a synchronous or asynchronous schema', async (t) => {
+  for (const isValid of [() => false, async () => false]) {
+    const options = { params: z.object({ id: z.int().refine(isValid, 'unknown') }), body: Text };
+    const strict = defineContract({ price: value(1, options), trades: events(2, options), rows: table(3, options) });
+    const { provider, client, errors, done } = await startWith(t, strict);
+    const params = { id: 1 };
+    const refusal = { code: 'PARAMS_INVALID', message: /params\.id: unknown/ };
+    for (const service of [strict.price, strict.trades]) {
+      provider.provide(service, () => assert.fail('the handler ran'));
+      await assert.rejects(done(client.subscribe(service, { params }).accepted()), refusal);
+    }
+    provider.provideTable(strict.rows, () => assert.fail('the handler ran'));
+    await assert.rejects(done(client.table(strict.rows, params).ready()), refusal);
+    assert.deepEqual(errors, []);
+  }
+});
+
 test('the end of a subscription runs the cleanup, and closes a generator and a waiting stream', async (t) => {
   const { provider, client, system, errors } = await startWith(t, shop);
   const closed: string[] = [];
@@ -191,7 +208,7 @@ for (const method of ['set', 'replace'] as const) {
     assert.doesNotMatch(rows.reason, /secret/);
     await system.advance(5000);
     assert.deepEqual([rows.status, [...rows]], ['live', [['a', 'run 2']]]);
-    assert.match(errors.map(({ message }) => message).join(), /^[^,]*rows: body: secret is wrong$/);
+    assert.match(errors.map(({ message }) => message).join(), /^[^,]*rows: body: secret is wrong, in the row "a"$/);
   });
 }
 
