@@ -101,7 +101,7 @@ async function pack(context: TestContext, root: string, ...options: string[]): P
 export function exported(): string[] {
   const { exports } = JSON.parse(readFileSync(join(repository, 'package.json'), 'utf8')) as { exports: object };
   return Object.keys(exports)
-    .filter((path) => path !== './package.json' && path !== './react')
+    .filter((path) => path !== './package.json' && !path.endsWith('/react'))
     .map((path) => `trunkline${path.slice(1)}`);
 }
 
