@@ -49,7 +49,7 @@ function declarationCheck(service: Service, report: Report): (inner: Plain) => v
     const problem =
       declared === undefined
         ? 'the dispatcher is too old for per-user services: upgrade it'
-        : `the dispatcher has "${declared}": export the contract with "trunkline contract", and reload`;
+        : `the dispatcher has "${declared}": export the contract with "trunkline contract" and reload, or update the provider`;
     const message = `${service.name} is defined as "${expected}", but ${problem}`;
     const error = new TrunklineError('REFUSED', message);
     if (message !== logged) report(error);

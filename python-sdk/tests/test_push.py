@@ -129,3 +129,22 @@ async def test_the_pushes_in_progress_are_limited(dispatcher, monkeypatch, size,
             await trunkline.push(client, INBOX, 1)
     errors = await asyncio.gather(*tasks, return_exceptions=True)
     assert ["not sent" in each.message for each in errors] == [False] * sent + [True] * (total - sent)
+
+
+@pytest.mark.parametrize("is_per_user", [True, False])
+def test_a_push_that_names_its_user_needs_a_per_user_service(start_dispatcher, is_per_user):
+    roles = {"all": {"provide": [INBOX], "subscribe": [INBOX]}}
+    token = "token-of-ada"
+    tokens = [{"name": "ada", "role": "all", "sha256": hashlib.sha256(token.encode()).hexdigest()}]
+    access = {"roles": roles, "tokens": tokens}
+    dispatcher = start_dispatcher(services=[{"code": INBOX, "push": True, "perUser": is_per_user}], access=access)
+    with trunkline.sync.connect(dispatcher.address, token=token) as client:
+        with pytest.raises(TrunklineError, match="user must be"):
+            trunkline.sync.push(client, INBOX, "hi", user="")
+        if not is_per_user:
+            with pytest.raises(TrunklineError, match="per user"):
+                trunkline.sync.push(client, INBOX, "hi", user="token:ada")
+            return
+        trunkline.sync.push(client, INBOX, "hi", params={"room": 1}, user="token:ada")
+        with client.subscribe(INBOX, {"room": 1}) as inbox:
+            assert inbox.receive().text() == "hi"

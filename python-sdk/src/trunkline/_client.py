@@ -412,10 +412,13 @@ async def push(
     body: object,
     *,
     params: object = None,
+    user: str | None = None,
     timeout: float | None = PUSH_TIMEOUT,
     **options: Unpack[PushOptions],
 ) -> PushResult:
     """Sends an event to the subscribers of a service with `"push": true` that have these `params`.
+
+    `user` names the recipient of a per-user service. The dispatcher then refuses the event if it lacks `perUser`.
 
     The event is never sent twice. After TIMEOUT, DISCONNECTED or a cancellation, it may have been delivered, unless the
     error says that it was not sent. Concurrent pushes to one stream keep the order in which they start.
@@ -423,7 +426,7 @@ async def push(
     if not isinstance(client, Client):
         text = "the client must be from trunkline.connect: use trunkline.sync.push for a blocking one"
         raise TrunklineError("OPTION_INVALID", text)
-    return await client._push(Push(code, body, params, options), timeout)
+    return await client._push(Push(code, body, params, user, options), timeout)
 
 
 class Connecting:

@@ -45,16 +45,26 @@ class PushResult:
     """Whether the stream had a subscriber, which is no proof of delivery."""
 
 
+def _with_user(params: object, user: object) -> dict[str, object]:
+    if not isinstance(user, str) or not user:
+        raise TrunklineError("OPTION_INVALID", "user must be the name of a user, as a string")
+    if params is not None and not isinstance(params, Mapping):
+        raise TrunklineError("PARAMS_INVALID", "with user, params must be a dictionary")
+    return {**(params or {}), "user": user}
+
+
 class Push:
     """One event, from the call until its outcome."""
 
-    def __init__(self, code: int, body: object, params: object, options: PushOptions) -> None:
+    def __init__(self, code: int, body: object, params: object, user: str | None, options: PushOptions) -> None:
         check_keywords("push", options, PushOptions)
         if isinstance(body, Publication):
             raise TrunklineError("BODY_INVALID", "a Publication is for queues: pass its body and options to push()")
         self.code = check_integer("code", code, 1, MAX_U32)
         flags, meta, content = encode_publication(Publication(body, **options))
-        self.payload = payloads.Push(encode_params(params), meta, content, bool(flags & JSON))
+        params = params if user is None else _with_user(params, user)
+        declared = "" if user is None else "push per user"
+        self.payload = payloads.Push(encode_params(params), meta, content, bool(flags & JSON), declared=declared)
         self.size = len(self.payload.params) + len(meta) + len(content)
         self.deadline = float("inf")
         self.was_sent = False

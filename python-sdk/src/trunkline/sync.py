@@ -493,10 +493,13 @@ def push(
     body: object,
     *,
     params: object = None,
+    user: str | None = None,
     timeout: float | None = PUSH_TIMEOUT,
     **options: Unpack[PushOptions],
 ) -> PushResult:
     """Sends an event to the subscribers of a service with `"push": true` that have these `params`.
+
+    `user` names the recipient of a per-user service. The dispatcher then refuses the event if it lacks `perUser`.
 
     The event is never sent twice. After TIMEOUT, DISCONNECTED or Ctrl-C, it may have been delivered, unless the
     error says that it was not sent. While the client is disconnected, the call waits for up to `timeout` seconds.
@@ -504,7 +507,7 @@ def push(
     if not isinstance(client, Client):
         text = "the client must be from trunkline.sync.connect: use trunkline.push for an asyncio one"
         raise TrunklineError("OPTION_INVALID", text)
-    event = Push(code, body, params, options)
+    event = Push(code, body, params, user, options)
     with contextlib.suppress(LoopStoppedError):
         return client._loop.wait(lambda: client._client._push(event, timeout))
     # The loop has stopped, and only the event knows whether it had been sent.
