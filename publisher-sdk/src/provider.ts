@@ -170,7 +170,7 @@ export class Provider implements AsyncDisposable {
   constructor(options: Lenient<ProviderOptions> = {}) {
     this.log = guardedLog(options.log ?? silentLog);
     this.publishing = new Publishing(this.log);
-    this.pushedEventSender = new Pushing(this.log, this.sessions);
+    this.pushedEventSender = new Pushing(this.publishing.index, this.log, this.sessions);
     if (options.dispose !== undefined) this.disposals.push(options.dispose);
     this.events = new Emitter<ProviderEvents>((cause, name) => this.listenerFailed(cause, name));
     const { events } = this;

@@ -9,7 +9,6 @@ import {
   type Log,
   MAX_DELAY,
   MessageEncoder,
-  nextPublisher,
   OFFSET,
   onAbort,
   payload,
@@ -62,7 +61,6 @@ interface Push {
 
 /** Sends events to pushed services, each at most once and in the order of the calls (PROTOCOL.md §47). */
 export class Pushing {
-  private readonly line = nextPublisher();
   /** All pushes take one session for as long as it lasts, which keeps their order. */
   private session: Session | undefined = undefined;
   private context: SessionContext | undefined = undefined;
@@ -74,6 +72,8 @@ export class Pushing {
   private lastNumber = 0;
 
   constructor(
+    /** Identifies the provider within its process, as for its publishes. */
+    private readonly line: number,
     private readonly log: Log,
     private readonly sessions: ReadonlyMap<Session, unknown>,
   ) {}
