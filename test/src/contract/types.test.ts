@@ -4,7 +4,7 @@ import { read } from '../docs/repository.js';
 import { runScript } from '../support/command.js';
 import { requires } from '../support/requirements.js';
 
-const FILE = 'test/fixtures/contract/mistakes.mts';
+const FILE = 'test/fixtures/contract-types/mistakes.mts';
 const mistakes = read(FILE)
   .split('\n')
   .flatMap((line, index) => (/; \/\/ \d+ /.test(line) ? [index + 1] : []));

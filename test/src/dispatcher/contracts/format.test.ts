@@ -1,0 +1,15 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { fingerprintsOf } from '../../../../dispatcher/dist/cluster/fingerprints.js';
+import { read } from '../../docs/repository.js';
+import { load } from './helpers.js';
+
+test('a file of format 1 keeps its meaning, and with it the hashes that cluster nodes compare', () => {
+  const texts = { 'shop.json': read('test/fixtures/contract-1/contract.json') };
+  const { configuration, warnings } = load({}, { texts });
+  const names = [...configuration.services, ...configuration.queues].map(({ name }) => name);
+  assert.deepEqual(names.sort().join(' '), 'inbox mail orders place price quote ship ship-dead-letters trades');
+  assert.deepEqual(warnings, []);
+  const { table, queues } = fingerprintsOf(configuration, '');
+  assert.deepEqual({ table, queues }, { table: '97b74738', queues: '2517f27e' });
+});
