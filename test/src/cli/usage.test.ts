@@ -7,7 +7,7 @@ import { trunkline } from '../support/command.js';
 import { trunklineInProcess } from '../support/in-process-command.js';
 
 const commands =
-  'init dispatcher check sub request command provide sources publish consume queues peek purge remove redeliver redrive pause resume declare delete ' +
+  'init dispatcher check contract sub request command provide sources publish consume queues peek purge remove redeliver redrive pause resume declare delete ' +
   'exchanges exchange bindings bind vhosts vhost definitions ' +
   'top status services streams stream sharing sessions session providers nodes audit kick reload invalidate backup restore keygen token password completion';
 
