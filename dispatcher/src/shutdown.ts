@@ -4,6 +4,8 @@ import type { Modules } from './modules.js';
 import { Drain, LAST_PART } from './peers/drain.js';
 import type { Peer } from './peers/peer.js';
 import { Departures } from './protocol/departures.js';
+import type { Provider } from './providers/provider.js';
+import { warnOfCutOffCalls } from './streams/answers/call-warnings.js';
 import { providersOfCalls } from './streams/answers/calls.js';
 import { providersOfRuns } from './streams/answers/declared-calls.js';
 import { STOPPING } from './streams/commands/command.js';
@@ -76,7 +78,7 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
   const remaining = cluster === undefined ? Math.max(jobsUntil - core.now(), limit * LAST_PART) : limit;
   // The route to the owner of a stream ends with that node's session.
   const carriesPushes = (peer: Peer) => (peer.provider?.isNode ? pushes.isBusy : pushes.has(peer));
-  const drain = new Drain(core, peers, remaining, inFlight, working, carriesPushes);
+  const drain = new Drain(core, peers, remaining, inFlight, working, carriesPushes, reportRuns);
   modules.drain = drain;
   await drain.done();
   modules.departures.close();
@@ -87,6 +89,10 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
   };
   await closeModules(modules);
   return report;
+}
+
+function reportRuns({ pacer, upstreams }: Provider): void {
+  if (pacer.declaredRuns > 0) warnOfCutOffCalls(upstreams);
 }
 
 function waitWhile({ context: { timers } }: Core, condition: () => boolean): Promise<void> {

@@ -1,5 +1,6 @@
 import { Timer, type TimerOwner } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
+import type { Provider } from '../providers/provider.js';
 import { DataInFlight } from './data-in-flight.js';
 import type { Peer } from './peer.js';
 
@@ -37,6 +38,8 @@ export class Drain implements TimerOwner {
     private readonly working: () => ReadonlySet<object>,
     /** Returns true if unanswered pushes need the peer's session. */
     private readonly carriesPushes: (peer: Peer) => boolean,
+    /** Called before a provider's session is closed. */
+    private readonly dismissing: (provider: Provider) => void,
   ) {
     this.end = core.now() + limit;
     this.awaitsCalls = this.hasCalls(working());
@@ -53,7 +56,10 @@ export class Drain implements TimerOwner {
       this.core.context.timers.start(this.timer, 0);
     });
     this.isOver = true;
-    for (const peer of this.peers.values()) this.count(peer);
+    for (const peer of this.peers.values()) {
+      if (peer.provider !== undefined && !peer.session.hasLeft) this.dismissing(peer.provider);
+      this.count(peer);
+    }
   }
 
   /** Adds a closing session's undelivered bytes to the totals. Call once per session. */
@@ -95,7 +101,9 @@ export class Drain implements TimerOwner {
       const owes = provider.pacer.unanswered > 0 || peer.waiting || working.has(provider) || peer.hasUnacknowledged;
       // A client that waits for a call keeps the streams that other nodes own.
       const stays = owes || this.carriesPushes(peer) || (provider.isNode && this.awaitsCalls);
-      if (late || !stays) session.leave('SHUTTING_DOWN', provider.address !== undefined);
+      if (stays && !late) continue;
+      this.dismissing(provider);
+      session.leave('SHUTTING_DOWN', provider.address !== undefined);
     }
     return busy;
   }

@@ -2,6 +2,7 @@ import { Timer, type TimerOwner } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 import type { Upstream } from '../../providers/upstream.js';
 import { hasCall, isRunningCall, servesCalls } from '../../streams/answers/call-rules.js';
+import { warnOfCutOffCalls } from '../../streams/answers/call-warnings.js';
 import type { Stream } from '../../streams/stream.js';
 import { requestHash } from '../membership/owner-table.js';
 import { joinedRanges, MAX_RANGES } from '../membership/served-codes.js';
@@ -87,6 +88,7 @@ export class FinishingRequests implements TimerOwner {
       }
     }
     if (this.streams.size > 0) this.core.context.timers.start(this.timer, POLL_MS);
+    if (this.core.now() >= this.deadline) warnOfCutOffCalls(finished.flatMap(({ upstreams }) => upstreams));
     if (finished.length > 0) this.onFinished(finished);
   }
 

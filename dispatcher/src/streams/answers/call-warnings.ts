@@ -14,6 +14,8 @@ const NO_RESPONSE =
 const YIELDED =
   'a running call without callers was cancelled to make room for another stream: raise "maxStreams" of the service or role, or memory.limit';
 
+const CUT_OFF = 'the shutdown has cut off running calls: set "drain" above the service\'s "deadline"';
+
 const throttles = new WeakMap<Service, Throttle>();
 
 function warn({ core, service, code }: Stream, upstream: Upstream | undefined, text: string): void {
@@ -38,6 +40,17 @@ export function warnOfMissingResponse(stream: Stream): void {
   if (status !== 'live' || messagesIn > 0 || isTable || service.definition.serves === 'events') return;
   const accepted = upstreams.find(({ isAccepted }) => isAccepted);
   warn(stream, accepted, NO_RESPONSE);
+}
+
+/** Called before a stopping dispatcher ends upstream subscriptions. Logs their declared calls, once per service. */
+export function warnOfCutOffCalls(upstreams: Iterable<Upstream>): void {
+  const counts = new Map<Service, number>();
+  for (const { isDeclaredRun, stream } of upstreams) {
+    const { service } = stream as Stream;
+    if (isDeclaredRun) counts.set(service, (counts.get(service) ?? 0) + 1);
+  }
+  for (const [{ core, definition }, calls] of counts)
+    core.log.warn({ service: definition.name, calls, deadlineMs: definition.deadline }, CUT_OFF);
 }
 
 /** Called before an unused stream yields at a limit. */
