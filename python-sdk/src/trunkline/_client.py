@@ -253,7 +253,9 @@ class Client:
             return self._connection.problem
         if stream.status.state == "live":
             return f"the provider of service {stream.code} accepted the request but has not completed it"
-        return stream.status.reason or f"no provider of service {stream.code} has replied"
+        return stream.status.reason or (
+            f"the request is queued at the dispatcher or still running: no provider of service {stream.code} has replied"
+        )
 
     def provide(self, code: int | range, *, raw: bool = False) -> Callable[[Function], Function]:
         """Returns a decorator that registers the handler of a service code, or of a range of codes.

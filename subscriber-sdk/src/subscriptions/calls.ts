@@ -181,7 +181,8 @@ class Call implements SubscriptionInput {
     if (known !== undefined) return known;
     if (state === 'stale') return `the stream of service ${code} is stale${staleReason && `: ${staleReason}`}`;
     if (state === 'live') return `the provider of service ${code} accepted the request but sent no final response`;
-    return code === 0 ? 'the dispatcher has not replied' : `no provider of service ${code} has replied`;
+    if (code === 0) return 'the dispatcher has not replied';
+    return `the request is queued at the dispatcher or still running: no provider of service ${code} has replied`;
   }
 
   accepted(_answer: Accepted, state: string, reason: string): void {
