@@ -9,7 +9,7 @@ import {
   type TrunklineError,
   Type,
 } from '@trunkline/proto';
-import { NO_LINE, NO_SERVICE } from '@trunkline/proto/internal/header-values';
+import { NO_LINE, NO_SERVICE, RoutesQuery } from '@trunkline/proto/internal/header-values';
 import { NODE } from './access/access.js';
 import { answerAdmin } from './admin/code-zero.js';
 import type { Modules } from './modules.js';
@@ -137,7 +137,7 @@ export class MessageRouter {
         renewals.receive(peer, batch, at);
         return;
       case Type.ROUTES:
-        relays.addDownstream(peer);
+        relays.addDownstream(peer, readU53(batch, at + OFFSET.sequence) === RoutesQuery.WITH_SERVICES);
         return;
       case Type.IDLE:
         subscriptions.idle(peer, batch, at);

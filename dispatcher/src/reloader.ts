@@ -280,6 +280,8 @@ export class Reloader implements ConfigurationState {
     authenticator.reload(configuration);
     // Only now, so that a provider that has lost its access cannot fill the streams again.
     registry.dropRetainedOf(replaced);
+    // The facts that an edge receives depend on its new role.
+    core.bulkTasks.after(() => relays.announce());
     core.memory.setLimit(configuration.memoryLimit);
     if (configuration.limits !== undefined) core.limits.rates = configuration.limits;
     this.notifyProviders(before);

@@ -1,7 +1,7 @@
 // A send handler that sends each new request to the provider with the fewest streams. The first provider wins a tie.
 //
-//   "modules": { "sendHandlers": { "leastLoaded": { "path": "../examples/send-handlers/least-loaded.mjs" } } },
-//   "services": [{ "code": 1001, "sendHandler": "leastLoaded" }]
+//   "modules": { "sendHandlers": { "fewestStreams": { "path": "../examples/send-handlers/least-loaded.mjs" } } },
+//   "services": [{ "code": 1001, "sendHandler": "fewestStreams" }]
 //
 // The default export is called once with the configured `options` and returns the handler. The dispatcher calls
 // `choose` when a stream opens, and again when the stream's provider disconnects.

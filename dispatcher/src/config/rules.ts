@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { writeJson } from '@trunkline/proto';
-import { builtInReturnHandlers, builtInSendHandlers } from '../handlers/options.js';
+import { builtInReturnHandlers, builtInSendHandlers, replaceableSendHandlers } from '../handlers/options.js';
 import { hint } from '../options/hint.js';
 import { asDictionary, asList, type Dictionary, own } from '../options/json.js';
 import { type CodeRange, maxCode, maxDuration, parseCode, parseDuration, parseSize } from '../options/units.js';
@@ -286,6 +286,7 @@ function checkHandlers(document: JsonDocument, { at, options }: Owner, modules: 
   };
   check(['sendHandler'], own(options, 'sendHandler'), 'send handler', [
     ...builtInSendHandlers,
+    ...replaceableSendHandlers,
     ...names('sendHandlers'),
   ]);
   const returnHandlers = [...builtInReturnHandlers, ...names('returnHandlers')];

@@ -5,6 +5,8 @@ import { path, plain } from '../options/values.js';
 
 /** @internal */
 export const builtInSendHandlers: readonly string[] = ['failover', 'roundRobin', 'hash', 'all'];
+/** The built-in send handlers whose names a module may take, because released configurations do. */
+export const replaceableSendHandlers: readonly string[] = ['leastLoaded'];
 /** @internal */
 export const builtInReturnHandlers: readonly string[] = ['broadcast', 'group', 'latest'];
 

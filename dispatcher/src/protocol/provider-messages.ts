@@ -16,6 +16,7 @@ import type { Peer } from '../peers/peer.js';
 import { isSuccess, type Upstream } from '../providers/upstream.js';
 import { unknownOutcome } from '../streams/commands/command.js';
 import { keysMarked, responsesLost } from '../streams/retained/completeness.js';
+import { firstResponse } from '../streams/status/event-runs.js';
 import { ensureSource, reportSource } from '../streams/status/source-health.js';
 import { forwardLiveReport } from '../streams/status/stream-status.js';
 import { streamOf } from '../streams/status/upstream-events.js';
@@ -49,6 +50,7 @@ export class ProviderMessages {
     }
     // Reuse the time at which the batch was received, to avoid a clock read for every stream in the batch.
     const isMarker = batch[start + OFFSET.flags]! & Flag.SNAPSHOT_END && session.peerHas('keys');
+    if (!upstream.hasResponded && !isMarker) firstResponse(streamOf(upstream), upstream);
     if (!isMarker && !upstream.sendsOutdated) streamOf(upstream).source?.heard(session.lastReceived, upstream, count);
     upstream.answerReceived(session.lastReceived);
     if (isMarker) {

@@ -274,9 +274,30 @@ export class Pacer {
   }
 
   private hasRoom({ stream, share }: Upstream, limit: number): boolean {
+    return this.fits(share, Math.min(stream.service.definition.requestWindow, limit));
+  }
+
+  private fits(share: ServiceShare, limit: number): boolean {
     if (this.paused) return false;
     if (share.concurrency !== undefined) return share.runs < share.concurrency;
-    return this.unlimited || this.inWindow - this.exempt < Math.min(stream.service.definition.requestWindow, limit);
+    return this.unlimited || this.inWindow - this.exempt < limit;
+  }
+
+  /** @internal Whether a further request of a service would be sent at once. */
+  admits(service: UpstreamOwner['service']): boolean {
+    const share = this.shareOf(service);
+    const limit = this.allowance + (share.inWindow < SERVICE_MINIMUM ? RESERVE : 0);
+    return share.waiting.size === 0 && this.fits(share, Math.min(service.definition.requestWindow, limit));
+  }
+
+  /** @internal Returns the queued request of a service whose turn it is, after discarding the cancelled ones before it. */
+  nextOf(share: ServiceShare): Upstream | undefined {
+    while (share.waiting.size > 0) {
+      const next = share.waiting.peek(this.core.roughNow())!;
+      if (next.state === 'queued') return next;
+      this.takeTurn(share, 0);
+    }
+    return undefined;
   }
 
   private send(upstream: Upstream): void {

@@ -39,6 +39,10 @@ export interface RelayPort {
   noticeOf(upstream: Upstream): Missing;
   /** @internal The message of that notice. */
   noticeTextOf(upstream: Upstream): string;
+  /** @internal Returns what the upstream dispatcher declares for a code: `calls`, `events`, or an empty string. */
+  servesOf(code: number): string;
+  /** @internal Returns the time up to which the subscription's snapshot counts as making progress, in ms. */
+  snapshotProgressAt(upstream: Upstream): number;
 }
 
 /** A process that serves requests. Identified by its static address, or by the session in which it sent OFFER. */

@@ -66,6 +66,8 @@ export interface UpstreamOwner {
     readonly declared: string;
     readonly probeListener: ProbeListener | undefined;
     readonly upstreamEvents: UpstreamEvents;
+    /** @internal */
+    readonly balancer?: { review(upstream: Upstream): void } | undefined;
     readonly demand?: { requested(upstream: Upstream): void } | undefined;
     readonly totals: { readonly upstreams: UpstreamCounts; readonly atNodes: UpstreamCounts; unansweredProbes: number };
   };
@@ -183,6 +185,10 @@ export class Upstream extends Timer {
   private attempts = 0;
   /** Time of the last REQUEST or reply, in whole ms, because V8 stores small integers without a heap allocation. */
   lastActivity = 0;
+  /** @internal Time at which the current run was requested, or restarted at an upstream dispatcher, in whole ms. */
+  startedAt = 0;
+  /** @internal Whether that run has had a response. */
+  hasResponded = false;
   /** The next upstream subscription of the same stream. */
   sibling: Upstream | undefined = undefined;
   /** Links in the provider's `UpstreamList`. */
@@ -199,6 +205,7 @@ export class Upstream extends Timer {
     provider.countsIn(stream.service.totals).queued++;
     provider.upstreams.add(this);
     provider.pacer.add(this);
+    if (this.queued) stream.service.balancer?.review(this);
   }
 
   /** Whether the provider has answered only that its handler has yet to start (PROTOCOL.md §26). */
@@ -304,6 +311,7 @@ export class Upstream extends Timer {
       this.leaveWindow();
       return;
     }
+    this.startedAt = this.askedAt;
     this.startDeadline();
     this.sendRequest();
     this.events.requested(this);
@@ -399,6 +407,8 @@ export class Upstream extends Timer {
   /** Like `answerReceived`, for an upstream dispatcher whose provider's handler starts over. */
   restartReceived(at: number): void {
     this.heard(at);
+    this.startedAt = this.lastActivity;
+    this.hasResponded = false;
     if (this.state === 'live' || this.answered('live')) this.events.live(this, true);
   }
 
@@ -431,6 +441,7 @@ export class Upstream extends Timer {
     const was = this.state;
     if (!this.move('waiting')) return;
     if (was !== 'requested') this.attempts = 0;
+    this.hasResponded = false;
     this.leaveWindow();
     this.core.context.timers.start(this, this.resendDelay());
     if (was === 'requested') this.events.waits(this);
@@ -451,6 +462,7 @@ export class Upstream extends Timer {
   private enqueueAgain(): void {
     if (!this.move('queued')) return;
     this.provider.pacer.add(this);
+    this.stream.service.balancer?.review(this);
   }
 
   onTimer(): void {
@@ -558,6 +570,7 @@ export class Upstream extends Timer {
   private leaveWindow(): void {
     if (this.askedAt !== NOT_PENDING) this.provider.pacer.leave(this);
     else if (this.share.concurrency !== undefined) this.provider.pacer.advance();
+    this.stream.service.balancer?.review(this);
   }
 
   /**

@@ -1,4 +1,4 @@
-import { builtInReturnHandlers, builtInSendHandlers } from '../handlers/options.js';
+import { builtInReturnHandlers, builtInSendHandlers, replaceableSendHandlers } from '../handlers/options.js';
 import { BACKOFF_TITLE, backoff } from '../options/backoff.js';
 import { defaultsOf, distinctAndNotEmpty, either, list, section, shorthand } from '../options/containers.js';
 import type { In, InputOf, Requiring } from '../options/option.js';
@@ -105,7 +105,7 @@ export const serviceOptions = {
   ).default('dynamic'),
   sendHandler: nonEmpty(
     'the name of a send handler',
-    `[Strategy for selecting providers](providers.md#failover-and-load-balancing): \`${builtInSendHandlers.join('`, `')}\`, or a name from \`modules.sendHandlers\`.`,
+    `[Strategy for selecting providers](providers.md#failover-and-load-balancing): \`${[...builtInSendHandlers, ...replaceableSendHandlers].join('`, `')}\`, or a name from \`modules.sendHandlers\`.`,
   ).default('failover'),
   returnHandlers: list(
     'a list of return handler names',
@@ -197,6 +197,11 @@ export const serviceOptions = {
     .convert(unlessZero),
   failoverAfter: durationOrZero(
     'Time after which a stream that is stale because of a reported outage or `staleAfter` [tries the next provider](providers.md#failing-over-during-an-outage). With `"0s"`, it stays with its provider.',
+  )
+    .default('0s')
+    .convert(unlessZero),
+  maxLoadTime: durationOrZero(
+    'Time that each provider has for its first response or all rows of a table, before `failoverAfter` can [move the stream](providers.md#failing-over-during-an-outage). `"0s"` adds no time.',
   )
     .default('0s')
     .convert(unlessZero),

@@ -12,6 +12,7 @@ import { declarationOf, type ServiceDefinition } from '../table/service.js';
 import { AnswerCache } from './answers/answer-cache.js';
 import { RelayedRuns } from './answers/numbering.js';
 import type { Commands } from './commands/commands.js';
+import { LeastLoaded } from './least-loaded.js';
 import { Leftovers } from './linger.js';
 import type { Placement } from './placement.js';
 import { chooseProviders } from './provider-choice.js';
@@ -65,6 +66,8 @@ export interface DemandListener {
 /** The runtime state of one service in the forwarding table. */
 export class Service {
   sendHandler: SendHandler;
+  /** @internal The send handler, if it is the built-in `leastLoaded`. */
+  balancer: LeastLoaded | undefined = undefined;
   /** Streams that have no upstream subscription because no provider is available. */
   readonly unserved = new Set<Stream>();
   /**
@@ -147,7 +150,9 @@ export class Service {
 
   private findSendHandler(): SendHandler {
     const name = this.definition.sendHandler;
-    return sendHandlers[name]?.() ?? this.handlers.send.get(name)!;
+    const handler = sendHandlers[name]?.() ?? this.handlers.send.get(name);
+    this.balancer = handler === undefined ? new LeastLoaded(this) : undefined;
+    return handler ?? this.balancer!;
   }
 
   private findProviders(provider: (address: string) => Provider): void {
@@ -211,6 +216,12 @@ export class Service {
     return providers === 'dynamic'
       ? this.offers.has(provider, code)
       : provider.address !== undefined && providers.includes(provider.id);
+  }
+
+  /** @internal Whether an upstream dispatcher reports that it declares a code to serve calls or events. */
+  relays(code: number, serves: 'calls' | 'events'): boolean {
+    for (const { relay } of this.staticProviders) if (relay?.servesOf(code) === serves) return true;
+    return false;
   }
 
   /** Whether the configuration lists the provider for this service. */

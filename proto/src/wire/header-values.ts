@@ -53,6 +53,13 @@ export const RelayCancel = {
   IF_UNSERVED: 1,
 } as const;
 
+/** The `sequence` of a ROUTES query (§48). */
+export const RoutesQuery = {
+  PLAIN: 0,
+  /** Also asks what the dispatcher declares and retains for each service. */
+  WITH_SERVICES: 1,
+} as const;
+
 /** The `sequence` of a provider's STATUS `stale` (§26). */
 export const StaleKind = {
   /** The next response ends the outage. */

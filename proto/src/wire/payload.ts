@@ -77,18 +77,36 @@ export interface Route {
   to: number;
   path: Uint8Array;
 }
+/**
+ * What a dispatcher declares and retains for a range of service codes.
+ * @internal
+ */
+export interface ServiceFacts {
+  from: number;
+  to: number;
+  name: string;
+  serves: string;
+  keep: string;
+  size: number;
+}
 /** @internal */
 export interface Routes {
   /** ID of the sending dispatcher. Empty in a request for the routes. */
   dispatcher: Uint8Array;
   routes: Route[];
+  services?: ServiceFacts[];
 }
+const NO_FACTS: ServiceFacts = { from: 0, to: 0, name: '', serves: '', keep: '', size: 0 };
 /** @internal */
 export const routes: Codec<Routes> = {
   encode: (value) => generated.routes.encode(value),
   decode(bytes) {
-    const { dispatcher, routes } = generated.routes.decode(bytes);
-    return { dispatcher, routes: routes.map(({ from = 0, to = 0, path = none }) => ({ from, to, path })) };
+    const { dispatcher, routes, services } = generated.routes.decode(bytes);
+    return {
+      dispatcher,
+      routes: routes.map(({ from = 0, to = 0, path = none }) => ({ from, to, path })),
+      ...(services.length > 0 && { services: services.map((facts) => ({ ...NO_FACTS, ...facts })) }),
+    };
   },
 };
 

@@ -144,6 +144,7 @@ test('the fixtures cover every schema message, message type and flag', () => {
     'Start',
     'PublishRefusal',
     'Route',
+    'ServiceFacts',
     'SourceFigures',
     'SourceClaim',
     'SourceGrant',

@@ -1,6 +1,7 @@
 // What an upstream dispatcher's ACCEPTED means for the answer and the retained state of the local stream.
 import type { payload } from '@trunkline/proto';
 import { beginRun, reportLoss, reportUnknownGap, stopRepeating } from '../../streams/status/continuity.js';
+import { expectFirstEvent } from '../../streams/status/event-runs.js';
 import type { Stream } from '../../streams/stream.js';
 import type { Continuation } from './relay-request.js';
 
@@ -33,6 +34,7 @@ export function rejoinUpstream(stream: Stream, { answer, partial, table }: Accep
   // The new filter may hide retained keys, and an upstream dispatcher without a table cannot say which.
   if (how === 'refiltered' && table === false) history?.forgetKeys(stream.sequence);
   if (isLost) reportLoss(stream, 0);
+  if (isLost) expectFirstEvent(stream);
   if (how !== 'continued') beginRun(stream);
   const log = stream.answerLog;
   // Only an upstream dispatcher that logs the answer too reports a new run that began while this one was away.

@@ -1,4 +1,4 @@
-import { keyBytes, payload } from '@trunkline/proto';
+import { BEHIND, keyBytes, payload } from '@trunkline/proto';
 import type { Missing, Upstream } from '../../providers/upstream.js';
 import { NEW_RUN } from '../../streams/delivery/announcements.js';
 import { ResumePosition } from '../../streams/delivery/resume-position.js';
@@ -6,6 +6,7 @@ import { ROLE_HASH_BYTES } from '../../streams/delivery/snapshot.js';
 import { reportLoss, reportUnknownGap, servesEvents } from '../../streams/status/continuity.js';
 import { streamOf } from '../../streams/status/upstream-events.js';
 import type { Resync } from './resync.js';
+import { isStateMode } from './service-facts.js';
 
 const NO_EPOCH = new Uint8Array(0);
 const { KEPT, LIVE, AFTER } = payload.StartFrom;
@@ -60,6 +61,8 @@ export class RelayRequest {
   /** True after a failover from another provider, when an unknown number of responses may have been missed. */
   private mayHaveMissed = false;
   private hasSnapshotGap = false;
+  /** The time at which a part of a snapshot last arrived, in ms. */
+  snapshotHeardAt = Number.NEGATIVE_INFINITY;
 
   /** ID of the local upstream subscription that received the responses up to the saved position. */
   generation: number;
@@ -84,9 +87,19 @@ export class RelayRequest {
     const { mode } = this.upstream.stream.service.definition.keep;
     // When resubscribing, request the retained responses again only if they represent current state. If they are
     // events, subscribers would receive them twice.
-    const isState = mode === 'last' || mode === 'lastPerKey';
+    const isState = isStateMode(mode) && !servesEvents(streamOf(this.upstream));
     this.mayHaveMissed = !isNew && !isState;
-    return { from: isState || (isNew && mode === 'ring') ? KEPT : LIVE, sequence: 0, epoch: NO_EPOCH, count: 0 };
+    return { from: isState || (isNew && mode !== 'none') ? KEPT : LIVE, sequence: 0, epoch: NO_EPOCH, count: 0 };
+  }
+
+  /** Whether the responses belong to a snapshot, or to a state that the upstream dispatcher is still loading. */
+  get isInSnapshot(): boolean {
+    return this.reading || this.isLoading || typeof this.resync === 'object';
+  }
+
+  /** The next part of a snapshot is overdue only after the time that makes a link late. */
+  get snapshotProgressAt(): number {
+    return this.snapshotHeardAt + (this.isInSnapshot ? BEHIND : 0);
   }
 
   /** Whether the upstream stream has no provider and does not continue this one, so that its state may be older. */
@@ -103,6 +116,8 @@ export class RelayRequest {
     const how = position.accept(epoch, joined, count);
     this.generation = this.id;
     this.reading = snapshot;
+    // A table lacks the events that newer ones have replaced.
+    this.hasSnapshotGap = snapshot && accepted.table === true;
     this.stale = status === 'stale' && !source;
     this.firstOfRun = answer && !partial ? (accepted.position ?? 0) : 0;
     this.floor = answer && position.sequence > joined ? position.sequence : 0;

@@ -1,5 +1,4 @@
-import { ForwardingTable } from '../../table/forwarding-table.js';
-import type { ServiceDefinition } from '../../table/service.js';
+import type { ForwardingTable } from '../../table/forwarding-table.js';
 
 /** Length of a dispatcher ID, in bytes. */
 export const ID_BYTES = 8;
@@ -21,6 +20,14 @@ export interface KnownRoutes {
   readonly routes: readonly CodeRoute[];
 }
 
+/** The codes for which one service is the narrowest entry. */
+export type Piece = ReturnType<ForwardingTable['pieces']>[number];
+
+export interface CodeRange {
+  readonly from: number;
+  readonly to: number;
+}
+
 /**
  * Computes the routes of all relayed service codes, grouped by relay.
  * @param self This dispatcher's ID. A path that loops back to this ID is cut off there.
@@ -28,12 +35,11 @@ export interface KnownRoutes {
  */
 export function findRoutes(
   self: string,
-  services: readonly ServiceDefinition[],
+  pieces: readonly Piece[],
   known: (provider: string) => KnownRoutes | undefined,
 ): Map<string, CodeRoute[]> {
   const found = new Map<string, CodeRoute[]>();
-  const pieces = new ForwardingTable(services).pieces();
-  const byProvider = new Map<string, (typeof pieces)[number][]>();
+  const byProvider = new Map<string, Piece[]>();
   for (const piece of pieces) {
     if (piece.service.providers === 'dynamic') continue;
     for (const provider of piece.service.providers) {
@@ -50,20 +56,16 @@ export function findRoutes(
 }
 
 /** @param own The code ranges that this dispatcher gets from the relay, in ascending order. */
-function routesThrough(
-  self: string,
-  own: readonly { readonly from: number; readonly to: number }[],
-  { dispatcher, routes }: KnownRoutes,
-): CodeRoute[] {
+function routesThrough(self: string, own: readonly CodeRange[], { dispatcher, routes }: KnownRoutes): CodeRoute[] {
   const found: CodeRoute[] = own.map(({ from, to }) => ({ from, to, path: dispatcher }));
   if (dispatcher === self) return found;
   // Remove duplicate routes. If dispatchers form a loop, the same route is announced repeatedly.
   const seen = new Set<string>();
   for (const { from, to, path } of routes) {
     const whole = endAt(self, dispatcher + path);
-    for (let index = firstFrom(own, from); index < own.length && own[index]!.from <= to; index++) {
+    for (const part of within(own, { from, to })) {
       if (found.length >= MAX_ROUTES) return found;
-      const route = { from: Math.max(from, own[index]!.from), to: Math.min(to, own[index]!.to), path: whole };
+      const route = { from: part.from, to: part.to, path: whole };
       const key = `${route.from}-${route.to} ${whole}`;
       if (seen.has(key)) continue;
       seen.add(key);
@@ -73,8 +75,16 @@ function routesThrough(
   return found;
 }
 
+/** Yields the parts of ascending, disjoint ranges that lie within another range. */
+export function* within<Range extends CodeRange>(ranges: readonly Range[], { from, to }: CodeRange): Generator<Range> {
+  for (let index = firstFrom(ranges, from); index < ranges.length && ranges[index]!.from <= to; index++) {
+    const range = ranges[index]!;
+    yield { ...range, from: Math.max(from, range.from), to: Math.min(to, range.to) };
+  }
+}
+
 /** Returns the index of the first range that ends at or after `code`. */
-function firstFrom(ranges: readonly { readonly to: number }[], code: number): number {
+export function firstFrom(ranges: readonly CodeRange[], code: number): number {
   let low = 0;
   let high = ranges.length;
   while (low < high) {

@@ -11,7 +11,7 @@ import {
   Type,
   writeU32,
 } from '@trunkline/proto';
-import { RelayCancel, StreamUse } from '@trunkline/proto/internal/header-values';
+import { RelayCancel, RoutesQuery, StreamUse } from '@trunkline/proto/internal/header-values';
 import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import type { RelayPort } from '../../providers/provider.js';
@@ -20,6 +20,7 @@ import { isForwardedAsCall } from '../../streams/answers/call-rules.js';
 import { detachedUpstream } from '../../streams/answers/detaching.js';
 import { warnOnce } from '../../streams/provider-choice.js';
 import { keysMarked, responsesLost } from '../../streams/retained/completeness.js';
+import { firstResponse } from '../../streams/status/event-runs.js';
 import { noteSource, reportSource, reviewSource } from '../../streams/status/source-health.js';
 import { BOUNDARY, forwardLiveReport, markBoundary, updateStatus } from '../../streams/status/stream-status.js';
 import { streamOf } from '../../streams/status/upstream-events.js';
@@ -28,7 +29,9 @@ import { joinUpstream, rejoinUpstream } from './joining.js';
 import { LinkDelay } from './link-delay.js';
 import { beginLoad, followLoad, snapshotLoaded } from './loading.js';
 import { RelayRequest } from './relay-request.js';
+import { firstFrom } from './relay-routes.js';
 import { Resync, Resyncs } from './resync.js';
+import type { ServiceFacts } from './service-facts.js';
 
 /** A relay subscribes to all responses, because filters and return handlers are applied locally. */
 const TERMS: payload.Terms = { filter: '', returnHandler: 'broadcast', group: '', rate: 0, overflow: '' };
@@ -64,6 +67,8 @@ export class Relay implements RelayPort {
    * been handed over.
    */
   hasRefused = false;
+  /** What the upstream dispatcher last reported about its services. It outlasts the session. */
+  services: readonly ServiceFacts[] = [];
   /** The last position of each stream, used to resume after a reconnect. */
   private positions = new WeakMap<object, RelayRequest>();
   private readonly resyncs: Resyncs;
@@ -87,7 +92,20 @@ export class Relay implements RelayPort {
     this.peer = peer;
     const { session } = peer;
     if (session.peerHas('marks')) this.delay = new LinkDelay(session, () => this.delayChanged());
-    if (session.peerHas('relay')) session.send({ type: Type.ROUTES });
+    if (session.peerHas('relay')) session.send({ type: Type.ROUTES, sequence: this.routesQuery });
+  }
+
+  protected get routesQuery(): number {
+    return RoutesQuery.WITH_SERVICES;
+  }
+
+  servesOf(code: number): string {
+    const facts = this.services[firstFrom(this.services, code)];
+    return facts !== undefined && facts.from <= code ? facts.serves : '';
+  }
+
+  snapshotProgressAt({ generation }: Upstream): number {
+    return this.requests.get(generation)?.snapshotProgressAt ?? Number.NEGATIVE_INFINITY;
   }
 
   get isLate(): boolean {
@@ -418,6 +436,7 @@ export class Relay implements RelayPort {
     const acceptance = session.peerHas('tables')
       ? { answer: answer.answer === true, partial: answer.partial === true, table: answer.table === true }
       : { partial: joined > 0 && !answer.resumed };
+    if (acceptance.partial) upstream.hasResponded = true;
     if (isNew) joinUpstream(stream, acceptance, request.origin);
     beginLoad(request, answer, acceptance.partial);
     request.owesStatus = request.stale && stream.status === 'stale';
@@ -512,11 +531,13 @@ export class Relay implements RelayPort {
       last = at;
     }
     if ((flags & Flag.SNAPSHOT) !== 0) batch[start + OFFSET.flags] = flags & ~Flag.SNAPSHOT;
+    if (request.isInSnapshot) request.snapshotHeardAt = session.lastReceived;
     if (request.resync instanceof Resync) {
       request.resync.add(batch, start, end);
       session.consume(end - start);
       return;
     }
+    if (!upstream.hasResponded) firstResponse(streamOf(upstream), upstream);
     request.received(readU53(batch, last + OFFSET.sequence), count);
     const { answerLog } = streamOf(upstream);
     // Which tombstones pass a filter depends on when the request joined, so a repetition could be numbered differently.

@@ -1,16 +1,25 @@
-import { keyBytes, type Log, paramsKey, payload, Type } from '@trunkline/proto';
+import { HEADER_BYTES, keyBytes, type Log, paramsKey, payload, Type } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import type { Provider } from '../../providers/provider.js';
 import type { Ending } from '../../providers/upstream.js';
+import { ForwardingTable } from '../../table/forwarding-table.js';
 import { parseProviderName } from '../../table/relay-name.js';
 import type { ServiceDefinition } from '../../table/service.js';
 import type { ProviderMessages } from '../provider-messages.js';
+import { EdgeWarnings } from './edge-warnings.js';
 import { Relay, type RelayRouting } from './relay.js';
 import { type CodeRoute, findRoutes, ID_BYTES, isLoop, type KnownRoutes, MAX_ROUTES } from './relay-routes.js';
+import { describeServices, factsFor, readFacts, type ServiceFacts } from './service-facts.js';
+
+interface Downstream {
+  readonly takesFacts: boolean;
+  /** The last ROUTES payload that was sent. */
+  sent: string;
+}
 
 /**
- * Manages relays to upstream dispatchers and exchanges routes with downstream dispatchers. Because routes propagate
+ * Manages relays to upstream dispatchers and exchanges routes and service facts with downstream dispatchers. Because routes propagate
  * along the chain, every dispatcher in a loop detects the loop as soon as it forms (PROTOCOL.md §22).
  */
 export class Relays implements RelayRouting {
@@ -19,10 +28,13 @@ export class Relays implements RelayRouting {
   /** Routes that loop back to this dispatcher, by relay name. */
   private loops = new Map<string, readonly CodeRoute[]>();
   private readonly relays = new Map<string, Relay>();
-  /** Downstream dispatchers, each with the last ROUTES payload sent to it. */
-  private readonly downstream = new Map<Peer, string>();
+  private readonly downstream = new Map<Peer, Downstream>();
   private routes: readonly CodeRoute[] = [];
+  /** Undefined until a downstream dispatcher needs them. */
+  private facts: readonly ServiceFacts[] | undefined = undefined;
   private readonly log: Log;
+  private readonly warnings: EdgeWarnings;
+  private readonly reportedBy = (provider: string) => this.relays.get(provider)?.services;
 
   constructor(
     private readonly core: Core,
@@ -30,6 +42,7 @@ export class Relays implements RelayRouting {
     private readonly services: () => readonly ServiceDefinition[],
   ) {
     this.log = core.log;
+    this.warnings = new EdgeWarnings(core.log);
   }
 
   /** Random ID of this dispatcher. A process can run several dispatchers, so the process's instance ID is not used. */
@@ -57,22 +70,24 @@ export class Relays implements RelayRouting {
 
   /** Recomputes the routes after a configuration reload. */
   reloaded(): void {
+    this.facts = undefined;
     if (this.relays.size > 0) this.update();
   }
 
   /** Handles ROUTES from a downstream dispatcher, which subscribes to route updates. */
-  addDownstream(peer: Peer): void {
+  addDownstream(peer: Peer, takesFacts = false): void {
     peer.isDownstream = true;
-    this.downstream.set(peer, '');
-    this.announceRoutes();
+    this.downstream.set(peer, { takesFacts, sent: '' });
+    this.announce([peer]);
   }
 
   closed(peer: Peer): void {
     this.downstream.delete(peer);
   }
 
-  received(relay: Relay, { dispatcher, routes }: payload.Routes): void {
+  received(relay: Relay, { dispatcher, routes, services = [] }: payload.Routes): void {
     if (dispatcher.length !== ID_BYTES) return;
+    relay.services = readFacts(services);
     const found = routes
       .filter(({ from, to, path }) => from <= to && path.length > 0 && path.length % ID_BYTES === 0)
       .slice(0, MAX_ROUTES)
@@ -81,8 +96,15 @@ export class Relays implements RelayRouting {
     this.update();
   }
 
+  private get pieces() {
+    return new ForwardingTable(this.services()).pieces();
+  }
+
   private update(): void {
-    const found = findRoutes(this.id, this.services(), (provider) => this.known.get(provider));
+    const { pieces } = this;
+    this.facts = undefined;
+    this.warnings.review(pieces, this.reportedBy);
+    const found = findRoutes(this.id, pieces, (provider) => this.known.get(provider));
     this.routes = [...found.values()].flat().slice(0, MAX_ROUTES);
     const before = this.loops;
     this.loops = new Map();
@@ -102,7 +124,7 @@ export class Relays implements RelayRouting {
         if (ending !== undefined) relay.refuse(upstream, ending);
       });
     }
-    this.announceRoutes();
+    this.announce();
   }
 
   refusalOf({ name, label }: Relay, code: number): Ending | undefined {
@@ -112,17 +134,26 @@ export class Relays implements RelayRouting {
     return { code: 'CONFIG_INVALID', message };
   }
 
-  /** Sends ROUTES to each downstream dispatcher that does not have the current routes. */
-  private announceRoutes(): void {
+  /** Sends ROUTES to the downstream dispatchers that do not have the current routes and facts. */
+  announce(peers: Iterable<Peer> = this.downstream.keys()): void {
     if (this.downstream.size === 0) return;
     const routes = this.routes.map(({ from, to, path }) => ({ from, to, path: keyBytes(path) }));
-    const bytes = payload.routes.encode({ dispatcher: keyBytes(this.id), routes });
-    const text = paramsKey(bytes);
-    for (const [peer, before] of this.downstream) {
-      if (before === text) continue;
-      this.downstream.set(peer, text);
+    const fields = { dispatcher: keyBytes(this.id), routes };
+    const plain = payload.routes.encode(fields);
+    for (const peer of peers) {
+      const downstream = this.downstream.get(peer)!;
+      const services = downstream.takesFacts ? this.factsOf(peer, plain.length) : [];
+      const bytes = services.length === 0 ? plain : payload.routes.encode({ ...fields, services });
+      const text = paramsKey(bytes);
+      if (downstream.sent === text) continue;
+      downstream.sent = text;
       peer.session.send({ type: Type.ROUTES }, bytes);
     }
+  }
+
+  private factsOf({ principal, session }: Peer, routeBytes: number): ServiceFacts[] {
+    this.facts ??= describeServices(this.pieces, this.reportedBy);
+    return factsFor(principal.role, this.facts, session.peerMaxMessage - HEADER_BYTES - routeBytes);
   }
 }
 

@@ -15,7 +15,7 @@ import type { History } from '../../streams/retained/history.js';
 import { deleteKeys, inject, reportEvictedKeys } from '../../streams/retained/outdated-keys.js';
 import { createHistory, isHistoryOf } from '../../streams/retained/retention.js';
 import { isTombstone } from '../../streams/retained/tombstones.js';
-import { reportUnknownGap } from '../../streams/status/continuity.js';
+import { reportUnknownGap, servesEvents } from '../../streams/status/continuity.js';
 import { streamOf } from '../../streams/status/upstream-events.js';
 import type { Stream } from '../../streams/stream.js';
 import type { RelayRequest } from './relay-request.js';
@@ -115,8 +115,9 @@ export class Resync {
     const { changed, absent } = compare(history, fresh);
     history.needsResync = false;
     if (!stream.isNumberedElsewhere) {
-      // Subscribers may have received these responses already, and an answer must not repeat a row.
-      if (changed.length > 0 && stream.answerLog !== undefined) reportUnknownGap(stream);
+      // Subscribers may have received these responses or, for other keys, later ones. Answers and events have an order.
+      const isOrdered = stream.answerLog !== undefined || (stream.isTable && servesEvents(stream));
+      if (changed.length > 0 && isOrdered) reportUnknownGap(stream);
       for (const message of changed) writeU32(message, OFFSET.generation, stream.generation);
       inject(stream, changed);
       if (isComplete) {
@@ -148,7 +149,8 @@ function markIncomplete(stream: Stream): void {
   const history = stream.history!;
   history.needsResync = false;
   history.markIncomplete(stream.sequence);
-  reportUnknownGap(stream);
+  // Subscribers of events have had the gap for the loss itself.
+  if (stream.isTable || !servesEvents(stream)) reportUnknownGap(stream);
   stream.completeness?.review();
 }
 

@@ -54,6 +54,10 @@ export const servesCalls = ({ service }: Stream): boolean => declaresRuns(servic
 export const hasDeclaredRun = (stream: Stream): boolean =>
   servesCalls(stream) && stream.upstreams.some(({ isDeclaredRun }) => isDeclaredRun);
 
+/** Whether a subscription is a declared call at an upstream dispatcher, which may not have accepted it yet. */
+export const isRelayedRun = (stream: Stream, { provider }: Upstream): boolean =>
+  provider.relay !== undefined && (isReadAsCall(stream) || provider.relay.servesOf(stream.code) === 'calls');
+
 /** Whether nobody waits for a declared call, here or behind a relay. */
 export const isAbandoned = (stream: Stream): boolean => servesCalls(stream) && stream.linger?.isUnused === true;
 

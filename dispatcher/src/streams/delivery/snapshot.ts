@@ -4,7 +4,8 @@ import { isReadAsCall } from '../answers/call-rules.js';
 import { lacksRemovals } from '../retained/outdated-keys.js';
 import type { ResponseSource } from '../retained/response-source.js';
 import { isTombstone } from '../retained/tombstones.js';
-import { servesEvents } from '../status/continuity.js';
+import { retainsState, servesEvents } from '../status/continuity.js';
+import { expectFirstEvent } from '../status/event-runs.js';
 import { acceptedStatus, reportsSilence } from '../status/stream-status.js';
 import type { Stream } from '../stream.js';
 import { sendsOnlyChanges } from '../undeclared/inference.js';
@@ -27,12 +28,13 @@ const NO_COPY = new Uint8Array(0);
 
 interface Start extends payload.Start {
   /** Whether the request needs only the latest values. */
-  readonly state?: boolean;
+  readonly state?: boolean | undefined;
+  readonly removals?: boolean | undefined;
 }
 
-/** Adds the option `state` to a start position, because requests with and without it can share a subscription. */
-export const startOf = (start: payload.Start, { state }: Pick<payload.Request, 'state'>): Start =>
-  state ? { ...start, state } : start;
+/** Adds two options to a start position, because requests with and without them can share a subscription. */
+export const startOf = (start: payload.Start, { state, removals }: Pick<Start, 'state' | 'removals'>): Start =>
+  state || removals ? { ...start, state, removals } : start;
 
 /**
  * Accepts a request and sends the earlier responses that it needs (protocol rule 9). Live responses are queued behind
@@ -57,7 +59,7 @@ export function sendSnapshot(member: StreamMember, request: number, start: Start
     sequence: stream.sequence,
     takesPositions,
     table: copy && { copy, knownSince: changesKnownSince(lane) },
-    interruptedAt: Math.max(interruptedAt(stream), handlerLossAt(lane)),
+    interruptedAt: Math.max(interruptedAt(stream, readsEvents(member, start)), handlerLossAt(lane)),
     precedesRun: precedesRun(member, start, source),
     furthest: furthestFor(member),
     loss: () => lossOf(member, start, source),
@@ -68,6 +70,7 @@ export function sendSnapshot(member: StreamMember, request: number, start: Start
   if (resumption.kind === 'lost' && resumption.loss !== undefined) sendLoss(member, request, resumption.loss);
   if (hasUnknownGap(joining) || mayHaveMissedEvents(joining) || missesStartOfCall(joining))
     sendHistoryGap(member, request, NOWHERE);
+  if (returnsWithGap(joining)) expectFirstEvent(stream);
   if (source !== undefined) member.sendSnapshot(snapshotOf(joining, source, base));
 }
 
@@ -137,7 +140,7 @@ function sendAccepted(joining: Joining, epoch: Uint8Array, copy: Uint8Array = NO
     events: member.peer.isDownstream && servesEvents(stream),
     call: isReadAsCall(stream) && takesAnswers && !needsOnlyResult(joining),
     silent: reportsSilence(member),
-    state: member.isRelay && !isNode(member) && stream.history?.isState === true && !sendsOnlyChanges(stream),
+    state: member.isRelay && !isNode(member) && retainsState(stream) && !sendsOnlyChanges(stream),
   });
   const { code, generation, sequence } = stream;
   member.sendAnswer({ type: Type.ACCEPTED, code, line: lane.line, generation, sequence }, accepted);
@@ -146,7 +149,8 @@ function sendAccepted(joining: Joining, epoch: Uint8Array, copy: Uint8Array = NO
 /** Returns the `position` of ACCEPTED (M-115). Another node needs the last interruption for its own subscribers. */
 function positionOf({ member, start, resumption, source }: Joining): number {
   const { lane } = member;
-  if (!isLate(member)) return isNode(member) ? Math.max(0, interruptedAt(lane.stream)) : firstOfRun(member);
+  if (!isLate(member))
+    return isNode(member) ? Math.max(0, interruptedAt(lane.stream, readsEvents(member, start))) : firstOfRun(member);
   return source !== undefined && (isResuming(resumption) || start.from === AFTER) ? lane.findPosition() : 0;
 }
 
@@ -198,12 +202,14 @@ function missesStartOfCall(joining: Joining): boolean {
 }
 
 /** Whether the subscriber lacks something that sequence numbers cannot describe. */
-function hasUnknownGap({ member, resumption, source, isPartial }: Joining): boolean {
+function hasUnknownGap({ member, start, resumption, source, isPartial }: Joining): boolean {
   const { lane } = member;
   const { history } = lane.stream;
   const readsAllHistory = resumption.after === 0 && source !== undefined && source === history;
   if (readsAllHistory && isIncomplete(member, isResuming(resumption))) return true;
   if (resumption.kind === 'lost') return resumption.loss === undefined;
+  // A table fetches its snapshot again after a gap, so it would never complete.
+  if (readsAllHistory && !start.removals && readsEvents(member, start) && skipsEvents(lane.stream)) return true;
   // Where the snapshot is a complete state, a gap would make the subscriber fetch it again and again.
   return isPartial && formsAnswer(lane) && history?.isState !== true;
 }
@@ -216,6 +222,25 @@ function mayHaveMissedEvents({ member, start, resumption }: Joining): boolean {
   const { stream } = member.lane;
   if (resumption.kind !== 'fresh' || start.epoch.length === 0 || start.sequence + stream.sequence > 0) return false;
   return stream.service.definition.push === true || (servesEvents(stream) && !member.isCaller);
+}
+
+/** Whether a subscriber learns of a loss in its absence. Another node's first request has a gap without one. */
+function returnsWithGap({ member, start, resumption: { kind } }: Joining): boolean {
+  const wasAway = start.sequence > 0 || (start.epoch.length > 0 && !isNode(member));
+  return wasAway && (kind === 'lost' || kind === 'fresh');
+}
+
+/** Whether a subscriber needs every event of a stream that an edge retains as a state. */
+function readsEvents({ lane: { stream }, peer }: StreamMember, { state, removals }: Start): boolean {
+  if (stream.history?.isState !== true || !servesEvents(stream)) return false;
+  // Another dispatcher asks for removals on behalf of some of its subscribers.
+  return peer.isDownstream || !(state || removals);
+}
+
+/** Whether an event is missing after the oldest one that the stream retains as a state. */
+function skipsEvents(stream: Stream): boolean {
+  const history = stream.history!;
+  return stream.sequence - history.lastMissing(stream.sequence) < history.size || spansLoss(stream, true);
 }
 
 function snapshotOf(
@@ -241,9 +266,9 @@ function snapshotOf(
 }
 
 /** A new run of the handler sends a state or an answer again, but not the events that it has missed. */
-function interruptedAt({ continuity, history, answerLog }: Stream): number {
+function interruptedAt({ continuity, history, answerLog }: Stream, needsEvents: boolean): number {
   const { unknownGapAt, runBeganAt } = continuity;
-  const isSentAgain = history?.isState === true || answerLog !== undefined;
+  const isSentAgain = (history?.isState === true && !needsEvents) || answerLog !== undefined;
   return Math.max(unknownGapAt > 0 ? unknownGapAt : -1, isSentAgain ? -1 : runBeganAt);
 }
 
@@ -334,11 +359,12 @@ function sourceFor(member: StreamMember, live: boolean): ResponseSource | undefi
 }
 
 /** Returns the responses that a resuming subscriber has missed and that can no longer be replayed, if there are any. */
-function lossOf(member: StreamMember, start: payload.Start, source: ResponseSource | undefined): Loss | undefined {
+function lossOf(member: StreamMember, start: Start, source: ResponseSource | undefined): Loss | undefined {
   const { stream } = member.lane;
   const { sequence: after } = start;
   const history = source === stream.history ? stream.history : undefined;
-  const last = source === undefined ? stream.sequence : source.dropped;
+  const replaced = history !== undefined && readsEvents(member, start) ? history.lastMissing(stream.sequence) : 0;
+  const last = source === undefined ? stream.sequence : Math.max(source.dropped, replaced);
   let count = last > after ? last - after - (history?.countRetained(after, last) ?? 0) : 0;
   if (count > 0 && member.takesPositions) count = countLost(member, start, source, count);
   if (count > 0 && after < stream.continuity.uncountedUpTo) count = UNKNOWN;
@@ -393,10 +419,13 @@ function isIncomplete(member: StreamMember, resuming: boolean): boolean {
   if (history.isState) return history.isIncomplete && (!resuming || isNode(member));
   // Another node always resumes, and the range of its loss does not show whether the ring is merely full.
   if (history.isShortened) return !resuming || isNode(member);
-  if (resuming) return false;
-  // A ring may span responses that never reached the dispatcher, or a move to another cluster node.
-  const oldest = history.firstAbove(0)?.sequence ?? Number.POSITIVE_INFINITY;
-  if (servesEvents(stream) && oldest <= interruptedAt(stream)) return true;
+  return !resuming && spansLoss(stream, servesEvents(stream));
+}
+
+/** Whether the retained responses span some that never reached the dispatcher, or a move to another cluster node. */
+function spansLoss(stream: Stream, areEvents: boolean): boolean {
+  const oldest = stream.history!.firstAbove(0)?.sequence ?? Number.POSITIVE_INFINITY;
+  if (areEvents && oldest <= interruptedAt(stream, true)) return true;
   return oldest <= Math.max(stream.continuity.lostUpTo, stream.cluster?.continuousSince ?? 0);
 }
 

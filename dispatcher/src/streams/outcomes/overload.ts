@@ -9,7 +9,7 @@ import type { Stream } from '../stream.js';
 const REMEMBERED_FOR = 60_000;
 
 export const OVERLOAD_REMEDIES =
-  'Add providers with "sendHandler": "roundRobin", or call subscription.live() first in a handler that can run more calls at once. Lower "requestWindow" if the handler waits for a small pool, and set "deadline" if it can hang. With "serves": "calls", set "concurrency" to what the handler can run instead.';
+  'Add providers with "sendHandler": "leastLoaded" (or "roundRobin"), or call subscription.live() first in a handler that can run more calls at once. Lower "requestWindow" if the handler waits for a small pool, and set "deadline" if it can hang. With "serves": "calls", set "concurrency" to what the handler can run instead.';
 
 /** Only a stream's first timeout counts, because the callers that joined later have not waited since it opened. */
 export function callerTimedOut(stream: Stream): void {

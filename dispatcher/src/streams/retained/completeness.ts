@@ -2,7 +2,7 @@ import { LoadPhase } from '@trunkline/proto';
 import { exponentialDelay } from '../../core/backoff.js';
 import type { Upstream } from '../../providers/upstream.js';
 import { announceLoad, relaysOf } from '../delivery/announcements.js';
-import { outdateKeys } from '../status/continuity.js';
+import { outdateKeys, retainsState } from '../status/continuity.js';
 import { refetch } from '../status/source-health.js';
 import type { Stream } from '../stream.js';
 import { type InferenceEvents, InferredLoad, SETTLED_AFTER, sendsOnlyChanges } from '../undeclared/inference.js';
@@ -199,8 +199,7 @@ export class Completeness implements InferenceEvents {
 
   /** @param isFirst Whether the gap precedes the first response of a load, whose state is then still to come. */
   private isAffectedByLoss(upstream: Upstream, isFirst: boolean): boolean {
-    const { history, isNumberedElsewhere } = this.stream;
-    if (isFirst || history?.isState !== true || isNumberedElsewhere) return false;
+    if (isFirst || !retainsState(this.stream) || this.stream.isNumberedElsewhere) return false;
     if (this.find(upstream)?.isRelayed) return false;
     return upstream.servedBy === 'table' || !sendsOnlyChanges(this.stream);
   }

@@ -184,6 +184,13 @@ export abstract class History implements ResponseSource {
     return count;
   }
 
+  /** Returns the highest sequence number up to `last` that is not that of a retained response. */
+  lastMissing(last: number): number {
+    let missing = last;
+    for (let each = this.newest; each?.sequence === missing && each.isRetained; each = each.older) missing--;
+    return missing;
+  }
+
   /**
    * Returns the first response above a sequence number. Evicted responses are included while a snapshot in progress
    * needs them.

@@ -1,6 +1,6 @@
 // Events that interrupt a stream's responses: losses before they reach this dispatcher, and new runs of the handler.
 import type { payload } from '@trunkline/proto';
-import { announceGap, NOWHERE } from '../delivery/announcements.js';
+import { announceGap, NEW_RUN, NOWHERE } from '../delivery/announcements.js';
 import type { Stream } from '../stream.js';
 
 /** Where a stream's responses are not continuous. Allocated with the first such place. */
@@ -27,13 +27,18 @@ export class Continuity {
   hasRelayedEvents = false;
   /** @internal Whether it is declared to serve calls. */
   hasRelayedCall = false;
+  /** @internal The time of a gap whose loss lasts until the first event of a run, in ms. */
+  openGapAt: number | undefined = undefined;
 }
 
 export const CONTINUOUS: Readonly<Continuity> = new Continuity();
 
 /** Whether the service has `"serves": "events"`, here or at an upstream dispatcher. */
-export const servesEvents = ({ service, continuity }: Stream): boolean =>
-  service.definition.serves === 'events' || continuity.hasRelayedEvents;
+export const servesEvents = ({ service, continuity, code }: Stream): boolean =>
+  service.definition.serves === 'events' || continuity.hasRelayedEvents || service.relays(code, 'events');
+
+/** Whether the retained responses are a state that a provider can send again. An edge's `keep` does not make events one. */
+export const retainsState = (stream: Stream): boolean => stream.history?.isState === true && !servesEvents(stream);
 
 /** Sends GAP to all subscribers. An answer with a gap is never replayed or cached. */
 export function reportGap(stream: Stream, missed: Omit<payload.Gap, 'request'>, isCertain = false): void {
@@ -61,9 +66,9 @@ export function stopRepeating(stream: Stream): void {
 }
 
 /** Reports a gap whose size and position are unknown. */
-export function reportUnknownGap(stream: Stream): void {
+export function reportUnknownGap(stream: Stream, reason = 'history'): void {
   if (stream.status !== 'pending') stream.ensureContinuity().unknownGapAt = stream.sequence;
-  reportGap(stream, { ...NOWHERE, reason: 'history' });
+  reportGap(stream, { ...NOWHERE, reason });
 }
 
 /**
@@ -84,6 +89,8 @@ export function reportLoss(
   continuity.lostUpTo = last;
   continuity.skippedUpTo = last;
   if (count === 0) continuity.uncountedUpTo = last;
+  // The dispatcher that reports a new run also reports its first event.
+  if (reason === NEW_RUN) continuity.openGapAt = undefined;
   if (stream.history !== undefined) stream.history.dropped = last;
   stream.service.totals.forgotten += count;
   reportGap(stream, { count, first, last, reason }, count > 0 || reason === 'source');

@@ -4,7 +4,7 @@ import { hasOnlyCalls } from '../answers/call-rules.js';
 import { NEW_RUN } from '../delivery/announcements.js';
 import { warnOnce } from '../provider-choice.js';
 import type { Stream } from '../stream.js';
-import { reportLoss } from './continuity.js';
+import { reportLoss, reportUnknownGap, servesEvents } from './continuity.js';
 
 const UNDECLARED =
   'a provider\'s handler has started over, and connected subscribers get no gap for the events that it has missed: set "serves": "events" on the service, unless the handler sends them again';
@@ -20,8 +20,36 @@ export function reportNewRun(stream: Stream, upstream: Upstream): void {
   if (stream.status === 'pending') {
     for (const other of stream.upstreams)
       if (other.state === 'queued' || other.state === 'requested') firstRuns.add(other);
-  } else if (serves === 'events') {
+  } else if (serves === 'events') reportRunGap(stream);
+  else if (!hasOnlyCalls(stream)) warnOnce(stream.service, stream, UNDECLARED, { provider: upstream.provider.label });
+}
+
+function reportRunGap(stream: Stream): void {
+  if (stream.isNumberedElsewhere) reportUnknownGap(stream, NEW_RUN);
+  else {
     reportLoss(stream, 0, NEW_RUN);
     stream.source?.skipSequence();
-  } else if (!hasOnlyCalls(stream)) warnOnce(stream.service, stream, UNDECLARED, { provider: upstream.provider.label });
+  }
+  expectFirstEvent(stream);
+}
+
+const awaitsFirstEvent = (stream: Stream): boolean => stream.upstreams.some(({ hasResponded }) => !hasResponded);
+
+/**
+ * Called after a gap for a new run, or for an absence during which one may have started. A run can accept its request
+ * before its feed connects, so only an event shows that it has stopped missing them.
+ */
+export function expectFirstEvent(stream: Stream): void {
+  if (servesEvents(stream) && awaitsFirstEvent(stream)) stream.ensureContinuity().openGapAt ??= stream.core.now();
+}
+
+/** Called before the first response of a run. A subscriber that reloads at its last gap then misses no event. */
+export function firstResponse(stream: Stream, upstream: Upstream): void {
+  const { state, provider } = upstream;
+  const { openGapAt } = stream.continuity;
+  upstream.hasResponded = true;
+  if (openGapAt === undefined) return;
+  if (!awaitsFirstEvent(stream)) stream.ensureContinuity().openGapAt = undefined;
+  // An event that has arrived together with the acceptance is older than the gap.
+  if ((state === 'live' || state === 'stale') && provider.session!.lastReceived > openGapAt) reportRunGap(stream);
 }

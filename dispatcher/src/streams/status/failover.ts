@@ -68,6 +68,11 @@ export class Failover implements TimerOwner {
     return upstream === this.fallback;
   }
 
+  /** @internal Whether a provider has failed in this cycle. */
+  hasTried(provider: Provider): boolean {
+    return this.tried.has(provider);
+  }
+
   get hasFallback(): boolean {
     return this.fallback !== undefined;
   }
@@ -344,11 +349,13 @@ export function leaveOutage(stream: Stream, upstream: Upstream, failed: readonly
 export function reviewFailover(stream: Stream, available?: Provider): void {
   if (available !== undefined) stream.failover?.available(available);
   const upstreams = attemptsOf(stream);
-  const { sendHandler, failoverAfter } = stream.service.definition;
+  const { balancer, definition } = stream.service;
+  const { sendHandler, failoverAfter } = definition;
   // A custom send handler may have chosen the only provider with the right data, so only a failure starts a search.
-  const searches = failoverAfter !== undefined || builtInSendHandlers.includes(sendHandler);
+  const searches = failoverAfter !== undefined || balancer !== undefined || builtInSendHandlers.includes(sendHandler);
   const leavesStale = searches || stream.failover !== undefined;
   for (const upstream of upstreams) {
+    balancer?.review(upstream);
     // If a send handler has chosen several providers, it wants each of them once that has a handler.
     if (searches && upstreams.length === 1 && upstream.isUnserved) failOver(stream, upstream, true);
     else if (upstream.provider.busy) upstream.providerBusy();

@@ -4,8 +4,10 @@ import { MAX_DELAY, Timer, type TimerOwner } from '@trunkline/proto';
 import { exponentialDelay } from '../../core/backoff.js';
 import type { Provider } from '../../providers/provider.js';
 import type { Upstream } from '../../providers/upstream.js';
+import { isRelayedRun } from '../answers/call-rules.js';
 import type { Stream } from '../stream.js';
 import { attemptsOf, leaveOutage, responsiveProviders } from './failover.js';
+import { isLoading } from './moves.js';
 
 /** Additional time for an answer, in ms. It doubles each time it expires, so that a slow load succeeds in the end. */
 const ANSWER_WITHIN = 10_000;
@@ -79,17 +81,31 @@ export class OutageWatch implements TimerOwner {
   }
 
   private get dueAt(): number {
-    const { stream, since } = this;
-    const { failoverAfter = 0, staleAfter = 0, deadline } = stream.service.definition;
+    const { stream, outageBeganAt } = this;
+    const upstream = this.upstream!;
+    // The upstream dispatcher's deadline limits a declared call, which would run twice if it moved.
+    if (isRelayedRun(stream, upstream) && !stream.source?.hasOutage(upstream)) return Number.POSITIVE_INFINITY;
+    const { failoverAfter = 0, maxLoadTime = 0 } = stream.service.definition;
+    return Math.max(
+      outageBeganAt + failoverAfter,
+      isLoading(stream, upstream) ? upstream.startedAt + maxLoadTime : this.since,
+    );
+  }
+
+  /** The time from which `failoverAfter` counts, which can lie in the future. */
+  private get outageBeganAt(): number {
+    const { stream } = this;
+    const upstream = this.upstream!;
+    const { staleAfter = 0, deadline } = stream.service.definition;
+    if (this.state === 'stale' && stream.source?.isDown(upstream)) return this.since;
+    // A large snapshot makes its own link late, and would start over at the next dispatcher.
+    const since = Math.max(this.since, upstream.provider.relay?.snapshotProgressAt(upstream) ?? this.since);
     if (this.state === 'unanswered')
-      return (
-        since + failoverAfter + (deadline ?? exponentialDelay(ANSWER_WITHIN, MAX_ANSWER_WITHIN, this.missedAnswers))
-      );
-    if (stream.source?.isDown(this.upstream!)) return since + failoverAfter;
+      return since + (deadline ?? exponentialDelay(ANSWER_WITHIN, MAX_ANSWER_WITHIN, this.missedAnswers));
     // A silent stream stays stale at the next provider, which still gets the whole `staleAfter` after its answer
     // and after its initial state.
-    const heardAt = Math.max(this.answeredAt, stream.source?.silentSince(this.upstream!) ?? this.answeredAt);
-    return Math.max(since, heardAt + staleAfter) + failoverAfter;
+    const heardAt = Math.max(this.answeredAt, stream.source?.silentSince(upstream) ?? this.answeredAt);
+    return Math.max(since, heardAt + staleAfter);
   }
 
   /**

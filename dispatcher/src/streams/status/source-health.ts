@@ -106,6 +106,11 @@ export class SourceHealth implements TimerOwner {
     return this.reports?.has(upstream) === true;
   }
 
+  /** Like `isDown`, but not if an upstream dispatcher only reports that its `staleAfter` has passed. */
+  hasOutage(upstream: Upstream): boolean {
+    return this.reports?.get(upstream)?.isSilence === false;
+  }
+
   reportOf(upstream: Upstream): string | undefined {
     return this.reports?.get(upstream)?.reason;
   }
@@ -267,6 +272,10 @@ export class SourceHealth implements TimerOwner {
     this.retryTimer ??= new Timer(this);
     if (!this.isBackingOff) core.context.timers.start(this.retryTimer, backoffDelay(policy, ++this.failures, line));
     return shortened(message || code);
+  }
+
+  hasFailedAt(provider: Provider): boolean {
+    return this.failed.includes(provider);
   }
 
   /** The gap of a new run takes a sequence number, but is no response that resets the backoff. */

@@ -43,7 +43,7 @@ async function positionOf({ client, advance }: Topology) {
 
 for (const [where, start] of topologies) {
   for (const keep of [RING.keep, 'none']) {
-    test(`each new run is one gap, even before the first event, with keep ${JSON.stringify(keep)} ${where}`, async () => {
+    test(`each new run has a gap at its start and one before its first event, with keep ${JSON.stringify(keep)} ${where}`, async () => {
       const topology = await start({ ...EVENTS, keep }, { keep });
       const requests = await topology.provide();
       const all = read(topology.client());
@@ -53,9 +53,21 @@ for (const [where, start] of topologies) {
       await send(topology, requests, 'a');
       await restart(topology, requests);
       await send(topology, requests, 'b');
-      assert.deepEqual([all(), filtered()], ['gap a gap b', 'gap gap b']);
+      assert.deepEqual([all(), filtered()], ['gap gap a gap gap b', 'gap gap gap gap b']);
     });
   }
+
+  test(`a run whose first event accepts the request has one gap, and a first run has none ${where}`, async () => {
+    const topology = await start(EVENTS, RING);
+    let answers = true;
+    const requests = await topology.provide(() => (answers ? undefined : new Promise(() => {})));
+    const seen = read(topology.client());
+    await send(topology, requests, 'a');
+    answers = false;
+    await restart(topology, requests);
+    await send(topology, requests, 'b', 'c');
+    assert.equal(seen(), 'a gap b c');
+  });
 
   test(`a new run is no gap without the option ${where}`, async () => {
     const topology = await start({ ...RING, retry: true }, RING);
@@ -103,20 +115,22 @@ for (const [where, start] of topologies) {
     }
   }
 
-  test(`a resuming subscriber gets the gap only if it was away during the restart ${where}`, async () => {
+  test(`a resuming subscriber gets a gap only if it was away before the run's first event ${where}`, async () => {
     const topology = await start(EVENTS, RING);
     const requests = await topology.provide();
     read(topology.client());
     await send(topology, requests, 'a');
     const before = await positionOf(topology);
     await restart(topology, requests);
-    const after = await positionOf(topology);
+    const during = await positionOf(topology);
     await send(topology, requests, 'b');
-    const views = [before, after].map((position) => read(topology.client(), { start: position }));
+    const after = await positionOf(topology);
+    await send(topology, requests, 'c');
+    const views = [before, during, after].map((position) => read(topology.client(), { start: position }));
     await topology.advance(500);
     assert.deepEqual(
       views.map((view) => view()),
-      ['gap b', 'b'],
+      ['gap b c', 'gap b c', 'c'],
     );
   });
 
@@ -129,6 +143,8 @@ for (const [where, start] of topologies) {
     const seen = read(topology.client(), { start: position });
     await topology.advance(500);
     assert.equal(seen(), 'gap');
+    await send(topology, requests, 'a', 'b');
+    assert.equal(seen(), 'gap gap a b', 'the run may have connected its feed after the first gap');
   });
 
   test(`a call gets no gap, unlike a subscriber that has joined it ${where}`, async () => {
@@ -158,7 +174,7 @@ test('with the send handler all, only a handler that starts later is a gap', asy
   await send(topology, other, 'b');
   const late = read(topology.client());
   await topology.advance(500);
-  assert.deepEqual([seen(), late()], ['a gap b', 'gap a b']);
+  assert.deepEqual([seen(), late()], ['a gap gap b', 'gap a b']);
 });
 
 for (const [what, options, isCall, count] of [

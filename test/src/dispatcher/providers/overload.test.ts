@@ -76,7 +76,7 @@ for (const [where, start] of topologies) {
     const { items } = (await overview).json() as { items: Record<string, string>[] };
     const { text, advice, severity } = items.find(({ kind }) => kind === 'calls')!;
     assert.match(text!, /got no answer in time; the request queue for .+ has been overloaded/);
-    assert.match(advice!, /roundRobin.*subscription\.live\(\).*requestWindow/);
+    assert.match(advice!, /leastLoaded.*subscription\.live\(\).*requestWindow/);
     assert.equal(severity, 'warning');
   });
 }

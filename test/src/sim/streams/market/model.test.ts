@@ -17,7 +17,7 @@ function setUp() {
   return { clock, permits, trades, quotes: new QuoteModel(referee, 1000) };
 }
 
-test('a gap covers the next hole and the trades before it, but no later loss', () => {
+test('a gap covers the trades before it, but no later loss', () => {
   const { permits, trades } = setUp();
   const view = trades.open('user', 10);
   trades.live(view);
@@ -26,6 +26,9 @@ test('a gap covers the next hole and the trades before it, but no later loss', (
   trades.gap(view);
   for (const n of [3, 5, 7]) assert.ok(permits(() => trades.message(view, n)));
   assert.ok(!permits(() => trades.message(view, 9)));
+  trades.newest = 10;
+  trades.gap(view);
+  assert.ok(!permits(() => trades.message(view, 12)));
 });
 
 test('a new run permits one timely gap, and another in a snapshot until it has left the ring', () => {

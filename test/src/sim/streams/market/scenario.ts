@@ -23,6 +23,8 @@ export const drawMarket = (dice: Dice, tiers: number) => ({
   tiers: Array.from({ length: tiers }, (_, tier) => ({
     ring: dice.pick([0, 8, LARGEST_RING, LARGEST_RING]),
     hasStaleAfter: tier === 0 || dice.chance(0.5),
+    /** An edge's `keep` for the trades, in place of the ring. */
+    state: tier === 0 ? undefined : dice.pick([undefined, undefined, 'last', 'lastPerKey'] as const),
   })),
 });
 
@@ -30,10 +32,10 @@ export type MarketScenario = ReturnType<typeof drawMarket>;
 
 /** Returns the `services` of a tier. They have the providers, timers and `failoverAfter` of its table service. */
 export function marketServices({ shape, tiers }: MarketScenario, tier: number, table: object): object[] {
-  const { ring, hasStaleAfter } = tiers[tier]!;
+  const { ring, hasStaleAfter, state } = tiers[tier]!;
   const { limits: _limits, loadWait: _loadWait, staleAfter: _staleAfter, ...common } = table as Record<string, unknown>;
   return [
-    { ...common, code: TRADES, keep: ring > 0 ? { ring } : 'none', ...(tier === 0 && { serves: 'events' }) },
+    { ...common, code: TRADES, keep: state ?? (ring > 0 ? { ring } : 'none'), ...(tier === 0 && { serves: 'events' }) },
     {
       ...common,
       code: QUOTES,

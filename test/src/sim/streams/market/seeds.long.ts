@@ -14,6 +14,7 @@ test('500 seeds with interrupted trades and frozen quotes agree with the model o
       'holes at resuming subscribers': 250,
       'holes at late subscribers': 300,
       'holes before the first event': 150,
+      'readers of trades that an edge retains as a state': 500,
       'gaps matched to a cause': 750,
       'snapshots of events that must be whole': 1000,
       'returns to a frozen provider': 1500,

@@ -13,6 +13,7 @@ test('10 seeds with interrupted trades and frozen quotes agree with the model of
       'holes at resuming subscribers': 5,
       'holes at late subscribers': 6,
       'holes before the first event': 3,
+      'readers of trades that an edge retains as a state': 5,
       'gaps matched to a cause': 15,
       'snapshots of events that must be whole': 20,
       'returns to a frozen provider': 30,

@@ -27,22 +27,31 @@ export class Trades {
     this.model = new TradeModel(market.referee, this.sim.scenario.sendHandler === 'all' ? 2 : 1);
   }
 
-  /** Like the manual's handler, a run reports the holes within its own numbers. */
+  /** Like the manual's handler, a run reports the holes within its own numbers. A later one may be slow to connect. */
   serve(vendor: Vendor, subscription: Subscription): () => void {
     const { model, sim } = this;
     sim.world.trace(`${vendor.process.name} runs trades ${this.stream}`);
-    model.startRun();
+    let isStarting = model.startRun();
+    const startedAt = sim.world.now;
+    const connectsAt = startedAt + (isStarting ? sim.world.dice.pick([0, 500]) : 0);
     let previous = model.newest;
     const send = (n: number) => {
       if (subscription.over) return;
       if (this.down === vendor) return void subscription.stale('the feed is down');
+      if (sim.world.now < connectsAt) {
+        previous = n;
+        for (const view of this.readers.values()) model.missedWhileConnecting(view, n, startedAt);
+        return;
+      }
+      if (isStarting) model.interrupt();
+      isStarting = false;
       if (n !== previous + 1) {
         model.interrupt();
         subscription.gap();
       }
       previous = n;
       model.sent(n);
-      subscription.respond(n, { tag: n % 2 === 0 ? 'even' : 'odd' });
+      subscription.respond(n, { tag: n % 2 === 0 ? 'even' : 'odd', key: n % 5 === 0 ? 'rare' : 'common' });
     };
     const run = { vendor, send };
     this.runs.add(run);
@@ -53,12 +62,17 @@ export class Trades {
     const { model, sim, stream } = this;
     const { world } = sim;
     const user = sim.connect(tier, 'user');
-    const rings = this.market.scenario.tiers.slice(0, user.reader.tier + 1).map(({ ring }) => ring);
-    const view = model.open(user.reader.name, Math.max(...rings), world.dice.pick([1, 1, 2]));
+    const tiers = this.market.scenario.tiers.slice(0, user.reader.tier + 1);
+    const rings = tiers.map(({ ring, state }) => (state === undefined ? ring : 1));
+    const isSparse = tiers.some(({ state }) => state === 'lastPerKey');
+    const view = model.open(user.reader.name, Math.max(...rings), world.dice.pick([1, 1, 2]), isSparse);
+    if (tiers.at(-1)!.state !== undefined) sim.model.count('readers of trades that an edge retains as a state');
     const options = { params: { stream }, ...(view.step === 2 && { filter: 'tag == "even"' }) };
     const subscription = user.application.client.subscribe(TRADES, options, (message) => {
       world.trace(`${view.name} trade ${message.text()} at ${message.sequence}${message.snapshot ? ' kept' : ''}`);
       sim.model.count('messages');
+      // An edge's table deletes the keys that a new run does not send.
+      if (isSparse && message.removed) return;
       model.message(view, message.json() as number);
     });
     subscription.on('state', (state) => {

@@ -1,0 +1,85 @@
+// Warns of the options with which an edge loses something that its upstream dispatcher declares or retains.
+import type { Log } from '@trunkline/proto';
+import { parseProviderName } from '../../table/relay-name.js';
+import type { ServiceDefinition } from '../../table/service.js';
+import { type Piece, within } from './relay-routes.js';
+import { isStateMode, type ReportedFacts, type ServiceFacts, sizeOf } from './service-facts.js';
+
+/** Maximum number of services that are named at a time. */
+const MAX_WARNINGS = 100;
+
+const MISSED: Readonly<Record<string, string>> = {
+  last: 'late subscribers get no current value',
+  lastPerKey: 'late subscribers lack rows',
+  ring: 'subscribers that join or resume miss responses that are retained there',
+};
+
+function keepText(mode: string, size: number): string {
+  return size > 0 ? `{"${mode}": ${size}}` : `"${mode}"`;
+}
+
+function keepLoss({ keep }: ServiceDefinition, facts: ServiceFacts): string | undefined {
+  const retainsAll =
+    facts.keep === 'last' ? keep.mode !== 'none' : keep.mode === facts.keep && sizeOf(keep) >= facts.size;
+  const here = `"keep" is ${keepText(keep.mode, sizeOf(keep))} here`;
+  if (Object.hasOwn(MISSED, facts.keep) && !retainsAll)
+    return `${here}, so ${MISSED[facts.keep]}: set it to ${keepText(facts.keep, facts.size)}`;
+  if (facts.serves === 'events' && isStateMode(keep.mode) && !isStateMode(facts.keep))
+    return `${here}, so an old event counts as a current value: set it to "none" or a ring`;
+  return undefined;
+}
+
+/** Returns what each option loses, with its remedy. */
+function lossesOf(service: ServiceDefinition, facts: ServiceFacts): string[] {
+  const { cache, overflow, returnHandlers, retry } = service;
+  const isEvents = facts.serves === 'events';
+  const skips = (option: string) =>
+    `the default in "${option}" is "latest", which skips events without a gap: list another first`;
+  return [
+    keepLoss(service, facts),
+    isEvents && cache !== undefined && '"cache" replays old events in place of new ones: remove it',
+    isEvents && overflow[0] === 'latest' && skips('overflow'),
+    isEvents && returnHandlers[0] === 'latest' && skips('returnHandlers'),
+    facts.serves === 'calls' &&
+      retry !== undefined &&
+      '"retry" can run a failed call again: set it only where the providers connect',
+  ].filter((loss) => typeof loss === 'string');
+}
+
+export class EdgeWarnings {
+  /** The warnings that have been logged and still apply. */
+  private logged = new Set<string>();
+
+  constructor(private readonly log: Log) {}
+
+  /** Called after a reload, and when an upstream dispatcher has reported its services. */
+  review(pieces: readonly Piece[], reportedBy: ReportedFacts): void {
+    const current = new Set<string>();
+    let count = 0;
+    for (const { service, facts, provider } of relayedServices(pieces, reportedBy)) {
+      const losses = lossesOf(service, facts).join('; ');
+      const key = JSON.stringify([service.name, facts.name, losses]);
+      if (losses === '' || current.has(key)) continue;
+      current.add(key);
+      if (this.logged.has(key) || ++count > MAX_WARNINGS) continue;
+      const { from, to, name: upstreamService } = facts;
+      const codes = from === to ? `${from}` : `${from}-${to}`;
+      this.log.warn(
+        { service: service.name, codes, upstreamService, relay: parseProviderName(provider).address },
+        `the options of a relayed service lose something that the upstream dispatcher provides: ${losses}`,
+      );
+    }
+    if (count > MAX_WARNINGS)
+      this.log.warn({ services: count - MAX_WARNINGS }, 'the options of further relayed services lose something too');
+    this.logged = current;
+  }
+}
+
+function* relayedServices(pieces: readonly Piece[], reportedBy: ReportedFacts) {
+  for (const piece of pieces) {
+    const { service } = piece;
+    if (service.providers === 'dynamic') continue;
+    for (const provider of service.providers)
+      for (const facts of within(reportedBy(provider) ?? [], piece)) yield { service, facts, provider };
+  }
+}
