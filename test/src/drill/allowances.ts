@@ -28,7 +28,7 @@ const RECONNECT_MS = 10_000;
 const TIMEOUT_MS = 30_000;
 
 const ANY = /./;
-const DISPATCHER = /^(dispatcher|edge|central\d|node\d)$/;
+const DISPATCHER = /^(dispatcher|edge2?|central\d|node\d)$/;
 const CLUSTER_UPGRADE = /^(replicated|fixed-home): upgrade$/;
 const RESTART = /: (upgrade|rolling restart|restart \w+)$/;
 const NOT_RUNNING =
@@ -109,7 +109,7 @@ const COSTS: readonly Allowance[] = [
     kind: 'oversubscribed',
     workload: /^streams\/(ticks|archive|trades)$/,
     during:
-      /^relay: (upgrade|rolling restart|token expiry|\w+ (edge|edge-dispatchers|central1-edge)|freeze central\d)$/,
+      /^relay: (upgrade|rolling restart|token expiry|\w+ (edge|edge2?-dispatchers|central1-edge)|freeze central\d)$/,
     when: wholeEvent,
     lagMs: DETECTION_MS + 60_000,
     maxFactor: 2,
@@ -207,7 +207,7 @@ const GAPS: readonly Allowance[] = [
     // The ring and the `linger` of the pushed streams cover these outages.
     workload: /^(?!push)/,
     during:
-      /: (token expiry|freeze (dispatcher|edge|central\d)|\w+ (clients-\w+|edge-dispatchers|central1-edge|node-home))$/,
+      /: (token expiry|freeze (dispatcher|edge|central\d)|\w+ (clients-\w+|edge2?-dispatchers|central1-edge|node-home))$/,
     page: 'guarantees.md',
     sentence:
       'A subscriber receives a `gap` for events that it misses because it is slow, disconnected, or behind a broken link.',

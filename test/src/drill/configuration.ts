@@ -1,10 +1,10 @@
 import { SECRET } from '../support/shared-secret.js';
 import { BASE_PATH, PORTS, TOKEN } from './app/settings.js';
-import { CENTRALS, type Deployment, NATS_FRONTEND, NATS_SERVERS } from './deployments.js';
+import { CENTRALS, type Deployment, NATS_FRONTEND, NATS_SERVERS, RANGE_EDGE } from './deployments.js';
 import { dnsName } from './platform.js';
 import { dailySourceAt } from './workloads/daily.js';
 import { returnHandlers } from './workloads/delayed.js';
-import { WORKLOADS } from './workloads/index.js';
+import { workloadsOf } from './workloads/index.js';
 import { sourcesAt } from './workloads/sources.js';
 
 export const MEMORY_LIMIT_MIB = 256;
@@ -16,6 +16,8 @@ interface Edition {
   readonly revision: number;
   /** Whether no dispatcher runs release 1.2.0. */
   readonly isUpgraded: boolean;
+  /** The built checkout under test. */
+  readonly checkout: string;
 }
 
 /** Returns a dispatcher's file. Its timings are the defaults, except for the shutdown of nodes, which follows `deploy/cluster`. */
@@ -23,11 +25,9 @@ export function dispatcherFile(
   name: string,
   { areas, home, hasPlatform }: Deployment,
   ip: IpOf,
-  { revision, isUpgraded }: Edition,
+  { revision, isUpgraded, checkout }: Edition,
 ): string {
-  const services = WORKLOADS.filter(({ area }) => areas.includes(area)).flatMap((each) =>
-    each.services(ip('plant'), revision, isUpgraded),
-  );
+  const services = workloadsOf({ areas, checkout }).flatMap((each) => each.services(ip('plant'), revision, isUpgraded));
   const address = (machine: string) => `tcp://${ip(machine)}:${PORTS.sdk}`;
   const relays = CENTRALS.map((central) => ({ address: address(central), kind: 'dispatcher', token: TOKEN }));
   const relayable = services.filter(({ serves }) => serves !== 'commands');
@@ -35,6 +35,9 @@ export function dispatcherFile(
     ...service,
     providers: push ? relays.slice(0, 1) : relays,
   }));
+  // With `linger`, a reader resumes the stream that it has left, as if another one had kept it open.
+  const range = [{ code: '1000-1999', providers: relays, keep: 'last', linger: '30s' }];
+  const atEdge = { edge: relayed, [RANGE_EDGE]: range }[name];
   const nats = NATS_SERVERS.map((server) => `nats://${ip(server)}:4222`);
   const routes = hasPlatform
     ? { address: `tcp://${dnsName(name)}:${PORTS.sdk}`, nats: [`nats://${dnsName(NATS_FRONTEND)}:4222`], replicas: 3 }
@@ -57,8 +60,8 @@ export function dispatcherFile(
     },
     // Each revision changes every live service and a role, and replaces a service.
     defaults: { limits: { maxStreams: 10_000 + revision } },
-    services: [...(name === 'edge' ? relayed : services), { code: 2000 + revision }],
-    ...(name !== 'edge' && {
+    services: [...(atEdge ?? services), { code: 2000 + revision }],
+    ...(atEdge === undefined && {
       sources: { ...sourcesAt(ip('upstream')), daily: dailySourceAt(ip('upstream'), isUpgraded) },
     }),
     ...(areas.includes('queues') && { amqp: { address: `${ip(name)}:${PORTS.amqp}` } }),

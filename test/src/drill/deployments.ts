@@ -25,6 +25,8 @@ export const PROVIDERS = ['provider1', 'provider2'];
 export const WORKERS = ['worker1', 'worker2'];
 export const NATS_SERVERS = ['nats1', 'nats2', 'nats3'];
 export const CENTRALS = ['central1', 'central2'];
+/** An edge that relays all services with one range and `"keep": "last"`. Only readers of trades use it. */
+export const RANGE_EDGE = 'edge2';
 export const SPARE_NODE = 'node4';
 export const NAME_SERVER = 'dns';
 export const NATS_FRONTEND = 'frontend';
@@ -63,11 +65,18 @@ export const DEPLOYMENTS: Readonly<Record<string, Deployment>> = {
     links: [...LINKS, ['clients', 'dispatcher', AREAS], ['worker', 'dispatcher', []]],
   },
   relay: {
-    dispatchers: [...CENTRALS, 'edge'],
+    dispatchers: [...CENTRALS, 'edge', RANGE_EDGE],
     areas: AREAS.filter((area) => area !== 'queues'),
     targets: { ...TARGETS, edge: AREAS, central1: ['push'], central2: [] },
     // The providers stay with a central dispatcher that only the edge has lost.
-    links: [...LINKS, ['clients', 'edge', AREAS], ['edge', 'dispatchers', AREAS], ['central1', 'edge', AREAS]],
+    links: [
+      ...LINKS,
+      ['clients', 'edge', AREAS],
+      ['edge', 'dispatchers', AREAS],
+      ['central1', 'edge', AREAS],
+      ['clients', RANGE_EDGE, ['streams']],
+      [RANGE_EDGE, 'dispatchers', ['streams']],
+    ],
   },
   replicated: { ...cluster(NODES, []), hasPlatform: true },
   'fixed-home': cluster(NODES[0]!, ['queues']),

@@ -18,6 +18,8 @@ export interface ReaderRules {
   readonly isShared?: boolean;
   /** Whether the numbers continue across the runs of handlers, so that a ring can hold a hole. */
   readonly spansRuns?: boolean;
+  /** The interval of a series whose reader reloads at a gap, so that the gap must follow the last message of its hole. */
+  readonly tickMs?: number;
 }
 
 export interface Budget {

@@ -24,6 +24,12 @@ test('a confirmed message must be processed, and only once during a graceful eve
   assert.equal(kinds(review, confirmed, [2, 'processed'], [3, 'event', { id: 'crash' }], [4, 'processed']), '');
 });
 
+test('the gap of a reader that reloads must follow the last message of its hole', () => {
+  const opened: Step = [0, 'opened', { spansRuns: true, tickMs: 1000 }];
+  const gapAt = (at: number) => kinds(review, opened, message(1, 1), [at, 'gap', { reason: 'history' }], message(5, 5));
+  assert.deepEqual([gapAt(3), gapAt(4)], ['skipped,dropped', 'dropped']);
+});
+
 const crash: Step = [1, 'event', { id: 'crash' }];
 
 test('a command must not start twice, even during a crash', () => {

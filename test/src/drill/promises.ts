@@ -1,4 +1,5 @@
 // The eight promises, as functions of the ledger.
+import { RANGE_EDGE } from './deployments.js';
 import { append, type Entry, type EntryOf, type Ledger, type Problem } from './ledger.js';
 
 /** The ways to break each promise. */
@@ -83,6 +84,8 @@ function* skipped(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violation
     const isReplayed = reader.spansRuns && entry.time <= gapAt;
     if (entry.n !== before + 1 && !isExcused && !isReplayed) {
       yield violation('skipped', entry, `received ${entry.n} after ${before} without a gap`);
+    } else if (before > 0 && entry.n !== before + 1 && gapAt < entry.time - (reader.tickMs ?? Infinity)) {
+      yield violation('skipped', entry, `received ${entry.n} after ${before}, and its last gap before ${entry.n - 1}`);
     }
     // The end of a series can be lost, so the reader must learn of the interruption, if only before a replay.
     if (previous !== undefined && previous.series !== entry.series && notifiedAt < previous.time) {
@@ -298,9 +301,10 @@ function* unlisted(ledger: Ledger): Iterable<Violation> {
       const explains = ({ kind, areas }: Problem) =>
         kind === 'node' ||
         (kinds.some((each) => each === kind) && areas.some((area) => entry.workload.startsWith(area)));
+      const own = lists.filter(({ id }) => (id === RANGE_EDGE) === entry.workload.includes(RANGE_EDGE));
       for (let from = entry.at + withinMs; ledger.elapsed(from + step, to) >= SLACK_MS; from += step) {
         if (disconnections.some((each) => each.entry.at <= to && each.to >= entry.at)) break;
-        const seen = lists.filter(({ askedAt, at }) => askedAt >= from && at <= from + step + SLACK_MS);
+        const seen = own.filter(({ askedAt, at }) => askedAt >= from && at <= from + step + SLACK_MS);
         if (seen.length > 1 && !seen.some(({ problems }) => problems.some(explains)))
           yield violation(
             'unlisted',

@@ -19,6 +19,7 @@ import {
   NATS_FRONTEND,
   NATS_SERVERS,
   PROVIDERS,
+  RANGE_EDGE,
   SPARE_NODE,
   WORKERS,
 } from './deployments.js';
@@ -150,6 +151,7 @@ export class System implements Disposable {
       checkout: this.checkout,
       dispatchers: (isRelay ? tier : nodes).map(this.platform ? dnsName : this.ip),
       ...(this.platform && { balancer: 'localhost', spare: dnsName(SPARE_NODE) }),
+      ...(isRelay && { rangeEdge: this.ip(RANGE_EDGE) }),
       pushTo: (isRelay ? CENTRALS.slice(0, 1) : dispatchers).map(this.ip),
       commandsTo: (isRelay ? CENTRALS : dispatchers).map(this.platform ? dnsName : this.ip),
       isCluster: home !== undefined,
@@ -160,7 +162,8 @@ export class System implements Disposable {
   }
 
   private configure(dispatcher: string): string {
-    const edition = { revision: this.revision, isUpgraded: !this.beganWithRelease || this.revision > 0 };
+    const { revision, checkout } = this;
+    const edition = { revision, checkout, isUpgraded: !this.beganWithRelease || revision > 0 };
     return this.write(`${dispatcher}.json`, dispatcherFile(dispatcher, this.deployment, this.ip, edition));
   }
 

@@ -18,6 +18,8 @@ export interface User {
 /** One use of Trunkline, with its part in each process of the application. */
 export interface Workload {
   readonly area: Area;
+  /** An export of the subscriber SDK. A checkout that lacks it runs without the workload. */
+  readonly needs?: string;
   /** The entries of `services`, given the IP address of the bound provider, the number of reloads, and whether 1.2.0 is gone. */
   services(
     plant: string,

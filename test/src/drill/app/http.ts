@@ -75,7 +75,7 @@ export async function call(app: App, path: string, body?: unknown, { hosts, onFa
 }
 
 /** Reads an event stream, and resumes it after every failure, like the page in http.md. */
-export async function readEvents(app: App, path: string, reader: Reader, signal: AbortSignal): Promise<void> {
+export async function readEvents(app: App, path: string, reader: Reader, signal: AbortSignal, host?: string) {
   let after = '';
   const parser = createParser({
     onEvent({ id, event, data }) {
@@ -88,7 +88,12 @@ export async function readEvents(app: App, path: string, reader: Reader, signal:
   });
   for (; !signal.aborted; await sleep(500)) {
     try {
-      const response = await send(app, balance(app, path)[0]!, `${path}&heartbeat=5s&after=${after}`, WATCHDOG_MS);
+      const response = await send(
+        app,
+        host ?? balance(app, path)[0]!,
+        `${path}&heartbeat=5s&after=${after}`,
+        WATCHDOG_MS,
+      );
       for await (const part of response.setEncoding('utf8')) {
         if (signal.aborted) return;
         parser.feed(part);

@@ -1,7 +1,7 @@
 // One process of the drill's application. It writes its ledger entries to standard output.
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { WORKLOADS } from '../workloads/index.js';
+import { workloadsOf } from '../workloads/index.js';
 import { App } from './app.js';
 import { attempt, record, served } from './record.js';
 import { PORTS, type Role } from './settings.js';
@@ -9,8 +9,8 @@ import { PORTS, type Role } from './settings.js';
 const VISITOR = { everyMs: 3000, stayMs: 18_000, patienceMs: 150_000 };
 
 const app = new App(JSON.parse(process.argv[2]!));
-const { role, areas, dispatchers, isCluster } = app.settings;
-const workloads = WORKLOADS.filter(({ area }) => areas.includes(area));
+const { role, dispatchers, isCluster } = app.settings;
+const workloads = workloadsOf(app.settings);
 const reading = workloads.filter(({ user }) => user !== undefined);
 
 function recordPauses(): void {

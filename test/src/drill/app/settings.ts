@@ -25,6 +25,8 @@ export interface Settings {
   readonly pushTo: readonly string[];
   /** The hosts of the dispatchers that accept commands, which relays refuse. */
   readonly commandsTo: readonly string[];
+  /** The host of the edge that has one range. */
+  readonly rangeEdge?: string;
   /** The host of a node that the load balancer uses while it runs. */
   readonly spare?: string;
   /** The host of the load balancer, which takes all HTTP requests and WebSocket sessions. */

@@ -55,6 +55,7 @@ function sendWithHttp(app: App): void {
 /** Commands of up to 2 seconds over TCP, WebSocket and HTTP. */
 export const commands: Workload = {
   area: 'streams',
+  needs: 'command',
   services: (_plant, _revision, isUpgraded) =>
     isUpgraded ? [{ code: CODE, name: 'orders', serves: 'commands', deadline: '15s' }] : [],
 

@@ -1,3 +1,6 @@
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import type { Settings } from '../app/settings.js';
 import { amqp } from './amqp.js';
 import { archive } from './archive.js';
 import { calls } from './calls.js';
@@ -39,3 +42,9 @@ export const WORKLOADS = [
   ordered,
   tenants,
 ];
+
+/** Returns the workloads of some areas that a checkout can run. */
+export function workloadsOf({ areas, checkout }: Pick<Settings, 'areas' | 'checkout'>) {
+  const sdk = createRequire(join(checkout, 'package.json'))('trunkline/subscriber');
+  return WORKLOADS.filter(({ area, needs }) => areas.includes(area) && (needs === undefined || needs in sdk));
+}

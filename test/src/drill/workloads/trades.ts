@@ -1,9 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { User, Workload } from '../app/app.js';
+import type { App, User, Workload } from '../app/app.js';
 import { readEvents, WATCHDOG_MS } from '../app/http.js';
 import { follow, reader, served, subscribed, TICK_MS, untilTick } from '../app/record.js';
 import { DETECTION_MS } from '../app/settings.js';
-import type { Stamp } from '../ledger.js';
+import { RANGE_EDGE } from '../deployments.js';
+import type { ReaderRules, Stamp } from '../ledger.js';
 import { TOGGLE_DATABASE } from './standby.js';
 
 const TRADES = 'streams/trades';
@@ -14,20 +15,44 @@ const LATE_EVERY_MS = (RING * TICK_MS) / 2;
 /** The clock numbers the trades, so they go on while no handler runs. */
 const newest = () => Math.floor(Date.now() / TICK_MS);
 
-function read(workload: string, { client, name, signal }: User): void {
-  const subscription = client.subscribe(1060);
-  follow(subscription, reader(workload, name, { freshMs: DETECTION_MS, spansRuns: true }, signal));
+/** The two edges can use different central dispatchers, so each has its own stream. */
+interface Place {
+  readonly prefix: string;
+  readonly options: { readonly params?: object };
+  readonly rules: ReaderRules;
+}
+
+const USUAL: Place = { prefix: 'streams/', options: {}, rules: { spansRuns: true } };
+const AT_RANGE_EDGE: Place = {
+  prefix: `streams/${RANGE_EDGE}-`,
+  options: { params: { at: 'range' } },
+  rules: { spansRuns: true, tickMs: TICK_MS },
+};
+
+function read(workload: string, { client, name, signal }: User, { prefix, options, rules } = USUAL): void {
+  const subscription = client.subscribe(1060, options);
+  follow(subscription, reader(prefix + workload, name, { freshMs: DETECTION_MS, ...rules }, signal));
   signal.addEventListener('abort', () => subscription.close());
 }
 
-async function joinLate(user: User): Promise<never> {
+async function joinLate(user: User, place = USUAL): Promise<never> {
   for (;;) {
     const stay = new AbortController();
-    read('streams/late-trades', { ...user, signal: stay.signal });
+    read('late-trades', { ...user, signal: stay.signal }, place);
     await sleep(LATE_EVERY_MS);
     await served(stay.signal, Infinity);
     stay.abort();
   }
+}
+
+/** Only declared events are safe at an edge that keeps the last one, so these readers begin after the upgrade. */
+async function readAtRangeEdge({ name, signal }: User, app: App, host: string): Promise<void> {
+  const user = { client: await app.client('tcp', undefined, [host]), name, signal };
+  const { prefix, rules } = AT_RANGE_EDGE;
+  read('trades', user, AT_RANGE_EDGE);
+  const page = reader(`${prefix}trades-page`, name, { freshMs: WATCHDOG_MS, ...rules }, signal);
+  void readEvents(app, '/services/1060/stream?params.at=range', page, signal, host);
+  void joinLate(user, AT_RANGE_EDGE);
 }
 
 /** One series of events across all runs of two providers. Release 1.2.0 rejects the options. */
@@ -61,11 +86,13 @@ export const trades: Workload = {
     });
   },
 
-  user: (user) => read(TRADES, user),
+  user: (user) => read('trades', user),
 
   clients(user, app) {
     const page = reader('streams/trades-page', user.name, { freshMs: WATCHDOG_MS, spansRuns: true }, user.signal);
     void readEvents(app, '/services/trades/stream?', page, user.signal);
     void joinLate(user);
+    const { rangeEdge } = app.settings;
+    if (rangeEdge !== undefined) void app.afterUpgrade(() => readAtRangeEdge(user, app, rangeEdge));
   },
 };
