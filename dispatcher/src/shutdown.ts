@@ -91,8 +91,13 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
   return report;
 }
 
-function reportRuns({ pacer, upstreams }: Provider): void {
-  if (pacer.declaredRuns > 0) warnOfCutOffCalls(upstreams);
+/** A provider that does not answer BYE is dismissed repeatedly. */
+const reported = new WeakSet<Provider>();
+
+function reportRuns(provider: Provider): void {
+  if (provider.pacer.declaredRuns === 0 || reported.has(provider)) return;
+  reported.add(provider);
+  warnOfCutOffCalls(provider.upstreams);
 }
 
 function waitWhile({ context: { timers } }: Core, condition: () => boolean): Promise<void> {

@@ -70,10 +70,10 @@ export function checkServes(document: JsonDocument, at: Path, service: Dictionar
   const conflict = conflictOf(options, serves === 'calls' ? serves : 'events');
   const isRelayed = hasOnlyRelays(own(options, 'providers'));
   if (serves !== 'calls' && own(service, 'concurrency') !== undefined) {
-    const remedy =
-      own(service, 'source') === undefined
-        ? 'add "serves": "calls" and "deadline"'
-        : 'limit a source in its entry of "sources"';
+    const declare = isRelayed
+      ? 'set it at the dispatcher to which the providers connect'
+      : 'add "serves": "calls" and "deadline"';
+    const remedy = own(service, 'source') === undefined ? declare : 'limit a source in its entry of "sources"';
     document.report([...at, 'concurrency'], `this option limits only declared calls; ${remedy}`);
   }
   if (serves === 'calls' || serves === 'events') {

@@ -4,7 +4,7 @@ import type { Peer } from '../peers/peer.js';
 import type { Registry } from '../streams/registry.js';
 import type { Service } from '../streams/services.js';
 import { pushParamsOf, unknownService } from './admission.js';
-import { notPushed, type PushedEvent } from './pushes.js';
+import { notForwarded, notPushed, type PushedEvent } from './pushes.js';
 
 /** Upper bound of what a call to another cluster node adds to an event and its params, in bytes. */
 const CALL_OVERHEAD = HEADER_BYTES + 8;
@@ -38,7 +38,7 @@ export class PushTarget {
   ) {
     const service = registry.service(code);
     if (service === undefined) throw unknownService(code);
-    if (!service.definition.push) throw notPushed(code);
+    if (!service.definition.push) throw service.isRelayed ? notForwarded(code) : notPushed(code);
     this.service = service;
     this.perUser = service.definition.perUser;
   }

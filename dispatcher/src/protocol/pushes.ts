@@ -45,6 +45,12 @@ export interface PushRouter {
 export const notPushed = (code: number, where = ''): TrunklineError =>
   new TrunklineError('REQUEST_INVALID', `service ${code} takes no posts${where}: set "push": true in its entry`);
 
+export const notForwarded = (code: number): TrunklineError =>
+  new TrunklineError(
+    'REQUEST_INVALID',
+    `service ${code} takes no posts at a relay: post to the central dispatcher, whose entry needs "push": true`,
+  );
+
 const otherUsers = ({ definition }: Service): TrunklineError =>
   new TrunklineError(
     'NOT_PROVIDED',

@@ -196,6 +196,11 @@ export class Service {
     return this.handlers.probe.get(this.definition.onProbe);
   }
 
+  /** @internal Whether the service's providers are other dispatchers. */
+  get isRelayed(): boolean {
+    return this.staticProviders.some(({ relay }) => relay !== undefined);
+  }
+
   /** Returns the providers that take new requests for a service code, in order of preference. */
   candidates(code: number, without: readonly Provider[] = NO_PROVIDERS): readonly Provider[] {
     const all = this.definition.providers === 'dynamic' ? this.offers.of(code) : this.staticProvidersOf(code);

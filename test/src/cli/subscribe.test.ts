@@ -180,6 +180,13 @@ test('list commands show the dispatcher state, and kick closes a session', async
   assert.match(again.err, /session \d+ does not exist/);
 });
 
+test('reload accepts the send handler leastLoaded without a module', async (context) => {
+  const daemon = await startDaemon(context, { services: [{ code: 1 }] });
+  daemon.configure({ services: [{ code: 1, sendHandler: 'leastLoaded' }] });
+  const command = trunklineInProcess(context, ['reload', '--dispatcher', daemon.address]);
+  assert.deepEqual([await command.exited, command.err], [0, '']);
+});
+
 test('reload applies a changed file and reports the changes or the errors', async (context) => {
   const daemon = await startDaemon(context, { services: [{ code: 1, name: 'one' }] });
   const reload = async (...more: string[]) => {

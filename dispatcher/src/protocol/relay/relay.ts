@@ -436,7 +436,9 @@ export class Relay implements RelayPort {
     const acceptance = session.peerHas('tables')
       ? { answer: answer.answer === true, partial: answer.partial === true, table: answer.table === true }
       : { partial: joined > 0 && !answer.resumed };
-    if (acceptance.partial) upstream.hasResponded = true;
+    // A stream that continues where it was has nothing to load.
+    const continues = answer.resumed === true && stream.messagesIn > 0 && stream.continuity.openGapAt === undefined;
+    if (acceptance.partial || continues) upstream.hasResponded = true;
     if (isNew) joinUpstream(stream, acceptance, request.origin);
     beginLoad(request, answer, acceptance.partial);
     request.owesStatus = request.stale && stream.status === 'stale';

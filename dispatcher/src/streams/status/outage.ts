@@ -5,6 +5,7 @@ import { exponentialDelay } from '../../core/backoff.js';
 import type { Provider } from '../../providers/provider.js';
 import type { Upstream } from '../../providers/upstream.js';
 import { isRelayedRun } from '../answers/call-rules.js';
+import { warnOnce } from '../provider-choice.js';
 import type { Stream } from '../stream.js';
 import { attemptsOf, leaveOutage, responsiveProviders } from './failover.js';
 import { isLoading } from './moves.js';
@@ -12,6 +13,9 @@ import { isLoading } from './moves.js';
 /** Additional time for an answer, in ms. It doubles each time it expires, so that a slow load succeeds in the end. */
 const ANSWER_WITHIN = 10_000;
 const MAX_ANSWER_WITHIN = 600_000;
+
+const SLOW_SNAPSHOT =
+  'a stream does not fail over from a slow link, because its snapshot keeps arriving: set "maxLoadTime" on the service to limit that time';
 
 /**
  * - `stale`: the provider has answered, and the stream is stale because of its source.
@@ -32,6 +36,13 @@ function stateOf(stream: Stream): State {
   // The next provider may merely be quiet, which only `staleAfter` limits.
   if (attemptsOf(stream).some((each) => stream.source?.onlyAwaitsState(each))) return 'none';
   return stream.hasLiveUpstream ? 'stale' : 'none';
+}
+
+/** A large snapshot makes its own link late, and would start over at the next dispatcher. */
+function snapshotProgressAt({ service }: Stream, upstream: Upstream): number {
+  const { maxLoadTime = Number.POSITIVE_INFINITY } = service.definition;
+  const progressAt = upstream.provider.relay?.snapshotProgressAt(upstream) ?? Number.NEGATIVE_INFINITY;
+  return Math.min(progressAt, upstream.startedAt + maxLoadTime);
 }
 
 /** Times the outages of one stream. It exists from the first outage until the stream closes. */
@@ -98,14 +109,22 @@ export class OutageWatch implements TimerOwner {
     const upstream = this.upstream!;
     const { staleAfter = 0, deadline } = stream.service.definition;
     if (this.state === 'stale' && stream.source?.isDown(upstream)) return this.since;
-    // A large snapshot makes its own link late, and would start over at the next dispatcher.
-    const since = Math.max(this.since, upstream.provider.relay?.snapshotProgressAt(upstream) ?? this.since);
+    const since = Math.max(this.since, snapshotProgressAt(stream, upstream));
     if (this.state === 'unanswered')
       return since + (deadline ?? exponentialDelay(ANSWER_WITHIN, MAX_ANSWER_WITHIN, this.missedAnswers));
     // A silent stream stays stale at the next provider, which still gets the whole `staleAfter` after its answer
     // and after its initial state.
     const heardAt = Math.max(this.answeredAt, stream.source?.silentSince(upstream) ?? this.answeredAt);
     return Math.max(since, heardAt + staleAfter);
+  }
+
+  /** Whether a snapshot without a time limit keeps the stream from another provider. */
+  private get staysForSnapshot(): boolean {
+    const { stream, upstream } = this;
+    const { failoverAfter = 0, maxLoadTime } = stream.service.definition;
+    if (this.state === 'none' || maxLoadTime !== undefined) return false;
+    const isOverdue = stream.core.now() >= this.since + failoverAfter;
+    return isOverdue && snapshotProgressAt(stream, upstream!) > this.since && responsiveProviders(stream).length > 1;
   }
 
   /**
@@ -118,6 +137,8 @@ export class OutageWatch implements TimerOwner {
     this.update();
     const { state, upstream } = this;
     if (state === 'none' || stream.core.now() < this.dueAt) {
+      if (this.staysForSnapshot)
+        warnOnce(stream.service, stream, SLOW_SNAPSHOT, { provider: upstream!.provider.label });
       this.review();
       return;
     }

@@ -61,4 +61,6 @@ test('calls need a deadline, and exclude a retained state, pushes and sources', 
 test('concurrency needs declared calls', () => {
   for (const service of [{ code: 1 }, EVENTS])
     expectLines(linesOfServices({ ...service, concurrency: 3 }), [/concurrency: .*add "serves": "calls"/]);
+  const atEdge = { code: 1, providers: [relay], concurrency: 3 };
+  expectLines(linesOfServices(atEdge), [/concurrency: .*at the dispatcher to which the providers connect/]);
 });

@@ -161,3 +161,12 @@ for (const [keep, expected] of [
     assert.equal((await read(before))(), expected);
   });
 }
+
+test('a push to an edge is refused with the advice to push to the central dispatcher', async () => {
+  const { system, advance } = await start('last', { push: true });
+  const backend = new Provider();
+  backend.attach(system.dial(EDGE));
+  const refused = assert.rejects(push(backend, CODE, '1'), /takes no posts at a relay: post to the central dispatcher/);
+  await advance(500);
+  await refused;
+});
