@@ -26,7 +26,8 @@ export default ({ options: { key, separator = ',', skip = '0', encoding, singleH
     };
     const [header = []] = recordsOf(text, { ...format, to: 1 });
     // An error message is valid CSV without rows, and would otherwise empty the table.
-    if (!header.includes(key)) throw new Error(`the header has no column "${key}"; check "separator" and "skip"`);
+    const advice = header.length > 1 ? 'the spelling and case of "key",' : '"separator"';
+    if (!header.includes(key)) throw new Error(`the header has no column "${key}"; check ${advice} and "skip"`);
     const rows = recordsOf(text, format).slice(1);
     if (singleHeader !== 'true' && rows.some((row) => row[header.indexOf(key)] === key))
       throw new Error('the response has a second header; if that line is a row, set "options.singleHeader" to "true"');

@@ -3,7 +3,15 @@ import { writeJson } from '@trunkline/proto';
 import { builtInReturnHandlers, builtInSendHandlers, replaceableSendHandlers } from '../handlers/options.js';
 import { hint } from '../options/hint.js';
 import { asDictionary, asList, type Dictionary, own } from '../options/json.js';
-import { type CodeRange, maxCode, maxDuration, parseCode, parseDuration, parseSize } from '../options/units.js';
+import {
+  type CodeRange,
+  maxCode,
+  maxDuration,
+  parseCode,
+  parseDuration,
+  parseSize,
+  singleCode,
+} from '../options/units.js';
 import { sessionDefaults } from '../peers/options.js';
 import { queueOptionDefaults, queueScheduling } from '../queues/options.js';
 import { checkSources } from '../sources/rules.js';
@@ -157,8 +165,9 @@ function checkRecord(document: JsonDocument, owner: Owner, queues: Set<unknown>)
   if (typeof queue === 'number' && !queues.has(queue)) {
     document.report(inside ? [...at, 'queue'] : at, `no queue has the code ${queue}`);
   }
-  if (inside && own(asDictionary(record), 'params') !== undefined && typeof own(owner.options, 'code') === 'string') {
-    document.report([...at, 'params'], '"params" requires a single service code, not a range');
+  const code = own(owner.options, 'code');
+  if (inside && own(asDictionary(record), 'params') !== undefined && typeof code === 'string') {
+    document.report([...at, 'params'], `"params" requires ${singleCode(code)}`);
   }
 }
 
@@ -184,7 +193,7 @@ function checkRecordTarget(document: JsonDocument, at: Path, record: Dictionary)
 
 function checkQueue(document: JsonDocument, root: Dictionary, { at, options }: Owner, queues: Set<unknown>): void {
   const code = own(options, 'code');
-  if (typeof code === 'string') document.report([...at, 'code'], 'a queue needs a single service code, not a range');
+  if (typeof code === 'string') document.report([...at, 'code'], `a queue needs ${singleCode(code)}`);
   const storage = own(options, 'storage') ?? queueOptionDefaults.storage;
   if (storage === 'disk' && own(root, 'dataDirectory') === undefined) {
     const path = Object.hasOwn(options, 'storage') ? [...at, 'storage'] : at;

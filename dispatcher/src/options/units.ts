@@ -93,3 +93,9 @@ export function parseCode(value: unknown): CodeRange | undefined {
   const [from, to] = value.split('-').map(Number) as [number, number];
   return { from, to };
 }
+
+/** Says what to write in place of a code that is a string, where only a number is allowed. */
+export const singleCode = (given: string): string =>
+  /^\d+$/.test(given)
+    ? `a number as the code: write ${Number(given)} without quotes`
+    : 'a single service code, not a range';

@@ -38,6 +38,7 @@ const HTTP_LIMITS = {
   silence: 0,
   errors: 0,
   retryAfter: 0,
+  truncatedBody: 0,
   proxy: 0,
 };
 /** The same for a polled service. */

@@ -1,5 +1,6 @@
 import { hint } from '../options/hint.js';
 import { asDictionary, asList, type Dictionary, isObject, own, type Path } from '../options/json.js';
+import { singleCode } from '../options/units.js';
 import { FILE_OPTIONS } from './kinds/endpoint.js';
 import { kinds } from './kinds/index.js';
 import type { SourceKind } from './kinds/kind.js';
@@ -33,8 +34,7 @@ export function checkSources(problems: Problems, root: Dictionary, files: FileCh
   for (const [index, service] of asList(root.services).entries()) {
     if (!isObject(service) || !isObject(service.source) || service.kind === 'queue') continue;
     const at = ['services', index, 'source'];
-    if (typeof service.code === 'string')
-      problems.report(at, 'a source needs a single service code, not a range', 'key');
+    if (typeof service.code === 'string') problems.report(at, `a source needs ${singleCode(service.code)}`, 'key');
     const kind = kindOfService(problems, at, service.source, sources);
     if (kind === undefined) continue;
     checkKeys(problems, at, service.source, kind, 'service');

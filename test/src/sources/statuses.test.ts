@@ -107,7 +107,7 @@ test('rows that report errors are data, and an error beside an empty list names 
   });
   const { events } = api.subscribe(1);
   await api.run(15);
-  assert.match(events.join(), /^db="error",loaded,stale: .*"then": "accept"$/);
+  assert.match(events.join(), /^db="error",loaded,stale: .*"then": "data"$/);
 });
 
 test('a list whose cursors expire names "burst", and completes from an empty bucket if it fits', async () => {

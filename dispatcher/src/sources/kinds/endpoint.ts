@@ -8,7 +8,7 @@ import type { ValueOf } from '../../options/option.js';
 import { choice, duration, durationOrZero, fileText, flag, nonEmpty, pathText, size } from '../../options/values.js';
 import type { ModuleDefinition } from '../module-code.js';
 import type { Problems } from '../template-check.js';
-import { errors } from './errors.js';
+import { checkRules, errors } from './errors.js';
 import { oauth, oauthSecrets } from './oauth.js';
 import { ENCODE_CREDENTIALS, headerName, secretStrings } from './values.js';
 
@@ -111,10 +111,7 @@ export function checkEndpoint(problems: Problems, at: Path, given: Dictionary, k
   if ((tls.certificateFile === undefined) !== (tls.keyFile === undefined)) {
     problems.report([...at, 'tls'], 'set "certificateFile" and "keyFile" together');
   }
-  for (const [index, rule] of asList(given.errors).entries()) {
-    if (asDictionary(rule).then === 'renew' && given.oauth === undefined)
-      problems.report([...at, 'errors', index, 'then'], '"renew" requires "oauth"');
-  }
+  checkRules(problems, at, given.errors, given, scheme === 'ws');
   if (given.options !== undefined && given.module === undefined)
     problems.report([...at, 'options'], 'requires "module"', 'key');
   for (const [name, value] of Object.entries(asDictionary(given.headers))) {

@@ -1,7 +1,8 @@
 import { either, list, section } from '../../options/containers.js';
-import { asDictionary, type Path } from '../../options/json.js';
+import { asDictionary, asList, type Dictionary, type Path } from '../../options/json.js';
 import type { Out } from '../../options/option.js';
 import { choice, integer, nonEmpty } from '../../options/values.js';
+import type { Problems } from '../template-check.js';
 import { headerMatch, match, pointer } from './values.js';
 
 // An object literal with this key would look like a promise to the linter.
@@ -30,7 +31,12 @@ export function requireCondition(given: unknown, at: Path, report: (at: Path, me
 
 const rule = section('A kind of response or message, and the reaction to it.', {
   ...responseConditions,
-  [THEN]: choice(['pause', 'retry', 'refuse', 'accept', 'renew'], 'The reaction.').required().storedAs('action'),
+  [THEN]: choice(
+    ['data', 'empty', 'pause', 'retry', 'refuse', 'renew', 'accept'],
+    'The reaction. Prefer "data" or "empty" to "accept", which means either, depending on the body.',
+  )
+    .required()
+    .storedAs('action'),
   secondsFrom: nonEmpty(
     'a header name or a JSON Pointer',
     'The header or location that states the duration of the pause.',
@@ -50,8 +56,34 @@ export const errors = either(
   }),
 );
 
+export const serviceErrors = list(
+  'a list of rules',
+  '[Rules](source-reference.md#error-rules) of this service, which precede those of its source.',
+  rule,
+);
+
 export type ErrorRule = Out<typeof rule>;
 
 export function errorRulesOf(given: Out<typeof errors> = []): readonly ErrorRule[] {
   return 'message' in given ? [{ ...given, has: given.message, action: 'refuse' }] : given;
+}
+
+const AMBIGUOUS_ACCEPT =
+  '"accept" takes an error page with this status for an empty result; use "data", which requires a readable body, or "empty"';
+
+/**
+ * Checks the `errors` of a source or service.
+ * @param source The entry in `sources`.
+ * @param isFeed Whether the rules concern only messages, which are no complete results.
+ */
+export function checkRules(problems: Problems, at: Path, rules: unknown, source: Dictionary, isFeed: boolean): void {
+  for (const [index, each] of asList(rules).entries()) {
+    const { [THEN]: action, status: statuses } = asDictionary(each);
+    const path = [...at, 'errors', index, THEN];
+    if (action === 'renew' && source.oauth === undefined) problems.report(path, '"renew" requires "oauth"');
+    if (action === 'empty' && isFeed)
+      problems.report(path, '"empty" applies only to polls; a feed empties its table with "messages.snapshot"');
+    if (action === 'accept' && !isFeed && [statuses].flat().some((one) => Number(one) >= 500))
+      problems.warn?.(path, AMBIGUOUS_ACCEPT);
+  }
 }

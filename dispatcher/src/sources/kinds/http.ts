@@ -5,6 +5,7 @@ import { choice, duration, flag, integer, nonEmpty, plain, rate } from '../../op
 import { type Problems, paramsOf, type TemplateCheck } from '../template-check.js';
 import { bodyFormatOf } from './body-format.js';
 import { address, checkEndpoint, credentialsOf, endpointOf, endpointOptions } from './endpoint.js';
+import { checkRules, serviceErrors } from './errors.js';
 import type { Later, ServiceOf, SourceKind } from './kind.js';
 import { checkSnapshots, feedOptions, locations, MAX_SAVED_AGE, stateOptions } from './selection.js';
 import { pointer } from './values.js';
@@ -36,6 +37,10 @@ const sourceOptions = {
     100_000,
     'Maximum number of open event streams. Further requests fail with `LIMIT_EXCEEDED`.',
   ).default(100),
+  truncatedBody: choice(
+    ['warn', 'stale'],
+    'What a [compressed body without its end](source-reference.md#incomplete-bodies) means: `"warn"` reads it, with a warning if a module decodes it, and `"stale"` is a failure.',
+  ).having({ defaultText: '`"warn"`' }),
   saveResults: flag('The default of `saveResults` for the polled services of this source.').with({ default: false }),
   maxSavedAge: duration('The default of `maxSavedAge` for the services of this source.', MAX_SAVED_AGE),
 };
@@ -52,6 +57,7 @@ const serviceOptions = {
     isTemplate: true,
     secret: 'value',
   }),
+  errors: serviceErrors,
   ...stateOptions,
   emptyBody: choice(
     ['stale', 'empty'],
@@ -190,6 +196,7 @@ export const http = {
     options: serviceOptions,
     check(problems, at, given, templates, source) {
       checkMode(problems, at, given, source);
+      checkRules(problems, at, given.errors, source, given.stream !== undefined);
       checkSnapshots(problems, [...at, 'messages'], given.messages, source);
       checkTemplates(problems, at, given, templates);
       checkBody(problems, [...at, 'post'], given.post, source);

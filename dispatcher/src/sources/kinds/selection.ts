@@ -54,6 +54,9 @@ export const snapshotOptions = {
     'Values by pointer of the message that begins a new [snapshot](source-reference.md#snapshots) of a table.',
   ),
   snapshot: match('Values by pointer of a message that is the whole table. With `{}`, every message is.'),
+  snapshotTimeout: duration(
+    "Longest time from a table's first key until its snapshot [counts as complete](source-reference.md#complete-state).",
+  ).having({ defaultText: '`"3s"`' }),
 };
 
 /** Whether the options of a feed declare a table, from which keys can be removed. */

@@ -11,9 +11,15 @@ const REFUSALS = [400, 404, 410, 414, 422];
 /** Maximum length of an error text from the source, in characters. */
 const MAX_ERROR_TEXT = 160;
 
+type Meaning = 'data' | 'empty';
+
+const isAccepting = ({ action }: ErrorRule): boolean => action === 'accept' || action === 'data' || action === 'empty';
+
 export interface Verdict {
   /** `doubt` refuses a request that has never worked, and retries any other. */
-  readonly action: Exclude<ErrorRule['action'], 'renew'> | 'doubt';
+  readonly action: Exclude<ErrorRule['action'], 'renew' | Meaning> | 'doubt';
+  /** What a rule declares an accepted response to be. Without it, the body decides. */
+  readonly meaning?: Meaning;
   readonly problem: string;
   /** How long the whole source pauses. It can accompany any action. */
   readonly pause?: Pause | undefined;
@@ -34,7 +40,7 @@ export interface Verdict {
 const NO_HEADERS: Header = () => null;
 const ACCEPT: Verdict = { action: 'accept', problem: '' };
 
-/** Decides whether a response or message is an error, by the `errors` of its source and by its status. */
+/** Decides whether a response or message is an error, by the `errors` of its service and source and by its status. */
 export class ErrorRules {
   private readonly rules;
 
@@ -56,6 +62,13 @@ export class ErrorRules {
     return verdict?.action === 'accept' ? undefined : verdict;
   }
 
+  /** Whether a rule may need the whole body of a response with an error status, because it takes that for data. */
+  mayRead(status: number): boolean {
+    return this.rules.some(
+      (rule) => isAccepting(rule) && rule.action !== 'empty' && (rule.status?.includes(status) ?? true),
+    );
+  }
+
   ofResponse(status: number, header: Header, document?: Document): Verdict {
     const verdict = this.match(document?.value, status, header);
     if (verdict !== undefined) return verdict;
@@ -75,7 +88,7 @@ export class ErrorRules {
       rules
         .filter((rule) =>
           status === undefined
-            ? rule.action === 'accept' || (rule.status?.some((each) => each < 300) ?? true)
+            ? isAccepting(rule) || (rule.status?.some((each) => each < 300) ?? true)
             : (rule.status?.includes(status) ?? true) && rule.hasBody(value),
         )
         .map(({ hasBody, hasHeaders, ...rule }) => rule);
@@ -86,7 +99,9 @@ export class ErrorRules {
     // A negated condition holds for a missing value, which must not turn a 304 or the start of a stream into an error.
     const hasNoBody = value === undefined && status !== undefined && status < 400;
     const rule = this.rules.find(
-      ({ status: statuses, when, hasBody, hasHeaders }) =>
+      ({ status: statuses, when, action, hasBody, hasHeaders }) =>
+        // A message of a feed is no result, so it cannot be an empty one.
+        !(action === 'empty' && status === undefined) &&
         !(hasNoBody && when !== undefined) &&
         (statuses === undefined || statuses.includes(status!)) &&
         (hasHeaders === undefined || (status !== undefined && hasHeaders(header))) &&
@@ -111,15 +126,17 @@ export class ErrorRules {
       waitOf(seconds, header) ?? requestedPause(pausingStatus(rule, status), header, status, this.trustsRetryAfter());
     const verdict = { problem, pause, topic: textAt(rule.topic), isByRule: true };
     if (action === 'retry' && pause !== undefined && (status ?? 0) >= 400) return { ...verdict, action: 'pause' };
+    if (action === 'data' || action === 'empty') return { ...verdict, action: 'accept', meaning: action };
     return action === 'renew' ? { ...verdict, action: 'retry', rejectsToken: true } : { ...verdict, action };
   }
 }
 
 /** Returns the status by which the rate limit headers are read. They apply whatever the rule's reaction is. */
-function pausingStatus({ action, status: named }: ErrorRule, status = 200): number {
+function pausingStatus(rule: ErrorRule, status = 200): number {
+  const { action, status: named } = rule;
   if (action === 'pause') return 429;
   // The Retry-After of a 202 says when one result will be ready, which is no reason to pause other requests.
-  if (status < 400) return action === 'accept' || status === 202 ? status : 400;
+  if (status < 400) return isAccepting(rule) || status === 202 ? status : 400;
   // A rule that names a status such as 429 overrules the pause that this status causes without any header.
   return named === undefined ? status : 400;
 }

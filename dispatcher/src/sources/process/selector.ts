@@ -15,6 +15,7 @@ export interface Selection {
   readonly removed?: MessageMatch | undefined;
   readonly snapshot?: MessageMatch | undefined;
   readonly snapshotStart?: MessageMatch | undefined;
+  readonly snapshotTimeout?: number | undefined;
   readonly topic?: Pointers | undefined;
   readonly key?: Pointers | undefined;
   readonly body?: string | undefined;
@@ -120,6 +121,18 @@ export class Selector {
     if (this.selection.where === undefined || !this.matches(document.value)) return false;
     const members = this.membersOf(document);
     return members.length > 0 && !members.some(({ value }) => this.isWanted(value));
+  }
+
+  /** Returns the removals that `where` excludes. Without topics, their topic is the empty string. */
+  excludedRemovals(document: Document): { readonly topic: string; readonly key: string }[] {
+    if (this.isRemoved === undefined || this.selection.where === undefined || !this.matches(document.value)) return [];
+    const isExcluded = ({ value }: Member) => this.isRemoved!(value) && !this.isWanted(value);
+    if (!this.membersOf(document).some(isExcluded)) return [];
+    const root = this.isWhole ? document.value : document.exact;
+    return this.each
+      .all(root)!
+      .filter(isExcluded)
+      .map((member) => ({ topic: this.topicOf(member, root) ?? '', key: this.keyOf(member, root) }));
   }
 
   /** Returns the elements or members at `each`, before any condition is applied. */

@@ -32,6 +32,8 @@ test('the CSV module keeps every column, and rejects what is not its table', pac
   assert.deepEqual([decode('id\n\x80', WINDOWS), decode('id\n')], [[{ id: '€' }], []]);
   for (const text of ['Service unavailable', 'id;a\n1;2', 'id,a\n1,2\nid,b\n3,4', 'id,a\n1', 'id\n\x80'])
     assert.throws(() => decode(text), text);
+  assert.throws(() => decode('ID,a\n1,2'), /check the spelling and case of "key", and "skip"$/);
+  assert.throws(() => decode('id;a\n1;2'), /check "separator" and "skip"$/);
 });
 
 test('the RSS module decodes Windows-1252', packages, async (t) => {

@@ -2,7 +2,7 @@ import { type SourceContext, Timeout } from '../source.js';
 
 /** The initial keys count as complete once no new key has arrived for this long, in ms. */
 const QUIET = 500;
-/** Longest wait for the first key of an available feed, and for its other initial keys after that, in ms. */
+/** Longest wait for the first key of an available feed, and by default for its other initial keys after that, in ms. */
 const FIRST_WITHIN = 9000;
 const ALL_WITHIN = 3000;
 /** Longest wait for a snapshot that keeps making progress, in ms. */
@@ -46,11 +46,15 @@ export class InitialKeys {
   private readonly quiet: Timeout;
   private readonly deadline: Timeout;
 
-  /** @param isBlocked Whether backpressure may have paused the feed, whose silence then means nothing. */
+  /**
+   * @param isBlocked Whether backpressure may have paused the feed, whose silence then means nothing.
+   * @param allWithin The option `snapshotTimeout`.
+   */
   constructor(
     private readonly context: SourceContext,
     isBlocked: () => boolean,
     onEnd: () => void,
+    private readonly allWithin = ALL_WITHIN,
   ) {
     this.quiet = new SilenceTimeout(context, () => {
       if (isBlocked()) this.quiet.start(QUIET);
@@ -86,7 +90,7 @@ export class InitialKeys {
     if (this.firstAt === undefined || hasReturned || (this.hasUnknownKeys && seen.size >= GROWTH * progress.seen)) {
       this.firstAt ??= now;
       this.progress = { missing: missing.size, seen: seen.size };
-      this.deadline.start(Math.min(ALL_WITHIN, this.firstAt + SNAPSHOT_WITHIN - now));
+      this.deadline.start(Math.min(this.allWithin, this.firstAt + Math.max(SNAPSHOT_WITHIN, this.allWithin) - now));
     }
     this.quiet.start(QUIET);
   }

@@ -17,9 +17,9 @@ export interface MessageParser {
   end(): StreamMessage[];
 }
 
-/** Matches a last event that has no data, which the library does not report. */
-const WITHOUT_DATA = /\n\n((?:(?:id|event|retry)?:.*\n)+)\n$/;
-/** Number of characters at the end of the input in which such an event is recognized. */
+/** Matches an event that has no data, which the library does not report. */
+const WITHOUT_DATA = /(?<=\n\n)(?:(?:id|event|retry)?:[^\n]*\n)+\n/g;
+/** Number of characters before a chunk in which the start of such an event is recognized. */
 const TAIL = 512;
 
 const tooLong = (maxBytes: number) => new SourceError(`a message exceeds ${maxBytes} bytes`);
@@ -43,10 +43,17 @@ export function eventParser(maxBytes: number, onRetry: (ms: number) => void): Me
       // The library would hold a final CR back until it knows whether LF follows, although CR alone ends a line.
       const text = (endsInCr && raw[0] === '\n' ? raw.slice(1) : raw).replaceAll(/\r\n?/g, '\n');
       if (raw !== '') endsInCr = raw.endsWith('\r');
-      parser.feed(text);
-      tail = (tail + text.slice(-TAIL)).slice(-TAIL);
-      const id = [...(WITHOUT_DATA.exec(tail)?.[1] ?? '').matchAll(/^id: ?(.*)/gm)].at(-1)?.[1];
-      if (id !== undefined) events.push({ id });
+      const input = tail + text;
+      let fed = tail.length;
+      for (const { 0: event, index } of input.matchAll(WITHOUT_DATA)) {
+        const id = [...event.matchAll(/^id: ?(.*)/gm)].at(-1)?.[1];
+        if (id === undefined || index + event.length <= fed) continue;
+        parser.feed(input.slice(fed, index + event.length));
+        fed = index + event.length;
+        events.push({ id });
+      }
+      parser.feed(input.slice(fed));
+      tail = input.slice(-TAIL);
       return events.splice(0);
     },
     end: () => [],

@@ -9,6 +9,9 @@ import { type SeenSnapshots, SnapshotWait } from './snapshot-wait.js';
 /** Estimated memory of a retained message in addition to its text, in bytes. */
 export const ENTRY_BYTES = 100;
 
+const EXCLUDED_REMOVAL =
+  'an item matches "removed" for a row of the table, but fails "where", so the row stays; let "where" pass the deletions, or replace it with a "not" condition in "removed"';
+
 /** What the feeds of one source share. */
 export interface FeedParts {
   readonly context: SourceContext;
@@ -152,6 +155,11 @@ export class TopicState {
     for (const outlet of this.outlets) if (!this.held.has(outlet)) outlet.event(key, body);
   }
 
+  /** Only the user knows whether such an item is the row, or another one with the same key. */
+  removalExcluded(key: string): void {
+    if (this.values.has(key)) this.parts.statistics.advise(EXCLUDED_REMOVAL, this.service.code);
+  }
+
   /** Notes an empty list, or the data of another topic of the same snapshot. Either shows that the table may be empty. */
   snapshotBegan(): void {
     this.hasSnapshot = this.isTable;
@@ -243,7 +251,8 @@ export class TopicState {
   private awaitKeys(): void {
     if (this.initialKeys !== undefined || this.snapshotWait?.proceed()) return;
     const isBlocked = () => [...this.outlets].some((outlet) => outlet.isBlocked);
-    this.initialKeys = new InitialKeys(this.parts.context, isBlocked, () => this.finish());
+    const { snapshotTimeout } = this.service.messages ?? {};
+    this.initialKeys = new InitialKeys(this.parts.context, isBlocked, () => this.finish(), snapshotTimeout);
     for (const { keys } of this.held) this.initialKeys.expect(keys);
     if (this.hasSnapshot) this.initialKeys.add('');
     // The values from before an outage are no sign that the feed has sent the current ones.

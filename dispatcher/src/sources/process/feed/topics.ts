@@ -115,6 +115,7 @@ export class Topics implements FeedOutput {
 
   /** Handles a JSON message, given the items that have been selected from it. */
   received(document: Document, items: readonly (Item | Misfit)[] | undefined, selector: Selector): void {
+    for (const { topic, key } of selector.excludedRemovals(document)) this.requested.get(topic)?.removalExcluded(key);
     const emptied = items?.length === 0 ? selector.topicOfEmptyList(document) : undefined;
     const snapshot = this.snapshots.of(document, items, selector);
     if (snapshot !== undefined) this.deliverSnapshot(snapshot, document.text);

@@ -133,7 +133,7 @@ export class EventStream implements FeedReader {
       client.context.trace?.('response', `${status} ${header('content-type') ?? ''}\n${body ? textOf(body) : ''}`);
       const isStream = service.stream === 'lines' || /^text\/event-stream/i.test(header('content-type') ?? '');
       const reading = isStream || status === 204 ? 'readable' : 'unreadable';
-      const verdict = client.judge(request, response, body && parseDocument(body), reading);
+      const verdict = client.judge(request, response, body && parseDocument(body), reading, service);
       if (verdict.hasNewToken && count === 0) continue;
       if (verdict.action !== 'accept') return { ...verdict, topic: undefined };
       const redirect = redirectOf(response, address, count, client);
@@ -247,7 +247,7 @@ export class EventStream implements FeedReader {
     statistics.messages++;
     // Errors often have an event name of their own.
     if (wanted !== undefined && wanted !== event)
-      return this.client.definition.errors && this.judge(parseDocument(data), connection)?.ending;
+      return this.client.hasRules(this.service) ? this.judge(parseDocument(data), connection)?.ending : undefined;
     try {
       return this.select(data, event, connection);
     } catch (error) {
@@ -265,7 +265,7 @@ export class EventStream implements FeedReader {
 
   /** Returns undefined if a message is no error. An error has `ending` unless it concerns only one of several topics. */
   private judge(document: Document | undefined, { request }: Connection): { ending?: Verdict } | undefined {
-    const verdict = document && this.client.judgeMessage(request, document);
+    const verdict = document && this.client.judgeMessage(request, document, this.service);
     if (verdict === undefined) return undefined;
     if (this.topics.receivedError(verdict)) return {};
     return { ending: this.service.topic === undefined ? { ...verdict, topic: undefined } : verdict };

@@ -58,8 +58,9 @@ export class HttpFetcher implements Fetcher<HttpServiceDefinition> {
     // The address of a single key is checked too, so that no key can make the request of its batch fail.
     if (key !== undefined) addressOf(definition, target, { $keys: [key] });
     const { url, body } = addressOf(definition, target, { $keys: ['key'] });
-    // A response is decoded once for all streams of its poll, so they must agree on what an empty one means.
-    return writeJson(target.service.emptyBody === 'empty' ? [url, body, 'empty'] : [url, body])!;
+    // A response is decoded once for all streams of its poll, so they must agree on what it means.
+    const { emptyBody, errors } = target.service;
+    return writeJson([url, body, ...(emptyBody === 'empty' ? ['empty'] : []), ...(errors?.length ? [errors] : [])])!;
   }
 
   pagingOf(service: HttpServiceDefinition): string | undefined {

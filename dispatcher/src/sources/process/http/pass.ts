@@ -3,13 +3,14 @@ import { type Document, parseDocument, parseInCharset, textOf } from '../documen
 import type { Verdict } from '../error-rules.js';
 import { verdictOf } from '../failures.js';
 import type { Hooks } from '../hooks.js';
-import type { Response } from '../network/client.js';
+import { type Response, TRUNCATION_ADVICE } from '../network/client.js';
+import { ReusedConnectionClosed, type SourceRequest } from '../network/transport.js';
 import { Pointer } from '../pointer.js';
 import { documentOf, isProvisional, NO_CONTENT, type Page, type Pass } from '../poll/fetcher.js';
 import type { Target } from '../poll/poll.js';
 import { SourceError } from '../source.js';
 import type { Fields } from '../templates.js';
-import { type Address, addressOf, redirectOf, requestFor, resolve } from './address.js';
+import { type Address, addressOf, inUtf8, redirectOf, requestFor, resolve } from './address.js';
 import type { HttpFetcher } from './http-fetcher.js';
 import { isPagingImplied, lastPageOf, linkOf, nextPosition, pagingOf, shortfallOf, unreadPagesOf } from './paging.js';
 
@@ -23,9 +24,12 @@ const MAX_TYPE_TEXT = 60;
 const WHITESPACE = Buffer.from(' \t\r\n');
 
 const ADVICE_202 =
-  'a response with status 202 is delivered as data, but not cached; if it means "not ready", add {"status": 202, "then": "retry"} to "errors", and if it is the answer, the same rule with "accept"';
+  'a response with status 202 is delivered as data, but not cached; if it means "not ready", add {"status": 202, "then": "retry"} to "errors", and if it is the answer, the same rule with "data"';
 const ADVICE_206 =
   'a response with status 206 has only a part of the data; set "next", or add {"status": 206, "then": "retry"} to "errors"';
+
+const ADVICE_ACCEPT =
+  'a rule with "then": "accept" has turned a response with status 500 or above and without a readable body into an empty result; use "data" to keep the last result as stale, or "empty" if that is intended';
 
 export interface HttpPage extends Page {
   /** The request that the validators belong to, after redirects. */
@@ -60,6 +64,8 @@ export class HttpPass implements Pass {
   /** The request that the redirects began with. */
   private beforeRedirects: Address | undefined = undefined;
   private hasRepeated = false;
+  /** Whether the next request repeats one whose connection had closed. */
+  private isResending = false;
   /** Whether an error rule has accepted the latest response. */
   private isAccepted = false;
   /** Whether the list as a whole cannot be read, so that repeating a request is useless. */
@@ -105,10 +111,9 @@ export class HttpPass implements Pass {
   async step(): Promise<Verdict | undefined> {
     const verdict = await this.request().catch(verdictOf);
     if (verdict === undefined || !this.canRepeat) return verdict;
-    const { paging } = this;
     const { action, problem } = verdict;
-    const isCounted = typeof paging === 'object' && (paging.page ?? paging.offset) !== undefined;
-    const advice = action === 'doubt' && isCounted ? '; if the list ends there, set "next.total" or "next.more"' : '';
+    const advice =
+      action === 'doubt' && this.isCounted ? '; if the list ends there, set "next.total" or "next.more"' : '';
     // The first page has shown that the request is valid.
     const page = this.pages.length + 1;
     return {
@@ -130,21 +135,18 @@ export class HttpPass implements Pass {
     const request = await client.beforeSending(
       client.inTime('the request was not ready', () => client.prepare(given, hooks), signal),
     );
-    client.statistics.requests++;
-    const response = await client.exchange(request, signal);
-    const { status, header, body } = response;
-    client.context.trace?.(
-      'response',
-      `${status} ${header('content-type') ?? ''}\n${textOf(body) ?? `${body.length} bytes`}`,
-    );
+    const response = await this.exchange(request);
+    if (response === undefined) return undefined;
+    const { status, body } = response;
+    const { service } = this.target;
     // Comparing first saves parsing an unchanged response, which many servers send without an ETag.
-    const mayCompare =
-      status < 300 && body.length > 0 && !hooks.has('decode') && client.definition.errors === undefined;
+    const mayCompare = status < 300 && body.length > 0 && !hooks.has('decode') && !client.hasRules(service);
     const isSame = mayCompare && old !== undefined && textOf(body) === old.text;
-    const { document, failure }: Decoded = isSame ? {} : this.tryDecode(address, response, hooks);
+    const decoded: Decoded = isSame ? {} : this.tryDecode(address, response, hooks);
+    const { document, failure } = decoded;
     const isReadable = isSame || (document === null ? !this.lacksBody(response) : document !== undefined);
     const reading = failure !== undefined ? 'undecoded' : isReadable ? 'readable' : 'unreadable';
-    const verdict = client.judge(request, response, document ?? undefined, reading);
+    const verdict = client.judge(request, response, document ?? undefined, reading, service);
     if (this.redirects === 0) this.beforeRedirects = address;
     if (verdict.hasNewToken && !this.hasRepeated) {
       this.hasRepeated = true;
@@ -152,23 +154,87 @@ export class HttpPass implements Pass {
       return undefined;
     }
     // A refusal is final, whereas the exception of a module only makes its streams stale.
-    const isUndecided = failure !== undefined && verdict.action === 'refuse';
-    if (verdict.action !== 'accept' && !isUndecided) return verdict;
-    if (failure !== undefined) throw new SourceError(client.suspectSession(failure));
+    if (verdict.action !== 'accept' && !(failure !== undefined && verdict.action === 'refuse')) return verdict;
     this.isAccepted = verdict.isByRule === true;
+    if (response.defect !== undefined && (status >= 400 || verdict.meaning !== undefined)) throw response.defect;
+    if (status === 304 && isKnown) this.confirm(old, response);
+    else if (verdict.meaning === 'empty') this.receiveEmpty(address, response);
+    else if (verdict.meaning === 'data') this.take(address, response, this.dataOf(address, response, hooks, decoded));
+    else if (isSame) this.repeat(old!, address, response, undefined);
+    else this.interpret(address, response, decoded);
+    return undefined;
+  }
+
+  /**
+   * Returns undefined if the request is to be sent once more, as the next step.
+   * @throws SourceError
+   */
+  private async exchange(request: SourceRequest): Promise<Response | undefined> {
+    const { client, isResending } = this;
+    const { service } = this.target;
+    this.isResending = false;
+    client.statistics.requests++;
+    try {
+      const response = await client.exchange(request, this.controller.signal, service);
+      const { status, header, body } = response;
+      client.context.trace?.(
+        'response',
+        `${status} ${header('content-type') ?? ''}\n${textOf(body) ?? `${body.length} bytes`}`,
+      );
+      return response;
+    } catch (error) {
+      const isRepeatable = request.method === 'GET' && !service.once && !isResending;
+      if (!(error instanceof ReusedConnectionClosed && isRepeatable)) throw error;
+      this.isResending = true;
+      return undefined;
+    }
+  }
+
+  /** Handles a response whose meaning no rule states. */
+  private interpret(address: Address, response: Response, { document, failure }: Decoded): void {
+    const { client } = this;
+    const { status, body } = response;
+    if (failure !== undefined) throw new SourceError(client.suspectSession(failure));
     const redirect = redirectOf(response, address, this.redirects++, client);
     if (redirect !== undefined) this.address = redirect;
-    else if (status === 304 && isKnown) this.confirm(old, response);
     else if (status >= 300 && status < 400) throw new SourceError(`the source answered ${status}`);
-    else if (isSame || (old !== undefined && document?.text === old.text))
-      this.repeat(old!, address, response, document);
-    else if (document) this.receive(address, response, document);
+    else if (document) this.take(address, response, document);
     else if (document === undefined) throw new SourceError(this.notJson(response));
-    else if (this.isNoContent(response)) this.receive(address, response, undefined);
-    else if (body.length === 0)
+    else if (this.isNoContent(response)) {
+      if (status >= 500) client.statistics.advise(ADVICE_ACCEPT, this.target.service.code);
+      this.receive(address, response, undefined);
+    } else if (body.length === 0)
       throw new SourceError(`the source answered ${status} without a body${this.emptyAdvice}`);
     else throw new SourceError('the hook "decode" skipped the response');
-    return undefined;
+  }
+
+  /**
+   * Returns the body of a response that a rule declares to be data. That of an error has only been tried as JSON so far.
+   * @throws SourceError
+   */
+  private dataOf(address: Address, response: Response, hooks: Hooks, decoded: Decoded): Document {
+    const { status, body } = response;
+    if (body.length === 0) throw new SourceError(`the source answered ${status} without a body`);
+    const { document, failure } = status < 300 ? decoded : this.tryDecode(address, response, hooks, true);
+    if (document) return document;
+    const problem = failure ?? (document === null ? 'its body has no data' : 'its body is not JSON');
+    throw new SourceError(`the source answered ${status}, but ${problem}`);
+  }
+
+  private take(address: Address, response: Response, document: Document): void {
+    const old = this.previous[this.pages.length];
+    if (document.text === old?.text) this.repeat(old, address, response, document);
+    else this.receive(address, response, document);
+  }
+
+  /** An announced page that is missing would cut the list short, whereas a counted one may lie beyond its end. */
+  private receiveEmpty(address: Address, response: Response): void {
+    if (this.pages.length > 0 && !this.isCounted) throw new SourceError(`the source answered ${response.status}`);
+    this.receive(
+      address,
+      { ...response, header: (name) => (name === 'link' ? null : response.header(name)) },
+      undefined,
+    );
   }
 
   private notJson({ body, header }: Response): string {
@@ -219,9 +285,9 @@ export class HttpPass implements Pass {
   }
 
   /** Defers the exception of a module, because the rules on status and headers come first. */
-  private tryDecode(address: Address, response: Response, hooks: Hooks): Decoded {
+  private tryDecode(address: Address, response: Response, hooks: Hooks, isData = response.status < 300): Decoded {
     try {
-      return { document: this.decode(address, response, hooks) };
+      return { document: this.decode(address, response, hooks, isData) };
     } catch (error) {
       if (!(error instanceof SourceError)) throw error;
       return { failure: error.message };
@@ -229,10 +295,12 @@ export class HttpPass implements Pass {
   }
 
   /** Returns null for a response that is empty or skipped, and undefined for one that cannot be read. */
-  private decode({ url }: Address, response: Response, hooks: Hooks): Document | undefined | null {
-    const { status, header, body } = response;
+  private decode({ url }: Address, response: Response, hooks: Hooks, isData: boolean): Document | undefined | null {
+    const { header, body, isTruncated } = response;
     if (body.length === 0 || this.isDeclaredEmpty(response)) return null;
-    if (status >= 300) return parseDocument(body) ?? null;
+    if (!isData) return parseDocument(body) ?? null;
+    // Truncated JSON is not readable, but a module may take half of a file for the whole.
+    if (isTruncated && hooks.has('decode')) this.client.statistics.advise(TRUNCATION_ADVICE, this.target.service.code);
     const contentType = header('content-type') ?? '';
     const document = hooks.decode(body, { contentType, isBinary: true, url, header });
     return document === undefined && !hooks.has('decode') ? parseInCharset(body, contentType) : document;
@@ -240,6 +308,11 @@ export class HttpPass implements Pass {
 
   private confirm(page: HttpPage, response: Response): void {
     this.client.statistics.notModified++;
+    // A file that has been restored with its earlier date is "not modified since" too. The next step fetches it.
+    if (Date.parse(response.header('last-modified') ?? '') < Date.parse(page.validators['if-modified-since'] ?? '')) {
+      page.validators = {};
+      return;
+    }
     page.confirmations++;
     // A service without paging may have the page from the poll of a list, with a link that it must not follow.
     if (this.paging === 'none' || (this.paging === 'link' && response.header('link') !== null))
@@ -368,6 +441,12 @@ export class HttpPass implements Pass {
     return this.bytes > maxBody ? `the pages exceed ${maxBody} bytes; raise "maxBody"` : undefined;
   }
 
+  /** Whether the pages are numbered here, as opposed to announced by the server. */
+  private get isCounted(): boolean {
+    const { paging } = this;
+    return typeof paging === 'object' && (paging.page ?? paging.offset) !== undefined;
+  }
+
   private get paging() {
     return pagingOf(this.target.service);
   }
@@ -379,7 +458,7 @@ export class HttpPass implements Pass {
     const read = pages.reduce((sum, page) => sum + page.items, items);
     const position =
       paging === 'link'
-        ? linkOf(header('link'), 'next') || undefined
+        ? inUtf8(linkOf(header('link'), 'next')) || undefined
         : nextPosition(paging, document?.value, { pages: pages.length + 1, items: read, isEmpty: items === 0 });
     if (position === undefined) return undefined;
     const next =
@@ -400,7 +479,8 @@ export class HttpPass implements Pass {
 }
 
 function validatorsOf({ status, header }: Response): Record<string, string> {
-  if (status === 202) return {};
+  // The validators of an error belong to its page, and not to the resource.
+  if (status === 202 || status >= 400) return {};
   const etag = header('etag');
   const modified = header('last-modified');
   // A change within the same second would keep the date, so a date is trusted only once that second has passed.

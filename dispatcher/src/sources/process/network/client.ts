@@ -2,6 +2,7 @@ import { setMaxListeners } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
 import { canRenew } from '../../changed-values.js';
 import type { EndpointDefinition } from '../../kinds/endpoint.js';
+import { type ErrorRule, errorRulesOf } from '../../kinds/errors.js';
 import type { OAuthDefinition } from '../../kinds/oauth.js';
 import type { SourceModuleContext } from '../../module.js';
 import type { Budget } from '../budget.js';
@@ -27,13 +28,15 @@ import {
   type Transport,
 } from './transport.js';
 
-/** Maximum size of an error body that is read, in bytes. */
+/** Maximum size of an error body that is read, unless a rule may take it for data, in bytes. */
 const MAX_ERROR_BODY = 64 * 1024;
 /** Shortest pause after a success that is logged, in ms. */
 const LOGGED_PAUSE = 60_000;
 /** Interval at which the age of a refresh token is checked, in ms. A takeover can make its renewal due at any time. */
 const CHECK_TOKEN_EVERY = 1000;
 
+const TRUNCATED = 'the compressed body of the response is truncated';
+export const TRUNCATION_ADVICE = `${TRUNCATED}, so the module may have read only a part of the data; set "truncatedBody" to "stale" to refuse such a body`;
 const LOGIN_PAGE = 'if an expired session leads to a login page, add an error rule with "then": "renew"';
 
 /** Whether a body has the expected format, has another one, or has made the module's `decode` throw. */
@@ -45,6 +48,15 @@ export interface Response {
   readonly status: number;
   readonly header: Header;
   readonly body: Uint8Array;
+  /** Why the body of an error response has been dropped. */
+  readonly defect?: SourceError;
+  /** Whether the body was compressed, and lacks the end of its format. */
+  readonly isTruncated?: boolean;
+}
+
+/** The part of a service that affects how its responses are judged. */
+export interface OwnRules {
+  readonly errors?: readonly ErrorRule[] | undefined;
 }
 
 export interface ClientParts {
@@ -71,6 +83,8 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   readonly statistics: SourceStatistics;
   readonly budget: Budget;
   errors: ErrorRules;
+  /** The rules of the services that have their own. */
+  private combined = new WeakMap<OwnRules, ErrorRules>();
   agents: Agents;
   readonly queue: BudgetQueue;
   readonly saved: SavedState;
@@ -127,6 +141,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     if (!canRenew(old, definition)) return false;
     this.definition = definition;
     if (!isDeepStrictEqual(old.errors, definition.errors)) this.errors = this.createRules();
+    this.combined = new WeakMap();
     if (!isDeepStrictEqual([old.tls, old.proxy], [definition.tls, definition.proxy])) {
       this.agents = new Agents(definition);
       // The polls in progress can finish, and event streams then reconnect.
@@ -136,8 +151,20 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     return true;
   }
 
-  private createRules(): ErrorRules {
-    return new ErrorRules(this.definition.errors, this.context.redact, () => this.definition.retryAfter === 'always');
+  private createRules(own: readonly ErrorRule[] = []): ErrorRules {
+    const rules = [...own, ...errorRulesOf(this.definition.errors)];
+    return new ErrorRules(rules, this.context.redact, () => this.definition.retryAfter === 'always');
+  }
+
+  private rulesOf(service: OwnRules | undefined): ErrorRules {
+    if (service?.errors === undefined) return this.errors;
+    const rules = this.combined.get(service) ?? this.createRules(service.errors);
+    this.combined.set(service, rules);
+    return rules;
+  }
+
+  hasRules({ errors }: OwnRules): boolean {
+    return (errors ?? this.definition.errors) !== undefined;
   }
 
   private applyCredentials(): void {
@@ -265,8 +292,9 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     { status, header }: Omit<Response, 'body'>,
     document?: Document,
     reading: Reading = 'readable',
+    service?: OwnRules,
   ): Verdict {
-    const verdict = this.errors.ofResponse(status, header, document);
+    const verdict = this.rulesOf(service).ofResponse(status, header, document);
     this.statistics.answered(status);
     const wasPaused = this.budget.pause > 0;
     this.queue.obey(verdict, status);
@@ -302,8 +330,8 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   }
 
   /** Like `judge`, for a message on the connection that a request has opened. Returns undefined if it is no error. */
-  judgeMessage({ headers }: SourceRequest, document: Document): Verdict | undefined {
-    const verdict = this.errors.ofMessage(document);
+  judgeMessage({ headers }: SourceRequest, document: Document, service?: OwnRules): Verdict | undefined {
+    const verdict = this.rulesOf(service).ofMessage(document);
     if (verdict === undefined) return undefined;
     this.statistics.answered();
     this.queue.obey(verdict);
@@ -334,27 +362,42 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   }
 
   /**
-   * Reads a whole response. A long error body is dropped.
+   * Reads a whole response. An error response keeps its status and headers even if its body is too long or incomplete.
    * @throws SourceError
    */
-  async read({ status, header, chunks }: OpenResponse): Promise<Response> {
-    const { maxBody } = this.definition;
-    const isSuccess = status < 300;
+  async read(response: OpenResponse, service?: OwnRules): Promise<Response> {
+    const { status, header } = response;
+    const mayBeData = status < 300 || this.rulesOf(service).mayRead(status);
     // A body that is too large or incomplete is never judged.
     this.statistics.answered(status);
-    const body = await readBody(chunks, isSuccess ? maxBody : MAX_ERROR_BODY).catch((error) => {
-      if (isSuccess) throw networkError(error);
-    });
-    if (body === undefined && isSuccess) throw new SourceError(`the response exceeds ${maxBody} bytes`);
-    return { status, header, body: body ?? new Uint8Array() };
+    try {
+      return {
+        status,
+        header,
+        ...(await this.readWhole(response, mayBeData ? this.definition.maxBody : MAX_ERROR_BODY)),
+      };
+    } catch (error) {
+      if (status < 300) throw networkError(error);
+      const defect = networkError(error, `the source answered ${status}, but its body was interrupted`);
+      return { status, header, body: new Uint8Array(), ...(mayBeData && { defect }) };
+    }
+  }
+
+  private async readWhole(response: OpenResponse, limit: number) {
+    const body = await readBody(response.chunks, limit);
+    if (body === undefined) throw new SourceError(`the response exceeds ${limit} bytes`);
+    const { isTruncated = false } = response;
+    if (isTruncated && (this.definition as { truncatedBody?: string }).truncatedBody === 'stale')
+      throw new SourceError(TRUNCATED);
+    return { body, isTruncated };
   }
 
   /**
    * Sends a request and reads its response within `timeout`.
    * @throws SourceError
    */
-  exchange(request: SourceRequest, signal?: AbortSignal): Promise<Response> {
-    return this.inTime('no response', async (limited) => this.read(await this.open(request, limited)), signal);
+  exchange(request: SourceRequest, signal?: AbortSignal, service?: OwnRules): Promise<Response> {
+    return this.inTime('no response', async (limited) => this.read(await this.open(request, limited), service), signal);
   }
 
   /** Runs a task with a signal that aborts after `timeout`. */
@@ -396,7 +439,8 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     await this.queue.turn(this.closing.signal);
     if (url.origin === own.origin) request = await this.beforeSending(this.prepare(request, Hooks.none(this.context)));
     this.statistics.requests++;
-    const { status, header, body } = await this.exchange(request);
+    const { status, header, body, isTruncated } = await this.exchange(request);
+    if (isTruncated) this.statistics.advise(TRUNCATION_ADVICE);
     this.judge(request, { status, header });
     return { status, header, text: () => textOf(body) ?? '', json: () => parseDocument(body)?.value };
   }

@@ -15,7 +15,7 @@ const SEVERAL_LIFETIMES =
 export const refusalWaitOf = ({ refusalWait, token = '/access_token' }: OAuthDefinition): number =>
   refusalWait ?? (token === '/access_token' ? 0 : 300_000);
 
-const usesCookies = ({ token }: OAuthDefinition) => token?.toLowerCase() === 'set-cookie';
+export const usesCookies = ({ token }: OAuthDefinition) => token?.toLowerCase() === 'set-cookie';
 
 const textAt = (place: string, { value, header }: TokenAnswer) =>
   place.startsWith('/') ? scalarText(new Pointer(place).first(value)) : (header(place.toLowerCase()) ?? undefined);
@@ -43,11 +43,18 @@ export function readToken(
 ): { text: string; secrets: string[] } | undefined {
   const { token, url } = definition;
   if (!isSuccessful(definition, answer)) return undefined;
-  const cookies = usesCookies(definition) ? cookiesOf(answer, url) : undefined;
-  const joined = cookies?.map(({ name, value }) => `${name}=${value}`).join('; ');
-  const text = joined ?? (token === undefined ? answer.fields.access_token : textAt(token, answer));
+  if (usesCookies(definition)) return cookieToken(answer, url);
+  const text = token === undefined ? answer.fields.access_token : textAt(token, answer);
   if (typeof text !== 'string' || !(token === undefined ? /^[!-~]+$/ : /^[!-~][ -~]*$/).test(text)) return undefined;
-  return { text, secrets: cookies?.map(({ value }) => value) ?? [text.slice(text.lastIndexOf(' ') + 1)] };
+  return { text, secrets: [text.slice(text.lastIndexOf(' ') + 1)] };
+}
+
+/** A cookie has one character per byte, whereas an error text would quote it in UTF-8. */
+function cookieToken(answer: TokenAnswer, url: string): ReturnType<typeof readToken> {
+  const cookies = cookiesOf(answer, url);
+  if (cookies.length === 0) return undefined;
+  const secrets = cookies.flatMap(({ value }) => [value, Buffer.from(value, 'latin1').toString()]);
+  return { text: cookies.map(({ name, value }) => `${name}=${value}`).join('; '), secrets: [...new Set(secrets)] };
 }
 
 /** Describes an answer for which `readToken` has returned nothing. */

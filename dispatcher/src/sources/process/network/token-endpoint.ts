@@ -6,6 +6,7 @@ import { parseDocument } from '../document.js';
 import type { Header } from '../rate-limit.js';
 import { type SourceContext, SourceError, Timeout } from '../source.js';
 import { Agents } from './agent.js';
+import { usesCookies } from './login.js';
 import { isUntrusted, networkError, nodeTransport, readBody, type SourceRequest, type Transport } from './transport.js';
 
 /** Minimum timeout of a request with a refresh token, in ms. The answer may hold the only valid successor. */
@@ -81,7 +82,9 @@ export class TokenEndpoint {
 
   private async send(request: SourceRequest, tls: EndpointDefinition['tls'], signal: AbortSignal) {
     const agents = new Agents({ ...this.source, ...(tls && { tls }) });
-    const transport = this.transport ?? nodeTransport((url) => agents.optionsFor(url));
+    // The strict parser rejects a whole answer for a control character in one cookie. The connection is used only once.
+    const insecureHTTPParser = usesCookies(this.source.oauth!);
+    const transport = this.transport ?? nodeTransport((url) => ({ ...agents.optionsFor(url), insecureHTTPParser }));
     try {
       const { status, header, chunks, cookies = [] } = await transport(request, signal);
       const body = await readBody(chunks, MAX_ANSWER);

@@ -1,11 +1,10 @@
 import { request as plainRequest, type RequestOptions } from 'node:http';
 import { request as secureRequest } from 'node:https';
-import { pipeline, type Readable } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
-import { constants, createBrotliDecompress, createUnzip } from 'node:zlib';
 import type { SourceRequest } from '../../module.js';
 import type { Header } from '../rate-limit.js';
 import { codeOf, SourceError } from '../source.js';
+import { decompressed } from './decompression.js';
 
 export type { SourceRequest };
 
@@ -17,7 +16,16 @@ export interface OpenResponse {
   readonly cookies?: readonly string[] | undefined;
   /** The decompressed body. */
   readonly chunks: AsyncIterable<Uint8Array>;
+  /** Set after the last chunk if the body was compressed, and lacks the end of its format. */
+  isTruncated?: boolean;
 }
+
+/** A connection from the pool has closed before any response, as when the server's idle timeout crosses the request. */
+export class ReusedConnectionClosed extends SourceError {}
+
+/** Maximum size of a response's headers, in bytes. It is that of Chromium. */
+const MAX_HEADERS = 256 * 1024;
+const CLOSED = /^(ECONNRESET|EPIPE)$/;
 
 /**
  * Sends one request without following redirects. Tests substitute a simulated API.
@@ -34,6 +42,7 @@ export const isUntrusted = (error: unknown): boolean => UNTRUSTED.test(codeOf(er
 export function networkError(error: unknown, what = 'no response'): SourceError {
   if (error instanceof SourceError) return error;
   const code = codeOf(error);
+  if (code === 'HPE_HEADER_OVERFLOW') return new SourceError(`the headers of the response exceed ${MAX_HEADERS} bytes`);
   const advice = isUntrusted(error) ? '; set "tls.caFile" to trust this certificate' : '';
   return new SourceError(`${what} (${code})${advice}`, UNREACHABLE.test(code));
 }
@@ -41,6 +50,7 @@ export function networkError(error: unknown, what = 'no response'): SourceError 
 export function nodeTransport(optionsFor: (url: URL) => RequestOptions): Transport {
   return ({ method, url: address, headers, body }, signal, onUnsent) => {
     let isConnected = false;
+    let isUnansweredReuse = () => false;
     const connected = () => {
       isConnected = true;
     };
@@ -52,26 +62,33 @@ export function nodeTransport(optionsFor: (url: URL) => RequestOptions): Transpo
       const abort = () => reject(signal.reason);
       signal.addEventListener('abort', abort);
       const options = { ...optionsFor(url), method, headers: encoded ?? headers, signal, connectSignal: signal };
-      const request = send(url, options, (response) => {
+      const request = send(url, { ...options, maxHeaderSize: MAX_HEADERS }, (response) => {
         signal.removeEventListener('abort', abort);
         const header: Header = (name) => response.headers[name]?.toString() ?? null;
-        resolve({
+        const opened: OpenResponse = {
           status: response.statusCode!,
           header,
           cookies: response.headers['set-cookie'],
-          chunks: decompressed(response, header('content-encoding')),
-        });
+          chunks: decompressed(response, header('content-encoding'), () => {
+            opened.isTruncated = true;
+          }),
+        };
+        resolve(opened);
       });
       request.on('socket', (socket) => {
+        const { bytesRead } = socket;
+        isUnansweredReuse = () => request.reusedSocket && socket.bytesRead === bytesRead;
         const isSecure = url.protocol === 'https:';
         if (request.reusedSocket || (isSecure ? (socket as TLSSocket).authorized : !socket.connecting)) connected();
         else socket.once(isSecure ? 'secureConnect' : 'connect', connected);
       });
       // Node.js writes the headers in the encoding of a string body.
-      request.on('error', reject).end(encoded && typeof body === 'string' ? Buffer.from(body) : body);
+      const hasBytes = encoded !== undefined || /[\u0080-\u00ff]/.test(headers.cookie ?? '');
+      request.on('error', reject).end(hasBytes && typeof body === 'string' ? Buffer.from(body) : body);
     }).catch((error) => {
       if (!isConnected) onUnsent?.();
-      throw error;
+      const isRace = CLOSED.test(codeOf(error)) && isUnansweredReuse();
+      throw isRace ? new ReusedConnectionClosed(networkError(error).message) : error;
     });
   };
 }
@@ -80,15 +97,6 @@ export function nodeTransport(optionsFor: (url: URL) => RequestOptions): Transpo
 function withUtf8Id(headers: SourceRequest['headers']): SourceRequest['headers'] | undefined {
   const id = headers['last-event-id'] ?? '';
   return /[\u0100-\uffff]/.test(id) ? { ...headers, 'last-event-id': Buffer.from(id).toString('latin1') } : undefined;
-}
-
-function decompressed(body: Readable, encoding: string | null): Readable {
-  // The flush settings tolerate the empty body of a 204 or 304. A cut connection is an error of `body`.
-  if (/^(x-)?(gzip|deflate)$/i.test(encoding ?? '')) {
-    return pipeline(body, createUnzip({ finishFlush: constants.Z_SYNC_FLUSH }), () => {});
-  }
-  if (encoding?.toLowerCase() !== 'br') return body;
-  return pipeline(body, createBrotliDecompress({ finishFlush: constants.BROTLI_OPERATION_FLUSH }), () => {});
 }
 
 /** Returns the body, or undefined as soon as it exceeds the limit. */

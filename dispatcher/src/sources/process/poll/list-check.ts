@@ -5,7 +5,7 @@ import { isErrorObject, reportsError } from '../error-objects.js';
 import { childrenOf, type Member, Pointer } from '../pointer.js';
 import type { Selector } from '../selector.js';
 
-const ADVICE = 'accept it with "missing": "empty" or an error rule with "then": "accept"';
+const ADVICE = 'accept it with "missing": "empty" or an error rule with "then": "data"';
 
 /** Checks the responses of one request or batch. */
 export class ListCheck {

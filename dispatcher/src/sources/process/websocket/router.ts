@@ -58,6 +58,8 @@ export class Router {
 
   select(document: Document): (Item | Misfit)[] | undefined {
     this.sawTopic = false;
+    for (const { topic, key } of this.selector?.excludedRemovals(document) ?? [])
+      this.routes.get(topic)?.state.removalExcluded(key);
     return this.selector?.select(document, this.hasTopic);
   }
 
