@@ -19,6 +19,7 @@ import { countingLog } from '../core/failures.js';
 import { type DaemonState, Dispatcher, type ReloadOptions, type ReloadReport } from '../dispatcher.js';
 import type { Handlers } from '../handlers/handlers.js';
 import { loadHandlers } from '../handlers/load-handlers.js';
+import { replaceableSendHandlers } from '../handlers/options.js';
 import type { HttpServer } from '../http/index.js';
 import { SourcesProcess } from '../sources/supervisor.js';
 import { SqliteStore } from '../stores/index.js';
@@ -168,9 +169,12 @@ function watchFailures({ core: { failures } }: Dispatcher, audit: AuditFile, cou
 
 /** Rejects a configuration that needs a module or encryption that only a restart can load. */
 function checkLoaded({ registry, configuration }: Dispatcher, handlers: Handlers, next: Configuration): void {
+  const builtIn = replaceableSendHandlers.filter(
+    (each) => !next.modules.sendHandlers.some(({ name }) => name === each),
+  );
   for (const { name, sendHandler, returnHandlers, onProbe } of next.services) {
     const missing = [
-      ...(registry.knowsSendHandler(sendHandler) ? [] : [sendHandler]),
+      ...(registry.knowsSendHandler(sendHandler) || builtIn.includes(sendHandler) ? [] : [sendHandler]),
       ...returnHandlers.filter((handler) => !registry.knowsReturnHandler(handler)),
       ...(onProbe === '' || handlers.probe.has(onProbe) ? [] : [onProbe]),
     ];

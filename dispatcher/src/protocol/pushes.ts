@@ -48,7 +48,7 @@ export const notPushed = (code: number, where = ''): TrunklineError =>
 export const notForwarded = (code: number): TrunklineError =>
   new TrunklineError(
     'REQUEST_INVALID',
-    `service ${code} takes no posts at a relay: post to the central dispatcher, whose entry needs "push": true`,
+    `service ${code} takes no posts at a relay: send them to the central dispatcher`,
   );
 
 const otherUsers = ({ definition }: Service): TrunklineError =>

@@ -1,7 +1,6 @@
 import type { Core } from '../core/core.js';
 import { TextMap } from '../core/text-map.js';
 import type { Handlers } from '../handlers/handlers.js';
-import { replaceableSendHandlers } from '../handlers/options.js';
 import { returnHandlers } from '../handlers/return/index.js';
 import { sendHandlers } from '../handlers/send/index.js';
 import { sameValue } from '../options/json.js';
@@ -101,7 +100,7 @@ export class Registry implements ServiceOwner {
   }
 
   knowsSendHandler(name: string): boolean {
-    return Object.hasOwn(sendHandlers, name) || replaceableSendHandlers.includes(name) || this.handlers.send.has(name);
+    return Object.hasOwn(sendHandlers, name) || this.handlers.send.has(name);
   }
 
   knowsReturnHandler(name: string): boolean {

@@ -180,11 +180,17 @@ test('list commands show the dispatcher state, and kick closes a session', async
   assert.match(again.err, /session \d+ does not exist/);
 });
 
-test('reload accepts the send handler leastLoaded without a module', async (context) => {
+test('reload accepts the send handler leastLoaded, unless a new module replaces it', async (context) => {
   const daemon = await startDaemon(context, { services: [{ code: 1 }] });
-  daemon.configure({ services: [{ code: 1, sendHandler: 'leastLoaded' }] });
-  const command = trunklineInProcess(context, ['reload', '--dispatcher', daemon.address]);
-  assert.deepEqual([await command.exited, command.err], [0, '']);
+  const reload = async (more: object) => {
+    daemon.configure({ services: [{ code: 1, sendHandler: 'leastLoaded' }], ...more });
+    const command = trunklineInProcess(context, ['reload', '--dispatcher', daemon.address]);
+    return `${await command.exited} ${command.err}`;
+  };
+  writeFileSync(`${daemon.folder}/own.mjs`, 'export default () => ({ choose: (_, providers) => providers });');
+  const modules = { sendHandlers: { leastLoaded: { path: './own.mjs' } } };
+  assert.match(await reload({ modules }), /^3 .*a module that needs a restart: leastLoaded/);
+  assert.equal(await reload({}), '0 ');
 });
 
 test('reload applies a changed file and reports the changes or the errors', async (context) => {

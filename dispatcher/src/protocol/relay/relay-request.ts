@@ -66,6 +66,8 @@ export class RelayRequest {
 
   /** ID of the local upstream subscription that received the responses up to the saved position. */
   generation: number;
+  /** The start of the run that the request asks to resume, until it is accepted. */
+  private resumedRunAt: number | undefined = undefined;
 
   constructor(readonly upstream: Upstream) {
     this.id = upstream.generation;
@@ -82,6 +84,7 @@ export class RelayRequest {
       const { epoch, sequence, count } = place.position;
       this.position = new ResumePosition(place.position);
       this.generation = place.generation;
+      this.resumedRunAt = place.resumedRunAt ?? place.upstream.startedAt;
       return { from: AFTER, sequence, epoch: keyBytes(epoch), count };
     }
     const { mode } = this.upstream.stream.service.definition.keep;
@@ -114,6 +117,9 @@ export class RelayRequest {
     const hasOtherRole =
       position.epoch !== '' && position.epoch.slice(-ROLE_HASH_BYTES) !== epoch.slice(-ROLE_HASH_BYTES);
     const how = position.accept(epoch, joined, count);
+    // A reconnect does not give the provider another `maxLoadTime`.
+    if (how === 'continued') this.upstream.startedAt = this.resumedRunAt ?? this.upstream.startedAt;
+    this.resumedRunAt = undefined;
     this.generation = this.id;
     this.reading = snapshot;
     // A table lacks the events that newer ones have replaced.

@@ -15,7 +15,7 @@ const ANSWER_WITHIN = 10_000;
 const MAX_ANSWER_WITHIN = 600_000;
 
 const SLOW_SNAPSHOT =
-  'a stream does not fail over from a slow link, because its snapshot keeps arriving: set "maxLoadTime" on the service to limit that time';
+  'a stream does not fail over from a slow link, because its snapshot keeps arriving: add bandwidth, or list a dispatcher with a faster link first in "providers"';
 
 /**
  * - `stale`: the provider has answered, and the stream is stale because of its source.
@@ -39,11 +39,8 @@ function stateOf(stream: Stream): State {
 }
 
 /** A large snapshot makes its own link late, and would start over at the next dispatcher. */
-function snapshotProgressAt({ service }: Stream, upstream: Upstream): number {
-  const { maxLoadTime = Number.POSITIVE_INFINITY } = service.definition;
-  const progressAt = upstream.provider.relay?.snapshotProgressAt(upstream) ?? Number.NEGATIVE_INFINITY;
-  return Math.min(progressAt, upstream.startedAt + maxLoadTime);
-}
+const snapshotProgressAt = (upstream: Upstream): number =>
+  upstream.provider.relay?.snapshotProgressAt(upstream) ?? Number.NEGATIVE_INFINITY;
 
 /** Times the outages of one stream. It exists from the first outage until the stream closes. */
 export class OutageWatch implements TimerOwner {
@@ -109,7 +106,7 @@ export class OutageWatch implements TimerOwner {
     const upstream = this.upstream!;
     const { staleAfter = 0, deadline } = stream.service.definition;
     if (this.state === 'stale' && stream.source?.isDown(upstream)) return this.since;
-    const since = Math.max(this.since, snapshotProgressAt(stream, upstream));
+    const since = Math.max(this.since, snapshotProgressAt(upstream));
     if (this.state === 'unanswered')
       return since + (deadline ?? exponentialDelay(ANSWER_WITHIN, MAX_ANSWER_WITHIN, this.missedAnswers));
     // A silent stream stays stale at the next provider, which still gets the whole `staleAfter` after its answer
@@ -118,13 +115,13 @@ export class OutageWatch implements TimerOwner {
     return Math.max(since, heardAt + staleAfter);
   }
 
-  /** Whether a snapshot without a time limit keeps the stream from another provider. */
+  /** Whether an arriving snapshot keeps the stream from another provider. */
   private get staysForSnapshot(): boolean {
     const { stream, upstream } = this;
-    const { failoverAfter = 0, maxLoadTime } = stream.service.definition;
-    if (this.state === 'none' || maxLoadTime !== undefined) return false;
+    const { failoverAfter = 0 } = stream.service.definition;
+    if (this.state === 'none') return false;
     const isOverdue = stream.core.now() >= this.since + failoverAfter;
-    return isOverdue && snapshotProgressAt(stream, upstream!) > this.since && responsiveProviders(stream).length > 1;
+    return isOverdue && snapshotProgressAt(upstream!) > this.since && responsiveProviders(stream).length > 1;
   }
 
   /**

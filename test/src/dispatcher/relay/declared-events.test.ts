@@ -166,7 +166,10 @@ test('a push to an edge is refused with the advice to push to the central dispat
   const { system, advance } = await start('last', { push: true });
   const backend = new Provider();
   backend.attach(system.dial(EDGE));
-  const refused = assert.rejects(push(backend, CODE, '1'), /takes no posts at a relay: post to the central dispatcher/);
+  const refused = assert.rejects(
+    push(backend, CODE, '1'),
+    /takes no posts at a relay: send them to the central dispatcher/,
+  );
   await advance(500);
   await refused;
 });

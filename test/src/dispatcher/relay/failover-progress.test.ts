@@ -105,36 +105,36 @@ test('a stream that is late without a snapshot moves', async () => {
   assert.equal(second.length, 1);
 });
 
-for (const [maxLoadTime, runs, warnings] of [
-  [undefined, 0, 1],
-  ['15s', 1, 0],
-] as const) {
-  test(`a snapshot on a slow link ${maxLoadTime ? 'moves after maxLoadTime' : 'is reported once'}`, async () => {
+for (const maxLoadTime of [undefined, '15s']) {
+  test(`a snapshot on a slow link finishes and is reported once, with maxLoadTime ${maxLoadTime}`, async () => {
     const table = { keep: 'lastPerKey' };
     const { system, provide, client } = await start(table, { ...table, maxLoadTime }, { speed: 30_000 });
     await provide(0, sendsRows);
     const second = await provide(1, sendsRows);
-    client.table(CODE, undefined, { decode: (message) => message.text() });
-    await system.advance(14_000);
-    assert.equal(second.length, 0);
-    await system.advance(11_000);
-    const reports = system.warnings.filter((line) => /snapshot keeps arriving: set "maxLoadTime"/.test(line));
-    assert.deepEqual([second.length, reports.length], [runs, warnings]);
+    const rows = client.table(CODE, undefined, { decode: (message) => message.text() });
+    await system.advance(70_000);
+    const reports = system.warnings.filter((line) => /snapshot keeps arriving: add bandwidth/.test(line));
+    assert.deepEqual([rows.status, second.length, reports.length], ['live', 0, 1]);
   });
 }
 
-test('maxLoadTime does not delay the failover of a stream that has resumed after its load', async () => {
-  const last = { keep: 'last' };
-  const { system, provide, client } = await start(last, { ...last, maxLoadTime: '2m' });
-  const first = await provide(0, accepts);
-  for (const each of [client, new Client(system.dial(CENTRE))]) each.subscribe(CODE, {}, () => {});
-  await system.advance(1000);
-  const [edgeLink] = system.network.links(CENTRE);
-  edgeLink!.cut();
-  system.network.restore(CENTRE);
-  await system.advance(5000);
-  const second = await provide(1, accepts);
-  first.at(-1)!.stale('down');
-  await system.advance(5000);
-  assert.deepEqual([first.length, second.length], [1, 1]);
-});
+for (const [what, handler, idleMs] of [
+  ['after its load', accepts, 1000],
+  ['without a response for longer', (run: Subscription) => void run.live(), 121_000],
+] as const) {
+  test(`maxLoadTime does not delay the failover of a stream that resumes ${what}`, async () => {
+    const last = { keep: 'last' };
+    const { system, provide, client } = await start(last, { ...last, maxLoadTime: '2m' });
+    const first = await provide(0, handler);
+    for (const each of [client, new Client(system.dial(CENTRE))]) each.subscribe(CODE, {}, () => {});
+    await system.advance(idleMs);
+    const [edgeLink] = system.network.links(CENTRE);
+    edgeLink!.cut();
+    system.network.restore(CENTRE);
+    await system.advance(5000);
+    const second = await provide(1, accepts);
+    first.at(-1)!.stale('down');
+    await system.advance(5000);
+    assert.deepEqual([first.length, second.length], [1, 1]);
+  });
+}
