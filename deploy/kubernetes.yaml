@@ -24,6 +24,7 @@ data:
       },
       "dataDirectory": "/var/lib/trunkline",
       "tokens": ["${file:/run/secrets/trunkline/token}"],
+      "access": { "roles": {}, "audit": { "file": "/var/lib/trunkline/audit.log" } },
       "shutdownDelay": "5s",
       "drain": "20s",
       "cluster": {
@@ -36,7 +37,19 @@ data:
       },
       "services": [
         { "code": 1001, "name": "prices", "keep": "last" },
-        { "code": 4001, "name": "jobs", "kind": "queue" }
+        {
+          "code": 4001,
+          "name": "jobs",
+          "kind": "queue",
+          "retry": { "immediateRetries": 0, "initialDelay": "5s", "maxDelay": "1h" },
+          "maxDeliveries": 10,
+          "deadLetter": 4002
+        },
+        { "code": 4002, "name": "failed jobs", "kind": "queue" }
+      ],
+      "acknowledge": [
+        { "finding": "unencrypted", "listener": "tcp://0.0.0.0:7400", "reason": "private network" },
+        { "finding": "unencrypted", "listener": "http", "reason": "private network" }
       ]
     }
 ---

@@ -105,7 +105,8 @@ const definitions: Readonly<Record<string, Partial<Column>>> = {
     shortValue: ({ up, silent }) => (silent === true ? 'SILENT' : up === true ? 'yes' : 'NO'),
   },
   since: { value: ({ since }) => new Date(Number(since)).toLocaleTimeString('en-GB') },
-  time: { value: ({ time }) => new Date(Number(time)).toISOString() },
+  time: { width: 24, value: ({ time }) => new Date(Number(time)).toISOString() },
+  severity: { width: 8 },
 
   subscribers: { ...count(6), shortTitle: 'subs' },
   requests: { ...count(6), shortTitle: 'subs' },

@@ -47,7 +47,7 @@ export function latest(recording: Recording | undefined, metric: Metric): number
 
 /** Returns the newest events of the whole dispatcher, and those that affected the service with this key. */
 export function useServiceEvents(key: string): readonly EventRow[] | undefined {
-  return useEvents(`!(kind in ["provider", "stream", "loss"]) || "${key}" in services`)?.items;
+  return useEvents(`!(kind in ["provider", "stream", "loss", "problem"]) || "${key}" in services`)?.items;
 }
 
 /** Returns the newest events, or the newest that match a filter. */

@@ -151,6 +151,8 @@ export interface Me {
   /** The cluster node that serves the console. */
   readonly node?: string;
   readonly rights: readonly string[];
+  /** The queues that the user may manage without the right `queues`. */
+  readonly adminQueues?: readonly { readonly from: number; readonly to: number }[];
   readonly dispatcher?: {
     readonly name: string;
     readonly version: string;

@@ -177,6 +177,7 @@ export class Modules {
       refuse: (hello, link, principal) =>
         this.departures?.refuseHello(hello, principal as Principal) ??
         userLimits.refuseHello(hello, link, principal as Principal),
+      maxMessageOf: (principal, usual) => (principal as Principal).role.maxMessage(usual),
       onFull: (link, message) => void this.core.limits.exceeded('sessions', unauthenticatedSubject(link), message),
     });
   }

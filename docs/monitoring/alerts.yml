@@ -10,6 +10,18 @@ groups:
         annotations:
           summary: The dispatcher at {{ $labels.instance }} is not responding.
 
+      # Service discovery removes a target that has gone, so its series "up" ends instead of becoming 0.
+      - alert: TrunklineTargetsMissing
+        expr: >-
+          count by (job) (max_over_time(up{job="trunkline"}[1d]) or max_over_time(trunkline_info[1d]))
+          unless on (job) (up or trunkline_info)
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: The job {{ $labels.job }} has no dispatcher left to scrape.
+          action: Check that the pods or instances are running, and that service discovery finds them.
+
       # The start time varies in releases before 1.3, which are left out because they lack trunkline_problems.
       - alert: TrunklineRestarting
         expr: changes((process_start_time_seconds and ignoring (kind, severity, service) trunkline_problems)[30m:15s]) >= 3
@@ -27,6 +39,15 @@ groups:
           severity: warning
         annotations:
           summary: "{{ or $labels.service $labels.job }} has had a problem of the kind {{ $labels.kind }} for 5 minutes."
+          action: trunkline top
+
+      - alert: TrunklineServiceErrors
+        expr: sum by (job, service) (trunkline_problems{kind="errors"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.service }} has answered almost nothing for 5 minutes."
           action: trunkline top
 
       - alert: TrunklineSourceStale

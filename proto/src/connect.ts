@@ -135,3 +135,6 @@ function keyFor(serverKey: ConnectCurve['serverKey'] | undefined, address: strin
     return '';
   }
 }
+
+/** @internal */
+export { withTlsReasons } from './transports/tls-errors.js';

@@ -95,6 +95,8 @@ export interface Link {
    * then reconnects, because a new connection may work where the old one is silent.
    */
   abandon?(): void;
+  /** @internal Makes an accepted link close its connection before it has buffered a larger batch. */
+  limitBatches?(bytes: number): void;
   /** @internal Gives the handshake of a new outgoing link at least this many milliseconds. */
   extendHandshake?(ms: number): void;
 }

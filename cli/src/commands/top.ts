@@ -9,7 +9,7 @@ import { toJson } from '../json.js';
 import { stdout } from '../output.js';
 import { onSignal } from '../signals.js';
 import { table as tableLines } from '../table.js';
-import { columnsOf, type TopTable, tables } from '../top/tables.js';
+import { columnsOf, endedLines, endedProblems, type TopTable, tables } from '../top/tables.js';
 import { Top } from '../top/top.js';
 import { adminOptions, adminRequest, nodeOf, withClient } from './admin.js';
 
@@ -33,7 +33,7 @@ export const top: Command = {
   details: `Sorting covers all rows, not only the visible ones.
 
 Keys:
-  1-5    select a table              space  toggle between rates and totals
+  1-6    select a table              space  toggle between rates and totals
   s      sort by the next column     enter  show the details of a row
   r      reverse the sort order      k      kick (close) the selected session
   /      search or filter            q      quit
@@ -65,6 +65,8 @@ function printOnce(input: Input, table: TopTable): Promise<number> {
       stdout.line(`! ${severity}: ${text}`);
       stdout.line(`  ${advice}`);
     }
+    const { items: ended } = await adminRequest(client, input, endedProblems);
+    for (const line of endedLines(ended as readonly ViewRow[], overview.date)) stdout.line(line);
     stdout.line('');
     const columns = columnsOf(table, rows);
     const titles = columns.map(({ shortTitle }) => shortTitle);

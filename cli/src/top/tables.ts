@@ -1,3 +1,4 @@
+import { durationText } from '@trunkline/dispatcher/words';
 import { type Column, clusterColumns, columnsNamed, type ViewRow } from '../columns.js';
 
 export interface TopTable {
@@ -13,7 +14,7 @@ export interface TopTable {
   readonly more?: (row: ViewRow) => object;
 }
 
-/** The tables of `top`, in the order of the keys 1 to 5. */
+/** The tables of `top`, in the order of the keys 1 to 6. */
 export const tables: readonly TopTable[] = [
   {
     view: 'services',
@@ -57,7 +58,32 @@ export const tables: readonly TopTable[] = [
     key: ({ code }) => String(code),
     columns: columnsNamed(['queue', 'name', 'messages', 'bytes', 'oldest', 'published', 'groups']),
   },
+  {
+    view: 'events',
+    sort: '-time',
+    key: ({ node, time, text }) => `${node} ${time} ${text}`,
+    columns: columnsNamed(['time', 'severity', 'text']),
+  },
 ];
+
+/** The query for the latest problems that have ended. */
+export const endedProblems = {
+  show: 'events',
+  where: 'kind == "problem" && severity != "info"',
+  sort: '-time',
+  limit: 3,
+} as const;
+
+/** Time for which an ended problem is shown below the current ones, in ms. */
+const ENDED_SHOWN = 3_600_000;
+
+/** @param date The dispatcher's time, as Unix time in ms. */
+export function endedLines(events: readonly ViewRow[], date: number): string[] {
+  return events.flatMap(({ time, node, text }) => {
+    const age = Math.max(0, date - Number(time));
+    return age < ENDED_SHOWN ? `- ${durationText(age)} ago${node === undefined ? '' : `, on ${node}`}: ${text}` : [];
+  });
+}
 
 /** Returns the columns of a table, plus the node columns in a cluster. */
 export function columnsOf({ columns }: TopTable, rows: readonly ViewRow[]): readonly Column[] {

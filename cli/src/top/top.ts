@@ -6,7 +6,7 @@ import { fit, wrap } from './cells.js';
 import { keysOf } from './keys.js';
 import { LiveQuery } from './live-query.js';
 import { Screen } from './screen.js';
-import { columnsOf, detailColumns, type TopTable, tables } from './tables.js';
+import { columnsOf, detailColumns, endedLines, endedProblems, type TopTable, tables } from './tables.js';
 
 interface ListAnswer {
   readonly items: readonly ViewRow[];
@@ -43,6 +43,8 @@ export class Top {
   private readonly screen: Screen;
   private readonly overview: LiveQuery<Overview>;
   private readonly list: LiveQuery<ListAnswer>;
+  private readonly timeline: LiveQuery<ListAnswer>;
+  private ended: readonly ViewRow[] = [];
   private table: TopTable;
   private sort: string;
   private find: string;
@@ -101,18 +103,30 @@ export class Top {
         this.showNotice(message);
       },
     );
+    const showEnded = (events: readonly ViewRow[]) => {
+      this.ended = events;
+      this.draw();
+    };
+    this.timeline = new LiveQuery(
+      client,
+      every,
+      ({ items }) => showEnded(items),
+      () => showEnded([]),
+    );
     client.on('state', () => this.draw());
   }
 
   open(): void {
     this.screen.open();
     this.overview.setQuery({ show: 'overview', node: this.node });
+    this.timeline.setQuery({ ...endedProblems, node: this.node });
     this.updateQuery();
     this.draw();
   }
 
   close(): Promise<void> {
     this.overview.close();
+    this.timeline.close();
     this.list.close();
     return this.screen.close();
   }
@@ -289,7 +303,8 @@ export class Top {
       lines.push(colored(severityColors[severity], fit(`! ${severity}: ${text}${hits}`, columns - more.length) + more));
       if (index < advised) lines.push(fit(`  ${advice}`, columns));
     });
-    return lines;
+    const ended = endedLines(this.ended, this.head.date).slice(0, height - shown.length);
+    return [...lines, ...ended.map((line) => style.dim(fit(line, columns)))];
   }
 
   private draw(): void {
@@ -349,7 +364,7 @@ export class Top {
     const place = `${this.total} ${this.table.view}${this.find === '' ? '' : ` matching ${this.find}`}  `;
     const keys =
       this.details === undefined
-        ? '1-5 tables  s sort  r reverse  / find  space rates  enter details  k kick  q quit'
+        ? '1-6 tables  s sort  r reverse  / find  space rates  enter details  k kick  q quit'
         : 'esc back  k kick  q quit';
     return style.dim(fit(place + keys, columns));
   }

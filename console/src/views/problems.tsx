@@ -83,7 +83,7 @@ function ProblemActions({ problem: trouble, me }: { readonly problem: Trouble; r
       </div>
     );
   }
-  if (kind === 'calls') {
+  if (kind === 'calls' || kind === 'errors') {
     return (
       <div class="buttons">
         <a class="button" href={addressOf('service', { from: code, to: trouble.lastCode })}>

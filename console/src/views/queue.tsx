@@ -48,7 +48,7 @@ export function QueuePage({ route, me }: { readonly route: Route; readonly me: M
   const { name, groups, declaredBy, orphaned, storage, node } = queue;
   const { deadLetter } = queue.options as { deadLetter: number };
   const holdsDeadLetters = description?.kind === 'queue' && description.holdsDeadLetters;
-  const may = me.rights.includes('queues');
+  const may = me.rights.includes('queues') || (me.adminQueues ?? []).some(({ from, to }) => from <= code && code <= to);
   return (
     <>
       <section aria-labelledby="title">

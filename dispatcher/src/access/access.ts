@@ -39,6 +39,10 @@ export interface JwtDefinition {
   readonly clockTolerance?: number;
   /** True if tokens without an `exp` claim are rejected. */
   readonly requireExpiry?: boolean;
+  /** The roles that a token can claim. Default: all. */
+  readonly roles?: readonly string[] | undefined;
+  /** Maximum lifetime of a token, in milliseconds. */
+  readonly maxLifetime?: number | undefined;
 }
 
 export interface AccessDefinition {
@@ -265,7 +269,7 @@ export class Access {
       const role = this.roleOfToken(jwt, roles, readClaims);
       if (role === undefined)
         return rejected(
-          `none of the token's roles ${quoted(roles)} is in "access.roles", and "access.jwt.defaultRole" is not set`,
+          `none of the token's roles ${quoted(roles)} is in "${jwt.roles ? 'access.jwt.roles' : 'access.roles'}", and "access.jwt.defaultRole" is not set`,
         );
       return { name, role, claimedRoles: roles, readClaims, by: 'signature', proof: token, expires };
     } catch (error) {
@@ -274,11 +278,13 @@ export class Access {
   }
 
   private roleOfToken(
-    { defaultRole = '' }: JwtDefinition,
+    { defaultRole = '', roles: listed }: JwtDefinition,
     claimed: readonly string[],
     readClaims: (() => unknown) | undefined,
   ): AccessRole | undefined {
-    return this.roles.find(claimed, readClaims) ?? this.roles.find([defaultRole], readClaims);
+    const allowed =
+      listed === undefined ? claimed : claimed.filter((name) => name === defaultRole || listed.includes(name));
+    return this.roles.find(allowed, readClaims) ?? this.roles.find([defaultRole], readClaims);
   }
 
   private principal(

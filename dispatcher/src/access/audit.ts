@@ -1,4 +1,7 @@
-/** Number of recent entries kept for the audit view. */
+import { printableJson } from '@trunkline/proto';
+import { RecentEntries } from './recent-entries.js';
+
+/** Number of operators' actions, and of other entries, that are kept for the audit view. */
 const MAX_ENTRIES = 1000;
 /** Time window in which consecutive identical entries are merged, in milliseconds. */
 export const MERGE_WINDOW_MS = 1000;
@@ -40,8 +43,10 @@ export interface AuditEntry extends AuditSubject {
  * a line of JSON if a file is configured. Entries never contain tokens or params.
  */
 export class AuditTrail {
-  private readonly entries: AuditEntry[] = [];
-  private next = 0;
+  private readonly actions = new RecentEntries<AuditEntry>(MAX_ENTRIES);
+  /** Denials and expiries, which any client can cause in any number. */
+  private readonly routine = new RecentEntries<AuditEntry>(MAX_ENTRIES);
+  private added = 0;
   private last: { entry: AuditEntry; until: number; writtenCount: number } | undefined = undefined;
   /** Cumulative event counts by result code, for metrics. */
   readonly results = new Map<string, number>();
@@ -49,6 +54,8 @@ export class AuditTrail {
   fileError: () => string | undefined = () => undefined;
   /** Called for every event with the result UNAUTHENTICATED, except an expiry. */
   onAuthenticationFailure: (reason: string) => void = () => {};
+  /** @internal Called for every event with the result FORBIDDEN. */
+  onDenial: (what: string) => void = () => {};
 
   /**
    * @param date Returns the time in milliseconds since the Unix epoch.
@@ -64,6 +71,12 @@ export class AuditTrail {
     if (result === 'UNAUTHENTICATED') this.onAuthenticationFailure(`"${action}" requires other credentials`);
   }
 
+  /** @internal Notes an admin action, which routine entries never displace unless it was denied. */
+  noteAction(subject: AuditSubject, action: string, target: string, result: string): void {
+    if (result === 'FORBIDDEN' || result === 'UNAUTHENTICATED') this.note(subject, action, target, result);
+    else this.add(subject, action, target, result, this.actions);
+  }
+
   /** @param name The client's self-reported name. */
   noteRefusedLogin(name: string, address: string, result: string, reason: string): void {
     this.add({ session: 0, name: '', role: '', address }, 'enter', name, result);
@@ -75,7 +88,9 @@ export class AuditTrail {
     if (!isExpiry) this.onAuthenticationFailure(`access was revoked: ${reason}`);
   }
 
-  private add({ session, name, role, address }: AuditSubject, action: string, target: string, result: string): void {
+  private add(subject: AuditSubject, action: string, target: string, result: string, kept = this.routine): void {
+    const { session, name, role, address } = subject;
+    if (result === 'FORBIDDEN') this.onDenial(denialOf(role, action, target));
     const texts = { name: name.slice(0, MAX_TEXT), role, address, action, target: target.slice(0, MAX_TEXT) };
     this.results.set(result, (this.results.get(result) ?? 0) + 1);
     const now = this.date();
@@ -87,9 +102,8 @@ export class AuditTrail {
     }
     this.flush();
     this.last = { entry, until: now + MERGE_WINDOW_MS, writtenCount: 1 };
-    this.entries[this.next] = entry;
-    this.next = (this.next + 1) % MAX_ENTRIES;
-    this.write?.(`${JSON.stringify(entry)}\n`);
+    kept.add(kept === this.actions ? `${action} ${role}` : '', this.added++, entry);
+    this.write?.(lineOf(entry));
   }
 
   /**
@@ -99,13 +113,22 @@ export class AuditTrail {
     const { last } = this;
     if (last === undefined || last.entry.count === last.writtenCount) return;
     last.writtenCount = last.entry.count;
-    this.write?.(`${JSON.stringify(last.entry)}\n`);
+    this.write?.(lineOf(last.entry));
   }
 
   /** Returns the recent entries, newest first. */
   newest(): AuditEntry[] {
-    return [...this.entries.slice(this.next), ...this.entries.slice(0, this.next)].reverse();
+    return [...this.actions.all(), ...this.routine.all()].sort((a, b) => b.order - a.order).map(({ entry }) => entry);
   }
+}
+
+/** Clients choose names and targets, and the file may be shown in a terminal. */
+const lineOf = (entry: AuditEntry): string => `${printableJson(JSON.stringify(entry))}\n`;
+
+/** Describes a denial for the problem list, without the names and filters that only the permission `audit` shows. */
+function denialOf(role: string, action: string, target: string): string {
+  const [code] = /^\d+\b(?![.:])/.exec(target) ?? [];
+  return `${action}${code === undefined ? '' : ` ${code}`}${role === '' ? '' : ` for the role "${role}"`}`;
 }
 
 /** Whether two events are the same action by the same client, possibly over different connections. */

@@ -1,6 +1,6 @@
 import { dictionary, distinct, distinctAndNotEmpty, either, list, section } from '../options/containers.js';
 import type { In, Out, Table } from '../options/option.js';
-import { maxCode, parseCode } from '../options/units.js';
+import { maxCode, parseCode, parseDuration } from '../options/units.js';
 import {
   checkRange,
   choice,
@@ -12,6 +12,7 @@ import {
   matching,
   nonEmpty,
   secret,
+  size,
   string,
 } from '../options/values.js';
 
@@ -98,6 +99,11 @@ export const role = section('Permissions of the clients that have this role. Any
     maxSessions: count('Maximum number of sessions, plain HTTP requests and AMQP connections.'),
     maxSubscriptions: count('Maximum number of subscriptions and queue consumers in all sessions.'),
     maxStreams: count('Maximum number of distinct streams in all sessions.'),
+    // A smaller message could not carry the largest token.
+    maxMessage: size('Maximum size of a message or HTTP request body that the client sends, at least `"32KiB"`.', {
+      min: 32 * 1024,
+    }),
+    maxFilters: integer(0, 1_000_000_000, 'Maximum number of distinct filters in all sessions. `0` forbids filters.'),
   }),
   amqp: either(
     '"all", or an object with permissions per virtual host, such as {"/": "all"}',
@@ -118,9 +124,16 @@ export const role = section('Permissions of the clients that have this role. Any
     `[Admin permissions](authorization.md#admin-permissions): \`${rights.join('`, `')}\`.`,
     choice<string>(rights),
   ).with({ ...distinct, default: [] }),
+  adminQueues: list(
+    'a list of queue codes, ranges and names such as [4001, "4100-4199", "invoices"]',
+    'Limits the admin permission `queues` to [these queues](authorization.md#managing-only-some-queues), as a list of codes, ranges and names.',
+    service,
+  ).having({ defaultText: 'all' }),
 });
 
 const entries = <T extends Table>(text: string, fields: T) => list('a list', text, section('', fields)).default([]);
+
+const MAX_LIFETIME = parseDuration('3650d')!;
 
 const SECRETS = 'a secret, or a list of 1 to 8 secrets';
 
@@ -171,6 +184,17 @@ const jwt = section(
       'the name of a claim',
       'Name or dotted path of the claim that [names the user](jwt.md#naming-the-user), as a string or an integer.',
     ).having({ defaultText: '`sub`, if it is a string' }),
+    roles: list(
+      'a list of role names',
+      'The [roles that a token can claim](jwt.md#limiting-roles-and-lifetime). Others are ignored. `defaultRole` need not be listed.',
+      roleName('A role that a token can claim.'),
+    )
+      .with(distinct)
+      .having({ defaultText: 'all' }),
+    maxLifetime: duration(
+      'Longest accepted time until `exp`, counted from `iat` and from now. Tokens without `exp` are then rejected.',
+      MAX_LIFETIME,
+    ),
   },
 );
 

@@ -46,6 +46,8 @@ export interface RoleDefinition {
   readonly admin: readonly Right[];
   /** The service codes that the role may invalidate without the permission `reload`. */
   readonly invalidate?: readonly AllowedCodes[];
+  /** The queues that the role may manage. `admin` then lacks `queues`, so that every other check refuses it. */
+  readonly adminQueues?: readonly AllowedCodes[];
   /**
    * Filter expression that every message must pass, in addition to the subscriber's own filter. Empty if the role has
    * no filter.
@@ -66,6 +68,9 @@ export interface RoleDefinition {
 
 const MAX_CODE = 0xffff_ffff;
 const ALL_CODES: readonly AllowedCodes[] = [{ from: 1, to: MAX_CODE }];
+
+const hasCode = (ranges: readonly AllowedCodes[] = [], code: number): boolean =>
+  ranges.some(({ from, to }) => from <= code && code <= to);
 
 export const NO_CODES = { subscribe: [], provide: [], publish: [], consume: [] };
 
@@ -231,6 +236,11 @@ export class AccessRole {
     return highest;
   }
 
+  /** @internal Returns the maximum size of a message from the client, given the size that applies to every role. */
+  maxMessage(usual: number): number {
+    return this.hasLimits ? Math.min(usual, this.limit('maxMessage')?.max ?? usual) : usual;
+  }
+
   /** Returns the lowest value that any of the single roles sets for a limit, or Infinity. */
   lowestLimit(name: RoleLimitName): number {
     return Math.min(...this.parts.map(({ definition }) => definition.limits?.[name] ?? Number.POSITIVE_INFINITY));
@@ -250,6 +260,34 @@ export class AccessRole {
   asOperator(right: Right): AccessRole {
     const isUnlimited = this.parts.some((role) => role.definition.managesAllVirtualHosts === true && role.may(right));
     return isUnlimited ? new AccessRole({ ...this.definition, amqp: 'all' }, this.parts) : this;
+  }
+
+  /** @internal The queues that the role may manage without having the permission `queues` for all. */
+  get listedQueues(): AllowedCodes[] {
+    return joinedCodes(this.parts.flatMap(({ definition }) => definition.adminQueues ?? []));
+  }
+
+  /**
+   * Returns the role with which to run an admin action on a queue, if only `adminQueues` permits that. The result has the
+   * permission `queues`, so the action must check every other queue that it affects with `mayAffect`.
+   * @internal
+   */
+  forListedQueue(code: number): AccessRole | undefined {
+    const granting = this.parts.filter(({ definition }) => hasCode(definition.adminQueues, code));
+    if (granting.length === 0 || this.may('queues')) return undefined;
+    return new AccessRole({
+      ...this.definition,
+      admin: ['queues'],
+      adminQueues: joinedCodes(granting.flatMap(({ definition }) => definition.adminQueues!)),
+      filter: this.filterOf(granting),
+      managesAllVirtualHosts: granting.some(({ definition }) => definition.managesAllVirtualHosts),
+    });
+  }
+
+  /** @internal Whether an admin action that runs with this role may change a queue. */
+  mayAffect(code: number): boolean {
+    const { adminQueues } = this.definition;
+    return adminQueues === undefined || hasCode(adminQueues, code);
   }
 
   /** Returns the permissions that restrict an admin action, for the cluster node that runs the action. */
@@ -300,9 +338,7 @@ export class AccessRole {
 
   /** @internal */
   mayInvalidate(code: number): boolean {
-    return this.parts.some(({ definition }) =>
-      definition.invalidate?.some(({ from, to }) => from <= code && code <= to),
-    );
+    return this.parts.some(({ definition }) => hasCode(definition.invalidate, code));
   }
 
   /** Whether the role has access to an AMQP virtual host. */

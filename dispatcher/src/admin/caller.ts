@@ -22,6 +22,15 @@ export interface Caller {
   readonly address?: string;
 }
 
+const ONLY_LISTED = 'has the permission "queues" only for the queues in its "adminQueues", and not for this action';
+
+/** Returns the caller as it runs an action on one queue, with the permission `queues` if its role lists that queue. */
+export function callerAtQueue(caller: Caller, code: unknown): Caller {
+  const { principal } = caller;
+  const role = typeof code === 'number' ? principal?.role.forListedQueue(code) : undefined;
+  return role === undefined ? caller : { ...caller, principal: { ...principal!, role } };
+}
+
 /**
  * Checks that the caller of an admin operation has a permission. A caller with a session counts as authenticated. If no
  * tokens are configured, local HTTP callers need no token.
@@ -34,7 +43,8 @@ export function authorize(caller: Caller, right: Right | undefined, tokens: read
     throw new TrunklineError('UNAUTHENTICATED', 'this user may log in only from the local machine, without a proxy');
   }
   if (principal !== undefined && right !== undefined && !principal.role.may(right)) {
-    throw principal.role.refusal(`does not have the permission "${right}"`);
+    const isListed = right === 'queues' && principal.role.listedQueues.length > 0;
+    throw principal.role.refusal(isListed ? ONLY_LISTED : `does not have the permission "${right}"`);
   }
   if (via === 'session' || authenticated || (local && tokens.length === 0)) return;
   throw new TrunklineError(

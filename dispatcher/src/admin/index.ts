@@ -2,7 +2,7 @@ import { TrunklineError, writeJson } from '@trunkline/proto';
 import type { Right } from '../access/role.js';
 import { actions } from './actions/index.js';
 import { auditTarget } from './audit-target.js';
-import { auditSubjectOf, authorize, type Caller, checkUnfiltered, may, operatorOf } from './caller.js';
+import { auditSubjectOf, authorize, type Caller, callerAtQueue, checkUnfiltered, may, operatorOf } from './caller.js';
 import type { ClusterAdmin } from './cluster/cluster-admin.js';
 import type { AdminContext } from './context.js';
 import { type Fields, type Inputs, invalid, readInputs } from './input.js';
@@ -78,10 +78,11 @@ export class Admin {
     if (action !== undefined) {
       return this.audited(caller, action, given, async () => {
         const isOpen = caller.principal !== undefined && action.isOpenTo?.(caller.principal.role, given);
-        authorize(caller, isOpen ? undefined : action.right, dispatcher.tokens);
+        const acting = action.right === 'queues' && action.at === 'queue' ? callerAtQueue(caller, given.code) : caller;
+        authorize(acting, isOpen ? undefined : action.right, dispatcher.tokens);
         if (dispatcher.isDisplaced && action.right === 'queues')
           throw new TrunklineError('SHUTTING_DOWN', 'another dispatcher has taken the name of this node');
-        const actor = operatorOf(caller, action.right);
+        const actor = operatorOf(acting, action.right);
         if (action.ignoresFilter === true) checkUnfiltered(actor.role, action.right);
         action.check?.(given);
         const [fields, node] = [readInputs(action.inputs, given), this.nodeOf(given)];
@@ -167,7 +168,8 @@ export class Admin {
     const isOpening = action.isOpening?.(fields) === true;
     const name = `${String(fields.do)}${fields.dryRun === true && !isOpening ? ' (dry run)' : ''}`;
     const at = this.cluster !== undefined && typeof fields.node === 'string' ? ` at ${shortName(fields.node)}` : '';
-    const note = (result: string) => this.note(caller, name, `${target}${at}`.trimStart(), result);
+    const note = (result: string) =>
+      this.dispatcher.core.audit.noteAction(auditSubjectOf(caller), name, `${target}${at}`.trimStart(), result);
     try {
       const answer = await run();
       if (action.auditsOnlyFailures !== true && !isOpening) note('ok');

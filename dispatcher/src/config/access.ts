@@ -6,11 +6,13 @@ import { parsePasswordHash } from '../access/credentials/password-hash.js';
 import type { AccessValues } from '../access/options.js';
 import { type AllowedCodes, allCodes, joinedCodes, type Right, type RoleDefinition, verbs } from '../access/role.js';
 import { compileRestriction } from '../access/role-expressions.js';
+import { listText } from '../core/words.js';
 import { ClaimsTemplate, FilterCompiler } from '../filters/index.js';
 import { Pattern } from '../filters/pattern.js';
 import { hint } from '../options/hint.js';
 import { asDictionary, asList, type Dictionary } from '../options/json.js';
 import { maxCode, parseCode } from '../options/units.js';
+import { quoted } from '../table/plan/effect.js';
 import { codeOptions } from '../table/plan/permission-changes.js';
 import type { JsonDocument } from './document.js';
 import { buildJwt, checkJwt } from './jwt.js';
@@ -44,11 +46,25 @@ export function checkAccess(
   }
   const jwt = asDictionary(access.jwt);
   checkRoleName(['access', 'jwt', 'defaultRole'], jwt.defaultRole);
-  if (jwt === access.jwt) checkJwt(document, jwt, files);
+  for (const [index, name] of asList(jwt.roles).entries()) checkRoleName(['access', 'jwt', 'roles', index], name);
+  if (jwt !== access.jwt) return;
+  checkJwt(document, jwt, files);
+  if (jwt.roles === undefined) warnOfClaimableRights(document, roles);
+}
+
+function warnOfClaimableRights(document: JsonDocument, roles: Dictionary): void {
+  const names = Object.keys(roles).filter((name) => asList(asDictionary(roles[name]).admin).length > 0);
+  if (names.length === 0) return;
+  document.warn(
+    ['access', 'jwt'],
+    `any JWT can claim the admin permissions of ${listText(names.map(quoted))}: list the roles that JWTs may have in "access.jwt.roles"`,
+  );
 }
 
 function checkRole(document: JsonDocument, at: Path, role: Dictionary, names: ServiceNames): void {
   for (const option of codeOptions) checkNames(document, [...at, option], role[option], names);
+  if (role.adminQueues !== undefined && !asList(role.admin).includes('queues'))
+    document.report([...at, 'adminQueues'], 'this option limits the admin permission "queues"; add that to "admin"');
   for (const [vhost, allowed] of Object.entries(asDictionary(role.amqp))) {
     for (const [right, pattern] of Object.entries(asDictionary(allowed))) {
       if (typeof pattern === 'string') checkPattern(document, [...at, 'amqp', vhost, right], pattern);
@@ -217,7 +233,19 @@ export function buildAccess(
 }
 
 function buildRole(name: string, role: AccessValues['roles'][string], names: ServiceNames): RoleDefinition {
-  const { subscribe, provide, publish, consume, invalidate, filter, restrict = {}, amqp, admin, ...rest } = role;
+  const {
+    subscribe,
+    provide,
+    publish,
+    consume,
+    invalidate,
+    filter,
+    restrict = {},
+    amqp,
+    admin,
+    adminQueues,
+    ...rest
+  } = role;
   const codesOf = (permission: typeof subscribe = []) =>
     permission === 'all'
       ? allCodes()
@@ -229,10 +257,11 @@ function buildRole(name: string, role: AccessValues['roles'][string], names: Ser
   return {
     name,
     codes: Object.fromEntries(codes),
-    admin: (admin ?? []) as Right[],
+    admin: (admin ?? []).filter((right) => right !== 'queues' || adminQueues === undefined) as Right[],
     filter,
     ...(restrictions.length > 0 && { restrictions }),
     ...(invalidate && { invalidate: codesOf(invalidate) }),
+    ...(adminQueues && { adminQueues: codesOf(adminQueues) }),
     ...rest,
     amqp: amqp === 'all' ? amqp : Object.entries(amqp ?? {}).map(([vhost, allowed]) => ({ vhost, ...allowed })),
     ...(amqp === undefined && admin !== undefined && { managesAllVirtualHosts: true }),

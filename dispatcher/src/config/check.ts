@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import type { SourcesDefinition } from '../sources/definitions.js';
 import { SourceModules } from '../sources/modules/source-modules.js';
 import { checkCertificates } from './certificates.js';
@@ -20,21 +21,26 @@ export interface CheckedFile {
  * Validates configuration files as startup and reload do, without applying them. An invalid or missing file is reported
  * in the result instead of throwing.
  * @param withoutSecrets Makes a placeholder whose variable or file is not available a warning instead of an error.
+ * @param production Adds the findings of the production checklist to the problems.
  * @internal
  */
-export async function checkFiles(files: readonly string[], withoutSecrets = false): Promise<CheckedFile[]> {
+export async function checkFiles(
+  files: readonly string[],
+  withoutSecrets = false,
+  production = false,
+): Promise<CheckedFile[]> {
   const checked: CheckedFile[] = [];
   // One at a time, because two files may name the same data directory.
-  for (const file of files) checked.push(await checkFile(file, withoutSecrets));
+  for (const file of files) checked.push(await checkFile(file, withoutSecrets, production));
   return checked;
 }
 
-async function checkFile(file: string, withoutSecrets: boolean): Promise<CheckedFile> {
+async function checkFile(file: string, withoutSecrets: boolean, production: boolean): Promise<CheckedFile> {
   const unavailable = new Set<string>();
   const onUnavailable = (path: Path) => void (withoutSecrets && unavailable.add(formatPath(path)));
   try {
     const bytes = await readBytes(file);
-    const loaded = parseFile(file, bytes, readKeyFile, { onUnavailable });
+    const loaded = parseFile(file, bytes, readKeyFile, { onUnavailable, production });
     const { dataDirectory } = loaded.configuration;
     const stored =
       dataDirectory === undefined
@@ -50,7 +56,7 @@ async function checkFile(file: string, withoutSecrets: boolean): Promise<Checked
       ...modules.warnings,
       ...(stored?.warnings ?? []),
     ];
-    const problems = [...modules.problems, ...(stored?.problems ?? [])];
+    const problems = [...modules.problems, ...(stored?.problems ?? []), ...(loaded.findings ?? [])];
     return { file, problems, ...(warnings.length === 0 ? {} : { warnings }) };
   } catch (error) {
     if (!(error instanceof ConfigurationError)) throw error;
@@ -60,7 +66,24 @@ async function checkFile(file: string, withoutSecrets: boolean): Promise<Checked
       ...skipped.map((problem) => ({ ...problem, message: `not checked: ${problem.message}` })),
       { path: '$', message: 'the stored queues were not compared with the file' },
     ];
-    return { file, problems: error.problems.filter(({ path }) => !unavailable.has(path)), warnings };
+    const problems = error.problems.filter(({ path }) => !unavailable.has(path));
+    return {
+      file,
+      problems: production && problems.length === 0 ? await findWithoutSecrets(file) : problems,
+      warnings,
+    };
+  }
+}
+
+/** Returns the production findings of a file whose secrets are not available, because none depends on their values. */
+async function findWithoutSecrets(file: string): Promise<readonly ConfigurationProblem[]> {
+  const standIn = () => `x${randomBytes(20).toString('hex')}`;
+  try {
+    return parseFile(file, await readBytes(file), readKeyFile, { production: true, standIn }).findings!;
+  } catch (error) {
+    if (!(error instanceof ConfigurationError)) throw error;
+    const message = 'the production checks need the real value of a placeholder that this option depends on';
+    return error.problems.map((problem) => ({ ...problem, message }));
   }
 }
 

@@ -110,8 +110,13 @@ export class JsonDocument {
 
   /** Adds a warning at a path. Warnings do not make the file invalid. */
   warn(at: Path, message: string): void {
+    this.warnings.push(this.describe(at, message));
+  }
+
+  /** Returns a message with the position of a path. */
+  describe(at: Path, message: string): ConfigurationProblem {
     const { document, path } = this.locate(at);
-    this.warnings.push(document.#problem(document.#find(path, 'value')?.offset ?? 0, path, message));
+    return document.#problem(document.#find(path, 'value')?.offset ?? 0, path, message);
   }
 
   /** Reports an error at a JSON path. The error points at the value, or at its key if `place` is `key`. */

@@ -15,7 +15,8 @@ import { describeFileError } from './file-errors.js';
 import { checkCurve, readKeyFile } from './key-files.js';
 import { checkRefreshTokens, checkSavedResults, ownSourceServices } from './own-sources.js';
 import { Placeholders } from './placeholders.js';
-import { ConfigurationError, type ConfigurationProblem } from './problems.js';
+import { ConfigurationError, type ConfigurationProblem, type Path } from './problems.js';
+import { findingsOf } from './production/index.js';
 import { ReferencedFiles } from './referenced-files.js';
 import { checkRules, type RuleOptions } from './rules.js';
 import type { ConfigurationInput } from './schema.js';
@@ -34,6 +35,8 @@ export interface LoadedConfiguration {
   readonly configuration: Configuration;
   /** Settings that are valid but probably unintended. */
   readonly warnings: readonly ConfigurationProblem[];
+  /** The findings of `check --production`, if they were requested. */
+  readonly findings?: readonly ConfigurationProblem[];
 }
 
 /**
@@ -76,7 +79,10 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
     ...(contracts.schemas.length > 0 && { contractSchemas: contracts.schemas }),
   };
   checkMemoryLimit(document, configuration.memoryLimit, options.availableMemory);
+  const literalAt = (text: string, path: Path) => placeholders.literalOf(text, path);
+  const findings = options.production && findingsOf(document, { input, configuration, literalAt });
   return {
+    ...(findings && { findings: placeholders.redact(findings).sort(byPlace) }),
     configuration: hidden.size === 0 ? configuration : { ...configuration, placeholders: hidden },
     warnings: placeholders.redact(document.warnings),
   };
@@ -103,7 +109,7 @@ export function parseFile(
   file: string,
   bytes: Uint8Array,
   readKey: (path: string) => string,
-  more: Pick<RuleOptions, 'onUnavailable' | 'onDefault' | 'readContract'> = {},
+  more: Pick<RuleOptions, 'onUnavailable' | 'onDefault' | 'readContract' | 'standIn' | 'production'> = {},
 ): LoadedConfiguration {
   try {
     return parseConfiguration(bytes, {

@@ -14,6 +14,8 @@ export interface ConfigurationProblem {
   readonly column?: number;
   /** The contract that has the problem. Absent for a problem in the configuration itself. */
   readonly file?: string;
+  /** The name of a finding of `check --production`. */
+  readonly finding?: string;
 }
 
 /**

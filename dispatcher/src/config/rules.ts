@@ -50,6 +50,10 @@ export interface RuleOptions {
   readonly onUnavailable?: (path: Path) => void;
   /** Called with each environment variable for which a placeholder uses its default. */
   readonly onDefault?: ((variable: string) => void) | undefined;
+  /** Replaces a variable or file that is not available. */
+  readonly standIn?: (() => string) | undefined;
+  /** Whether to also look for the findings of `check --production`. */
+  readonly production?: boolean;
 }
 
 /**

@@ -9,6 +9,7 @@ import { serviceSourceOption, sourcesOption } from '../sources/schema.js';
 import { ownServiceOptions, serviceOptions } from '../streams/options.js';
 import { settings } from '../table/options.js';
 import { contractsOption } from './contracts/schema.js';
+import { acknowledgeOption } from './production/acknowledgements.js';
 
 /** The keys of every entry in `services`. */
 export const entryOptions = {
@@ -74,6 +75,7 @@ export const fileOptions = {
     'Default options for all live services. The fields of `limits` are inherited individually.',
     serviceOptions,
   ),
+  acknowledge: acknowledgeOption,
 };
 
 /** Schema keywords for VS Code and related editors, which otherwise mark comments in a `.json` file as errors. */

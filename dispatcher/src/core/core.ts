@@ -115,7 +115,7 @@ export class Core implements Flushable {
     failures.watch('filter', () => this.counters.filterErrors);
     failures.watch('log', () => this.counters.droppedLogLines);
     audit.onAuthenticationFailure = (reason) => failures.note('authentication', reason);
-    failures.watch('permission', () => audit.results.get('FORBIDDEN') ?? 0);
+    audit.onDenial = (what) => failures.note('permission', what);
     this.memory = new MemoryBudget(context, log, probe);
     this.deltas = new DeltaStore(this);
     this.handlerFailures = new Throttle(context.clock, HANDLER_LOG_PAUSE);

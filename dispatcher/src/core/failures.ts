@@ -8,6 +8,10 @@ const MAX_CODES = 100;
 /** The codes with which a provider refuses a request on purpose. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set(['REFUSED', 'PARAMS_INVALID', 'FORBIDDEN']);
 
+/** Whether an error is a decision about one request, as opposed to an outage, which is retryable. */
+export const isRefusal = ({ code, retryable }: { readonly code: ErrorCode; readonly retryable?: boolean }): boolean =>
+  REFUSALS.has(code) && !retryable;
+
 /** The failures of one cause. A series ends when none has occurred for as long as they are listed. */
 export class FailureSeries {
   /** Number of failures since the dispatcher started. */
@@ -94,9 +98,9 @@ export class Failures {
     if (count > 0) this.series.get(name)?.add(this.clock.now(), count, detail, code);
   }
 
-  /** Notes the error that ended a stream. A refusal is its provider's decision, unless it is retryable like an outage. */
+  /** Notes the error that ended a stream. */
   noteEnding(name: FailureName, error: { readonly code: ErrorCode; readonly retryable?: boolean }, code: number): void {
-    if (!REFUSALS.has(error.code) || error.retryable) this.note(name, error.code, code);
+    if (!isRefusal(error)) this.note(name, error.code, code);
     else this.series.get(name)?.addDeliberate(this.clock.now(), error.code, code);
   }
 

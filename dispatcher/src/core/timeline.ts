@@ -2,11 +2,11 @@
 export const severities = ['critical', 'warning', 'info'] as const;
 export type Severity = (typeof severities)[number];
 
-/** Number of recent events that are kept of each severity, so that routine events cannot push out an incident. */
+/** Number of recent events, and of ended problems, that are kept of each severity, so that routine cannot push out an incident. */
 const MAX_EVENTS = 200;
 /** Time within which a repeated event is counted instead of listed again, in milliseconds. */
 const MERGE_WINDOW = 60_000;
-const MAX_TEXT = 300;
+const MAX_TEXT = 500;
 
 interface ServiceCodes {
   readonly from: number;
@@ -17,7 +17,7 @@ export interface TimelineEvent {
   /** Time of the latest occurrence, in milliseconds since the Unix epoch. */
   readonly time: number;
   readonly severity: Severity;
-  readonly kind: 'start' | 'reload' | 'provider' | 'stream' | 'loss' | 'node' | 'memory' | 'store';
+  readonly kind: 'start' | 'reload' | 'provider' | 'stream' | 'loss' | 'node' | 'memory' | 'store' | 'problem';
   readonly text: string;
   readonly count: number;
   /** The services whose streams were affected. */
@@ -27,6 +27,7 @@ export interface TimelineEvent {
 /** Recent changes of the dispatcher's state, which the console shows beside its charts. */
 export class Timeline {
   private readonly events: Record<Severity, TimelineEvent[]> = { critical: [], warning: [], info: [] };
+  private readonly problems: Record<Severity, TimelineEvent[]> = { critical: [], warning: [], info: [] };
 
   constructor(private readonly date: () => number) {}
 
@@ -36,7 +37,7 @@ export class Timeline {
     description: string,
     affected: Iterable<ServiceCodes> = [],
   ): void {
-    const events = this.events[severity];
+    const events = (kind === 'problem' ? this.problems : this.events)[severity];
     const time = this.date();
     const text = description.slice(0, MAX_TEXT).toWellFormed();
     const at = events.findLastIndex((event) => event.text === text && time - event.time < MERGE_WINDOW);
@@ -48,7 +49,7 @@ export class Timeline {
   }
 
   newest(): TimelineEvent[] {
-    return Object.values(this.events)
+    return [...Object.values(this.events), ...Object.values(this.problems)]
       .flat()
       .sort((one, other) => one.time - other.time)
       .reverse();

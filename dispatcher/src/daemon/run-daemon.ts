@@ -1,4 +1,4 @@
-import { type Lenient, MAX_DELAY } from '@trunkline/proto';
+import { type Lenient, MAX_DELAY, TrunklineError } from '@trunkline/proto';
 import { collectGarbageEarly, type LogOutput } from '@trunkline/proto/connect';
 import { Daemon, type DaemonOptions, logOf } from './daemon.js';
 import type { DaemonLog } from './log.js';
@@ -19,6 +19,14 @@ function exitNow(signal: NodeJS.Signals, output: LogOutput | undefined): void {
   if (output?.stuck !== true) process.exit(1);
   process.removeAllListeners(signal);
   process.kill(process.pid, signal);
+}
+
+async function reloadBySignal(daemon: Daemon): Promise<void> {
+  const result = await daemon.reloadOrThrow().then(
+    () => 'ok',
+    (error) => (error instanceof TrunklineError ? error.code : 'HANDLER_FAILED'),
+  );
+  daemon.dispatcher.core.audit.noteAction({ session: 0, name: 'SIGHUP', role: '', address: '' }, 'reload', '', result);
 }
 
 /**
@@ -61,7 +69,7 @@ export async function runDaemon(options: Lenient<DaemonOptions>): Promise<void> 
       void started.stop().then(finish);
     });
   };
-  const reload = () => once((started) => void started.reload());
+  const reload = () => once((started) => void reloadBySignal(started));
   const handlers = { SIGHUP: reload, SIGTERM: stop, SIGINT: stop };
   for (const [signal, handler] of Object.entries(handlers)) process.on(signal, handler);
   try {

@@ -4,6 +4,7 @@ import { createServer as createSecureServer, type Server as SecureServer } from 
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type Log, TrunklineError } from '@trunkline/proto';
+import { withTlsReasons } from '@trunkline/proto/connect';
 import { acceptSlices } from '@trunkline/proto/internal/accept-slices';
 import { queueHandshakes } from '@trunkline/proto/internal/tls-queue';
 import { connectionLimit } from '@trunkline/proto/transport';
@@ -76,7 +77,10 @@ export class HttpPort {
     this.server.on('tlsClientError', ({ code, message }: NodeJS.ErrnoException) => {
       // A load balancer's TCP check connects and disconnects without a handshake.
       if (code !== 'ECONNRESET')
-        this.warnings.warn('TLS handshake with an HTTP client failed', { failure: 'connection', error: message });
+        this.warnings.warn('TLS handshake with an HTTP client failed', {
+          failure: 'connection',
+          error: withTlsReasons(message),
+        });
     });
   }
 

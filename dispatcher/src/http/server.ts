@@ -435,7 +435,7 @@ export class HttpServer {
     const ask = (body: string, current: Caller) =>
       this.remoteApi!.answer({ method, path, query: url.searchParams, body, reason, caller: current, login });
     const answer = await (hasBody
-      ? this.withRemoteBody(request, async (body) => ask(body, await this.refreshed(caller)))
+      ? this.withRemoteBody(request, login.principal, async (body) => ask(body, await this.refreshed(caller)))
       : ask('', caller));
     send(answer.status, answer.body, answer.headers);
   }
@@ -445,11 +445,15 @@ export class HttpServer {
    * Imported definitions can be large, so concurrent large bodies are limited.
    * @throws TrunklineError LIMIT_EXCEEDED, MESSAGE_TOO_LARGE
    */
-  private async withRemoteBody<T>(request: IncomingMessage, use: (body: string) => Promise<T>): Promise<T> {
+  private async withRemoteBody<T>(
+    request: IncomingMessage,
+    { role }: Principal,
+    use: (body: string) => Promise<T>,
+  ): Promise<T> {
     const isLong = !(Number(request.headers['content-length']) <= MAX_BODY);
     const { memory } = this.subject.core;
     const share = memory.share(LONG_BODY_SHARE);
-    const max = isLong ? Math.min(MAX_LONG_BODY, share) : MAX_BODY;
+    const max = role.maxMessage(isLong ? Math.min(MAX_LONG_BODY, share) : MAX_BODY);
     const size = isLong ? Math.min(max, Number(request.headers['content-length'] ?? max)) : 0;
     if (isLong && (this.longBodies >= MAX_LONG_BODIES || this.longBodyBytes + size > share)) {
       this.subject.core.failures.note('limit', 'too many large HTTP requests in progress');

@@ -374,6 +374,11 @@ export class Peer implements TimerOwner {
     return this.filters?.size ?? 0;
   }
 
+  /** @internal */
+  filterTexts(): string[] {
+    return [...(this.filters?.keys() ?? [])];
+  }
+
   /** Whether the session can use the filter without exceeding `max` distinct filters. */
   canUseFilter({ text }: Filter, max: number): boolean {
     return this.filters === undefined || this.filters.size < max || this.filters.has(text);

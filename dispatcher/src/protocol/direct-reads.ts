@@ -86,8 +86,9 @@ export class DirectReads {
     return { message, isStale: false };
   }
 
-  private isAllowed({ principal }: Reader, { service, code, params }: Read): boolean {
+  private isAllowed({ principal }: Reader, { service, code, params, filter }: Read): boolean {
     const { limits, returnHandlers } = service.definition;
+    if (filter !== '' && Number.isFinite(principal.role.lowestLimit('maxFilters'))) return false;
     // A reload or a change of the cluster may not have reached the stream yet.
     if (this.core.bulkTasks.behind || service.subscribers >= limits.maxSubscribers) return false;
     if (params.length > limits.maxParams) return false;
@@ -113,6 +114,7 @@ export class DirectReads {
     const now = this.core.roughNow();
     totals.outcomes.responded(now, 0);
     totals.outcomes.answer(now);
+    totals.errorShare.served(now);
     totals.shared++;
     totals.delivered++;
     totals.deliveredBytes += message.length;

@@ -95,7 +95,10 @@ export class Subscriptions {
       const refusal = attempt === undefined ? cause : commands.refusalOf(attempt, cause);
       const service = this.registry.service(code);
       if (service !== undefined) service.totals.refused++;
-      if (peer.principal !== NODE) service?.totals.outcomes.fail(this.core.roughNow(), refusal.code);
+      if (service !== undefined && peer.principal !== NODE) {
+        service.totals.outcomes.fail(this.core.roughNow(), refusal.code);
+        service.totals.errorShare.failed(service, refusal);
+      }
       peer.refuse(code, fields.request, refusal);
     }
   }
@@ -300,7 +303,8 @@ export class Subscriptions {
       attempt === undefined
         ? registry.find(code, fields.key, executionOf(service, fields))
         : registry.commands.findOpen(attempt)?.stream;
-    this.userLimits.admitSubscription(peer, { code, params: fields.key, group }, find);
+    const terms = { code, params: fields.key, group, filter: options.filter, isOwnFilter: fields.filter.trim() !== '' };
+    this.userLimits.admitSubscription(peer, terms, find);
   }
 
   /**

@@ -1,19 +1,27 @@
 import type { Link, payload, TrunklineError } from '@trunkline/proto';
 import type { Principal } from '../access/access.js';
 import type { AuditSubject } from '../access/audit.js';
-import type { RoleLimit, RoleLimitName } from '../access/role.js';
+import type { AccessRole, RoleLimit } from '../access/role.js';
 import type { Core } from '../core/core.js';
 import { StreamUsage, type User } from '../core/users.js';
+import type { Filter } from '../filters/index.js';
 import type { FormerPeers } from '../peers/former-peers.js';
 import { Peer } from '../peers/peer.js';
 import { StreamMember } from '../streams/delivery/member.js';
 import { dropIdle } from '../streams/linger.js';
 import type { Stream } from '../streams/stream.js';
+import { hasRoomForFilter, ownFiltersOf } from './own-filters.js';
 import { ResumedStreams } from './resumed-streams.js';
 
-const LIMITED = { maxSessions: 'sessions', maxSubscriptions: 'subscriptions', maxStreams: 'streams' } as const;
+const LIMITED = {
+  maxSessions: 'sessions',
+  maxSubscriptions: 'subscriptions',
+  maxStreams: 'streams',
+  maxFilters: 'filters',
+} as const;
+type CountedLimit = keyof typeof LIMITED;
 
-function describe({ name }: Principal, setting: RoleLimitName, { max, role }: RoleLimit): string {
+function describe({ name }: Principal, setting: CountedLimit, { max, role }: RoleLimit): string {
   const who = name === '' ? 'this address' : `the user ${JSON.stringify(name)}`;
   const source = `"limits.${setting}" of the role ${JSON.stringify(role)}`;
   return `${who} has reached the limit of ${max} ${LIMITED[setting]} (${source})`;
@@ -50,6 +58,15 @@ export function refuseSession(
   return core.limits.exceeded('sessions', subject, describe(principal, 'maxSessions', limit));
 }
 
+interface SubscriptionTerms {
+  readonly code: number;
+  readonly params: string;
+  readonly group: string | undefined;
+  /** The filters of the role and the client together, and whether the client has given one. */
+  readonly filter: Filter | undefined;
+  readonly isOwnFilter: boolean;
+}
+
 /** Enforces the limits that roles set per user. A user's own dead sessions and idle subscriptions yield first. */
 export class UserLimits {
   private readonly resumed: ResumedStreams;
@@ -71,9 +88,14 @@ export class UserLimits {
   }
 
   /** @throws TrunklineError LIMIT_EXCEEDED */
-  admitConsumer(peer: Peer, code: number, group: string | undefined): void {
+  admitConsumer(peer: Peer, code: number, { request, group, filter, selector = '' }: payload.Request): void {
     const { role } = peer.principal;
-    if (role.hasLimits) this.admitOne(peer, role.limit('maxSubscriptions', role.granting('consume', code, '', group)));
+    if (!role.hasLimits) return;
+    const granting = role.granting('consume', code, '', group || undefined);
+    this.admitOne(peer, role.limit('maxSubscriptions', granting));
+    const text = [filter, selector].filter((each) => each.trim() !== '').join('\n');
+    if (text !== '') this.admitFilter(peer, text, granting);
+    ownFiltersOf(peer).consumerJoins(request, text);
   }
 
   /**
@@ -82,12 +104,14 @@ export class UserLimits {
    */
   admitSubscription(
     peer: Peer,
-    { code, params, group }: { readonly code: number; readonly params: string; readonly group: string | undefined },
+    { code, params, group, filter, isOwnFilter }: SubscriptionTerms,
     find: () => Stream | undefined,
   ): void {
     const { role } = peer.principal;
     const granting = role.granting('subscribe', code, params, group);
     this.admitOne(peer, role.limit('maxSubscriptions', granting));
+    if (filter !== undefined && isOwnFilter) this.admitFilter(peer, filter.text, granting);
+    else if (filter !== undefined) ownFiltersOf(peer).exempt(filter.text);
     const limit = role.limit('maxStreams', granting);
     if (limit === undefined) return;
     const usage = streamUsage(peer.user!);
@@ -96,11 +120,20 @@ export class UserLimits {
     usage.keepLingering(limit.max - needed(), find()?.linger);
   }
 
+  private admitFilter(peer: Peer, text: string, granting: readonly AccessRole[]): void {
+    const { role } = peer.principal;
+    const limit = role.limit('maxFilters', granting);
+    if (limit === undefined) return;
+    // A retry could never succeed.
+    if (limit.max === 0) throw role.refusal('may not use filters, because its "limits.maxFilters" is 0');
+    this.require(peer, 'maxFilters', limit, () => hasRoomForFilter(peer.user!, text, limit.max));
+  }
+
   private admitOne(peer: Peer, limit: RoleLimit | undefined): void {
     if (limit !== undefined) this.require(peer, 'maxSubscriptions', limit, () => peer.user!.subscriptions < limit.max);
   }
 
-  private require(peer: Peer, setting: RoleLimitName, limit: RoleLimit, hasRoom: () => boolean): void {
+  private require(peer: Peer, setting: CountedLimit, limit: RoleLimit, hasRoom: () => boolean): void {
     if (hasRoom()) return;
     const user = peer.user!;
     const isCleanedUp = () => {

@@ -205,6 +205,11 @@ export const serviceOptions = {
   )
     .default('0s')
     .convert(unlessZero),
+  expectRefusals: flag(
+    'Whether refusals are normal, so that they do not report the service for [answering almost nothing](monitoring.md#services-that-answer-almost-nothing).',
+  )
+    .default(false)
+    .convert((expects) => expects || undefined),
 };
 
 /** Default of the option `maxWait`, in ms. */

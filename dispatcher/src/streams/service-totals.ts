@@ -1,4 +1,5 @@
 import type { UpstreamCounts } from '../providers/upstream.js';
+import { ErrorShare } from './outcomes/error-share.js';
 import { Outcomes } from './outcomes/outcomes.js';
 import type { StreamStatus } from './status/stream-status.js';
 import type { Stream } from './stream.js';
@@ -20,6 +21,8 @@ export class ServiceTotals {
   /** Number of outcomes that were evicted before their time. */
   evictedOutcomes = 0;
   readonly outcomes = new Outcomes();
+  /** @internal */
+  readonly errorShare = new ErrorShare();
   /** Memory that the streams' retained responses take, in bytes. */
   retainedBytes = 0;
   /** When a provider last completed a stream. Unlike `outcomes`, it covers the clients of other nodes. */

@@ -77,6 +77,7 @@ export type ReleasedFeature = Exclude<
 interface Greeter {
   readonly link: Link;
   readonly isInitiator: boolean;
+  readonly maxMessage: number;
   /** Random ID of the session, chosen by the connecting side. */
   readonly nonce: Uint8Array;
   /** Nonce (random ID) of the connecting side's previous session. Empty for the first session. */
@@ -127,7 +128,7 @@ function greeting(context: SessionContext, session: Greeter): payload.Welcome {
     instance: identity.instance,
     name: identity.name,
     heartbeatMs: limits.heartbeat,
-    maxMessage: limits.maxMessage,
+    maxMessage: session.maxMessage,
     credit: limits.receiveWindow,
     features: FEATURES.filter((feature) => isListed(feature, context, session)),
   };

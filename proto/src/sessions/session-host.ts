@@ -23,6 +23,8 @@ export interface SessionHostOptions {
   readonly authenticate?: (hello: payload.Hello, link: Link) => Admission | Promise<Admission>;
   /** Can still reject an authenticated peer. Called in the same synchronous step in which the session opens. */
   readonly refuse?: (hello: payload.Hello, link: Link, admission: object) => TrunklineError | undefined;
+  /** Returns the maximum size of an authenticated peer's messages, given the usual one. */
+  readonly maxMessageOf?: (admission: object, usual: number) => number;
 }
 
 /**
@@ -38,6 +40,8 @@ const LONE_SURROGATE =
 /** Number of sessions pinged per burst when the transport reports a disconnect without identifying the link. */
 const PING_BURST = 256;
 const PING_PAUSE = 10;
+/** Maximum size of a batch of several messages (PROTOCOL.md M-12). */
+const SMALL_BATCH = 256 * 1024;
 
 /**
  * The accepting side of sessions. It creates a session for each link that sends a valid HELLO. Any other link is sent
@@ -193,7 +197,11 @@ export class SessionHost implements LinkEvents, TimerOwner {
   }
 
   private accept(link: Link, hello: payload.Hello, admission: object | undefined): void {
-    const session = Session.accept(link, this.options.context, this.events, hello, admission);
+    const usual = this.maxMessage;
+    const maxMessage = (admission && this.options.maxMessageOf?.(admission, usual)) ?? usual;
+    // A connection can outlast its session, so a limit is also lifted.
+    link.limitBatches?.(maxMessage < usual ? Math.max(maxMessage, SMALL_BATCH) : Number.POSITIVE_INFINITY);
+    const session = Session.accept(link, this.options.context, this.events, hello, admission, maxMessage);
     if (session.state === 'closed') {
       link.close();
       return;

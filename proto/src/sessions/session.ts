@@ -80,6 +80,8 @@ export class Session extends SendingEnd implements TimerOwner {
   owner: unknown = undefined;
   /** Result of authenticating the peer of an accepted session. */
   admission: object | undefined = undefined;
+  /** @internal Size of the largest message that this side accepts, in bytes. */
+  maxMessage: number;
   readonly faults: FaultCounters = {};
   bytesIn = 0;
   /**
@@ -115,6 +117,7 @@ export class Session extends SendingEnd implements TimerOwner {
     this.incoming = new Incoming(this, context, events);
     this.liveness = new Liveness(this, context);
     this.grants = new Grants(context, (limit) => this.send({ type: Type.CREDIT }, payload.credit.encode({ limit })));
+    this.maxMessage = context.limits.maxMessage;
     this.helloWait = context.limits.helloAfter;
     this.beatAfter = context.limits.heartbeat;
     this.lastReceived = context.clock.now();
@@ -137,9 +140,11 @@ export class Session extends SendingEnd implements TimerOwner {
     events: SessionEvents,
     hello: Omit<payload.Hello, 'features' | 'previous' | 'key' | 'proof'> & Partial<payload.Hello>,
     admission?: object,
+    maxMessage = context.limits.maxMessage,
   ): Session {
     const session = new Session(link, context, events, copyOf(hello.nonce), NO_CREDENTIALS, copyOf(hello.previous));
     session.admission = admission;
+    session.maxMessage = maxMessage;
     if (link.inProcess === undefined) session.sendWelcome();
     session.open(hello);
     return session;
@@ -166,7 +171,7 @@ export class Session extends SendingEnd implements TimerOwner {
    */
   receive(batch: Uint8Array): void {
     if (this.state === 'closed') return;
-    if (!hasGoodHeaders(batch, this.context.limits.maxMessage)) {
+    if (!hasGoodHeaders(batch, this.maxMessage)) {
       this.receiveFaulty(batch);
       return;
     }
@@ -213,7 +218,7 @@ export class Session extends SendingEnd implements TimerOwner {
 
   /** Drops a malformed batch and counts the fault of its first invalid header. */
   private receiveFaulty(batch: Uint8Array): void {
-    const { maxMessage } = this.context.limits;
+    const { maxMessage } = this;
     for (let at = 0; at < batch.length; at += readU32(batch, at)) {
       const fault = headerFault(batch, at, batch.length, maxMessage);
       if (fault === undefined) continue;

@@ -1,3 +1,4 @@
+import { withTlsReasons } from '@trunkline/proto/connect';
 import { createRemoteJWKSet, customFetch } from 'jose';
 import type { KeyProviderDefinition } from '../access.js';
 import { quoted } from '../authentication-error.js';
@@ -64,5 +65,5 @@ async function textOf({ body }: Response): Promise<string> {
 function describe(error: Error): string {
   if (error instanceof SyntaxError) return 'the response is not JSON';
   const cause = error.cause as NodeJS.ErrnoException | undefined;
-  return cause?.message || cause?.code || error.message;
+  return withTlsReasons(cause?.message || cause?.code || error.message);
 }

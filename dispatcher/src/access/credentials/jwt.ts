@@ -145,6 +145,7 @@ function checkValidity(payload: JWTPayload, definition: JwtDefinition): number |
   if (start !== undefined && start > now + clockTolerance) {
     throw new AuthenticationError(`the token is not valid for another ${seconds(start - now)} s; ${advice}`);
   }
+  checkLifetime(payload, end, definition);
   if (end === undefined) {
     if (!requireExpiry) return undefined;
     throw new AuthenticationError('the token has no "exp" claim, and "access.jwt.requireExpiry" is true');
@@ -155,7 +156,18 @@ function checkValidity(payload: JWTPayload, definition: JwtDefinition): number |
   });
 }
 
-function timeOf(payload: JWTPayload, claim: 'nbf' | 'exp'): number | undefined {
+function checkLifetime(payload: JWTPayload, end: number | undefined, definition: JwtDefinition): void {
+  const { maxLifetime, clockTolerance = CLOCK_TOLERANCE } = definition;
+  if (maxLifetime === undefined) return;
+  const limit = `"access.jwt.maxLifetime" is ${maxLifetime / 1000} s`;
+  if (end === undefined) throw new AuthenticationError(`the token has no "exp" claim, and ${limit}`);
+  const lifetime = end - Math.min(Date.now(), timeOf(payload, 'iat') ?? end);
+  if (lifetime <= maxLifetime + clockTolerance) return;
+  const advice = 'issue tokens that expire sooner, with "exp" and "iat" in seconds';
+  throw new AuthenticationError(`the token's lifetime is ${Math.round(lifetime / 1000)} s, but ${limit}; ${advice}`);
+}
+
+function timeOf(payload: JWTPayload, claim: 'nbf' | 'exp' | 'iat'): number | undefined {
   const value: unknown = payload[claim];
   if (value === undefined) return undefined;
   if (typeof value === 'number') return value * 1000;

@@ -1,5 +1,6 @@
 import { isWellFormed, TrunklineError } from '@trunkline/proto';
 import type { Actor } from '../../access/role.js';
+import type { QueueDeclaration } from '../../queues/declaration.js';
 import { displacedStreams } from '../../streams/reload-effects.js';
 import { accessEffects } from '../../table/plan/access-effects.js';
 import { deletionOf, isSizeLimit, mayDelete, measureDeletion } from '../../table/plan/deleted-messages.js';
@@ -10,6 +11,7 @@ import { changedSettings } from '../../table/queue-diff.js';
 import { checkUnfiltered } from '../caller.js';
 import type { AdminContext } from '../context.js';
 import { type Fields, invalid } from '../input.js';
+import { checkAffected, checkDeadLetterSources } from './restrictions.js';
 
 /** Declares a queue, or with `dryRun` only plans it. The answer lists the changed options and their effects. */
 export async function declareQueue(dispatcher: AdminContext, fields: Fields, actor: Actor): Promise<object> {
@@ -21,6 +23,7 @@ export async function declareQueue(dispatcher: AdminContext, fields: Fields, act
   if (!isWellFormed(name))
     invalid('name contains an unpaired surrogate: check whether it was truncated in the middle of a character');
   const next = { code, name, options: readQueueOptions(fields.options) };
+  if (actor.role.definition.adminQueues !== undefined) checkOtherQueues(dispatcher, actor, next);
   if (stored !== undefined && mayDelete(stored, next.options)) await measureDeletion(stored, next.options);
   const owner = owners.find(code);
   if (owner?.kind === 'service') {
@@ -59,4 +62,17 @@ export async function declareQueue(dispatcher: AdminContext, fields: Fields, act
   reloader.logEffects(effects);
   if (owner?.kind === 'range' && queues.find(code) !== undefined) registry.endStreamsOf(code);
   return { code, id: (await declared).id, ...plan };
+}
+
+/** @throws TrunklineError FORBIDDEN if the declaration affects a queue that the actor may not manage. */
+function checkOtherQueues(dispatcher: AdminContext, actor: Actor, { code, name, options }: QueueDeclaration): void {
+  const { queues, configuration, owners } = dispatcher;
+  if (owners.find(code)?.kind === 'range')
+    throw actor.role.refusal(`has "adminQueues", and may not take the code ${code} from a live service`);
+  if (options.deadLetter !== 0) checkAffected(actor, options.deadLetter, 'would receive the dead letters');
+  checkDeadLetterSources(dispatcher, actor, code);
+  // Clients could no longer use a name that two queues have.
+  const declared = [...queues.allStored()].map(({ declaration }) => declaration);
+  for (const other of [...configuration.queues, ...declared])
+    if (other.name === name) checkAffected(actor, other.code, 'has the same name');
 }

@@ -14,7 +14,7 @@ import { declareQueue } from './declare-queue.js';
 import { checkFullPurge, purgeMatching, purgeMatchingInputs } from './purge-matching.js';
 import { prioritiesOf, queueOf } from './queue-lookup.js';
 import { isOpening, redriveInputs, redriveToInputs, runRedrive } from './redrive.js';
-import { checkAmqpQueue, roleFilterOf } from './restrictions.js';
+import { checkAmqpQueue, checkDeadLetterSources, roleFilterOf } from './restrictions.js';
 
 /** Maximum number of messages returned by one `peek`. */
 const MAX_PEEK = 1000;
@@ -83,7 +83,9 @@ export const queueActions: Readonly<Record<string, Action>> = {
     configuring(
       'Deletes a queue that was declared at run time, or that is no longer in the configuration.',
       {},
-      async ({ queues, reloader }, fields) => {
+      async (dispatcher, fields, actor) => {
+        const { queues, reloader } = dispatcher;
+        checkDeadLetterSources(dispatcher, actor, fields.code as number);
         const effects = danglingReferences(fields.code as number, queues);
         const deleted = await queues.delete(fields.code as number);
         reloader.logEffects(effects);

@@ -3,7 +3,7 @@ import type { Actor } from '../../access/role.js';
 import type { QueueEntry, RedriveDestination } from '../../queues/index.js';
 import type { AdminContext } from '../context.js';
 import { invalid } from '../input.js';
-import { checkAmqpQueue } from './restrictions.js';
+import { checkAffected, checkAmqpQueue } from './restrictions.js';
 
 /**
  * Finds the queue that an operator has named as the destination of a redrive.
@@ -22,6 +22,7 @@ export function destinationOf(
     throw new TrunklineError('UNKNOWN_SERVICE', text);
   }
   const { by, code } = entry.declaration;
+  checkAffected(actor, code, 'would receive the messages');
   if (by === 'amqp' && context.broker !== undefined) checkAmqpQueue(context, actor, code, 'write');
   else if (!actor.role.allows('publish', code)) throw actor.role.refusal(`may not publish to queue ${code}`);
   const destination = asDestination(context, entry);

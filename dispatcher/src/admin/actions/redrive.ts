@@ -6,7 +6,7 @@ import { RedriveSteps } from '../../queues/redrive/steps.js';
 import type { AdminContext } from '../context.js';
 import type { Fields, Inputs } from '../input.js';
 import { destinationOf } from './redrive-destination.js';
-import { checkAmqpQueue, roleFilterOf } from './restrictions.js';
+import { checkAffected, checkAmqpQueue, roleFilterOf } from './restrictions.js';
 
 const MAX = Number.MAX_SAFE_INTEGER;
 const integer = (description: string, minimum: number) =>
@@ -83,6 +83,7 @@ async function runStep(dispatcher: AdminContext, fields: RedriveFields, actor: A
   // With a destination, the permission to write to the original queues does not matter.
   const broker = (to === undefined ? dispatcher.broker?.actingAs?.(actor) : undefined) ?? dispatcher.broker;
   const deadLetterQueue = deadLetterQueueOf(dispatcher, code);
+  checkAffected(actor, deadLetterQueue, 'holds the dead letters');
   const source = queues.find(deadLetterQueue);
   if (source === undefined) throw new TrunklineError('UNKNOWN_SERVICE', `no queue has the code ${deadLetterQueue}`);
   checkAmqpQueue(dispatcher, actor, deadLetterQueue, 'read');
@@ -94,6 +95,7 @@ async function runStep(dispatcher: AdminContext, fields: RedriveFields, actor: A
     origin: deadLetterQueue === code ? undefined : code,
     group,
     to: to === undefined ? undefined : destinationOf(dispatcher, actor, deadLetterQueue, to),
+    mayReceive: (destination) => actor.role.mayAffect(destination),
     dryRun,
     maxTime: maxTimeMs,
     amqpRoute: (bytes, at) =>

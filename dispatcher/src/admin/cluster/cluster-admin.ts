@@ -88,7 +88,7 @@ export class ClusterAdmin {
         'queues must be declared on the node named by "cluster.home", because the other nodes look for them there',
       );
     }
-    const kind = action.at === 'queue' && actor.role.adminFilter !== '' ? 'doFiltered' : 'do';
+    const kind = action.at === 'queue' ? queryKindOf(action, actor) : 'do';
     return this.ask(this.known(node) ?? home, { kind, name: sentName(name, fields), fields, actor: sentActor(actor) });
   }
 
@@ -258,4 +258,9 @@ function sentName(name: string, { dryRun, to, credential }: Fields): string {
 
 function sentActor({ name, role }: Actor): NodeQuery['actor'] {
   return { name, role: role.forAdminAction() };
+}
+
+function queryKindOf({ right }: Action, { role }: Actor): NodeQuery['kind'] {
+  if (right === 'queues' && role.definition.adminQueues !== undefined) return 'doListed';
+  return role.adminFilter === '' ? 'do' : 'doFiltered';
 }

@@ -6,6 +6,7 @@ import type { AdminContext } from '../context.js';
 import { watchQueues } from '../health/queue-health.js';
 import { backlogOf } from '../words.js';
 import { Busiest } from './busiest.js';
+import { EndedProblems } from './ended-problems.js';
 import { type Metric, queueMetrics, type Sample, serviceMetrics, totalMetrics } from './metrics.js';
 import { FINE_STEP, Series } from './series.js';
 import { StateChanges } from './state-changes.js';
@@ -38,6 +39,7 @@ export class History {
   readonly services = new Busiest(serviceMetrics);
   readonly queues = new Busiest(queueMetrics);
   private readonly changes: StateChanges;
+  private readonly endedProblems: EndedProblems;
   /** The counters of each service and queue at the previous round. Objects that never had traffic have no entry. */
   private readonly previous = new WeakMap<object, readonly number[]>();
   /** The oldest message of each queue, so that an idle queue needs no read from the store. */
@@ -52,6 +54,7 @@ export class History {
     private readonly probe: ProcessProbe,
   ) {
     this.changes = new StateChanges(dispatcher);
+    this.endedProblems = new EndedProblems(dispatcher);
     this.sampledAt = dispatcher.core.now();
     this.cpuMs = probe.cpuMs();
     this.schedule();
@@ -68,6 +71,9 @@ export class History {
     if (core.stopping) return;
     this.schedule();
     core.failures.sample();
+    this.endedProblems
+      .check()
+      .catch((error) => core.log.error({ failure: 'internal', err: error }, 'failed to record the ended problems'));
     if (this.isSampling) return;
     this.isSampling = true;
     this.sample()

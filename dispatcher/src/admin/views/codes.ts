@@ -50,5 +50,6 @@ function stored({ queues }: AdminContext, { name }: Fields): Match[] {
 function mayUse(role: AccessRole, match: Match): boolean {
   if (verbs.some((verb) => role.within(verb, match).length > 0)) return true;
   if (match.kind === 'live') return role.may('reload');
+  if (role.forListedQueue(match.from) !== undefined) return true;
   return role.may('queues') && (match.vhost === undefined || role.asOperator('queues').mayEnter(match.vhost));
 }

@@ -98,7 +98,10 @@ export const events = {
   columns: {
     time: integer('Time of the latest occurrence, as Unix time in milliseconds.', ({ time }) => time),
     severity: text('"critical", "warning" or "info".', ({ severity }) => severity),
-    kind: text('One of: start, reload, provider, stream, loss, node, memory or store.', ({ kind }) => kind),
+    kind: text(
+      'One of: start, reload, provider, stream, loss, node, memory, store, or problem for one that has ended.',
+      ({ kind }) => kind,
+    ),
     text: text('Description of the event.', ({ text }) => text),
     count: integer('Number of occurrences, each within a minute of the previous one.', ({ count }) => count),
     services: array('The services whose streams were affected, such as "1001" or "3000-3099".', ({ services }) =>

@@ -135,12 +135,14 @@ export const views: Readonly<Record<string, View>> = {
 function callerView(dispatcher: AdminContext, caller: Caller): object {
   const { tokens, cluster, configuration, version, commit, core, startedAt } = dispatcher;
   const { name = '', role } = caller.principal ?? {};
+  const adminQueues = role?.listedQueues ?? [];
   return {
     name,
     role: role?.name ?? '',
     session: caller.session ?? 0,
     node: cluster?.self,
     rights: rights.filter((right) => may(caller, right, tokens)),
+    ...(adminQueues.length > 0 && { adminQueues }),
     dispatcher: { name: configuration.name ?? '', version, commit, uptimeMs: Math.round(core.now() - startedAt) },
   };
 }

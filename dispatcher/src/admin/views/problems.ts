@@ -29,6 +29,7 @@ export const kinds = [
   'stale',
   'unserved',
   'calls',
+  'errors',
   'unanswered',
   'incomplete',
   'away',

@@ -1,4 +1,5 @@
 import { dateOf, type Moment, paramsText } from '../../core/columns.js';
+import { ERROR_SHARE_ADVICE, type Errors } from '../../streams/outcomes/error-share.js';
 import type { Faults } from '../../streams/outcomes/outcomes.js';
 import { OVERLOAD_REMEDIES, overloadedProvider } from '../../streams/outcomes/overload.js';
 import type { Service } from '../../streams/services.js';
@@ -18,7 +19,7 @@ type TableCondition = 'loading' | 'partial';
 /** A lasting condition of a service at one node. Nodes exchange this as JSON, with `since` as Unix time in ms or 0. */
 export interface ServiceFinding extends CodeRange, Faults {
   /** An overload only explains a failing service. It is a separate finding, because the callers may use other nodes. */
-  readonly condition: 'failing' | 'overloaded' | TableCondition;
+  readonly condition: 'failing' | 'overloaded' | 'errors' | TableCondition;
   /** Number of affected tables that the node owns, and the params of one of them. */
   tables: number;
   params: string;
@@ -31,6 +32,8 @@ export interface ServiceFinding extends CodeRange, Faults {
   thrownBy?: string | undefined;
   /** A provider whose request queue is overloaded. */
   queuedFor?: string | undefined;
+  /** The errors of a service that answers almost nothing. */
+  share?: Omit<Errors, 'since'> | undefined;
 }
 
 const summed = ['requests', 'thrown', 'overdue', 'tables', 'subscribers'] as const;
@@ -51,6 +54,9 @@ export function addFindings(before: ServiceFinding | undefined, more: ServiceFin
   for (const name of summed) sum[name] += more[name];
   sum.lackedProvider ||= more.lackedProvider;
   sum.thrownBy ??= more.thrownBy;
+  const [one, other] = [before.share, more.share];
+  if (one && one.unit === other?.unit)
+    sum.share = { ...one, errors: one.errors + other.errors, total: one.total + other.total };
   return sum;
 }
 
@@ -67,6 +73,8 @@ export async function findServiceProblems(
     hasTables ||= streams > 0 && definition.keep.mode === 'lastPerKey';
     const queuedFor = overloadedProvider(service, at.now);
     if (queuedFor !== undefined) add({ ...findingOf(service, 'overloaded'), queuedFor: shortName(queuedFor) });
+    const errors = totals.errorShare.exceeded(service, at.now);
+    if (errors !== undefined) add({ ...findingOf(service, 'errors'), since: dateOf(errors.since, at), share: errors });
     // A pushed service has no provider that could fail.
     const faults = definition.push ? undefined : totals.outcomes.failing(at.now);
     if (faults === undefined) return undefined;
@@ -112,6 +120,7 @@ export function serviceProblem(finding: ServiceFinding): Trouble | undefined {
   const title = `${name} (${from === to ? from : `${from}-${to}`})`;
   const common = { since, subscribers, messages: 0, code: from, lastCode: to };
   if (condition === 'failing') return { ...common, ...failingProblem(title, finding) };
+  if (condition === 'errors') return { ...common, ...errorsProblem(title, finding.share!) };
   if (condition === 'overloaded' || tables === 0) return undefined;
   const subject = tables === 1 ? `the table ${title} ${params}`.trimEnd() : `${counted(tables, 'table')} of ${title}`;
   const [state, advice] = tableWords[condition];
@@ -131,7 +140,18 @@ const tableWords: Record<TableCondition, readonly [state: string, advice: string
   ],
 };
 
-function failingProblem(title: string, finding: ServiceFinding): Pick<Trouble, 'kind' | 'text' | 'advice' | 'command'> {
+type Wording = Pick<Trouble, 'kind' | 'text' | 'advice' | 'command'>;
+
+function errorsProblem(title: string, { unit, errors, total, lastError }: Omit<Errors, 'since'>): Wording {
+  return {
+    kind: 'errors',
+    text: `${title} answers almost nothing: ${exactText(errors)} of ${counted(total, `recent ${unit}`)} failed, the latest with ${lastError}`,
+    advice: ERROR_SHARE_ADVICE,
+    command: 'trunkline services --sort -errorPercent',
+  };
+}
+
+function failingProblem(title: string, finding: ServiceFinding): Wording {
   const { requests, thrown, overdue, queuedFor, lackedProvider } = finding;
   const overload = queuedFor === undefined ? '' : `; the request queue for ${queuedFor} has been overloaded`;
   const cause = lackedProvider ? '; the latest of them had no provider' : overload;

@@ -147,7 +147,8 @@ export class AmqpConnection
   }
 
   get maxMessage(): number {
-    return this.settings.maxMessage;
+    const { maxMessage } = this.settings;
+    return this.login?.current.role.maxMessage(maxMessage) ?? maxMessage;
   }
 
   get broker(): BrokerConnection {

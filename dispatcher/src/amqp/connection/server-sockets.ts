@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createSecureServer, type Server as SecureServer, type TLSSocket } from 'node:tls';
 import { type Log, TrunklineError } from '@trunkline/proto';
+import { withTlsReasons } from '@trunkline/proto/connect';
 import { acceptSlices } from '@trunkline/proto/internal/accept-slices';
 import { queueHandshakes } from '@trunkline/proto/internal/tls-queue';
 import { admit, connectionLimit } from '@trunkline/proto/transport';
@@ -60,7 +61,10 @@ export class AmqpPorts {
     // Count the connection before the handshake, because the connection already uses a file descriptor.
     server.on('connection', (socket: Socket) => this.admit(socket));
     server.on('tlsClientError', (error) => {
-      this.warnings.warn('TLS handshake with an AMQP client failed', { failure: 'connection', error: error.message });
+      this.warnings.warn('TLS handshake with an AMQP client failed', {
+        failure: 'connection',
+        error: withTlsReasons(error.message),
+      });
     });
     this.secure.push(server);
     return server;

@@ -1,5 +1,5 @@
 import { shown, TrunklineError, writeJson } from '@trunkline/proto';
-import { actorOf, auditSubjectOf, authorize, checkUnfiltered } from '../../admin/caller.js';
+import { actorOf, auditSubjectOf, authorize, callerAtQueue, checkUnfiltered } from '../../admin/caller.js';
 import { type Fields, type Inputs, readInputs } from '../../admin/input.js';
 import type { ApiRequest, ApiResponse, RemoteApi, RemoteLogin } from '../../http/management-api.js';
 import { isObject } from '../../options/json.js';
@@ -51,7 +51,7 @@ export class ManagementApi implements RemoteApi {
     const note = (result: string) => {
       if (operation.right === 'view' && result !== 'FORBIDDEN' && result !== 'UNAUTHENTICATED') return;
       const who = auditSubjectOf({ ...caller, name: login.name });
-      this.subject.core.audit.note(who, `${method} ${route.parts.join('/')}`, names.join(' '), result);
+      this.subject.core.audit.noteAction(who, `${method} ${route.parts.join('/')}`, names.join(' '), result);
     };
     try {
       const result = await this.perform(operation, request, names, route.parts[0] === 'definitions');
@@ -73,10 +73,13 @@ export class ManagementApi implements RemoteApi {
     isText: boolean,
   ): ManagementResult | Promise<ManagementResult> {
     const { broker, subject } = this;
-    const { role } = actorOf(caller);
-    authorize(caller, operation.right, subject.tokens);
+    const read = () => ({ ...Object.fromEntries(query), ...(isText || body === '' ? {} : objectOf(body)) });
+    const atQueue = operation.staysInQueue === undefined ? caller : callerAtQueue(caller, this.codeOf(names));
+    const acting = atQueue !== caller && operation.staysInQueue!(read()) ? atQueue : caller;
+    const { role } = actorOf(acting);
+    authorize(acting, operation.right, subject.tokens);
     if (operation.ignoresFilter === true) checkUnfiltered(role, operation.right);
-    const given = { ...Object.fromEntries(query), ...(isText || body === '' ? {} : objectOf(body)) };
+    const given = read();
     const inputs = operation.inputs ?? {};
     const fields = readInputs(inputs, coerceFields(inputs, given));
     const operator = this.operator.actingAs({ name: user.name, role });
@@ -87,6 +90,14 @@ export class ManagementApi implements RemoteApi {
     };
     const nodes = brokerNodes(subject);
     return operation.run({ broker, operator, subject, nodes, names, fields, body, reason, user, caller, enter });
+  }
+
+  /** Returns the service code of the queue in a request's path. */
+  private codeOf([vhost = '', name = '']: readonly string[]): number | undefined {
+    return this.broker.vhosts
+      .get(vhost)
+      ?.queues.get(name)
+      ?.levels.find(({ priority }) => priority === 0)?.code;
   }
 }
 

@@ -48,6 +48,8 @@ export interface ManagementOperation {
   readonly right: 'view' | 'queues' | 'kick';
   /** Whether the operation can show, delete or move any message of a queue, which a role with a filter may not do. */
   readonly ignoresFilter?: true;
+  /** Whether the operation affects only the queue in its path, so that a role may run it by listing that queue. */
+  readonly staysInQueue?: (given: Fields) => boolean;
   readonly inputs?: Inputs;
   run(request: ManagementRequest): ManagementResult | Promise<ManagementResult>;
 }

@@ -214,6 +214,7 @@ export const topologyRoutes: Readonly<Record<string, RouteOperations>> = {
     DELETE: {
       right: 'queues',
       ignoresFilter: true,
+      staysInQueue: () => true,
       run: async ({ enter, names, broker }) => {
         const place = enter(names[0]!);
         checkName(place, 'read', 'queue', names[1]!);
@@ -230,6 +231,8 @@ export const topologyRoutes: Readonly<Record<string, RouteOperations>> = {
     POST: {
       right: 'queues',
       ignoresFilter: true,
+      // A rejected message goes to a dead letter queue.
+      staysInQueue: ({ ackmode }) => ackmode !== 'reject_requeue_false',
       inputs: getInputs,
       run: ({ enter, names, fields }) => {
         const place = enter(names[0]!);

@@ -1,8 +1,10 @@
 // Everything that depends on the internals of nats.js. The version is pinned, and `nats-connection.test.ts` and
 // `nats-failures.test.ts` cover each use.
+
 import { once } from 'node:events';
 import { createConnection, type Socket } from 'node:net';
 import type { ConnectionOptions, NatsConnection as NatsClient } from '@nats-io/transport-node';
+import { withTlsReasons } from '@trunkline/proto/connect';
 
 interface Server {
   readonly hostname: string;
@@ -117,7 +119,7 @@ function describeFailure(error: Error | undefined, { connected, closeError }: Tr
   const cause = connected && error?.name === 'TimeoutError' ? closeError : error;
   // nats.js substitutes this text if a socket closes without an error before the greeting.
   if (cause === undefined || cause.message.endsWith('node provided an undefined error')) return CLOSED_EARLY;
-  return cause.message.trim();
+  return withTlsReasons(cause.message).trim();
 }
 
 /** Returns the bytes received on the current socket. `client.stats()` counts only the payloads of complete messages. */

@@ -15,7 +15,7 @@ import { PREFLIGHT_VARY, VARY } from '../cors.js';
 import { isRead } from '../guards.js';
 import { HTTP_LINGER } from '../options.js';
 import { canonicalParams } from '../query.js';
-import { type HttpLimits, HttpResponder, tokenOf } from '../responses.js';
+import { type HttpLimits, HttpResponder, MAX_BODY, tokenOf } from '../responses.js';
 import { type AnswerCall, AnswerResponses } from './answer-response.js';
 import { CommandAnswer } from './command-answer.js';
 import { cookieToken } from './cookie.js';
@@ -352,11 +352,11 @@ export class HttpClients implements StreamServices {
     // A short body is read before a session is opened, in case the answer is cached.
     const isShort = !isValue && Number(request.headers['content-length'] ?? Number.NaN) <= SHORT_BODY;
     const service = isShort ? this.direct.cachingService(route, reader) : undefined;
-    return service === undefined ? this.subscribe(call, single) : this.requestCached(call, single, service);
+    return service === undefined ? this.subscribe(call, single) : this.requestCached(call, single, service, principal);
   }
 
-  private async requestCached(call: Call, single: SingleCall, service: Service): Promise<void> {
-    const body = await this.readParams(call, service);
+  private async requestCached(call: Call, single: SingleCall, service: Service, sender: Principal): Promise<void> {
+    const body = await this.readParams(call, service, sender);
     // The token may have expired, and the configuration changed, while the client was sending.
     const principal = this.dispatcher.authenticator.recall(call.token);
     const reader = principal && { principal, address: this.gate.admit(call.request) };
@@ -373,7 +373,7 @@ export class HttpClients implements StreamServices {
       if (single.isValue)
         return this.awaitAnswer(call, single, opened, call.options.params(service?.paramsSchema?.rule));
       const ask = (bytes: Buffer) => this.awaitAnswer(call, single, opened, paramsOf(call, bytes, service));
-      const read = body ?? this.readParams(call, service);
+      const read = body ?? this.readParams(call, service, opened.peer.principal);
       return read instanceof Promise ? read.then(ask) : ask(read);
     });
   }
@@ -410,9 +410,10 @@ export class HttpClients implements StreamServices {
     }
   }
 
-  private readParams(call: Call, service: Service | undefined): Buffer | Promise<Buffer> {
+  private readParams(call: Call, service: Service | undefined, { role }: Principal): Buffer | Promise<Buffer> {
     // Whitespace and escapes make JSON longer than its canonical form, whose size the service checks.
-    return this.bodies.read(call.response, service === undefined ? undefined : 4 * service.definition.limits.maxParams);
+    const max = service === undefined ? MAX_BODY : 4 * service.definition.limits.maxParams;
+    return this.bodies.read(call.response, role.maxMessage(max));
   }
 
   private publish(call: Call): void {
@@ -428,7 +429,8 @@ export class HttpClients implements StreamServices {
     let code = found instanceof Promise ? await found : found;
     const type = bodyTypeOf(request);
     const isLines = type === 'application/x-ndjson';
-    const read = this.bodies.read(response, MAX_PUBLISH_BODY, this.dispatcher.queues.find(code));
+    const max = session.peer.principal.role.maxMessage(MAX_PUBLISH_BODY);
+    const read = this.bodies.read(response, max, this.dispatcher.queues.find(code));
     const body = read instanceof Promise ? await read : read;
     // An AMQP name may have moved to another code while the client was sending.
     if (found instanceof Promise && read instanceof Promise) code = await target.resolve();
@@ -453,7 +455,7 @@ export class HttpClients implements StreamServices {
     let post = this.postOf(call, principal);
     if (request.headers['idempotency-key'] !== undefined)
       throw invalidOption('only queues deduplicate by Idempotency-Key: put an ID in the event instead');
-    const body = arrivedBody(request) ?? (await this.bodies.read(response, MAX_POST));
+    const body = arrivedBody(request) ?? (await this.bodies.read(response, principal.role.maxMessage(MAX_POST)));
     // The token may have expired, and the configuration changed, while the client was sending.
     const current = await dispatcher.authenticator.refresh(principal, address);
     if (current instanceof TrunklineError) throw current;

@@ -175,11 +175,14 @@ export class LocalSession {
   checked(message: Uint8Array): Uint8Array {
     const { maxMessage } = this;
     if (message.length <= maxMessage) return message;
-    throw new TrunklineError('MESSAGE_TOO_LARGE', `the message exceeds session.maxMessage (${maxMessage} bytes)`);
+    const isUsual = maxMessage === this.dispatcher.core.context.limits.maxMessage;
+    const option = isUsual ? 'session.maxMessage' : "the role's limits.maxMessage";
+    throw new TrunklineError('MESSAGE_TOO_LARGE', `the message exceeds ${option} (${maxMessage} bytes)`);
   }
 
   get maxMessage(): number {
-    return this.dispatcher.core.context.limits.maxMessage;
+    const { host, core } = this.dispatcher;
+    return host.sessionOf(this.link)?.maxMessage ?? core.context.limits.maxMessage;
   }
 
   /** Queues a batch for the dispatcher, which may be the caller. */

@@ -38,6 +38,8 @@ export interface RedriveTerms {
   readonly group: string | undefined;
   /** If set, receives the messages in place of their original queues. */
   readonly to?: RedriveDestination | undefined;
+  /** Whether the operator may move messages to a queue. */
+  readonly mayReceive?: (code: number) => boolean;
   readonly dryRun: boolean;
   /** Time after which the redrive stops and reports where to continue, in ms. Undefined for no limit. */
   readonly maxTime: number | undefined;
@@ -197,6 +199,10 @@ class Redrive {
     if (route === undefined) return;
     if (typeof route === 'string') {
       this.skip(route, 1);
+      return;
+    }
+    if (this.terms.mayReceive?.(route.code) === false) {
+      this.skip(`the role does not have queue ${route.code} in its "adminQueues"`, 1);
       return;
     }
     const obstacle = isConsumed ? CONSUMED : this.isLeaving(sequence) ? LEAVING : route.obstacle?.();

@@ -37,12 +37,16 @@ function endWait(request: RequestProgress, { core, service }: Stream, next: Requ
 }
 
 function answer(request: RequestProgress, { core, service }: Stream): void {
-  service.totals.outcomes.answer(core.roughNow());
+  const now = core.roughNow();
+  service.totals.outcomes.answer(now);
+  if (request.stage !== 'subscribed') service.totals.errorShare.served(now);
   request.stage = 'counted';
 }
 
 export function requestAccepted(request: RequestProgress, stream: Stream): void {
-  if (request.stage === 'subscribing') endWait(request, stream, 'subscribed');
+  if (request.stage !== 'subscribing') return;
+  endWait(request, stream, 'subscribed');
+  stream.service.totals.errorShare.served(stream.core.roughNow());
 }
 
 export function requestResponded(request: RequestProgress, stream: Stream): void {
@@ -61,6 +65,13 @@ export function requestEnded(request: RequestProgress, stream: Stream, ending: E
   const isOverdue = ending.code === 'TIMEOUT' || stream.command?.hasFinished === false;
   if (isOverdue) stream.service.totals.lackedProvider = ending.code === 'NOT_PROVIDED';
   stream.service.totals.outcomes.fail(stream.core.roughNow(), ending.code, isOverdue);
+  fail(request, stream, ending);
+}
+
+const TIMED_OUT = { code: 'TIMEOUT' } as const;
+
+function fail(request: RequestProgress, { service }: Stream, error: Ending | typeof TIMED_OUT): void {
+  service.totals.errorShare.failed(service, error, request.stage === 'subscribed' ? request.askedAt : undefined);
   request.stage = 'counted';
 }
 
@@ -70,7 +81,7 @@ export function requestTimedOut(request: RequestProgress, stream: Stream): void 
   if (request.stage === 'counted') return;
   service.totals.lackedProvider = hasNoProvider(stream);
   service.totals.outcomes.leaveUnanswered(core.roughNow());
-  request.stage = 'counted';
+  fail(request, stream, TIMED_OUT);
 }
 
 /** A missing provider does not count, because an edge routinely asks central dispatchers that have none. */

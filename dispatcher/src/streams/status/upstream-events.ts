@@ -136,8 +136,11 @@ function end(upstream: Upstream, ending: Ending, isFinal: boolean, wantsRetry: b
     service.answers?.complete(stream, ending);
     stream.parallel?.complete(stream, ending);
     stream.keyedCall?.complete(stream, ending);
+    // Each node of a cluster judges the streams of its own clients.
+    const hasFailed = !isSuccess(ending) && stream.subscribers > 0;
     if (stream.command === undefined) stream.end(ending);
     else stream.command.finish(ending);
+    if (hasFailed) service.totals.errorShare.ended(service, ending);
     return;
   }
   if (joinsProviders(stream) && !isSuccess(ending)) breakAnswer(stream);

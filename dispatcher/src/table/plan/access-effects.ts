@@ -77,7 +77,7 @@ function arrivalsOf(old: readonly Entry[], fresh: readonly Entry[]): Arrival[] {
 }
 
 const appliesTo = ({ isQueue }: Entry, option: CodeOption) =>
-  isQueue === (option === 'publish' || option === 'consume');
+  isQueue === (option === 'publish' || option === 'consume' || option === 'adminQueues');
 
 /** Formats ranges with the names of the entries in them, such as `1000-1999 (prices and rates)`. */
 function codesText(ranges: readonly AllowedCodes[], entries: readonly Entry[], option: CodeOption): string {
@@ -268,7 +268,9 @@ function admissionEffects(running: Configuration, next: Configuration): Effect[]
   const [before, after] = [running.access?.jwt, next.access?.jwt];
   if (before === undefined || after === undefined) return effects;
   const options = Object.keys({ ...before, ...after }) as (keyof typeof before)[];
-  const changed = options.filter((name) => name !== 'defaultRole' && !sameValue(before[name], after[name]));
+  const changed = options.filter(
+    (name) => name !== 'defaultRole' && name !== 'roles' && !sameValue(before[name], after[name]),
+  );
   if (changed.length > 0) {
     const text = `all JWTs: verified again with other ${listText(changed.map((name) => (name === 'provider' ? 'keys' : quoted(name))))}, which disconnects the clients that fail`;
     effects.push({ kind: 'conditions', text, clients: ['all JWTs'] });

@@ -1,3 +1,4 @@
+import type { AccessDefinition } from '../../access/access.js';
 import { FULL_ROLE, type RoleDefinition } from '../../access/role.js';
 import { counted } from '../../core/words.js';
 import type { Configuration } from '../configuration.js';
@@ -12,6 +13,12 @@ export interface Clients {
 
 /** Whether authentication is disabled, so that every client has full access. */
 export const isOpen = ({ tokens, access }: Configuration): boolean => tokens.length === 0 && access === undefined;
+
+/** Returns the names of the roles that a JWT can have. */
+export function claimableRoles({ roles, jwt }: AccessDefinition): string[] {
+  const names = jwt === undefined ? [] : roles.map(({ name }) => name);
+  return names.filter((name) => name === jwt!.defaultRole || (jwt!.roles?.includes(name) ?? true));
+}
 
 const ANONYMOUS = 'clients without a token';
 
@@ -33,7 +40,7 @@ class Credentials {
     for (const key of access?.keys ?? []) add('key', key, key.key);
     for (const certificate of access?.certificates ?? []) add('certificate', certificate);
     if (access?.jwt === undefined) return;
-    for (const { name } of access.roles) add('JWTs with the role', { name, role: name });
+    for (const name of claimableRoles(access)) add('JWTs with the role', { name, role: name });
     this.entries.set('JWTs', { name: 'JWTs without a known role', role: this.roles.get(access.jwt.defaultRole) });
   }
 

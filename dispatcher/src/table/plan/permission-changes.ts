@@ -3,7 +3,7 @@ import { sameValue } from '../../options/json.js';
 
 // Compares two roles by service code.
 
-export const codeOptions = [...verbs, 'invalidate'] as const;
+export const codeOptions = [...verbs, 'invalidate', 'adminQueues'] as const;
 export type CodeOption = (typeof codeOptions)[number];
 
 /** Permissions that one role has and another lacks. */
@@ -14,7 +14,7 @@ export interface Permissions {
 }
 
 export const codesOf = (role: RoleDefinition | undefined, option: CodeOption): readonly AllowedCodes[] =>
-  (option === 'invalidate' ? role?.invalidate : role?.codes[option]) ?? [];
+  (option === 'invalidate' || option === 'adminQueues' ? role?.[option] : role?.codes[option]) ?? [];
 
 /** Returns the codes of `ranges` that are not in `others`. Both lists are sorted and do not overlap. */
 export function without(ranges: readonly AllowedCodes[], others: readonly AllowedCodes[]): AllowedCodes[] {

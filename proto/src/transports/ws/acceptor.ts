@@ -74,6 +74,10 @@ class WsAcceptedLink implements Link, WsPeerOwner {
     this.peer.usesParts = true;
   }
 
+  limitBatches(bytes: number): void {
+    this.peer.maxBatch = bytes;
+  }
+
   abandon(): void {
     this.peer.abandon();
   }

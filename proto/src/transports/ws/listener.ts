@@ -9,6 +9,7 @@ import { acceptSlices } from '../accept-slices.js';
 import type { WebAddress } from '../address.js';
 import { admit, connectionLimit } from '../open-files.js';
 import { SocketListener } from '../socket-listener.js';
+import { withTlsReasons } from '../tls-errors.js';
 import { queueHandshakes } from '../tls-queue.js';
 import { refuseUpgrade, WsAcceptor } from './acceptor.js';
 import { Origins, ownHosts } from './origins.js';
@@ -88,7 +89,7 @@ export class WsListener extends SocketListener<WsSettings> {
     conceal(server, 'key');
     server.on('tlsClientError', (error) => {
       this.settings.counters.refusedHandshakes++;
-      this.warnings.warn('handshake refused', { address: this.address, reason: error.message });
+      this.warnings.warn('handshake refused', { address: this.address, reason: withTlsReasons(error.message) });
     });
     return server;
   }

@@ -5,6 +5,7 @@ import { concealBuffers } from '../../secrets.js';
 import { guarded, receiverFailed } from '../guarded.js';
 import type { Settings } from '../settings.js';
 import type { SocketStep } from '../step.js';
+import { withTlsReasons } from '../tls-errors.js';
 import { UNREAD, UnreadLimit } from '../unread-limit.js';
 import { PART_BYTES, sendInParts } from './parts.js';
 
@@ -15,6 +16,8 @@ import { PART_BYTES, sendInParts } from './parts.js';
 const MAX_COPIED = 16 * 1024;
 /** Maximum size of a batch that is copied behind its frame header. Its frame fits in Node.js's buffer pool. */
 const MAX_FRAMED = 4000;
+/** Room for the frame headers and control frames that arrive with a batch, in bytes. */
+const FRAMING = 64 * 1024;
 /** Estimated memory that opening or closing a connection leaves for the garbage collector, in bytes. */
 const GARBAGE_PER_CONNECTION = 64 * 1024;
 
@@ -42,6 +45,10 @@ export class WsPeer {
   /** Whether this is the server's side, whose frames are not masked. */
   isAccepted = false;
   usesParts = false;
+  /** A limit below the server's `maxPayload`, which the `ws` library cannot change for one connection. */
+  maxBatch = Number.POSITIVE_INFINITY;
+  /** The bytes that have arrived since the chunk in which the last message ended, or -1 during that chunk. */
+  private unfinished = 0;
   private closed = false;
   private notified = false;
   private fault: string | undefined = undefined;
@@ -61,15 +68,21 @@ export class WsPeer {
     private readonly settings: Settings,
   ) {
     this.limit = new UnreadLimit(settings);
-    wire.on('data', () => {
+    wire.on('data', ({ length }: Buffer) => {
       this.receivedAt = performance.now();
+      this.unfinished = this.unfinished < 0 ? 0 : this.unfinished + length;
+      if (this.unfinished <= this.maxBatch + FRAMING) return;
+      this.fault ??= `a message exceeds the limit of ${this.maxBatch} bytes`;
+      // A closing handshake would go on buffering the message.
+      this.socket.terminate();
     });
     socket.on('message', (data, isBinary) => {
+      this.unfinished = -1;
       if (!isBinary) this.refuse('received a text frame, but batches must be binary frames', CloseCode.unsupported);
       else this.receive(batchOf(data as Buffer));
     });
     socket.on('error', (error) => {
-      this.fault ??= error.message;
+      this.fault ??= withTlsReasons(error.message);
     });
     socket.on('close', () => {
       this.closed = true;

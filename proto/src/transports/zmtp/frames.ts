@@ -52,8 +52,15 @@ export class FrameReader {
 
   constructor(
     private readonly owner: FrameOwner,
-    private readonly maxBytes: number,
+    private maxBytes: number,
   ) {}
+
+  /** Changes the maximum size of a message, also for one that has begun to arrive. */
+  limit(maxBytes: number): void {
+    this.maxBytes = maxBytes;
+    const fault = this.partial ? this.fault() : undefined;
+    if (fault !== undefined) this.owner.onFault(fault);
+  }
 
   /**
    * Decodes frames from a chunk until the chunk ends or the connection pauses or closes. Returns the number of bytes

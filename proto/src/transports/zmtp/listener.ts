@@ -44,6 +44,10 @@ class ZmtpAcceptedLink implements Link {
     return this.connection.peer.partSilence();
   }
 
+  limitBatches(bytes: number): void {
+    this.connection.peer.limitBatches(bytes);
+  }
+
   abandon(): void {
     this.close();
     this.connection.peer.refuse('the peer is unresponsive');

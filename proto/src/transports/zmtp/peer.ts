@@ -159,6 +159,10 @@ export class ZmtpPeer implements FrameOwner {
     this.socket.destroy();
   }
 
+  limitBatches(bytes: number): void {
+    this.reader.limit(Math.min(bytes, this.settings.maxBatchBytes));
+  }
+
   /** Returns the milliseconds since part of an incomplete batch last arrived. */
   partSilence(): number {
     return performance.now() - this.partAt;

@@ -1,0 +1,61 @@
+// The option `acknowledge`, with which a file accepts findings of `check --production`.
+import { either, list, section } from '../../options/containers.js';
+import type { In } from '../../options/option.js';
+import { maxCode } from '../../options/units.js';
+import { choice, integer, nonEmpty } from '../../options/values.js';
+
+export type SubjectKind = 'role' | 'service' | 'listener';
+
+/** What an acknowledgement of each finding can name. A finding without subjects concerns the whole file. */
+export const findingSubjects = {
+  'no-authentication': [],
+  'no-audit-file': [],
+  'literal-secret': [],
+  'no-token-expiry': [],
+  unencrypted: ['listener'],
+  'claimable-role': ['role'],
+  'privileged-role': ['role'],
+  'unlimited-role': ['role'],
+  'any-user': ['service', 'role'],
+  'large-params': ['service'],
+  'endless-retries': ['service'],
+  'dropped-jobs': ['service'],
+  'shared-dead-letters': ['service'],
+  'short-drain': ['service'],
+} as const satisfies Record<string, readonly SubjectKind[]>;
+
+export type FindingName = keyof typeof findingSubjects;
+
+const acknowledgement = section('', {
+  finding: choice(Object.keys(findingSubjects) as FindingName[], 'Name of the finding.').required(),
+  role: nonEmpty('the name of a role', 'The role for which the finding is accepted.'),
+  service: either(
+    'the name or code of a service or queue',
+    'The service or queue for which the finding is accepted, by its name, code or range.',
+    integer(1, maxCode, ''),
+    nonEmpty('a name or a range of codes', ''),
+  ),
+  listener: nonEmpty(
+    '"http", "amqp" or an address in "listen"',
+    'The listener for which the finding is accepted: `"http"`, `"amqp"`, or an address in `listen`.',
+  ),
+  reason: nonEmpty('a string', 'Why the finding is acceptable, for the readers of the file.'),
+}).having({
+  check(given, at, report) {
+    const fields = given as Record<string, unknown> | null;
+    if (!Object.hasOwn(findingSubjects, String(fields?.finding))) return;
+    const allowed: readonly SubjectKind[] = findingSubjects[fields!.finding as FindingName];
+    const named = (['role', 'service', 'listener'] as const).filter((kind) => fields![kind] !== undefined);
+    if (named.length === Math.min(1, allowed.length) && named.every((kind) => allowed.includes(kind))) return;
+    const expected = allowed.length === 0 ? 'no role, service or listener' : `one "${allowed.join('" or one "')}"`;
+    report(at, `an acknowledgement of "${fields!.finding}" names ${expected}`);
+  },
+});
+
+export const acknowledgeOption = list(
+  'a list such as [{"finding": "any-user", "service": "prices"}]',
+  'The [findings of `check --production`](production.md#acknowledging-a-finding) that are accepted. Each entry has a `finding`, its `role`, `service` or `listener`, and optionally a `reason`.',
+  acknowledgement,
+);
+
+export type Acknowledgement = In<typeof acknowledgement>;

@@ -1,0 +1,100 @@
+// The findings about the roles of end users, which are those that are open to JWTs or anonymous clients.
+import type { AccessDefinition } from '../../access/access.js';
+import { joinedCodes, type RoleDefinition, type RoleLimitName } from '../../access/role.js';
+import { listText } from '../../core/words.js';
+import { ClaimsTemplate } from '../../filters/index.js';
+import { ForwardingTable } from '../../table/forwarding-table.js';
+import { claimableRoles } from '../../table/plan/clients.js';
+import { quoted } from '../../table/plan/effect.js';
+import { common, without } from '../../table/plan/permission-changes.js';
+import type { ServiceDefinition } from '../../table/service.js';
+import type { Entries, Entry, Finding, ValidFile } from './finding.js';
+
+const readsClaims = (expression: string): boolean => new ClaimsTemplate(expression).usesClaims;
+const pathOf = ({ name }: RoleDefinition) => ['access', 'roles', name];
+
+export function* endUserFindings(file: ValidFile, entries: Entries): Generator<Finding> {
+  const { access, services, queues } = file.configuration;
+  if (access === undefined) return;
+  const names = new Set([...claimableRoles(access), access.anonymous]);
+  const roles = access.roles.filter(({ name }) => names.has(name));
+  const pieces = new ForwardingTable(services).pieces();
+  /** The services that end users can request, each with one role that allows it. */
+  const requested = new Map<ServiceDefinition, string>();
+  for (const role of roles) {
+    yield* roleFindings(role, access);
+    const restricted = joinedCodes((role.restrictions ?? []).filter(({ expression }) => readsClaims(expression)));
+    const open = new Set<ServiceDefinition>();
+    for (const { service, ...range } of pieces) {
+      const codes = common([range], role.codes.subscribe);
+      if (codes.length === 0) continue;
+      requested.set(service, role.name);
+      if (!isSeparated(service, role) && without(codes, restricted).length > 0) open.add(service);
+    }
+    for (const service of open) {
+      const remedy = `set "perUser" on the service, or compare its params with "claims" in the role's "restrict"`;
+      yield anyUser(role, entries.ofService(service), 'request', remedy);
+    }
+    for (const { code } of readsClaims(role.filter) ? [] : queues) {
+      if (common([{ from: code, to: code }], role.codes.consume).length === 0) continue;
+      yield anyUser(role, entries.ofQueue(code), 'consume', `use "claims" in the role's "filter"`);
+    }
+  }
+  for (const [service, role] of requested) yield* paramsFindings(file, entries, service, role);
+}
+
+/** A filter hides the responses of other users, but a call for another user would still run. */
+function isSeparated({ perUser, serves }: ServiceDefinition, { filter }: RoleDefinition): boolean {
+  return perUser === true || (serves !== 'calls' && serves !== 'commands' && readsClaims(filter));
+}
+
+function anyUser(role: RoleDefinition, service: Entry, verb: string, remedy: string): Finding {
+  const message = `the role ${quoted(role.name)} can ${verb} ${quoted(service.name)} for any user: ${remedy}`;
+  return { name: 'any-user', at: service.at, role: role.name, service, message };
+}
+
+function* roleFindings(definition: RoleDefinition, { jwt, anonymous }: AccessDefinition): Generator<Finding> {
+  const { name: role, codes, admin, adminQueues, amqp = [], limits } = definition;
+  const at = pathOf(definition);
+  const isUnlisted = jwt !== undefined && jwt.roles === undefined && role !== jwt.defaultRole;
+  if (isUnlisted) {
+    const message = 'any JWT can claim this role: list the roles that JWTs may have in "access.jwt.roles"';
+    yield { name: 'claimable-role', at, role, message };
+  }
+  const who = role === anonymous ? 'anonymous clients' : 'JWTs';
+  const privileges = [
+    ...(admin.length > 0 || adminQueues !== undefined ? ['admin'] : []),
+    ...(codes.provide.length > 0 ? ['provide'] : []),
+    ...(amqp.length > 0 ? ['amqp'] : []),
+  ];
+  if (privileges.length > 0) {
+    const option = role === anonymous ? 'anonymous' : role === jwt?.defaultRole ? 'jwt.defaultRole' : 'jwt.roles';
+    const message = `${who} get ${listText(privileges.map(quoted))} from this role: move that to a role that "access.${option}" does not name`;
+    yield { name: 'privileged-role', at, role, message };
+  }
+  const [subscribes, consumes] = [codes.subscribe.length > 0, codes.consume.length > 0];
+  const needed: RoleLimitName[] = [
+    'maxSessions',
+    ...(subscribes || consumes ? (['maxSubscriptions'] as const) : []),
+    ...(subscribes ? (['maxStreams'] as const) : []),
+    ...(subscribes || consumes ? (['maxFilters'] as const) : []),
+    'maxMessage',
+  ];
+  const missing = needed.filter((name) => limits?.[name] === undefined);
+  if (missing.length > 0) {
+    const message = `one client with this role can exhaust the dispatcher: set ${missing.map(quoted).join(', ')} in its "limits"`;
+    yield { name: 'unlimited-role', at, role, message };
+  }
+}
+
+function* paramsFindings(
+  { input }: ValidFile,
+  entries: Entries,
+  definition: ServiceDefinition,
+  role: string,
+): Generator<Finding> {
+  const service = entries.ofService(definition);
+  if ((service.input.limits?.maxParams ?? input.defaults?.limits?.maxParams) !== undefined) return;
+  const message = `each stream that the role ${quoted(role)} opens can hold ${definition.limits.maxParams / 1024} KiB of params: set "limits.maxParams" on the service or in "defaults"`;
+  yield { name: 'large-params', at: service.at, service, message };
+}

@@ -1,0 +1,57 @@
+// `check --production`: the part of the production checklist that a file can show.
+import type { JsonDocument } from '../document.js';
+import type { ConfigurationProblem } from '../problems.js';
+import { type Acknowledgement, findingSubjects, type SubjectKind } from './acknowledgements.js';
+import { endUserFindings } from './end-users.js';
+import { Entries, type Entry, type Finding, type ValidFile } from './finding.js';
+import { connectionFindings, listenersOf } from './listeners.js';
+import { drainFindings, queueFindings } from './services.js';
+
+/** Returns the findings that the file does not acknowledge, and warns of acknowledgements that name nothing. */
+export function findingsOf(document: JsonDocument, file: ValidFile): ConfigurationProblem[] {
+  const { input, configuration } = file;
+  const entries = new Entries(input);
+  const acknowledged = new Set((input.acknowledge ?? []).map((each) => `${each.finding} ${subjectOf(each)}`));
+  const found = [
+    ...connectionFindings(file),
+    ...endUserFindings(file, entries),
+    ...queueFindings(configuration, entries),
+    ...drainFindings(configuration, entries),
+  ];
+  const names = new Map<string, number>();
+  for (const { name } of entries.all()) names.set(name, (names.get(name) ?? 0) + 1);
+  // A name that several services have would accept a finding for all of them.
+  const namesOf = ({ name, codes }: Entry) => (names.get(name) === 1 ? [name, codes] : [codes]);
+  const subjectsOf = ({ name, role, service, listener }: Finding): Acknowledgement[] => {
+    const named = { role: [role], service: service ? namesOf(service) : [], listener: [listener] };
+    const kinds: readonly SubjectKind[] = findingSubjects[name];
+    const all = kinds.flatMap((kind) => named[kind].map((subject) => ({ finding: name, [kind]: subject })));
+    return kinds.length === 0 ? [{ finding: name }] : all;
+  };
+  warnOfUnknownSubjects(document, file, entries.all().flatMap(namesOf));
+  return found.flatMap((finding) => {
+    const ways = subjectsOf(finding);
+    if (ways.some((way) => acknowledged.has(`${way.finding} ${subjectOf(way)}`))) return [];
+    const message = `${finding.message}; or add ${JSON.stringify(ways[0])} to "acknowledge"`;
+    return { ...document.describe(finding.at, message), finding: finding.name };
+  });
+}
+
+function subjectOf({ role, service, listener }: Acknowledgement): string {
+  if (role !== undefined) return `role ${role}`;
+  if (service !== undefined) return `service ${service}`;
+  return listener === undefined ? '' : `listener ${listener}`;
+}
+
+function warnOfUnknownSubjects(document: JsonDocument, { input, configuration }: ValidFile, services: string[]): void {
+  const known = new Set([
+    '',
+    ...(configuration.access?.roles ?? []).map(({ name }) => `role ${name}`),
+    ...services.map((name) => `service ${name}`),
+    ...listenersOf(configuration).map(({ listener }) => `listener ${listener}`),
+  ]);
+  for (const [index, each] of (input.acknowledge ?? []).entries()) {
+    if (known.has(subjectOf(each))) continue;
+    document.warn(['acknowledge', index], 'no single role, service or listener has this name, so this accepts nothing');
+  }
+}

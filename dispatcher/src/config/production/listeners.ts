@@ -1,0 +1,90 @@
+// The findings about how clients connect and authenticate.
+import { parseAddress } from '@trunkline/proto/address';
+import type { Path } from '../../options/json.js';
+import type { Configuration } from '../../table/configuration.js';
+import { isOpen } from '../../table/plan/clients.js';
+import { isLoopback } from '../address-rules.js';
+import type { Finding, ValidFile } from './finding.js';
+
+interface Listener {
+  /** The name by which an acknowledgement refers to it. */
+  readonly listener: string;
+  readonly at: Path;
+  readonly address: string;
+  readonly isEncrypted: boolean;
+  readonly usesCurve: boolean;
+  readonly remedy: string;
+}
+
+export function listenersOf({ listen, http, amqp, curve }: Configuration): Listener[] {
+  const listeners = listen.map(({ address }, index): Listener => {
+    const { scheme } = parseAddress(address, { listen: true });
+    const isWeb = scheme === 'ws' || scheme === 'wss';
+    const usesCurve = !isWeb && curve !== undefined;
+    const remedy = isWeb ? 'use a wss:// address with "certificateFile" and "keyFile"' : 'set "curve"';
+    return {
+      listener: address,
+      at: ['listen', index],
+      address,
+      isEncrypted: usesCurve || scheme === 'wss',
+      usesCurve,
+      remedy,
+    };
+  });
+  const addPort = (listener: string, address: string, isEncrypted: boolean, remedy: string) =>
+    listeners.push({ listener, at: [listener], address: `tcp://${address}`, isEncrypted, usesCurve: false, remedy });
+  if (http !== undefined) addPort('http', http.address, http.tls !== undefined, 'set "http.tls"');
+  if (amqp !== undefined)
+    addPort(
+      'amqp',
+      amqp.address,
+      false,
+      'set "amqp.address" to a loopback address, and "amqp.tls.address" for clients',
+    );
+  return listeners;
+}
+
+function isPublic(text: string): boolean {
+  const address = parseAddress(text, { listen: true });
+  return address.scheme !== 'ipc' && !isLoopback(address.host);
+}
+
+export function* connectionFindings(file: ValidFile): Generator<Finding> {
+  const { configuration } = file;
+  const { curve, access, auditFile } = configuration;
+  const listeners = listenersOf(configuration);
+  const hasAllowlist = curve?.allowedKeys !== undefined && listeners.every(({ usesCurve }) => usesCurve);
+  if (isOpen(configuration) && !hasAllowlist)
+    yield { name: 'no-authentication', at: [], message: 'every client has full access: set "access"' };
+  for (const { listener, at, address, isEncrypted, remedy } of listeners) {
+    if (isEncrypted || !isPublic(address)) continue;
+    const message = `tokens and data reach this port from other machines without encryption: ${remedy}`;
+    yield { name: 'unencrypted', at, listener, message };
+  }
+  if (auditFile === undefined) {
+    const message = `a restart erases the record of operators' actions: set "access.audit.file"`;
+    yield { name: 'no-audit-file', at: access === undefined ? [] : ['access'], message };
+  }
+  if (access?.jwt?.requireExpiry === false && access.jwt.maxLifetime === undefined) {
+    const message =
+      'a token without "exp" is valid forever: set "access.jwt.maxLifetime" or "access.jwt.requireExpiry"';
+    yield { name: 'no-token-expiry', at: ['access', 'jwt'], message };
+  }
+  for (const [at, text] of secretsOf(file)) {
+    if (file.literalAt(text, at) !== text) continue;
+    const message = `the secret is written in the file: use a placeholder, such as \${NAME} or \${file:PATH}`;
+    yield { name: 'literal-secret', at, message };
+  }
+}
+
+function* secretsOf({ input: { tokens, token, access } }: ValidFile): Generator<[Path, string]> {
+  const options: [Path, string | readonly string[] | undefined][] = [
+    [['tokens'], tokens],
+    [['token'], token],
+    [['access', 'jwt', 'secret'], access?.jwt?.secret],
+  ];
+  for (const [at, value] of options) {
+    if (typeof value === 'string') yield [at, value];
+    else for (const [index, text] of (value ?? []).entries()) yield [[...at, index], text];
+  }
+}

@@ -1,0 +1,43 @@
+// The findings about work that is lost or repeated.
+import { durationText } from '../../core/words.js';
+import type { Configuration } from '../../table/configuration.js';
+import { quoted } from '../../table/plan/effect.js';
+import { common } from '../../table/plan/permission-changes.js';
+import type { Entries, Finding } from './finding.js';
+
+export function* queueFindings({ queues, access }: Configuration, entries: Entries): Generator<Finding> {
+  const deadLetterQueues = new Set(queues.map(({ options }) => options.deadLetter));
+  const teams = access?.roles.filter(({ adminQueues }) => adminQueues !== undefined) ?? [];
+  for (const { code, name, options } of queues) {
+    const { maxDeliveries, deadLetter } = options;
+    const service = entries.ofQueue(code);
+    const finding = { at: service.at, service };
+    if (maxDeliveries > 0 && deadLetter === 0)
+      yield { ...finding, name: 'dropped-jobs', message: `${quoted(name)} deletes failed jobs: set "deadLetter"` };
+    if (maxDeliveries === 0 && (deadLetter !== 0 || !deadLetterQueues.has(code))) {
+      const remedy = `set "maxDeliveries"${deadLetter === 0 ? ' and "deadLetter"' : ''}`;
+      yield {
+        ...finding,
+        name: 'endless-retries',
+        message: `${quoted(name)} retries a failing job forever: ${remedy}`,
+      };
+    }
+    for (const { name: role, adminQueues } of teams) {
+      const lists = (each: number) => common([{ from: each, to: each }], adminQueues!).length > 0;
+      if (!lists(deadLetter) || lists(code)) continue;
+      const message = `the role ${quoted(role)} can read and purge the dead letters of ${quoted(name)}, which is not in its "adminQueues": set another "deadLetter"`;
+      yield { ...finding, name: 'shared-dead-letters', message };
+    }
+  }
+}
+
+export function* drainFindings({ services, drain }: Configuration, entries: Entries): Generator<Finding> {
+  for (const definition of services) {
+    const { name, deadline = 0, keep } = definition;
+    // The deadline of a table limits its load, which a restart repeats anyway.
+    if (deadline <= drain || keep.mode === 'lastPerKey') continue;
+    const service = entries.ofService(definition);
+    const message = `a shutdown cuts off the calls of ${quoted(name)} before their deadline of ${durationText(deadline)}: raise "drain" to that, and the time before SIGKILL with it`;
+    yield { name: 'short-drain', at: service.at, service, message };
+  }
+}
