@@ -107,14 +107,15 @@ test('"empty" ends a counted list, but not one whose next page was announced', a
   const errors = [ruleOf({ status: 404 }, 'empty')];
   for (const [more, isLive] of [
     [{ path: '/{id}?page={$cursor}', next: { page: 1 } }, true],
+    [{ path: '/{id}?page={$cursor}', next: { page: 1, total: '/0/total' } }, false],
     [{ next: 'link' }, false],
   ] as const) {
     const api = new SimulatedApi({ budget: '1000/1s', errors }, { ...TABLE, ...more });
-    const first = { ...json([{ id: 1 }]), headers: { link: '</1?page=2>; rel="next"' } };
+    const first = { ...json([{ id: 1, total: 2 }]), headers: { link: '</1?page=2>; rel="next"' } };
     api.answer = ({ query }) => (query.get('page') === '2' ? { status: 404 } : first);
     const stream = api.subscribe(1);
     await api.run(8);
-    assert.match(stream.events.join(), isLive ? /^1=\{"id":1\}(,loaded)?$/ : /^stale: .*answered 404 for page 2$/);
+    assert.match(stream.events.join(), isLive ? /^1=\{"id":1.*\}(,loaded)?$/ : /^stale: .*answered 404 for page 2$/);
   }
 });
 
@@ -129,7 +130,7 @@ test('the validators of an error page are not sent', async () => {
   );
 });
 
-test('a 304 with an earlier date is fetched again, once', async () => {
+test('a 304 with an earlier date is fetched again when the server has repeated it', async () => {
   const api = new SimulatedApi({ budget: '1000/1s' }, VALUE);
   let file = { modified: 'Tue, 10 Jun 2025 08:00:00 GMT', body: '2' };
   api.answer = ({ headers }) => ({
@@ -140,7 +141,22 @@ test('a 304 with an earlier date is fetched again, once', async () => {
   await api.run(15);
   file = { modified: 'Mon, 02 Jun 2025 08:00:00 GMT', body: '1' };
   await api.run(20);
-  assert.deepEqual([stream.events.at(-1), api.timesOf(1)], ['1', [0, 10, 20, 20, 30]]);
+  assert.deepEqual([stream.events.at(-1), api.timesOf(1)], ['1', [0, 10, 20, 20, 20, 20, 20, 20, 30]]);
+});
+
+test('replicas that lag behind do not take a value back', async () => {
+  const api = new SimulatedApi({ budget: '1000/1s' }, VALUE);
+  api.answer = ({ headers }) => {
+    const day = api.requests.length % 5 === 1 ? 2 : 1;
+    const modified = `0${day} Jun 2025 08:00:00 GMT`;
+    return {
+      headers: { 'last-modified': modified, date: 'Tue, 17 Jun 2025 08:00:00 GMT' },
+      ...(Date.parse(modified) <= Date.parse(headers['if-modified-since']!) ? { status: 304 } : { body: String(day) }),
+    };
+  };
+  const stream = api.subscribe(1);
+  await api.run(100);
+  assert.deepEqual(stream.events, ['2']);
 });
 
 function messagesOf(source: object, service: object, code: unknown = 1): string {

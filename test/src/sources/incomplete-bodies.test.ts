@@ -158,3 +158,16 @@ test('a GET is repeated only once, and not on a new connection', async (t) => {
   await until(() => seen.reasons.length > 0, 'a failure');
   assert.equal(api.requests.length, 3);
 });
+
+test('"empty" does not take an interrupted response that an earlier rule may be meant for', async (t) => {
+  const ruleOf = (conditions: object, action: string) =>
+    Object.fromEntries([...Object.entries(conditions), ['then', action]]);
+  const [moving, gone] = [
+    ruleOf({ status: 404, when: { '/code': 'MOVING' } }, 'retry'),
+    ruleOf({ status: 404 }, 'empty'),
+  ];
+  const interrupts: Answer = (_, response) =>
+    response.writeHead(404, { 'content-length': '100' }).write('{"code":', () => response.destroy());
+  assert.match(await (await poll(t, interrupts, { errors: [moving, gone] })).outcome(), /its body was interrupted/);
+  assert.equal(await (await poll(t, interrupts, { errors: [gone, moving] })).outcome(), 'null');
+});

@@ -62,10 +62,13 @@ export class ErrorRules {
     return verdict?.action === 'accept' ? undefined : verdict;
   }
 
-  /** Whether a rule may need the whole body of a response with an error status, because it takes that for data. */
+  /** Whether a rule may need the whole body of a response with an error status, to accept it. */
   mayRead(status: number): boolean {
-    return this.rules.some(
-      (rule) => isAccepting(rule) && rule.action !== 'empty' && (rule.status?.includes(status) ?? true),
+    const rules = this.rules.filter((rule) => rule.status?.includes(status) ?? true);
+    // Without the body, "empty" would also take the responses that an earlier rule is meant for.
+    const readsBody = rules.findIndex(({ when, has }) => when !== undefined || has !== undefined);
+    return rules.some(
+      (rule, index) => isAccepting(rule) && (rule.action !== 'empty' || (0 <= readsBody && readsBody <= index)),
     );
   }
 

@@ -21,6 +21,8 @@ const KNOWN_ENDLESS_TAIL = 3;
 /** Every this many passes, the last page is requested without validators even if it does not look full. */
 const UNCONDITIONAL_EVERY = 10;
 const MAX_TYPE_TEXT = 60;
+/** Number of 304s in a row with an earlier date, after which that version is fetched. A replica may lag. */
+const EARLIER_DATES = 5;
 const WHITESPACE = Buffer.from(' \t\r\n');
 
 const ADVICE_202 =
@@ -66,6 +68,8 @@ export class HttpPass implements Pass {
   private hasRepeated = false;
   /** Whether the next request repeats one whose connection had closed. */
   private isResending = false;
+  /** Number of consecutive responses with the status 304 whose date is earlier than the known one. */
+  private earlierDates = 0;
   /** Whether an error rule has accepted the latest response. */
   private isAccepted = false;
   /** Whether the list as a whole cannot be read, so that repeating a request is useless. */
@@ -229,7 +233,9 @@ export class HttpPass implements Pass {
 
   /** An announced page that is missing would cut the list short, whereas a counted one may lie beyond its end. */
   private receiveEmpty(address: Address, response: Response): void {
-    if (this.pages.length > 0 && !this.isCounted) throw new SourceError(`the source answered ${response.status}`);
+    const { total, more } = typeof this.paging === 'object' ? this.paging : {};
+    const isAnnounced = !this.isCounted || total !== undefined || more !== undefined;
+    if (this.pages.length > 0 && isAnnounced) throw new SourceError(`the source answered ${response.status}`);
     this.receive(
       address,
       { ...response, header: (name) => (name === 'link' ? null : response.header(name)) },
@@ -308,11 +314,12 @@ export class HttpPass implements Pass {
 
   private confirm(page: HttpPage, response: Response): void {
     this.client.statistics.notModified++;
-    // A file that has been restored with its earlier date is "not modified since" too. The next step fetches it.
+    // A file that has been restored with its earlier date is "not modified since" too. The next step asks again.
     if (Date.parse(response.header('last-modified') ?? '') < Date.parse(page.validators['if-modified-since'] ?? '')) {
-      page.validators = {};
+      if (++this.earlierDates >= EARLIER_DATES) page.validators = {};
       return;
     }
+    this.earlierDates = 0;
     page.confirmations++;
     // A service without paging may have the page from the poll of a list, with a link that it must not follow.
     if (this.paging === 'none' || (this.paging === 'link' && response.header('link') !== null))

@@ -41,9 +41,12 @@ export function cookiesOf({ cookies, header }: TokenAnswer, url: string): Cookie
   return [...new Map([...stored.values()].map((cookie) => [cookie.name, cookie])).values()];
 }
 
-/** Reads a date by section 5.1.1, or in ISO 8601. Returns NaN for any other text, such as "0", which browsers ignore. */
+/** Matches a date in ISO 8601, or with a time zone other than GMT, which section 5.1.1 would ignore. */
+const NONSTANDARD_DATE = /^\d{4}-\d\d-\d\d|:\d\d ?(?:GMT|UTC)? ?[+-]\d\d|\b[ECMP][SD]T\b/i;
+
+/** Reads a date by section 5.1.1. Returns NaN for text such as "0", which browsers ignore. */
 function dateOf(text: string): number {
-  if (/^\d{4}-\d\d-\d\d/.test(text)) return Date.parse(text);
+  if (NONSTANDARD_DATE.test(text)) return Date.parse(text);
   const tokens = text.toLowerCase().split(/[^\da-z:]+/);
   const take = (pattern: RegExp) => {
     const index = tokens.findIndex((token) => pattern.test(token));
