@@ -75,9 +75,20 @@ async function checkFile(file: string, withoutSecrets: boolean, production: bool
   }
 }
 
+/** The options whose URL can be a secret as a whole, with a valid scheme. */
+const SECRET_URLS = [
+  [/^cluster\.nats\.\d+$/, 'nats://'],
+  [/^sources\..+\.(http|oauth\.url)$/, 'https://'],
+  [/^sources\..+\.websocket$/, 'wss://'],
+] as const;
+
+function standIn(path: Path, isFirst: boolean): string {
+  const scheme = isFirst ? SECRET_URLS.find(([pattern]) => pattern.test(path.join('.')))?.[1] : undefined;
+  return `${scheme ?? ''}x${randomBytes(20).toString('hex')}`;
+}
+
 /** Returns the production findings of a file whose secrets are not available, because none depends on their values. */
 async function findWithoutSecrets(file: string): Promise<readonly ConfigurationProblem[]> {
-  const standIn = () => `x${randomBytes(20).toString('hex')}`;
   try {
     return parseFile(file, await readBytes(file), readKeyFile, { production: true, standIn }).findings!;
   } catch (error) {

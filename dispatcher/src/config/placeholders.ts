@@ -35,6 +35,7 @@ class Expansion {
 
   constructor(
     private readonly text: string,
+    private readonly path: Path,
     private readonly options: RuleOptions,
     /** Whether the result is a template of a source, in which substituted text must not be read as a param. */
     private readonly isTemplate: boolean,
@@ -113,7 +114,7 @@ class Expansion {
 
   private unavailable(reason: string): string {
     if (this.options.standIn === undefined) throw new UnavailableError(reason);
-    return this.options.standIn();
+    return this.options.standIn(this.path, this.literal === '' && this.values.size === 0);
   }
 }
 
@@ -166,7 +167,7 @@ export class Placeholders {
   private expand(text: string, path: Path): string {
     const key = path[0] === 'services' && path[2] === 'source' ? String(path[3]) : '';
     const isTemplate = templateKeys.includes(key);
-    const expansion = new Expansion(text, this.options, isTemplate);
+    const expansion = new Expansion(text, path, this.options, isTemplate);
     try {
       const result = expansion.read();
       this.literals.set(formatPath(path), expansion.literal);

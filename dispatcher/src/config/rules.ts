@@ -50,8 +50,8 @@ export interface RuleOptions {
   readonly onUnavailable?: (path: Path) => void;
   /** Called with each environment variable for which a placeholder uses its default. */
   readonly onDefault?: ((variable: string) => void) | undefined;
-  /** Replaces a variable or file that is not available. */
-  readonly standIn?: (() => string) | undefined;
+  /** Replaces a variable or file that is not available. `isFirst` says that it begins the option's value. */
+  readonly standIn?: ((path: Path, isFirst: boolean) => string) | undefined;
   /** Whether to also look for the findings of `check --production`. */
   readonly production?: boolean;
 }

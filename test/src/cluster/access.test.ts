@@ -98,3 +98,25 @@ test(
     await until(async () => (await system.view('a')).some(({ differs }) => differs), 'the difference is shown');
   },
 );
+
+test('adminQueues applies through another node', requires('nats-server'), async (t) => {
+  const roles: NonNullable<ConfigurationInput['access']>['roles'] = {
+    root: { subscribe: 'all', provide: 'all', publish: 'all', consume: 'all', admin: ['view', 'queues'] },
+    team: { admin: ['queues'], adminQueues: ['2-9'] },
+  };
+  const access = { roles, tokens: [namedToken('team')], anonymous: 'root' };
+  const services = [3, 10].map((code) => ({ code, kind: 'queue' as const }));
+  const more = { http: '127.0.0.1:0', dataDirectory: 'data', access, services };
+  await using system = await ProcessCluster.start({ nodes: ['a', 'b'], cluster: { home: 'a' }, more });
+  const url = `${system.node('b').logs('HTTP port open')[0]!.http}/api/do`;
+  const headers = { authorization: 'Bearer team', 'content-type': 'application/json' };
+  for (const [action, status] of [
+    [{ do: 'purge', code: 3 }, 200],
+    [{ do: 'purge', code: 10 }, 403],
+    [{ do: 'declareQueue', code: 2, options: { deadLetter: 10 } }, 403],
+    [{ do: 'declareQueue', code: 2, options: { deadLetter: 3 } }, 200],
+  ] as const) {
+    const response = await fetch(url, { method: 'POST', headers, body: JSON.stringify(action), signal: t.signal });
+    assert.equal(response.status, status, await response.text());
+  }
+});

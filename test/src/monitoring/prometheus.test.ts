@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
@@ -10,14 +9,7 @@ import { logOf, startDaemon } from '../support/cli-daemon.js';
 import { repository } from '../support/command.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
-import { monitoring, startPrometheus } from './prometheus.js';
-
-/** Runs promtool, asserts that it succeeds and returns its output. */
-function promtool(args: readonly string[], input = ''): string {
-  const { status, stdout, stderr } = spawnSync('promtool', args, { input, encoding: 'utf8' });
-  assert.equal(status, 0, stdout + stderr);
-  return stdout + stderr;
-}
+import { monitoring, promtool, startPrometheus } from './prometheus.js';
 
 const services = [
   { code: 1001, name: 'quotes "of" \\ all kinds' },

@@ -1,4 +1,5 @@
-import { spawn } from 'node:child_process';
+import assert from 'node:assert/strict';
+import { spawn, spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
@@ -7,6 +8,13 @@ import { RunningCommand, repository } from '../support/command.js';
 import { freePort } from '../support/process-system.js';
 
 export const monitoring = join(repository, 'docs', 'monitoring');
+
+/** Runs promtool, asserts that it succeeds and returns its output. */
+export function promtool(args: readonly string[], input = ''): string {
+  const { status, stdout, stderr } = spawnSync('promtool', args, { input, encoding: 'utf8' });
+  assert.equal(status, 0, stdout + stderr);
+  return stdout + stderr;
+}
 
 /** Starts Prometheus with the shipped configuration, changed to scrape the dispatcher every second. */
 export async function startPrometheus(

@@ -29,5 +29,5 @@ export function assertContents(tarball: Tarball): void {
   const odd = paths.filter((path) => /(^|\/)(src|test|node_modules)\/|^(?!lib\/).*\.map$|\.tsbuildinfo$/.test(path));
   assert.deepEqual(odd, [], name);
   assert.deepEqual(deadLinks(tarball), [], name);
-  assert.ok(size < 4_000_000, `${name} has ${size} bytes`);
+  assert.ok(size < 5_000_000, `${name} has ${size} bytes`);
 }

@@ -46,7 +46,7 @@ async function operate(topology: Topology, first: Handler = answer) {
     outcomes: () => row().then((it) => [it.requestsAnswered, it.requestsFailed, it.requestsUnanswered]),
     async problems() {
       const { items } = await view<Overview>('overview');
-      const lasting = items.filter(({ kind }) => kind !== 'failure');
+      const lasting = items.filter(({ kind }) => kind !== 'failure' && kind !== 'errors');
       return lasting.map(({ severity, text, advice }) => `${severity}: ${text}. ${advice}`).join('\n');
     },
   };
@@ -70,7 +70,7 @@ for (const [where, start] of topologies) {
   });
 
   test(`deliberate refusals neither cause nor prolong a warning, ${where}`, async () => {
-    const { call, view } = await operate(await start({}));
+    const { call, view } = await operate(await start({ expectRefusals: true }, { expectRefusals: true }));
     const stateAfter = async (handler: Handler, apartMs: number) => {
       await call(handler, 12, apartMs);
       return (await view<Overview>('overview')).state;

@@ -1,0 +1,127 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Overview } from '@trunkline/dispatcher';
+import { TrunklineError } from '@trunkline/proto';
+import type { Handler } from '@trunkline/publisher/core';
+import { CODE, standalone, type Topology, topologies } from '../../support/topologies.js';
+
+const WARNING = 'a service answers almost nothing';
+const answer = async () => 'ok';
+const failWith = (code: 'REFUSED' | 'FORBIDDEN' | 'PARAMS_INVALID' | 'HANDLER_FAILED') => () =>
+  Promise.reject(new TrunklineError(code));
+const refuse = failWith('REFUSED');
+
+async function operate(topology: Topology) {
+  let handler: Handler = answer;
+  let order = 0;
+  const requests = await topology.provide((request) => handler(request));
+  const client = topology.client();
+  await topology.advance(1000);
+  return {
+    client,
+    requests,
+    use(next: Handler) {
+      handler = next;
+    },
+    async call(next: Handler, count: number, apartMs = 100) {
+      handler = next;
+      for (let index = 0; index < count; index++) {
+        client.request(CODE, { params: { order: order++ } }).catch(() => {});
+        await topology.advance(apartMs);
+      }
+    },
+    async listed() {
+      const shown = client.request(0, { params: { show: 'overview' } });
+      await topology.advance(500);
+      const { items } = (await shown).json() as Overview;
+      return items.filter(({ kind }) => kind === 'errors').map(({ severity, text }) => `${severity}: ${text}`);
+    },
+  };
+}
+
+for (const [where, start] of topologies) {
+  for (const code of ['REFUSED', 'FORBIDDEN', 'PARAMS_INVALID', 'HANDLER_FAILED'] as const) {
+    test(`a service is listed once 20 requests have failed with ${code}, ${where}`, async () => {
+      const { call, listed } = await operate(await start({}));
+      await call(failWith(code), 19);
+      assert.deepEqual(await listed(), []);
+      await call(failWith(code), 1);
+      const [problem, ...others] = await listed();
+      assert.match(problem!, new RegExp(`^warning: .* answers almost nothing: 20 of 20 recent \\w+ failed.* ${code}$`));
+      assert.deepEqual(others, []);
+    });
+  }
+
+  test(`a service is listed at 90% of errors, but not below, ${where}`, async () => {
+    const { call, listed } = await operate(await start({}));
+    await call(answer, 5);
+    await call(refuse, 44);
+    assert.deepEqual(await listed(), []);
+    await call(refuse, 1);
+    assert.equal((await listed()).length, 1);
+    await call(answer, 1);
+    assert.deepEqual(await listed(), []);
+  });
+
+  test(`expectRefusals exempts refusals, but no other errors, ${where}`, async () => {
+    const options = { expectRefusals: true };
+    const topology = await start(options, options);
+    const { call, listed } = await operate(topology);
+    await call(refuse, 30);
+    assert.deepEqual(await listed(), []);
+    await topology.advance(70_000);
+    await call(failWith('HANDLER_FAILED'), 20);
+    assert.equal((await listed()).length, 1);
+  });
+
+  test(`a provider that ends its old streams with an error is listed, ${where}`, async () => {
+    const topology = await start({ probeAfter: '0s' });
+    const { client, requests, use, listed } = await operate(topology);
+    use((request) => void request.respond('first'));
+    for (let id = 0; id < 25; id++) client.subscribe(CODE, { params: { id } }, () => {}).on('error', () => {});
+    await topology.advance(120_000);
+    requests.shift()!.end({ code: 'FORBIDDEN' });
+    await topology.advance(100);
+    assert.deepEqual(await listed(), []);
+    for (const request of requests) request.end({ code: 'FORBIDDEN' });
+    await topology.advance(100);
+    assert.match((await listed())[0]!, /recent streams failed/);
+  });
+}
+
+test('the warning is logged at once, and at most every 5 minutes', async () => {
+  const topology = await standalone({});
+  const { call } = await operate(topology);
+  const logged = () => topology.system.warnings.filter((message) => message === WARNING).length;
+  await call(refuse, 19);
+  assert.equal(logged(), 0);
+  await call(refuse, 1);
+  assert.equal(logged(), 1);
+  await call(refuse, 290, 1000);
+  assert.equal(logged(), 1);
+  await call(refuse, 20, 1000);
+  assert.equal(logged(), 2);
+});
+
+test('a rarely used service is judged by the last hour, and leaves the list 5 minutes after its last error', async () => {
+  const topology = await standalone({});
+  const { call, listed } = await operate(topology);
+  await call(refuse, 20, 120_000);
+  assert.equal((await listed()).length, 1);
+  await topology.advance(185_000);
+  assert.deepEqual(await listed(), []);
+});
+
+test('earlier successes do not hide a service that has refused everything for a minute', async () => {
+  const { call, listed } = await operate(await standalone({}));
+  await call(answer, 200);
+  await call(refuse, 70, 1000);
+  assert.equal((await listed()).length, 1);
+});
+
+test("the dispatcher's own refusals of params count", async () => {
+  const { call, listed, requests } = await operate(await standalone({ params: { type: 'array' } }));
+  await call(answer, 20);
+  assert.match((await listed())[0]!, /20 of 20 recent requests failed, the latest with PARAMS_INVALID/);
+  assert.equal(requests.length, 0);
+});

@@ -1,0 +1,225 @@
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { findingSubjects } from '../../../../dispatcher/dist/config/production/acknowledgements.js';
+import { read } from '../../docs/repository.js';
+import { temporaryFolder } from '../../support/cli-daemon.js';
+import { trunklineInProcess } from '../../support/in-process-command.js';
+import { expectLines, linesOf, minimal } from './helpers.js';
+
+const UNSET = `\${TRUNKLINE_TEST_UNSET}`;
+
+interface Problem {
+  readonly finding?: string;
+  readonly message: string;
+}
+
+async function checkText(t: TestContext, text: string, flags = ['--production']) {
+  const folder = temporaryFolder(t);
+  writeFileSync(join(folder, 'secret'), 's'.repeat(32));
+  writeFileSync(join(folder, 'trunkline.json'), text);
+  const command = trunklineInProcess(t, ['check', '--json', ...flags, join(folder, 'trunkline.json')]);
+  const exit = await command.exited;
+  const [{ problems, warnings = [] }] = JSON.parse(command.out) as [Record<'problems' | 'warnings', Problem[]>];
+  return { exit, problems, warnings, found: problems.map(({ finding, message }) => finding ?? message) };
+}
+
+const check = (t: TestContext, file: object, flags?: string[]) => checkText(t, JSON.stringify(file), flags);
+
+/** Returns a file without findings. */
+// biome-ignore lint/suspicious/noExplicitAny: the tests change it freely
+const ready = (): any => ({
+  listen: ['tcp://127.0.0.1:7400'],
+  dataDirectory: 'data',
+  drain: '20s',
+  defaults: { limits: { maxParams: '1KiB' } },
+  services: [
+    { code: 1, name: 'orders', serves: 'calls', perUser: true, deadline: '20s' },
+    { code: 2, name: 'jobs', kind: 'queue', maxDeliveries: 5, deadLetter: 3 },
+    { code: 3, name: 'failed', kind: 'queue' },
+  ],
+  access: {
+    roles: {
+      customer: {
+        subscribe: [1],
+        limits: { maxSessions: 5, maxSubscriptions: 50, maxStreams: 20, maxFilters: 5, maxMessage: '64KiB' },
+      },
+      operator: { admin: ['view', 'queues'] },
+    },
+    jwt: { secret: `\${file:secret}`, roles: ['customer'] },
+    audit: { file: 'audit.log' },
+  },
+});
+
+type File = ReturnType<typeof ready>;
+
+function changed(change: (file: File) => unknown): File {
+  const file = ready();
+  change(file);
+  return file;
+}
+
+const customer = (file: File) => file.access.roles.customer;
+
+function insteadOfPerUser(file: File, options: object): void {
+  delete file.services[0].perUser;
+  Object.assign(customer(file), options);
+}
+
+/** A mistake, its findings, and the option that the first of them names. */
+const mistakes: [string, (file: File) => unknown, string[], string][] = [
+  [
+    'no access section',
+    (file) => delete file.access && delete file.services[0].perUser,
+    ['no-authentication', 'no-audit-file'],
+    '"access"',
+  ],
+  ['no audit file', (file) => delete file.access.audit, ['no-audit-file'], 'access.audit.file'],
+  ['a secret in the file', (file) => (file.access.jwt.secret = 's'.repeat(32)), ['literal-secret'], 'placeholder'],
+  ['tokens that never expire', (file) => (file.access.jwt.requireExpiry = false), ['no-token-expiry'], 'maxLifetime'],
+  ['a public TCP port', (file) => (file.listen = ['tcp://0.0.0.0:7400']), ['unencrypted'], '"curve"'],
+  ['a public WebSocket port', (file) => file.listen.push('ws://[::]:7401'), ['unencrypted'], 'wss://'],
+  ['a public HTTP port', (file) => (file.http = '0.0.0.0:7480'), ['unencrypted'], 'http.tls'],
+  ['a public AMQP port', (file) => (file.amqp = { address: '0.0.0.0:5672' }), ['unencrypted'], 'amqp.tls'],
+  [
+    'no list of roles',
+    (file) => delete file.access.jwt.roles,
+    ['claimable-role', 'claimable-role', 'privileged-role', 'unlimited-role'],
+    'access.jwt.roles',
+  ],
+  ['customers that can provide', (file) => (customer(file).provide = [1]), ['privileged-role'], '"provide"'],
+  ['a missing limit', (file) => delete customer(file).limits.maxMessage, ['unlimited-role'], '"maxMessage"'],
+  [
+    'an anonymous operator',
+    (file) => (file.access.anonymous = 'operator'),
+    ['privileged-role', 'unlimited-role'],
+    'access.anonymous',
+  ],
+  [
+    'a default operator',
+    (file) => (file.access.jwt.defaultRole = 'operator'),
+    ['privileged-role', 'unlimited-role'],
+    'defaultRole',
+  ],
+  ['a service for any user', (file) => delete file.services[0].perUser, ['any-user'], '"perUser"'],
+  [
+    'a restriction without claims',
+    (file) => insteadOfPerUser(file, { restrict: { 1: 'params.user != ""' } }),
+    ['any-user'],
+    '"restrict"',
+  ],
+  [
+    'a call that only a filter separates',
+    (file) => insteadOfPerUser(file, { filter: 'tag == claims.sub' }),
+    ['any-user'],
+    '"restrict"',
+  ],
+  ['a queue for any user', (file) => (customer(file).consume = [2]), ['any-user'], '"filter"'],
+  ['the default size of params', (file) => delete file.defaults, ['large-params'], 'limits.maxParams'],
+  ['no limit of attempts', (file) => (file.services[1].maxDeliveries = 0), ['endless-retries'], '"maxDeliveries"'],
+  [
+    'no dead letter queue',
+    (file) => file.services.pop() && delete file.services[1].deadLetter,
+    ['dropped-jobs'],
+    '"deadLetter"',
+  ],
+  [
+    "another team's dead letters",
+    (file) => (file.access.roles.operator.adminQueues = [3]),
+    ['shared-dead-letters'],
+    '"deadLetter"',
+  ],
+  ['a deadline above drain', (file) => (file.drain = '19s'), ['short-drain'], '"drain"'],
+];
+
+test('a file without findings passes', async (t) => {
+  const restricted = (file: File) => insteadOfPerUser(file, { restrict: { 1: 'params.user == claims.sub' } });
+  for (const file of [ready(), changed(restricted)]) {
+    const { exit, problems, warnings } = await check(t, file);
+    assert.deepEqual([exit, problems, warnings], [0, [], []]);
+  }
+});
+
+for (const [what, change, expected, option] of mistakes) {
+  test(`check --production finds ${what}, until the file acknowledges it`, async (t) => {
+    const file = changed(change);
+    const { exit, found, problems } = await check(t, file);
+    assert.deepEqual([exit, found], [2, expected]);
+    assert.ok(problems[0]!.message.includes(option), problems[0]!.message);
+    assert.equal((await check(t, file, [])).exit, 0);
+    const acknowledge = problems.map(({ message }) => JSON.parse(/or add (\{.*\}) to/.exec(message)![1]!));
+    assert.deepEqual((await check(t, { ...file, acknowledge })).found, []);
+  });
+}
+
+test('every finding is tested and documented', () => {
+  const names = Object.keys(findingSubjects);
+  assert.deepEqual(new Set(mistakes.flatMap(([, , found]) => found)), new Set(names));
+  assert.deepEqual(
+    [...read('docs/production.md').matchAll(/^\| `([a-z-]+)` /gm)].map(([, name]) => name),
+    names,
+  );
+});
+
+test('an acknowledgement covers only what it names', async (t) => {
+  const file = changed((file) => {
+    file.services.push({ code: 4, name: 'prices' }, { code: '10-19', name: 'accounts' });
+    customer(file).subscribe = 'all';
+    file.acknowledge = [
+      { finding: 'any-user', service: 'prices' },
+      { finding: 'any-user', service: 'acounts' },
+    ];
+  });
+  const { problems, warnings } = await check(t, file);
+  expectLines(
+    problems.map(({ message }) => message),
+    [/can request "accounts" for any user/],
+  );
+  expectLines(
+    warnings.map(({ message }) => message),
+    [/this accepts nothing/],
+  );
+});
+
+test('an acknowledgement names exactly one subject', () => {
+  for (const each of [
+    { finding: 'any-user' },
+    { finding: 'any-user', role: 'a', service: 'b' },
+    { finding: 'unencrypted', role: 'a' },
+    { finding: 'no-audit-file', role: 'a' },
+  ])
+    expectLines(linesOf({ ...minimal, acknowledge: [each] }), [/an acknowledgement of .* names/]);
+});
+
+test('the findings are the same in a shell without the secrets', async (t) => {
+  const file = changed((file) => {
+    file.access.jwt.secret = UNSET;
+    file.sources = {
+      api: { http: UNSET, budget: '1/1s' },
+      feed: { websocket: UNSET },
+    };
+    file.drain = '1s';
+  });
+  assert.deepEqual((await check(t, file, ['--production', '--without-secrets'])).found, ['short-drain']);
+});
+
+test('the shipped production files pass, and acknowledge only encryption', async (t) => {
+  const [, manifest] = /trunkline\.json: \|\n(.*?)\n---/s.exec(read('deploy/kubernetes.yaml'))!;
+  const variables = {
+    POD_NAME: 'trunkline-0',
+    TRUNKLINE_NODE: 'node1',
+    TRUNKLINE_INSTANCE: '01',
+    STATE_DIRECTORY: 'state',
+  };
+  Object.assign(process.env, variables);
+  t.after(() => {
+    for (const name of Object.keys(variables)) delete process.env[name];
+  });
+  const files = ['trunkline.json', 'cluster/trunkline.json', 'cores/node.json'].map((name) => read(`deploy/${name}`));
+  for (const text of [manifest!, ...files]) {
+    const { exit, found } = await checkText(t, text, ['--production', '--without-secrets']);
+    assert.deepEqual([exit, found], [0, []]);
+    for (const { finding } of JSON.parse(text).acknowledge ?? []) assert.equal(finding, 'unencrypted');
+  }
+});
