@@ -1,5 +1,6 @@
 import { type Severity, severities } from '../../core/timeline.js';
 import type { AdminContext } from '../context.js';
+import { recentFailures } from '../views/failure-problems.js';
 import { mergeProblems } from '../views/merged-problems.js';
 import { nodeProblems } from '../views/node-problems.js';
 import { findProblems, ProblemList, type Trouble } from '../views/problems.js';
@@ -38,6 +39,15 @@ export class EndedProblems {
     }
   }
 
+  /** Records the failures that have ended since the last scan, so that a reader always finds one in one of the lists. */
+  checkFailures(): void {
+    const { dispatcher, followed } = this;
+    const at = { now: dispatcher.core.now(), date: dispatcher.date() };
+    const listed = new Set(recentFailures(dispatcher, at).map(keyOf));
+    for (const [key, { problem }] of followed)
+      if (problem.kind === 'failure' && !listed.has(key)) this.record(key, at.date);
+  }
+
   private async scan(): Promise<void> {
     const { dispatcher, followed } = this;
     const at = { now: dispatcher.core.now(), date: dispatcher.date() };
@@ -50,10 +60,7 @@ export class EndedProblems {
       stays(problem);
       this.follow(problem, at.date);
     }
-    for (const key of ended) {
-      this.record(followed.get(key)!, at.date);
-      followed.delete(key);
-    }
+    for (const key of ended) if (followed.has(key)) this.record(key, at.date);
   }
 
   private follow(problem: Trouble, date: number): void {
@@ -65,7 +72,9 @@ export class EndedProblems {
     this.followed.set(key, { problem, since: known?.since ?? (problem.since || date) });
   }
 
-  private record({ problem, since }: Followed, date: number): void {
+  private record(key: string, date: number): void {
+    const { problem, since } = this.followed.get(key)!;
+    this.followed.delete(key);
     const { core, registry, queues } = this.dispatcher;
     const { severity, text, code } = problem;
     const service = code === undefined || queues.stored(code) !== undefined ? undefined : registry.service(code);

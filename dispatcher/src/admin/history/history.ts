@@ -39,7 +39,8 @@ export class History {
   readonly services = new Busiest(serviceMetrics);
   readonly queues = new Busiest(queueMetrics);
   private readonly changes: StateChanges;
-  private readonly endedProblems: EndedProblems;
+  /** @internal */
+  readonly endedProblems: EndedProblems;
   /** The counters of each service and queue at the previous round. Objects that never had traffic have no entry. */
   private readonly previous = new WeakMap<object, readonly number[]>();
   /** The oldest message of each queue, so that an idle queue needs no read from the store. */

@@ -108,7 +108,10 @@ export const events = {
       services.map(rangeKey),
     ),
   },
-  all: ({ core }) => core.timeline.newest(),
+  all({ core, history }) {
+    history?.endedProblems.checkFailures();
+    return core.timeline.newest();
+  },
   key: (event) => event,
   find: (_, key) => key as TimelineEvent,
 } satisfies List<TimelineEvent>;

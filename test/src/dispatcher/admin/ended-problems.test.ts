@@ -43,12 +43,16 @@ test('a problem is recorded once, when it leaves the list', async () => {
   assert.deepEqual((await ask<Overview>(world, { show: 'overview' })).items, []);
 });
 
-test('the reason of a failure outlasts its row in the problem list', async () => {
+test('the reason of a failure is on the timeline as soon as its row leaves the problem list', async () => {
   const { world, wait, ended } = await start();
   (await world.peer()).request(999, 1);
-  await wait(120);
+  await wait(59);
+  assert.deepEqual(await ended(), []);
+  await wait(2);
   assert.deepEqual((await ask<Overview>(world, { show: 'overview' })).items, []);
   assert.match((await ended()).join(), /ended after .*UNKNOWN_SERVICE/);
+  await wait(60);
+  assert.equal((await ended()).length, 1);
 });
 
 test('ended problems do not displace the other events', async () => {
