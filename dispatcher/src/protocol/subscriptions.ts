@@ -97,7 +97,9 @@ export class Subscriptions {
       if (service !== undefined) service.totals.refused++;
       if (service !== undefined && peer.principal !== NODE) {
         service.totals.outcomes.fail(this.core.roughNow(), refusal.code);
-        service.totals.errorShare.failed(service, refusal);
+        // One user's permissions and limits say nothing about the service, and are problems of their own.
+        if (refusal.code !== 'FORBIDDEN' && refusal.code !== 'LIMIT_EXCEEDED')
+          service.totals.errorShare.failed(service, refusal);
       }
       peer.refuse(code, fields.request, refusal);
     }

@@ -161,8 +161,15 @@ function checkLifetime(payload: JWTPayload, end: number | undefined, definition:
   if (maxLifetime === undefined) return;
   const limit = `"access.jwt.maxLifetime" is ${maxLifetime / 1000} s`;
   if (end === undefined) throw new AuthenticationError(`the token has no "exp" claim, and ${limit}`);
-  const lifetime = end - Math.min(Date.now(), timeOf(payload, 'iat') ?? end);
+  const [now, issued = end] = [Date.now(), timeOf(payload, 'iat')];
+  const lifetime = end - Math.min(now, issued);
   if (lifetime <= maxLifetime + clockTolerance) return;
+  if (issued < end && end - issued <= maxLifetime + clockTolerance) {
+    const advice = 'synchronize the clocks, or raise "access.jwt.clockTolerance"';
+    throw new AuthenticationError(
+      `the token's "iat" is ${Math.round((issued - now) / 1000)} s in the future, and ${limit}; ${advice}`,
+    );
+  }
   const advice = 'issue tokens that expire sooner, with "exp" and "iat" in seconds';
   throw new AuthenticationError(`the token's lifetime is ${Math.round(lifetime / 1000)} s, but ${limit}; ${advice}`);
 }

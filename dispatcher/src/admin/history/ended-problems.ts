@@ -1,3 +1,4 @@
+import type { FailureName } from '../../core/failure-causes.js';
 import { type Severity, severities } from '../../core/timeline.js';
 import type { AdminContext } from '../context.js';
 import { recentFailures } from '../views/failure-problems.js';
@@ -43,9 +44,9 @@ export class EndedProblems {
   checkFailures(): void {
     const { dispatcher, followed } = this;
     const at = { now: dispatcher.core.now(), date: dispatcher.date() };
-    const listed = new Set(recentFailures(dispatcher, at).map(keyOf));
+    const listed = new Set(recentFailures(dispatcher, at, new Set()).map(({ name }) => name));
     for (const [key, { problem }] of followed)
-      if (problem.kind === 'failure' && !listed.has(key)) this.record(key, at.date);
+      if (problem.kind === 'failure' && !listed.has(problem.cause as FailureName)) this.record(key, at.date);
   }
 
   private async scan(): Promise<void> {

@@ -15,6 +15,8 @@ export const findingSubjects = {
   unencrypted: ['listener'],
   'claimable-role': ['role'],
   'privileged-role': ['role'],
+  'writing-role': ['role'],
+  'any-group': ['role'],
   'unlimited-role': ['role'],
   'any-user': ['service', 'role'],
   'large-params': ['service'],

@@ -23,6 +23,7 @@ export function* endUserFindings(file: ValidFile, entries: Entries): Generator<F
   const requested = new Map<ServiceDefinition, string>();
   for (const role of roles) {
     yield* roleFindings(role, access);
+    yield* sharedStateFindings(role);
     const restricted = joinedCodes((role.restrictions ?? []).filter(({ expression }) => readsClaims(expression)));
     const open = new Set<ServiceDefinition>();
     for (const { service, ...range } of pieces) {
@@ -84,6 +85,21 @@ function* roleFindings(definition: RoleDefinition, { jwt, anonymous }: AccessDef
   if (missing.length > 0) {
     const message = `one client with this role can exhaust the dispatcher: set ${missing.map(quoted).join(', ')} in its "limits"`;
     yield { name: 'unlimited-role', at, role, message };
+  }
+}
+
+/** Finds the permissions with which one end user changes what the others get. */
+function* sharedStateFindings(definition: RoleDefinition): Generator<Finding> {
+  const { name: role, codes, invalidate = [], groups } = definition;
+  const at = pathOf(definition);
+  const writes = [...(codes.publish.length > 0 ? ['publish'] : []), ...(invalidate.length > 0 ? ['invalidate'] : [])];
+  if (writes.length > 0) {
+    const message = `end users can use ${listText(writes.map(quoted))} with any key or params: move that to the role of a backend`;
+    yield { name: 'writing-role', at, role, message };
+  }
+  if (codes.consume.length > 0 && groups === undefined) {
+    const message = `end users can take the workers' jobs, or create a group whose backlog fills a queue: set "groups" in this role`;
+    yield { name: 'any-group', at, role, message };
   }
 }
 

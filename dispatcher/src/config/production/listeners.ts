@@ -77,12 +77,17 @@ export function* connectionFindings(file: ValidFile): Generator<Finding> {
   }
 }
 
-function* secretsOf({ input: { tokens, token, access } }: ValidFile): Generator<[Path, string]> {
+function* secretsOf({ input: { tokens, token, access, services } }: ValidFile): Generator<[Path, string]> {
   const options: [Path, string | readonly string[] | undefined][] = [
     [['tokens'], tokens],
     [['token'], token],
     [['access', 'jwt', 'secret'], access?.jwt?.secret],
   ];
+  for (const [index, service] of services.entries()) {
+    const providers = 'providers' in service && Array.isArray(service.providers) ? service.providers : [];
+    for (const [place, each] of providers.entries())
+      if (typeof each === 'object') options.push([['services', index, 'providers', place, 'token'], each.token]);
+  }
   for (const [at, value] of options) {
     if (typeof value === 'string') yield [at, value];
     else for (const [index, text] of (value ?? []).entries()) yield [[...at, index], text];

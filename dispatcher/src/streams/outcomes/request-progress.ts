@@ -14,9 +14,12 @@ export const UNANSWERED_AFTER = 5000;
  * - `calling`: a call awaits its first response.
  * - `reading`: the same for a read of a value, which a quiet stream may lack. A relay's call may be such a read.
  * - `receiving`: a call or read has had a response, and can still fail or time out.
+ * - `streaming`: a subscription has had a response, which is its outcome. An early error still counts toward `ErrorShare`.
  * - `counted`: the outcome has been recorded, or another node records it.
  */
-export type RequestStage = 'subscribing' | 'subscribed' | 'calling' | 'reading' | 'receiving' | 'counted';
+export type RequestStage = 'subscribing' | 'subscribed' | 'calling' | 'reading' | 'receiving' | 'streaming' | 'counted';
+
+export const hasOutcome = ({ stage }: RequestProgress): boolean => stage === 'counted' || stage === 'streaming';
 
 export interface RequestProgress {
   stage: RequestStage;
@@ -40,7 +43,7 @@ function answer(request: RequestProgress, { core, service }: Stream): void {
   const now = core.roughNow();
   service.totals.outcomes.answer(now);
   if (request.stage !== 'subscribed') service.totals.errorShare.served(now);
-  request.stage = 'counted';
+  request.stage = request.stage === 'subscribed' ? 'streaming' : 'counted';
 }
 
 export function requestAccepted(request: RequestProgress, stream: Stream): void {
@@ -56,7 +59,8 @@ export function requestResponded(request: RequestProgress, stream: Stream): void
 }
 
 export function requestEnded(request: RequestProgress, stream: Stream, ending: Ending): void {
-  if (request.stage === 'counted') return;
+  if (request.stage === 'streaming' && !isSuccess(ending)) fail(request, stream, ending);
+  if (hasOutcome(request)) return;
   if (isSuccess(ending)) {
     if (request.stage !== 'receiving' && request.stage !== 'subscribed') endWait(request, stream, 'receiving');
     answer(request, stream);
@@ -71,14 +75,15 @@ export function requestEnded(request: RequestProgress, stream: Stream, ending: E
 const TIMED_OUT = { code: 'TIMEOUT' } as const;
 
 function fail(request: RequestProgress, { service }: Stream, error: Ending | typeof TIMED_OUT): void {
-  service.totals.errorShare.failed(service, error, request.stage === 'subscribed' ? request.askedAt : undefined);
+  const wasServed = request.stage === 'subscribed' || request.stage === 'streaming';
+  service.totals.errorShare.failed(service, error, wasServed ? request.askedAt : undefined);
   request.stage = 'counted';
 }
 
 export function requestTimedOut(request: RequestProgress, stream: Stream): void {
   const { core, service } = stream;
   service.totals.timedOutAt = core.roughNow();
-  if (request.stage === 'counted') return;
+  if (hasOutcome(request)) return;
   service.totals.lackedProvider = hasNoProvider(stream);
   service.totals.outcomes.leaveUnanswered(core.roughNow());
   fail(request, stream, TIMED_OUT);
@@ -90,7 +95,7 @@ const awaitsProvider = ({ status, served, missing }: Stream): boolean =>
 
 export function requestLeft(request: RequestProgress, stream: Stream): void {
   const { stage, askedAt } = request;
-  if (stage === 'counted') return;
+  if (hasOutcome(request)) return;
   const waited = stream.core.roughNow() - askedAt;
   const isOverdue = waited >= UNANSWERED_AFTER && (stage === 'calling' || awaitsProvider(stream));
   // A complete table answers a read also by having no such row.

@@ -1,6 +1,7 @@
 import type { Ending } from '../../providers/upstream.js';
 import type { Stream } from '../stream.js';
 import {
+  hasOutcome,
   type RequestEvent,
   type RequestProgress,
   type RequestStage,
@@ -42,7 +43,7 @@ export abstract class TrackedRequests implements RequestProgress {
     const progress = request === this.first ? this : this.uncounted?.get(request);
     if (progress === undefined) return;
     event(progress, this.lane.stream);
-    if (progress.stage === 'counted') this.uncounted?.delete(request);
+    if (hasOutcome(progress)) this.uncounted?.delete(request);
     else if (progress.stage === 'subscribed') this.awaitsResponse = true;
   }
 

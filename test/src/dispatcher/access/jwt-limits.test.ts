@@ -72,3 +72,10 @@ test('the list cannot name an undefined role', async (t) => {
   const { reload } = await start(t, {});
   await assert.rejects(reload({ roles: ['custommer'] }), /access\.jwt\.roles\[0\].*customer/s);
 });
+
+test("a token that exceeds maxLifetime only by its issuer's fast clock names the clock", async (t) => {
+  const { daemon, logs } = await start(t, { maxLifetime: '1h' });
+  const token = key.sign({ role: 'admin', iat: seconds(600), exp: seconds(4200) });
+  assert.equal((await daemon.get(token, '/api/status')).status, 401);
+  assert.ok(logs(/s in the future.*synchronize the clocks/));
+});

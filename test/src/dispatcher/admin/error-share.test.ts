@@ -74,6 +74,15 @@ for (const [where, start] of topologies) {
     assert.equal((await listed()).length, 1);
   });
 
+  test(`streams that fail after their first response are listed, ${where}`, async () => {
+    const topology = await start({});
+    const { client, use, listed } = await operate(topology);
+    use((request) => request.respond('placeholder') && refuse());
+    for (let id = 0; id < 20; id++) client.subscribe(CODE, { params: { id } }, () => {}).on('error', () => {});
+    await topology.advance(1000);
+    assert.match((await listed())[0]!, /20 of 20 recent/);
+  });
+
   test(`a provider that ends its old streams with an error is listed, ${where}`, async () => {
     const topology = await start({ probeAfter: '0s' });
     const { client, requests, use, listed } = await operate(topology);
@@ -124,4 +133,15 @@ test("the dispatcher's own refusals of params count", async () => {
   await call(answer, 20);
   assert.match((await listed())[0]!, /20 of 20 recent requests failed, the latest with PARAMS_INVALID/);
   assert.equal(requests.length, 0);
+});
+
+test("one user's denials and limits do not list a service", async () => {
+  for (const more of [{ restrict: { [CODE]: 'params.order < 0' } }, { limits: { maxStreams: 1 } }]) {
+    const roles = { user: { subscribe: 'all', provide: 'all', admin: ['view'], ...more } };
+    const topology = await standalone({}, { access: { roles, anonymous: 'user' } });
+    const { call, listed, requests } = await operate(topology);
+    await call(() => new Promise(() => {}), 30, 10);
+    assert.ok(requests.length <= 1);
+    assert.deepEqual(await listed(), []);
+  }
 });

@@ -115,7 +115,30 @@ const mistakes: [string, (file: File) => unknown, string[], string][] = [
     ['any-user'],
     '"restrict"',
   ],
-  ['a queue for any user', (file) => (customer(file).consume = [2]), ['any-user'], '"filter"'],
+  [
+    'a queue for any user',
+    (file) => Object.assign(customer(file), { consume: [2], groups: [] }),
+    ['any-user'],
+    '"filter"',
+  ],
+  ['customers that can publish', (file) => (customer(file).publish = [2]), ['writing-role'], '"publish"'],
+  ['customers that can invalidate', (file) => (customer(file).invalidate = [1]), ['writing-role'], '"invalidate"'],
+  [
+    'consumers in any group',
+    (file) => Object.assign(customer(file), { consume: [2], filter: 'key == claims.sub' }),
+    ['any-group'],
+    '"groups"',
+  ],
+  [
+    "a relay's token in the file",
+    (file) =>
+      file.services.push({
+        code: 4,
+        providers: [{ address: 'tcp://127.0.0.1:1', kind: 'dispatcher', token: 't'.repeat(32) }],
+      }),
+    ['literal-secret'],
+    'placeholder',
+  ],
   ['the default size of params', (file) => delete file.defaults, ['large-params'], 'limits.maxParams'],
   ['no limit of attempts', (file) => (file.services[1].maxDeliveries = 0), ['endless-retries'], '"maxDeliveries"'],
   [
