@@ -94,7 +94,10 @@ export function parseCode(value: unknown): CodeRange | undefined {
   return { from, to };
 }
 
-/** Says what to write in place of a code that is a string, where only a number is allowed. */
+/**
+ * Says what to write in place of a code that is a string, where only a number is allowed.
+ * @internal
+ */
 export const singleCode = (given: string): string =>
   /^\d+$/.test(given)
     ? `a number as the code: write ${Number(given)} without quotes`

@@ -254,7 +254,8 @@ class Client:
         if stream.status.state == "live":
             return f"the provider of service {stream.code} accepted the request but has not completed it"
         return stream.status.reason or (
-            f"the request is queued at the dispatcher or still running: no provider of service {stream.code} has replied"
+            "the request is queued at the dispatcher or still running: "
+            f"no provider of service {stream.code} has replied"
         )
 
     def provide(self, code: int | range, *, raw: bool = False) -> Callable[[Function], Function]:

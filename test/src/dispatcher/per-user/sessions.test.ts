@@ -167,7 +167,7 @@ test('a key is a user of its own kind, and a new name ends its subscriptions', a
   await until(() => lines.length > 2, 'the subscription has ended');
   assert.deepEqual(lines, ['live', '"key:backend"', 'end FORBIDDEN']);
   assert.equal(
-    effects.at(-1)!.text,
+    effects.find(({ text }) => text.startsWith('service 1'))!.text,
     'service 1: 1 subscription ends with FORBIDDEN, because the client gets another name',
   );
 });

@@ -11,7 +11,7 @@ export const jwtOf = (sub: unknown, more: object = {}): string => signWithSecret
 export const access = {
   roles: { user: { subscribe: 'all' }, backend: { subscribe: 'all', provide: 'all', admin: ['view', 'reload'] } },
   tokens: [namedToken('backend')],
-  jwt: { secret: SECRET, defaultRole: 'user', roles: [] },
+  jwt: { secret: SECRET, defaultRole: 'user' },
   anonymous: 'user',
 };
 
