@@ -41,8 +41,9 @@ groups:
           summary: "{{ or $labels.service $labels.job }} has had a problem of the kind {{ $labels.kind }} for 5 minutes."
           action: trunkline top
 
+      # The range bridges the pauses of a client that calls in bursts, but one burst does not last long enough.
       - alert: TrunklineServiceErrors
-        expr: sum by (job, service) (trunkline_problems{kind="errors"}) > 0
+        expr: sum by (job, service) (max_over_time(trunkline_problems{kind="errors"}[3m])) > 0
         for: 5m
         labels:
           severity: warning

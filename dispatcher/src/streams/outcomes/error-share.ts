@@ -10,8 +10,10 @@ const SLOT_MS = 5000;
 const PERIOD = 60_000;
 const MAX_PERIOD = 3_600_000;
 const MAX_SLOTS = 64;
-/** Time after the last error for which the service stays listed, and minimum interval between warnings, in ms. */
-const LISTED_FOR = 300_000;
+/** Longest time after the last error for which a service stays listed, in ms. */
+const MAX_LISTED = 300_000;
+/** Minimum interval between warnings, in ms. */
+const WARN_EVERY = 300_000;
 
 export const ERROR_SHARE_ADVICE =
   'Send one request to read the whole error, and compare the latest changes of the provider, its callers and their roles. If the service is meant to refuse most requests, set "expectRefusals".';
@@ -67,7 +69,9 @@ export class ErrorShare {
 
   /** Returns the errors of a service that answers almost nothing. */
   exceeded({ streams }: Service, now: number): Errors | undefined {
-    const found = now - this.lastErrorAt < LISTED_FOR ? judge(this.sum(now), streams) : undefined;
+    // Traffic may have moved elsewhere, so a silence as long as the period that was judged ends the report.
+    const listedFor = Math.min(MAX_LISTED, this.sum(this.lastErrorAt).period);
+    const found = now - this.lastErrorAt < listedFor ? judge(this.sum(now), streams) : undefined;
     this.exceededSince = found && (this.exceededSince ?? now);
     return found && { ...found, lastError: this.lastError, since: this.exceededSince! };
   }
@@ -76,7 +80,7 @@ export class ErrorShare {
     const { core, definition } = service;
     this.lastError = code;
     this.lastErrorAt = now;
-    if (core.stopping || now - this.warnedAt < LISTED_FOR) return;
+    if (core.stopping || now - this.warnedAt < WARN_EVERY) return;
     const found = this.exceeded(service, now);
     if (found === undefined) return;
     this.warnedAt = now;
@@ -96,14 +100,16 @@ export class ErrorShare {
     return slots[0]!;
   }
 
-  private sum(now: number): Counts {
-    const sum = { served: 0, failed: 0, ended: 0 };
+  private sum(now: number): Counts & { readonly period: number } {
+    const sum = { served: 0, failed: 0, ended: 0, period: PERIOD };
     for (const { start, served, failed, ended } of this.slots) {
+      if (start > now) continue;
       const isEnough = sum.served + Math.max(sum.failed, sum.ended) >= MIN_COUNT;
       if (now - start >= (isEnough ? PERIOD : MAX_PERIOD)) break;
       sum.served += served;
       sum.failed += failed;
       sum.ended += ended;
+      sum.period = Math.max(PERIOD, now - start);
     }
     return { ...sum, served: Math.max(0, sum.served) };
   }

@@ -145,3 +145,13 @@ test("one user's denials and limits do not list a service", async () => {
     assert.deepEqual(await listed(), []);
   }
 });
+
+test('a busy service whose traffic has moved elsewhere leaves the list after a minute', async () => {
+  const topology = await standalone({});
+  const { call, listed } = await operate(topology);
+  await call(refuse, 200, 1000);
+  await topology.advance(55_000);
+  assert.equal((await listed()).length, 1);
+  await topology.advance(5000);
+  assert.deepEqual(await listed(), []);
+});
