@@ -154,7 +154,7 @@ export class Subscriptions {
     const member = peer.requests.get(request);
     if (member === undefined) peer.ensureLateAnswers().note(request);
     if (!(member instanceof StreamMember)) return;
-    member.advance(request, requestTimedOut);
+    member.advance(request, (progress, stream) => requestTimedOut(progress, stream, peer.isDownstream));
     callerTimedOut(member.lane.stream);
     callOutlasted(peer, request);
   }

@@ -80,13 +80,15 @@ function fail(request: RequestProgress, { service }: Stream, error: Ending | typ
   request.stage = 'counted';
 }
 
-export function requestTimedOut(request: RequestProgress, stream: Stream): void {
+/** @param isRelayed Whether an edge asks, which also tries central dispatchers that have no provider. */
+export function requestTimedOut(request: RequestProgress, stream: Stream, isRelayed = false): void {
   const { core, service } = stream;
   service.totals.timedOutAt = core.roughNow();
   if (hasOutcome(request)) return;
   service.totals.lackedProvider = hasNoProvider(stream);
   service.totals.outcomes.leaveUnanswered(core.roughNow());
-  fail(request, stream, TIMED_OUT);
+  if (isRelayed && service.totals.lackedProvider) request.stage = 'counted';
+  else fail(request, stream, TIMED_OUT);
 }
 
 /** A missing provider does not count, because an edge routinely asks central dispatchers that have none. */

@@ -155,3 +155,18 @@ test('a busy service whose traffic has moved elsewhere leaves the list after a m
   await topology.advance(5000);
   assert.deepEqual(await listed(), []);
 });
+
+test("an edge's timeouts at a central dispatcher without a provider list only the edge", async () => {
+  const relay = await new Map(topologies).get('through a relay')!({});
+  const [atEdge, atCentre] = [relay.client(), relay.nearClient()];
+  await relay.advance(3000);
+  for (let order = 0; order < 30; order++) atEdge.request(CODE, { params: { order }, timeoutMs: 8000 }).catch(() => {});
+  await relay.advance(9000);
+  const shown = [atEdge, atCentre].map((client) => client.request(0, { params: { show: 'overview' } }));
+  await relay.advance(500);
+  const lists = (await Promise.all(shown)).map((each) => (each.json() as Overview).items);
+  assert.deepEqual(
+    lists.map((items) => items.some(({ kind }) => kind === 'errors')),
+    [true, false],
+  );
+});
