@@ -46,7 +46,7 @@ async function operate(topology: Topology, first: Handler = answer) {
     outcomes: () => row().then((it) => [it.requestsAnswered, it.requestsFailed, it.requestsUnanswered]),
     async problems() {
       const { items } = await view<Overview>('overview');
-      const lasting = items.filter(({ kind }) => kind !== 'failure' && kind !== 'errors');
+      const lasting = items.filter(({ kind }) => kind !== 'failure');
       return lasting.map(({ severity, text, advice }) => `${severity}: ${text}. ${advice}`).join('\n');
     },
   };
@@ -139,7 +139,10 @@ for (const [where, start] of topologies) {
     await call(hang, 3);
     assert.match(await problems(), /^warning: .*of 10 recent requests, 10 got no answer in time.*"deadline".*$/);
     await call(crash, 12);
-    assert.match(await problems(), /^warning: .*12 ended in HANDLER_FAILED.*provider's log.*$/);
+    assert.match(
+      await problems(),
+      /^warning: .*12 ended in HANDLER_FAILED.*provider's log.*\nwarning: .*answers almost nothing: 22 of 22 .*$/,
+    );
     await call(answer, 6, 10_000);
     assert.equal(await problems(), '');
   });
