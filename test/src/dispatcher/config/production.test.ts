@@ -27,9 +27,16 @@ async function checkText(t: TestContext, text: string, flags = ['--production'])
 
 const check = (t: TestContext, file: object, flags?: string[]) => checkText(t, JSON.stringify(file), flags);
 
+type Options = Record<string, unknown>;
+
+interface File extends Options {
+  listen: string[];
+  services: [Options, Options, ...Options[]];
+  access: Options & { roles: { customer: Options & { limits: Options }; operator: Options }; jwt: Options };
+}
+
 /** Returns a file without findings. */
-// biome-ignore lint/suspicious/noExplicitAny: the tests change it freely
-const ready = (): any => ({
+const ready = (): File => ({
   listen: ['tcp://127.0.0.1:7400'],
   dataDirectory: 'data',
   drain: '20s',
@@ -52,8 +59,6 @@ const ready = (): any => ({
   },
 });
 
-type File = ReturnType<typeof ready>;
-
 function changed(change: (file: File) => unknown): File {
   const file = ready();
   change(file);
@@ -71,7 +76,7 @@ function insteadOfPerUser(file: File, options: object): void {
 const mistakes: [string, (file: File) => unknown, string[], string][] = [
   [
     'no access section',
-    (file) => delete file.access && delete file.services[0].perUser,
+    (file) => Reflect.deleteProperty(file, 'access') && delete file.services[0].perUser,
     ['no-authentication', 'no-audit-file'],
     '"access"',
   ],
