@@ -17,7 +17,11 @@ export async function startNginx(t: TestContext, folder: string, port: number, s
   const http = `types { text/html html; text/javascript js; } access_log off; gzip on; gzip_types *; ${temporary.join(' ')}\n${site}`;
   writeFileSync(join(folder, 'nginx.conf'), `daemon off; pid nginx.pid; error_log stderr; events {} http { ${http} }`);
   const args = ['-p', folder, '-e', 'stderr', '-c', 'nginx.conf'];
-  const child = spawn(findPrograms('nginx', SERVER_PATH)[0]!, args, { stdio: 'ignore' });
+  const child = spawn(findPrograms('nginx', SERVER_PATH)[0]!, args, { stdio: ['ignore', 'ignore', 'pipe'] });
+  let log = '';
+  child.stderr.on('data', (chunk) => {
+    log += chunk;
+  });
   const closed = once(child, 'close');
   t.after(() => child.kill('SIGTERM') && closed);
   const answers = () =>
@@ -25,5 +29,5 @@ export async function startNginx(t: TestContext, folder: string, port: number, s
       ({ status }) => status < 500,
       () => false,
     );
-  await until(answers, 'nginx answers');
+  await until(answers, `nginx answers on port ${port}`).catch((error) => assert.fail(`${error.message}\n${log}`));
 }

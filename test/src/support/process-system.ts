@@ -17,6 +17,8 @@ import { until } from './wait.js';
  */
 const FIRST_PORT = 10_000;
 const PORTS = 20_000;
+/** `fetch` and browsers refuse to connect to this port. */
+const BLOCKED_PORT = 10_080;
 /** Timeout for starting a process, in milliseconds. On a busy machine, startup takes seconds. */
 const START_LIMIT = 60_000;
 
@@ -36,7 +38,7 @@ function reserve(port: number): Promise<boolean> {
 export async function freePort(): Promise<number> {
   for (;;) {
     const port = FIRST_PORT + Math.floor(Math.random() * PORTS);
-    if (!(await reserve(port))) continue;
+    if (port === BLOCKED_PORT || !(await reserve(port))) continue;
     const server = createServer();
     const free = await new Promise<boolean>((resolve) => {
       server.once('error', () => resolve(false));
