@@ -78,6 +78,7 @@ export class ClusterNode implements Cluster {
     const handovers = {
       isPlanned: (home: string) => absences.has(home),
       returnPost: (peer: Peer) => host.queuesHost.queueMessages.returnPost(peer),
+      adoptPost: (bytes: Uint8Array, count: number) => host.queuesHost.queueMessages.adoptPost(bytes, count),
     };
     const senders = new LinkSenders({
       core,

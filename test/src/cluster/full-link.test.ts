@@ -54,6 +54,7 @@ async function start(t: TestContext, more: object = {}, drain = '1s') {
   Object.assign(link.up, { rate: 2000, exempt: 2000 });
   const admin = await connect(dispatcher.addresses[0]!, quiet);
   t.after(() => admin.close());
+  const ask = async (params: object) => (await admin.request(0, { params })).json() as Record<string, unknown>;
   return {
     a,
     b,
@@ -64,7 +65,8 @@ async function start(t: TestContext, more: object = {}, drain = '1s') {
     pushed: () => accept.mock.callCount(),
     stored: () => a.daemon.dispatcher.queues.find(QUEUE)!.last - 1,
     waiting: () => dispatcher.nodeServices!.senders.stateOf('a').count,
-    ask: async (params: object) => (await admin.request(0, { params })).json() as Record<string, unknown>,
+    ask,
+    reportsLoss: async () => /senders have left were lost/.test(JSON.stringify(await ask({ show: 'overview' }))),
     release: () => {
       link.up.rate = Number.POSITIVE_INFINITY;
     },
@@ -159,13 +161,44 @@ test('a stopping node sends its backlog, or reports it as undelivered', requires
   }
 });
 
-test('a node reports the posts that it loses when their home stops', requires('nats-server'), async (t) => {
-  const { a, store, ask } = await start(t);
+test(
+  'posts whose senders have left are stored once after a restart of their home',
+  requires('nats-server'),
+  async (t) => {
+    const { a, b, store, stored, release, reportsLoss } = await start(t);
+    await Promise.all(times(4, () => store('timeout=300ms')));
+    await a.daemon.stop();
+    const { senders } = b.dispatcher.nodeServices!;
+    await until(() => senders.held.count === 4, 'the posts wait for the home', LIMIT);
+    release();
+    await a.run();
+    await until(() => stored() >= 4 && senders.unsentBytes === 0, 'the posts have arrived', LIMIT);
+    assert.equal((await store()).status, 201);
+    assert.deepEqual([stored(), await reportsLoss()], [5, false]);
+  },
+);
+
+test(
+  'a node that takes over the queues stores the posts whose senders have left',
+  requires('nats-server'),
+  async (t) => {
+    const { a, b, store, reportsLoss } = await start(t, { home: ['a', 'b'], replicas: 1 });
+    assert.equal(b.dispatcher.queues.find(QUEUE), undefined);
+    await Promise.all(['', '', '&id=first', '&id=second', '&id=second'].map((id) => store(`timeout=300ms${id}`)));
+    await a.daemon.stop();
+    const last = () => b.dispatcher.queues.find(QUEUE)?.last ?? 0;
+    const { senders } = b.dispatcher.nodeServices!;
+    await until(() => last() >= 3 && senders.unsentBytes === 0, 'the posts are stored', LIMIT);
+    assert.equal((await store()).status, 201);
+    assert.deepEqual([last(), await reportsLoss()], [5, false]);
+  },
+);
+
+test('a node reports the posts that it loses when their link breaks', requires('nats-server'), async (t) => {
+  const { link, store, reportsLoss } = await start(t);
   await Promise.all(times(4, () => store('timeout=300ms')));
-  await a.daemon.stop();
-  const isReported = async () =>
-    /posts whose senders have left were lost/.test(JSON.stringify(await ask({ show: 'overview' })));
-  await until(isReported, 'the loss is listed', LIMIT);
+  link[Symbol.dispose]();
+  await until(reportsLoss, 'the loss is listed', LIMIT);
 });
 
 test("a forwarded post gets status 429 at the home's backlog limit", requires('nats-server'), async (t) => {

@@ -13,7 +13,7 @@ import {
 } from '@trunkline/proto';
 import type { Peer } from '../../peers/peer.js';
 import { POST_RETURNED } from '../../protocol/queue-messages.js';
-import type { Turn } from '../rpc/link-sender.js';
+import type { Cargo, Turn } from '../rpc/link-sender.js';
 import { NodeSession, type NodeSessionEvents } from '../rpc/node-session.js';
 import type { QueuedRun } from '../rpc/send-queue.js';
 import { type Proxying, proxyGreeting, type QueueProxy } from './proxy.js';
@@ -39,6 +39,9 @@ export class PostProxy implements QueueProxy, NodeSessionEvents, Flushable {
   home: NodeSession | undefined = undefined;
   /** The messages that have not been passed to the session. A long post sends more once these have been. */
   private runs: QueuedRun[] = [];
+  /** The messages that have been passed to the session, until the first one is answered. */
+  private sent: QueuedRun[] = [];
+  private heldSince: number | undefined = undefined;
   private turn: Turn | undefined = undefined;
   /** The `sequence` of the unanswered MARK, or 0. A reused session may still answer that of an earlier post. */
   private mark = 0;
@@ -84,15 +87,13 @@ export class PostProxy implements QueueProxy, NodeSessionEvents, Flushable {
     const { runs, node, turn } = this;
     if (runs.length === 0 || (turn !== undefined && turn.state !== 'ended')) return;
     const { senders } = this.proxying;
-    const code = readU32(runs[0]!.bytes, OFFSET.code);
-    const bytes = runs.reduce((sum, run) => sum + run.bytes.length, 0);
-    const cargo = { code, bytes, isOrdered: false, start: (started: Turn) => this.start(started) };
+    const cargo = this.cargo();
     if (this.progress === 'new') {
       this.refusal = senders.refusal(node, cargo, 1);
       this.progress = this.refusal === undefined ? 'admitted' : 'refused';
     }
     if (this.progress === 'refused') {
-      this.refuse(code, this.refusal!);
+      this.refuse(cargo.code, this.refusal!);
       return;
     }
     turn?.fail();
@@ -100,6 +101,12 @@ export class PostProxy implements QueueProxy, NodeSessionEvents, Flushable {
     this.turn = sender.submit(cargo);
     const isLong = sender.latestRoundTrip > LONG_LINK.roundTrip;
     if (sender.backlog.count <= (isLong ? LONG_LINK.sessions : EARLY_SESSIONS)) this.connect();
+  }
+
+  private cargo(): Cargo {
+    const code = readU32(this.runs[0]!.bytes, OFFSET.code);
+    const bytes = this.runs.reduce((sum, run) => sum + run.bytes.length, 0);
+    return { code, bytes, isOrdered: false, start: (started) => this.start(started) };
   }
 
   private refuse(code: number, { code: why, message }: TrunklineError): void {
@@ -128,7 +135,9 @@ export class PostProxy implements QueueProxy, NodeSessionEvents, Flushable {
     // The home may have moved since the post was admitted, and a reused session is not opened again.
     if (this.failIfMoved()) return;
     const home = this.connect();
-    for (const run of this.runs.splice(0)) home.send(run);
+    const runs = this.runs.splice(0);
+    if (this.answered === 0) this.sent = this.sent.concat(runs);
+    for (const run of runs) home.send(run);
     if (!turn.needsMeasurement) return;
     this.mark = this.proxying.posts.nextMark();
     if (home.session !== undefined) this.sendMark(home.session);
@@ -155,6 +164,7 @@ export class PostProxy implements QueueProxy, NodeSessionEvents, Flushable {
   /** Drops what has not been transmitted. */
   private withdraw(): void {
     this.mark = 0;
+    this.sent = [];
     for (const { done } of this.runs.splice(0)) done?.();
     this.turn?.fail();
   }
@@ -195,9 +205,36 @@ export class PostProxy implements QueueProxy, NodeSessionEvents, Flushable {
     this.home = undefined;
   }
 
+  /** Keeps a post without a sender until its home is back. Call it only if the unanswered messages were not stored. */
+  private hold(): boolean {
+    const { peer, node, proxying } = this;
+    const runs = [...this.sent, ...this.runs].map(({ bytes, count }) => ({ bytes, count }));
+    if (this.answered > 0 || proxying.pinned.has(peer) || !proxying.senders.keepsAbandoned) return false;
+    const { code } = this.turn!;
+    this.disconnect('CLOSED');
+    this.heldSince ??= peer.core.now();
+    const resume = () => {
+      this.runs = runs;
+      this.turn = proxying.senders.of(node).resubmit(this.cargo());
+    };
+    const end = (isLost: boolean) => (isLost ? this.lose() : this.finish('CLOSED'));
+    proxying.held.add({ node, code, runs, since: this.heldSince, resume, end });
+    return true;
+  }
+
+  private lose(): void {
+    this.peer.core.failures.note('publish', LOST, this.turn!.code);
+    this.finish('CLOSED');
+  }
+
   finish(code: ErrorCode): void {
     this.proxying.abandoned.delete(this);
+    this.disconnect(code);
+  }
+
+  private disconnect(code: ErrorCode): void {
     if (this.answerTimer !== undefined) this.peer.core.context.timers.stop(this.answerTimer);
+    this.answerTimer = undefined;
     if (this.hasUnansweredPost) this.home?.close(code);
     else this.releaseSession();
     this.home = undefined;
@@ -231,14 +268,16 @@ export class PostProxy implements QueueProxy, NodeSessionEvents, Flushable {
 
   keepsWaiting(): boolean {
     const { peer, node, turn } = this;
-    if (this.hasSenderLeft || peer.core.isDraining || !this.proxying.handovers.isPlanned(node)) return false;
+    if (this.hasSenderLeft) return this.proxying.held.awaits(node, turn!.code) && this.hold();
+    if (peer.core.isDraining || !this.proxying.handovers.isPlanned(node)) return false;
     this.publishers.onHomeAwaited();
     if (turn?.state === 'transit') this.leaveLink();
     return true;
   }
 
   startsOver({ code }: TrunklineError): boolean {
-    if (code !== POST_RETURNED || this.hasSenderLeft || this.proxying.pinned.has(this.peer)) return false;
+    if (code !== POST_RETURNED || this.proxying.pinned.has(this.peer)) return false;
+    if (this.hasSenderLeft) return this.hold();
     this.withdraw();
     this.publishers.askAll();
     return true;
@@ -247,8 +286,8 @@ export class PostProxy implements QueueProxy, NodeSessionEvents, Flushable {
   onUnavailable({ code, message }: TrunklineError): void {
     const isRefused = code === 'LIMIT_EXCEEDED' && this.progress === 'open';
     if (this.hasSenderLeft) {
-      if (this.answerTimer === undefined) this.peer.core.failures.note('publish', LOST, this.turn!.code);
-      this.finish('CLOSED');
+      if (this.answerTimer === undefined || code === POST_RETURNED) this.lose();
+      else this.finish('CLOSED');
       return;
     }
     this.withdraw();
@@ -270,6 +309,7 @@ export class PostProxy implements QueueProxy, NodeSessionEvents, Flushable {
     this.peer.session.sendEncoded(message);
     const answer = home.decode(payload.published, message, 0);
     if (answer === undefined) return;
+    this.sent = [];
     for (let at = 1; at < answer.stored.length; at += 3) this.answered += answer.stored[at]!;
     for (const { count } of answer.refused) this.answered += count;
     if (this.turn?.state === 'transit' && this.mark === 0) this.leaveLink();

@@ -3,6 +3,7 @@ import type { QueueMessages } from '../../protocol/queue-messages.js';
 import type { RemoteQueueSession } from '../../protocol/remote-queues.js';
 import type { LinkSenders } from '../rpc/link-senders.js';
 import type { NodeGreeting, NodeNetwork, NodeSession } from '../rpc/node-session.js';
+import type { HeldPosts } from './held-posts.js';
 import type { PinnedPosts } from './pinned-posts.js';
 import type { PostSessions } from './post-sessions.js';
 import type { RemotePublishers } from './remote-publishers.js';
@@ -11,7 +12,7 @@ import type { RemotePublishers } from './remote-publishers.js';
 const MIN_WINDOW = 1024;
 
 /** Lets HTTP posts outlast a planned handover of their home. */
-export interface Handovers extends Pick<QueueMessages, 'returnPost'> {
+export interface Handovers extends Pick<QueueMessages, 'returnPost' | 'adoptPost'> {
   /** Whether the home has announced its absence. */
   isPlanned(home: string): boolean;
 }
@@ -22,6 +23,7 @@ export interface Proxying {
   readonly handovers: Handovers;
   readonly posts: PostSessions;
   readonly pinned: PinnedPosts;
+  readonly held: HeldPosts;
   readonly senders: LinkSenders;
   /** The posts that are still on their way although their senders have left. */
   readonly abandoned: Set<{ finish(code: 'SHUTTING_DOWN'): void }>;

@@ -201,8 +201,20 @@ export class LinkSender {
     return turn;
   }
 
+  /** Like `submit`, for a post whose sender has already left. */
+  resubmit(cargo: Cargo): Turn {
+    const turn = new Turn(this, this.laneOf(cargo), cargo, this.now, ++this.submitted);
+    this.since ??= this.now;
+    this.addAbandoned(turn);
+    return turn;
+  }
+
   postpone(turn: Turn): void {
     this.leaveBacklog(turn);
+    this.addAbandoned(turn);
+  }
+
+  private addAbandoned(turn: Turn): void {
     turn.state = 'abandoned';
     turn.lane.postpone(turn);
     this.abandoned.bytes += turn.bytes;

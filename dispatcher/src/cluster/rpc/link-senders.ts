@@ -22,6 +22,8 @@ export interface LinkSendersOptions {
 /** The senders for the links to all other nodes, and the limits that they share. */
 export class LinkSenders {
   private readonly senders = new Map<string, LinkSender>();
+  /** The posts whose senders have left, and that wait for the return of their home. */
+  readonly held = { bytes: 0, count: 0 };
 
   constructor(private readonly options: LinkSendersOptions) {}
 
@@ -59,7 +61,8 @@ export class LinkSenders {
 
   /** Whether there is memory for another post whose sender has left. */
   get keepsAbandoned(): boolean {
-    return this.memoryOf((each) => each.abandoned) < this.options.core.memory.share(ABANDONED_SHARE);
+    const held = this.held.bytes + this.held.count * TURN_BYTES;
+    return held + this.memoryOf((each) => each.abandoned) < this.options.core.memory.share(ABANDONED_SHARE);
   }
 
   private memoryOf(part: (sender: LinkSender) => { readonly bytes: number; readonly count: number }): number {
@@ -70,7 +73,7 @@ export class LinkSenders {
 
   /** Size of the posts and pushes that are not known to have reached their nodes, in bytes. */
   get unsentBytes(): number {
-    let total = 0;
+    let total = this.held.bytes;
     for (const { waitingBytes, transitBytes } of this.senders.values()) total += waitingBytes + transitBytes;
     return total;
   }
