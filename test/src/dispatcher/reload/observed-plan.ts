@@ -66,11 +66,18 @@ function names(effect: Effect, token: string, files: readonly Settings[]): boole
   return has(/in "tokens"$/) && (effect.kind === 'granted' ? !before : !after);
 }
 
-function covers({ permissions }: Effect, verb: string, code: number): boolean {
+function covers({ permissions }: Pick<Effect, 'permissions'>, verb: string, code: number): boolean {
   return (permissions?.[verb] ?? []).some((text) => {
     const [from, to = from] = text.split('-').map(Number) as [number, number?];
     return from <= code && code <= to;
   });
+}
+
+/** Whether the role of a token may consume a code. A client cannot observe that while the code is no queue. */
+function listsQueue({ access }: Settings, token: string, code: number): boolean {
+  const role = token === '' ? access?.anonymous : access?.tokens.find((each) => each.sha256 === sha256(token))?.role;
+  const consume = (access?.roles[role ?? '']?.consume ?? []).map(String);
+  return covers({ permissions: { consume } }, 'consume', code);
 }
 
 const verbOf = ({ kind }: Settings['services'][number]): Verb => (kind === 'queue' ? 'consume' : 'subscribe');
@@ -108,7 +115,8 @@ export function assertAccessPlanned(
       const previous = moved ?? inPlace;
       const level = after.get(`${verb} ${code}`);
       const ofEntry = changeOf(previous && before.get(`${verb} ${previous.code}`), level);
-      const ofCode = changeOf(before.get(`${verb} ${code}`), level);
+      const wasReserved = verb === 'consume' && inPlace === undefined && listsQueue(files[0], token, code);
+      const ofCode = changeOf(wasReserved ? 'all' : before.get(`${verb} ${code}`), level);
       const planned = own.filter((effect) => covers(effect, verb, code)).map(({ kind }) => kind);
       const subject = `${verb} ${code} for "${token}"`;
       for (const kind of planned) assert.ok(kind === ofEntry || kind === ofCode, `${kind} ${subject} did not happen`);
