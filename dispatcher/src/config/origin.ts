@@ -1,5 +1,4 @@
 import { basename, resolve } from 'node:path';
-import type { Contract } from '@trunkline/contract';
 import { type Lenient, writeJson } from '@trunkline/proto';
 import { isObject } from '../options/json.js';
 import { ConfigurationError, type ConfigurationProblem } from './problems.js';
@@ -14,6 +13,9 @@ type Relays = Exclude<Entry['providers'], string | undefined>;
 
 /** A configuration object whose services can have `serves: 'commands'`, which `EmbeddedConfiguration` omits. */
 export type CommandConfiguration = Omit<EmbeddedConfiguration, 'services'> & { services: Entry[] };
+
+/** A result of `defineContract`. The package that declares its full type need not be installed. */
+type Contract = { readonly [name: string]: { readonly name: string; readonly code: number; readonly kind: string } };
 
 /** A configuration object with `contracts`, which can be results of `defineContract` as well as paths. */
 export type ContractConfiguration = Omit<EmbeddedConfiguration, 'contracts' | 'services'> & {
@@ -72,7 +74,8 @@ function withoutHiddenPlace(problem: ConfigurationProblem, texts: ReadonlyMap<st
 
 /** Replaces each contract object in `contracts` with a file name, and passes that name and its text to `write`. */
 async function withContractFiles(items: unknown, write: (file: string, text: string) => void): Promise<unknown> {
-  if (!Array.isArray(items) || !items.some(isObject)) return items;
+  const mayHaveContract = (item: unknown) => isObject(item) && typeof item.file !== 'string';
+  if (!Array.isArray(items) || !items.some(mayHaveContract)) return items;
   const { describeContract, isContract } = await import('@trunkline/contract/internal/file');
   const fileOf = (value: unknown, index: number): unknown => {
     if (!isContract(value)) return value;

@@ -96,3 +96,12 @@ test('the dispatcher package runs sources without the CLI package', requires('np
   const answers = await Promise.all([1, 2, 3].map(first));
   assert.deepEqual(answers, ['"polled"', '"pushed"', '42']);
 });
+
+test('the command line package runs without the contract package', requires('npm-registry', 'git'), async (t) => {
+  const tarballs = await packWorkspaces(t, ['proto', 'publisher-sdk', 'subscriber-sdk', 'dispatcher', 'cli']);
+  const installation = await Installation.of(t, '--ignore-scripts', ...tarballs);
+  assert.ok(!readdirSync(join(installation.folder, 'node_modules/@trunkline')).includes('contract'));
+  const client = await connect(await installation.startDispatcher([{ code: 1, kind: 'queue', storage: 'memory' }]));
+  t.after(() => client.close());
+  assert.equal((await client.queues.list()).length, 1);
+});

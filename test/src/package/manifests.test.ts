@@ -69,10 +69,10 @@ test('each bundle exports the same names as the module of its workspace', async 
 
 test('all packages have the same version and license', () => {
   const versions = new Map(parts.map(({ name, version }) => [name, version]));
-  for (const { folder, version, dependencies } of parts) {
+  for (const { folder, version, dependencies, peerDependencies } of parts) {
     assert.equal(version, whole.version, folder);
     assert.equal(read(`${folder}/LICENSE`), read('LICENSE'), folder);
-    for (const [name, wanted] of Object.entries(dependencies))
+    for (const [name, wanted] of Object.entries({ ...dependencies, ...peerDependencies }))
       assert.equal(wanted, versions.get(name) ?? wanted, folder);
   }
 });
@@ -99,4 +99,10 @@ test('no type declaration cites a numbered rule of the protocol', () => {
     declarations.filter((path) => /\b(rules? |M-)\d/.test(read(path))),
     [],
   );
+});
+
+test('the packages of release 1.4.0 install and compile without the contract package', () => {
+  for (const { folder, dependencies } of parts) assert.equal(dependencies?.['@trunkline/contract'], undefined, folder);
+  const importsContract = (path: string) => /["'](@trunkline\/contract|[./]+contract\/dist)/.test(read(path));
+  assert.deepEqual(filesUnder('dispatcher/dist', '.d.ts').filter(importsContract), []);
 });
