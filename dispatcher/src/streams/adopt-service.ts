@@ -39,6 +39,7 @@ export function adoptService(
       provider.countsIn(service.totals)[state]++;
     }
   }
+  const wasTable = stream.isTable;
   adoptCache(stream);
   adoptRetention(stream);
   stream.history?.chargeTo(service.totals);
@@ -49,7 +50,11 @@ export function adoptService(
   for (const upstream of outdated) stream.leaveUpstream(upstream, true);
   if (outdated.length > 0) providerLost(stream, 'provider removed from the table', outdated[0]!.provider.label);
   if (stream.isPushed) adoptPushed(stream);
-  else if (adoption.mustFetch) fetchState(stream);
+  else if (adoption.mustFetch) {
+    fetchState(stream);
+    // Subscribers may hold keys that the new table lacks, and whose deletion it therefore cannot pass on.
+    if (!wasTable && stream.isTable && stream.hasBegun && stream.isAskedForRemovals) reportUnknownGap(stream);
+  }
   // The responses that the last provider still had to send are lost.
   if (service.definition.push && outdated.length > 0) reportUnknownGap(stream);
   stream.completeness?.review();

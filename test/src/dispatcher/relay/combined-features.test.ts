@@ -236,3 +236,22 @@ test('a slow subscription that moves to its own line receives the value that lat
   await world.advance(3000);
   assert.deepEqual(last, ['new', 'new']);
 });
+
+for (const keep of ['last', 'none']) {
+  for (const [where, upstream] of [
+    ['a relay', [TABLE]],
+    ['one dispatcher', []],
+  ] as const) {
+    test(`on ${where}, a reload from keep ${keep} to a table is a gap for those who hold its earlier keys`, async () => {
+      const { world, watch, set, run, reload } = await chain([...upstream, { keep }]);
+      const lines = await watch(upstream.length, { filter: 'attrs.n > 0', removals: true });
+      await set('a', 1);
+      await set('b', 1);
+      await reload(upstream.length, TABLE);
+      await world.advance(100);
+      run().respond(undefined, { key: 'a', removed: true });
+      await world.advance(5000);
+      assert.equal(lines.filter(isGap).length, 1, lines.join());
+    });
+  }
+}
