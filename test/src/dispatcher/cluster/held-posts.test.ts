@@ -1,47 +1,63 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HeldPosts } from '../../../../dispatcher/dist/cluster/queues/held-posts.js';
+import { Timers } from '@trunkline/proto';
+import { RemotePushes } from '../../../../dispatcher/dist/cluster/streams/remote-pushes.js';
+import { sleep } from '../../../../dispatcher/dist/core/waiting.js';
 
-function start() {
-  const world = { now: 0, isPlanned: true, home: 'a' as string | undefined, hasQueue: true };
-  const events: string[] = [];
-  const total = { bytes: 0, count: 0 };
-  const core = { now: () => world.now, context: { timers: { start() {} } } };
-  const handovers = { isPlanned: () => world.isPlanned, adoptPost: () => world.hasQueue };
-  const held = new HeldPosts(core as never, handovers, () => world.home, total);
-  const add = (name: string) =>
-    held.add({
-      node: 'a',
-      code: 1,
-      runs: [{ bytes: new Uint8Array(100), count: 1 }],
-      since: world.now,
-      resume: () => events.push(`${name} resumed`),
-      end: (isLost) => events.push(`${name} ${isLost ? 'lost' : 'stored'}`),
-    });
-  const after = (change: Partial<typeof world>) => {
-    Object.assign(world, change);
-    held.onTimer();
-    return events.splice(0);
+test('posts that wait for NATS keep their order, and one that has timed out is not delivered', async () => {
+  let time = 0;
+  const now = () => time;
+  const timers = new Timers({ now });
+  const pass = async (ms: number) => {
+    for (const end = time + ms; time < end; time++) {
+      timers.advance();
+      await new Promise(setImmediate);
+    }
   };
-  return { add, after, total };
-}
-
-test('a post without a sender waits a minute for its home, and then releases its memory', () => {
-  const { add, after, total } = start();
-  add('first');
-  assert.deepEqual(after({ now: 60_000 }), []);
-  add('second');
-  add('third');
-  assert.deepEqual(after({ now: 60_001 }), ['first lost']);
-  assert.deepEqual(total, { bytes: 200, count: 2 });
-  assert.deepEqual(after({ isPlanned: false }), ['second resumed', 'third resumed']);
-  assert.deepEqual(total, { bytes: 0, count: 0 });
+  const delivered: number[] = [];
+  const accept = (_code: number, { message }: { message: Uint8Array }) => ({ sequence: delivered.push(message[0]!) });
+  const membership = { isUnheard: true };
+  const pushes = new RemotePushes(
+    { core: { now, context: { timers } }, pushes: { accept } } as never,
+    { self: 'a', ownerOf: () => 'a', membership } as never,
+    { serve() {} } as never,
+    {} as never,
+  );
+  const posts: Promise<unknown>[] = [];
+  for (const value of [1, 2, 3, 4, 5]) {
+    membership.isUnheard = value < 5;
+    posts.push(pushes.push(1, [{ params: '', message: Uint8Array.of(value) }], value === 2 ? 10 : 10_000));
+    await pass(30);
+  }
+  await pass(100);
+  assert.deepEqual(delivered, [1, 3, 4, 5]);
+  assert.deepEqual(await posts[1], ['unowned']);
 });
 
-test('a waiting post counts as lost if its queue has been removed', () => {
-  const { add, after } = start();
-  add('first');
-  assert.deepEqual(after({ home: undefined }), ['first stored']);
-  add('second');
-  assert.deepEqual(after({ hasQueue: false }), ['second lost']);
+test('held posts follow each other without a round trip once the owner takes events again', async () => {
+  let time = 0;
+  const now = () => time;
+  const timers = new Timers({ now });
+  const delivered: number[] = [];
+  const callInTurn = (_node: string, _kind: string, request: Uint8Array) => {
+    const isTaken = time >= 1000;
+    const reply = JSON.stringify([isTaken ? { sequence: delivered.push(request.at(-1)!) } : 'unowned']);
+    return { answer: sleep(timers, 150).then(() => new TextEncoder().encode(reply)) };
+  };
+  const pushes = new RemotePushes(
+    { core: { now, context: { timers }, memory: { share: () => 2 ** 30 } } } as never,
+    { self: 'b', ownerOf: () => 'a', routeTo: () => ({}) } as never,
+    { serve() {}, callInTurn } as never,
+    { refusal() {} } as never,
+  );
+  const waits: number[] = [];
+  for (; time < 4500; time += 10) {
+    const since = time;
+    const event = { params: '', message: Uint8Array.of(time / 20) };
+    if (time < 4000 && time % 20 === 0) void pushes.push(1, [event], 10_000).then(() => waits.push(time - since));
+    timers.advance();
+    await new Promise(setImmediate);
+  }
+  assert.deepEqual(delivered, [...Array(200).keys()]);
+  assert.ok(Math.max(...waits.slice(-100)) < 200, `${waits.at(-1)} ms`);
 });
