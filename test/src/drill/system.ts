@@ -9,7 +9,7 @@ import { CERTIFICATE } from '../deploy/proxy-process.js';
 import { repository } from '../support/command.js';
 import { CURRENT_NATS, pythonTool } from '../support/requirements.js';
 import { until } from '../support/wait.js';
-import { BASE_PATH, PORTS, type Role, type Settings, TOKEN } from './app/settings.js';
+import { BASE_PATH, BOUND_CODE, PORTS, type Role, type Settings, TOKEN } from './app/settings.js';
 import { dispatcherFile, natsFile } from './configuration.js';
 import {
   BALANCER,
@@ -208,8 +208,8 @@ export class System implements Disposable {
   async startAll(release?: string): Promise<void> {
     if (release === undefined) this.announceUpgrade();
     for (const tier of this.tiers) {
-      // A stream would move, with a gap, when a further node reaches its static provider.
-      if (tier.includes('clients')) await this.untilPlantIsReached();
+      // A stream would move, with a gap, while a joining node takes its share or first reaches a static provider.
+      if (tier.includes('clients')) await this.untilPlantIsReached().then(() => this.untilClusterHasFormed());
       // Nodes of the old release that start together can leave a source with an empty bucket.
       const isInTurn = release !== undefined && tier === this.deployment.dispatchers;
       for (const group of isInTurn ? tier.map((machine) => [machine]) : [tier])
@@ -225,6 +225,13 @@ export class System implements Disposable {
       };
       await until(isReached, `${dispatcher} has reached the plant`, START_LIMIT_MS);
     }
+  }
+
+  private async untilClusterHasFormed(): Promise<void> {
+    const { home, dispatchers } = this.deployment;
+    if (home === undefined) return;
+    const [program, server] = [join(import.meta.dirname, 'formed-cluster.js'), NATS_SERVERS[0]!];
+    await this.hosts.run(server, [process.execPath, program, this.ip(server), String(BOUND_CODE), ...dispatchers]);
   }
 
   /** Waits until every health check passes, so that the next event does not overlap the previous one. */

@@ -13,6 +13,8 @@ export const TOKEN = 'the-token-of-the-drill';
 export const DETECTION_MS = 6000;
 /** Delays and TTLs. Every downtime is longer. */
 export const DELAY_MS = 3000;
+/** The service of the plant's static provider. */
+export const BOUND_CODE = 1101;
 /** 2 Mbit/s. */
 export const THIN_LINK_BYTES_PER_SECOND = 250_000;
 
