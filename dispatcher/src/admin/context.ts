@@ -43,6 +43,8 @@ export interface OperatedCluster {
   /** Name of this node. */
   readonly self: string;
   nodes(): readonly NodeState[];
+  /** @internal Returns the time that a full link may add to a query of a node that began at `since`, in ms. */
+  linkAllowance?(node: string, since: number): number;
 }
 
 type OperatedSources = Pick<

@@ -147,6 +147,25 @@ test(
   },
 );
 
+for (const maxLinkDelay of [undefined, '2s']) {
+  const outcome = maxLinkDelay ? 'awaits a late node with maxLinkDelay' : 'leaves out a late node by default';
+  test(`a scrape of the cluster ${outcome}`, requires('nats-server'), async (t) => {
+    const { b, url, link } = await start(t, { maxLinkDelay });
+    const allowance = t.mock.method(b.dispatcher.cluster!, 'linkAllowance');
+    Object.assign(link.down, { rate: 100, exempt: 2000 });
+    const scrape = fetch(`${url}/metrics/cluster`).then((response) => response.text());
+    await until(() => allowance.mock.callCount() > 0, 'the usual wait is over', LIMIT);
+    link.down.rate = Number.POSITIVE_INFINITY;
+    const scraped = /^trunkline_node_scraped{dispatcher="a"} (\d)$/m.exec(await scrape)?.[1];
+    assert.equal(scraped, maxLinkDelay ? '1' : '0');
+    assert.equal(
+      b.dispatcher.cluster!.linkAllowance('a', b.dispatcher.core.now()),
+      0,
+      'a silent node gets no more time',
+    );
+  });
+}
+
 test('a stopping node sends its backlog, or reports it as undelivered', requires('nats-server'), async (t) => {
   for (const isReleased of [true, false]) {
     const { b, store, stored, push, pushed, release } = await start(t, {}, isReleased ? '1m' : '200ms');
@@ -175,6 +194,22 @@ test(
     await until(() => stored() >= 4 && senders.unsentBytes === 0, 'the posts have arrived', LIMIT);
     assert.equal((await store()).status, 201);
     assert.deepEqual([stored(), await reportsLoss()], [5, false]);
+  },
+);
+
+test(
+  'posts wait for an absent home only within their share of the memory limit',
+  requires('nats-server'),
+  async (t) => {
+    const { a, b, store, reportsLoss } = await start(t);
+    await Promise.all(times(4, () => store('timeout=300ms')));
+    const { core, nodeServices } = b.dispatcher;
+    t.mock.method(core.memory, 'share', () => 2.5 * BODY.length);
+    await a.daemon.stop();
+    await until(reportsLoss, 'the loss is listed', LIMIT);
+    const { senders } = nodeServices!;
+    await until(() => senders.unsentBytes === senders.held.bytes, 'no post is left in the backlog', LIMIT);
+    assert.ok(senders.held.count > 0 && senders.held.count < 4, `${senders.held.count} posts wait`);
   },
 );
 

@@ -3,6 +3,8 @@ import type { AdminContext, OperatedCluster } from '../context.js';
 
 /** Time that a cluster-wide query waits for each other node, in milliseconds. */
 const NODE_TIMEOUT_MS = 3000;
+/** Longest wait for a node behind a full link, in milliseconds. By default, Prometheus gives up after 10 seconds. */
+const MAX_NODE_TIMEOUT_MS = 8000;
 
 /** Returns the names of the cluster members, sorted so that every node computes the same order. */
 export function memberNames(cluster: OperatedCluster): string[] {
@@ -24,19 +26,29 @@ export async function askNodes<Answer>(
   ask: (node: string) => Promise<Answer>,
 ): Promise<Map<string, Answer>> {
   const members = memberNames(cluster!);
-  let timer: Timer | undefined;
-  const late = new Promise<undefined>((resolve) => {
-    timer = new Timer({ onTimer: () => resolve(undefined) });
-    core.context.timers.start(timer, NODE_TIMEOUT_MS);
-  });
+  const since = core.now();
+  const timers: Timer[] = [];
+  const after = (ms: number) =>
+    new Promise<undefined>((resolve) => {
+      timers.push(new Timer({ onTimer: () => resolve(undefined) }));
+      core.context.timers.start(timers.at(-1)!, ms);
+    });
+  const timeout = after(NODE_TIMEOUT_MS);
+  const late = async (node: string): Promise<undefined> => {
+    await timeout;
+    const extra = Math.min(cluster!.linkAllowance?.(node, since) ?? 0, MAX_NODE_TIMEOUT_MS - NODE_TIMEOUT_MS);
+    if (extra > 0) await after(extra);
+  };
   const ignoreUnavailable = (error: unknown): undefined => {
     if (!(error instanceof TrunklineError && (error.retryable || error.code === 'UNKNOWN_SERVICE'))) throw error;
   };
   const asked = names.map((node) => {
     if (node === cluster!.self) return ask(node);
-    return members.includes(node) ? Promise.race([ask(node).catch(ignoreUnavailable), late]) : undefined;
+    return members.includes(node) ? Promise.race([ask(node).catch(ignoreUnavailable), late(node)]) : undefined;
   });
-  const answers = await Promise.all(asked).finally(() => core.context.timers.stop(timer!));
+  const answers = await Promise.all(asked).finally(() => {
+    for (const timer of timers) core.context.timers.stop(timer);
+  });
   const found = new Map<string, Answer>();
   for (const [index, node] of names.entries()) {
     if (answers[index] === undefined) missing.add(node);

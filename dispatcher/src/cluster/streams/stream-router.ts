@@ -463,6 +463,12 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     return [this.ownState(), ...others.map((other) => this.stateOf(other)), ...gone];
   }
 
+  /** @internal Packet loss can delay a query while the link's own session shows that the node is running. */
+  linkAllowance(node: string, since: number): number {
+    const session = this.links.get(node)?.provider.session;
+    return session !== undefined && session.lastReceived > since ? 2 * (this.cluster.maxLinkDelay ?? 0) : 0;
+  }
+
   private ownState(): NodeState {
     const { membership, cluster } = this;
     const { state, mayOwn, isAlone, nodes } = membership;
