@@ -61,3 +61,76 @@ for (const event of events) {
     });
   }
 }
+
+/** Starts a cluster whose providers leave a call unanswered until `finish`. */
+async function start(seed: number) {
+  const services = [{ code: CODE, serves: 'calls', deadline: '2m' }];
+  const cluster = new ClusterSimulation(seed, { requests: 1, services });
+  await cluster.converge();
+  const { world, network } = cluster;
+  const advance = (ms: number) => world.until(ms, 10, () => false);
+  const runs: Subscription[] = [];
+  /** Returns the provider and a function that breaks its connection. */
+  const provide = (node: string) => {
+    const others = new Set(network.wires);
+    const provider = new Provider();
+    provider.attach(cluster.dial(node));
+    provider.provide(CODE, (run) => {
+      if (runs.push(run) % 2 === 0) run.live();
+      return new Promise(() => {});
+    });
+    return { provider, connected: advance(500).then(() => [...network.wires].find((wire) => !others.has(wire))!) };
+  };
+  const clients = [...'abc'].map((node) => new Client(cluster.dial(node)));
+  await advance(500);
+  const results: Promise<string>[] = [];
+  const call = (client: Client, ids: (id: number) => boolean = () => true) => {
+    for (let id = 0; id < 60; id++)
+      if (ids(id))
+        results.push(client.request(CODE, { params: { id }, timeoutMs: 30_000 }).then((each) => each.text(), String));
+  };
+  const finish = async () => {
+    await advance(10_000);
+    for (const run of runs) run.respond('done', { final: true });
+    await advance(30_000);
+    assert.deepEqual(new Set(await Promise.all(results)), new Set(['done']), `seed ${seed}`);
+    const streams = [...cluster.nodes.values()].flatMap(({ dispatcher }) => [...dispatcher.registry.allStreams()]);
+    assert.equal(streams.filter(({ code }) => code === CODE).length, 0, `seed ${seed}: streams remain`);
+  };
+  return { cluster, advance, provide, clients, call, finish };
+}
+
+test('calls complete when the providers of all nodes reconnect at about the same time', async () => {
+  for (let seed = 1; seed <= 20; seed++) {
+    const { cluster, advance, provide, clients, call, finish } = await start(seed);
+    const { world, network } = cluster;
+    const wires = [];
+    for (const node of 'abcabc') wires.push(await provide(node).connected);
+    await advance(2000);
+    for (const [index, client] of clients.entries()) call(client, (id) => id % 3 === index);
+    await advance(300);
+    for (const wire of wires)
+      world.later(world.dice.between(0, 100), () => network.break(wire, world.dice.between(1, 100)));
+    await finish();
+  }
+});
+
+test('calls complete when a run is lost after its owner has changed twice', async () => {
+  for (const seed of [1, 2, 3]) {
+    const { cluster, advance, provide, clients, call, finish } = await start(seed);
+    const first = provide('c');
+    const wire = await first.connected;
+    await advance(2000);
+    call(clients[2]!);
+    await advance(300);
+    await provide('b').connected;
+    void first.provider.stop({ timeoutMs: 60_000 });
+    await advance(2000);
+    call(clients[0]!);
+    await advance(300);
+    await provide('a').connected;
+    await advance(2000);
+    cluster.network.break(wire, 1);
+    await finish();
+  }
+});

@@ -40,9 +40,9 @@ export class FinishingRequests implements TimerOwner {
     private readonly onFinished: (streams: readonly Stream[]) => void,
   ) {}
 
-  /** Whether this node is completing the stream's request. */
+  /** Whether this node is completing the stream's request. One that has lost its provider may be at the new owner already. */
   has(stream: Stream): boolean {
-    return this.streams.size > 0 && this.streams.has(stream) && stream.served;
+    return this.streams.size > 0 && this.streams.has(stream) && stream.served && !stream.isNumberedElsewhere;
   }
 
   /** Keeps the stream on this node if its request is in progress. Returns true if the stream stays. */

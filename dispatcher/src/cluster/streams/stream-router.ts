@@ -248,7 +248,11 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     const streams = this.membership.mayBeEvicted
       ? [...this.registry.allStreams()].filter(({ isPushed }) => isPushed)
       : pushed.flatMap(({ unserved }) => [...unserved]);
-    this.core.bulkTasks.each(streams.values(), (stream) => {
+    this.followLater(streams.values());
+  }
+
+  private followLater(streams: IterableIterator<Stream>): void {
+    this.core.bulkTasks.each(streams, (stream) => {
       if (!stream.isClosed) this.follow(stream);
     });
   }
@@ -291,7 +295,11 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     }
     // Wait until other nodes have stopped receiving this stream from this node. Subscribing at the new owner now would
     // send them duplicates.
-    if (clustered(stream).nodes.length > 0) return NO_PROVIDERS;
+    if (clustered(stream).nodes.length > 0) {
+      // The handover has passed over a declared call that had joined an earlier run.
+      if (servesCalls(stream)) this.followLater([stream].values());
+      return NO_PROVIDERS;
+    }
     this.history.giveUp(stream);
     const provider = owner === undefined ? undefined : this.links.get(owner)?.provider;
     return provider?.up ? [provider] : NO_PROVIDERS;
@@ -329,9 +337,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   /** Moves the streams to their owners, and announces the release once the providers have confirmed it. */
   private handOver(streams: IterableIterator<Stream>): void {
     const { core, change, membership } = this;
-    core.bulkTasks.each(streams, (stream) => {
-      if (core.lines.get(stream.line) === stream) this.follow(stream);
-    });
+    this.followLater(streams);
     core.bulkTasks.after(() => {
       const requests = this.finishing.requests();
       this.cancels.wait(this.sessions.providers, () => {
