@@ -104,6 +104,7 @@ export class System implements Disposable {
       PYTHONDONTWRITEBYTECODE: '1',
       ...(this.deployment.home && { NODE_EXTRA_CA_CERTS: CERTIFICATE }),
     };
+    const since = Date.now();
     // A process group lets a freeze include the process of the sources.
     const child = this.hosts.spawn(hostOf(machine), this.platform?.withResolver(command) ?? command, {
       cwd: this.folder,
@@ -118,7 +119,6 @@ export class System implements Disposable {
       this.running.delete(child);
       this.record({ type: 'exited', workload: 'drill', id: name }, name);
     });
-    const since = Date.now();
     const isReady = async () => {
       if (!this.running.has(child)) throw new Error(`${name} has exited during its start`);
       if (typeof probe === 'string') return this.answers(machine, probe);
