@@ -18,30 +18,24 @@ const imports = `
   import { Timer } from '@trunkline/proto';
   import { createNodeTimers } from '@trunkline/proto/node';`;
 
-test('Node timers fire automatically, in order and never early', async () => {
+test('Node timers fire automatically, in order and never early', async (t) => {
   const timers = createNodeTimers();
   const started = systemClock.now();
-  // A pause of the process between two starts can make the timer with the longer delay due first.
-  const deadlines = new Map<Timer, number>();
   const fired: number[] = [];
   await new Promise<void>((resolve) => {
     const owner = {
       onTimer(timer: Timer) {
         assert.ok(systemClock.now() >= started + timer.kind);
-        fired.push(deadlines.get(timer)!);
+        fired.push(timer.kind);
         if (timers.size === 0) resolve();
       },
     };
-    for (const delay of [30, 0, 12, 1]) {
-      const timer = new Timer(owner, delay);
-      timers.start(timer, delay);
-      deadlines.set(timer, timer.deadline);
-    }
+    // A pause of the process between two starts would make the timer with the longer delay due first.
+    const now = t.mock.method(systemClock, 'now', () => started);
+    for (const delay of [30, 0, 12, 1]) timers.start(new Timer(owner, delay), delay);
+    now.mock.restore();
   });
-  assert.deepEqual(
-    fired,
-    [...deadlines.values()].toSorted((a, b) => a - b),
-  );
+  assert.deepEqual(fired, [0, 1, 12, 30]);
 });
 
 test('uses one setTimeout for any number of timers, and none when idle', (t) => {
