@@ -439,17 +439,21 @@ export class MemoryBudget implements Flushable {
 
   /**
    * Collects garbage when the process is idle. V8 would not, so the memory of a purged queue would never be released.
+   * Also collects it when resident size is critical, because V8's heap cannot reuse the memory that the allocator keeps.
    */
   private tick(): void {
     const wasIdle = this.idle;
-    if (wasIdle && this.meter.isWorthCollecting(this.alarm)) {
-      this.meter.collect(this.probe!);
+    const { meter } = this;
+    const probe = this.probe!;
+    const isCritical = meter.isCritical(probe);
+    if ((wasIdle && meter.isWorthCollecting(this.alarm)) || (isCritical && meter.hasSmallGarbage(probe))) {
+      meter.collect(probe);
       this.checkStreams();
     }
     this.idle = true;
     this.review();
     if (this.underPressure) this.onPressure?.();
-    if (!wasIdle || this.alarm || this.underPressure) this.ports.timers.start(this.timer, TICK_MS);
+    if (!wasIdle || this.alarm || this.underPressure || isCritical) this.ports.timers.start(this.timer, TICK_MS);
   }
 
   close(): void {

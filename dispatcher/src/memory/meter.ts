@@ -16,6 +16,14 @@ const URGENT_AT = 0.95;
 const MIN_RELEASE = 32 * MIB;
 /** Estimated garbage, as a fraction of the memory limit, that is worth collecting when resident size is high. */
 const MIN_GARBAGE = 1 / 16;
+/**
+ * Fraction of the memory limit that rings may give up before garbage that passes the limit is collected without a pause.
+ * A burst into full rings is all garbage, and the allocator would keep its peak size for good.
+ */
+const MAX_RING_GARBAGE = 1 / 32;
+/** Fraction of the memory limit above which resident size leaves so little room that `SMALL_GARBAGE` is worth collecting. */
+const CRITICAL_AT = 1.1;
+const SMALL_GARBAGE = 1 / 64;
 
 /** Measures the actual memory use of the process. */
 export interface MemoryProbe {
@@ -42,6 +50,8 @@ export class MemoryMeter {
   overhead = 0;
   /** Peak size of all tracked buffers since the last garbage collection, in bytes. */
   private peak = 0;
+  /** The value of `Rings.evictedBytes` at the last garbage collection. */
+  private evictedBefore = 0;
   private nextCollection = 0;
   private nextUrgentCollection = 0;
 
@@ -79,11 +89,30 @@ export class MemoryMeter {
     const resident = hasGarbage ? this.resident(probe) : 0;
     const isHigh = Math.max(used, resident) > limit * COLLECT_AT;
     const due = resident > limit * URGENT_AT ? this.nextUrgentCollection : this.nextCollection;
-    const collects = isHigh && this.clock.now() >= due;
+    const collects = (isHigh && this.clock.now() >= due) || (used > limit && this.hasRingGarbage);
     if (collects) this.collect(probe);
     // Above the limit, trust the measurement without waiting for a garbage collection.
     else if (this.other === 0 || unaccounted < this.other || used > limit) this.other = unaccounted;
     return collects;
+  }
+
+  /** Whether the rings have left much garbage, and a collection can bring memory use back below the limit. */
+  private get hasRingGarbage(): boolean {
+    const { limit, exact, retained } = this.budget;
+    const evicted = retained.rings.evictedBytes - this.evictedBefore;
+    return evicted > limit * MAX_RING_GARBAGE && exact + this.lowestOther <= limit;
+  }
+
+  /** Whether resident size is so high that garbage must be watched, even while no account changes. */
+  isCritical(probe: MemoryProbe): boolean {
+    return this.resident(probe) > this.budget.limit * CRITICAL_AT;
+  }
+
+  /** Whether a process with a critical resident size is due to collect the garbage that it has built up. */
+  hasSmallGarbage(probe: MemoryProbe): boolean {
+    const { limit, exact } = this.budget;
+    const garbage = this.used(probe) - exact - this.lowestOther;
+    return garbage > limit * SMALL_GARBAGE && this.clock.now() >= this.nextCollection;
   }
 
   /** Discounts retained responses that have become garbage, without waiting for a collection. */
@@ -108,6 +137,7 @@ export class MemoryMeter {
     this.other = Math.max(0, this.used(probe) - budget.exact);
     this.lowestOther = this.other;
     this.peak = budget.exact + budget.estimated;
+    this.evictedBefore = budget.retained.rings.evictedBytes;
     this.stateBytes = budget.measureStates?.() ?? 0;
     this.overhead = this.overheadOf(this.other);
   }

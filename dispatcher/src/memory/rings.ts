@@ -11,6 +11,8 @@ export class Rings {
   readonly others = new RingHeap();
   /** Number of responses that rings have given up since startup. */
   evictions = 0;
+  /** Size of those responses, in bytes. */
+  evictedBytes = 0;
   /** The part of `oldBytes` that a measurement of the process misses. */
   nativeBytes = 0;
   private shortenedAt = Number.NEGATIVE_INFINITY;
@@ -43,8 +45,10 @@ export class Rings {
       largest.discardOldest();
       this.evictions++;
     }
-    if (this.oldBytes < before) this.report();
-    return before - this.oldBytes;
+    const released = before - this.oldBytes;
+    this.evictedBytes += released;
+    if (released > 0) this.report();
+    return released;
   }
 
   private get heapWithLargest(): RingHeap {

@@ -13,31 +13,62 @@ interface Load {
   readonly collectionMs?: number;
 }
 
-/** Adds garbage every 50 ms for two seconds, under a limit of 512 MiB. */
-function run({ live = 50, resident, garbagePerStep = 20, collectionMs = 100 }: Load) {
-  let now = 0;
-  let used = live;
-  let peak = 0;
-  let collections = 0;
-  const clock = { now: () => now };
-  const ports = { clock, timers: new Timers(clock, { set() {}, clear() {} }), flusher: { add() {} } };
-  const budget = new MemoryBudget(ports as never, silentLog, {
+/** Returns a budget with a limit of 512 MiB, and the state of its simulated process. */
+function simulate({ live = 50, resident, collectionMs = 100 }: Load) {
+  const state = { now: 0, used: live, peak: 0, collections: 0 };
+  const clock = { now: () => state.now };
+  const timers = new Timers(clock, { set() {}, clear() {} });
+  const budget = new MemoryBudget({ clock, timers, flusher: { add() {} } } as never, silentLog, {
     defaultLimit: 512 * MIB,
-    used: () => used * MIB,
-    resident: () => (resident ?? used) * MIB,
+    used: () => state.used * MIB,
+    resident: () => (resident ?? state.used) * MIB,
     collectGarbage() {
-      collections++;
-      used = live;
-      now += collectionMs;
+      state.collections++;
+      state.used = live;
+      state.now += collectionMs;
     },
   });
   budget.setLimit();
-  for (; now < 2000; now += 50) {
+  const addGarbage = (size: number) => {
+    state.used += size;
+    state.peak = Math.max(state.peak, state.used);
+  };
+  return { budget, state, addGarbage, timers };
+}
+
+/** Adds garbage every 50 ms for two seconds. */
+function run({ garbagePerStep = 20, ...load }: Load) {
+  const { budget, state, addGarbage } = simulate(load);
+  for (; state.now < 2000; state.now += 50) {
     budget.flush();
-    used += garbagePerStep;
-    peak = Math.max(peak, used);
+    addGarbage(garbagePerStep);
   }
-  return { collections, peak };
+  return state;
+}
+
+/** Lets full rings give up 4 MiB per millisecond, 400 MiB in all. */
+function burstIntoRings(load: Load) {
+  const { budget, state, addGarbage } = simulate(load);
+  const { rings } = budget.retained;
+  const ring = { oldBytes: 0, heapIndex: 0, discardOldest: () => rings.others.update(ring, 0) };
+  for (let step = 0; step < 100; step++, state.now++) {
+    budget.flush();
+    rings.others.update(ring, 4 * MIB);
+    addGarbage(rings.shorten(4 * MIB) / MIB);
+  }
+  return state;
+}
+
+/** Adds 1 MiB of garbage per second for a minute, during which no account changes. */
+function trickle(load: Load) {
+  const { budget, state, addGarbage, timers } = simulate(load);
+  budget.flush();
+  for (let second = 0; second < 60; second++) {
+    state.now += 1000;
+    addGarbage(1);
+    timers.advance();
+  }
+  return state;
 }
 
 test('forced collections take a tenth of the time while resident memory is high', () => {
@@ -54,4 +85,20 @@ test('garbage that passes the limit between two slow collections is collected af
 
 test('live data above the limit does not shorten the pause between collections', () => {
   assert.equal(run({ live: 550, garbagePerStep: 0 }).collections, 2);
+});
+
+test('a burst into full rings is collected as soon as it passes the limit, however slow collections are', () => {
+  for (const collectionMs of [20, 400]) assert.equal(burstIntoRings({ live: 486, collectionMs }).peak, 514);
+});
+
+test('rings that give up responses do not shorten the pause while live data is above the limit', () => {
+  assert.equal(burstIntoRings({ live: 550 }).collections, 1);
+});
+
+test('garbage that no account reports is collected while resident memory is far above the limit', () => {
+  assert.equal(trickle({ resident: 580 }).peak, 59);
+});
+
+test('a trickle of garbage forces no collection while resident memory is near the limit', () => {
+  assert.equal(trickle({ resident: 520 }).collections, 0);
 });
