@@ -91,7 +91,8 @@ export class Relay implements RelayPort {
   opened(peer: Peer): void {
     this.peer = peer;
     const { session } = peer;
-    if (session.peerHas('marks')) this.delay = new LinkDelay(session, () => this.delayChanged());
+    if (session.peerHas('marks'))
+      this.delay = new LinkDelay(session, this.core.context.timers, () => this.delayChanged());
     if (session.peerHas('relay')) session.send({ type: Type.ROUTES, sequence: this.routesQuery });
   }
 
@@ -120,6 +121,7 @@ export class Relay implements RelayPort {
 
   lost(): void {
     this.peer = undefined;
+    this.delay?.close();
     this.delay = undefined;
     for (const request of this.requests.values()) {
       this.savePosition(request);

@@ -39,7 +39,9 @@ async function startEdge() {
     }
     return lag;
   };
-  return { world, client, busy, send, missing: () => sent - shown };
+  /** Sends a message that keeps the link silent for 5 seconds. */
+  const sendLarge = () => runs.get(1)!.respond({ sent: ++sent, padding: PADDING.repeat(15) });
+  return { world, client, busy, send, sendLarge, missing: () => sent - shown };
 }
 
 test('all streams of a relay are stale while its link is behind, and live once it has caught up', async () => {
@@ -69,6 +71,27 @@ test('a relay whose link keeps up stays live', async () => {
   const { busy, send } = await startEdge();
   const events = record(busy);
   assert.equal(await send(60, 400), 0);
+  assert.deepEqual(
+    events.filter((line) => line.includes('stale')),
+    [],
+  );
+});
+
+test('a link that falls silent while it is behind makes its streams stale before anything else arrives', async () => {
+  const { world, busy, send, sendLarge, missing } = await startEdge();
+  await send(12, 100);
+  sendLarge();
+  await world.advance(6500);
+  assert.deepEqual([busy.state, missing()], ['stale', 1]);
+  await world.advance(3000);
+  assert.deepEqual([busy.state, missing()], ['live', 0]);
+});
+
+test('a link that catches up after a delay of 4 seconds stays live', async () => {
+  const { world, busy, send } = await startEdge();
+  const events = record(busy);
+  await send(16, 100);
+  await world.advance(20_000);
   assert.deepEqual(
     events.filter((line) => line.includes('stale')),
     [],
