@@ -36,6 +36,7 @@ export interface Stage {
 const DOWNTIME_MS = 2 * DELAY_MS;
 /** Longer than heartbeats, probes and leases take. */
 const SILENCE_MS = 22_000;
+const ROUTE_SOCKETS = ['ss', '--tcp', '--info', '--numeric', 'state', 'established', 'sport = 6222 or dport = 6222'];
 export const UPGRADE = 'upgrade';
 
 async function homeOf(system: System): Promise<string> {
@@ -59,12 +60,16 @@ async function serverOf(system: System, node: string): Promise<string> {
 
 /**
  * A partition lasts until the servers have replaced their dead routes and elected their leaders. A reset is a partition
- * too, because the other end keeps each dead route until its pings time out.
+ * too, because the other end keeps each dead route until its pings time out. A route that both ends still list stays cut
+ * until TCP's next retransmission, which can come as long after the fault as the fault has lasted.
  */
 async function untilNatsHasHealed(system: System): Promise<void> {
   const routesOf = async (server: string) => JSON.parse(await system.get(server, '8222/routez')).num_routes;
-  const isMeshed = async () => new Set(await Promise.all(NATS_SERVERS.map(routesOf))).size === 1 || sleep(250, false);
-  await until(isMeshed, 'the NATS servers have all their routes', 120_000);
+  const isMeshed = async () => new Set(await Promise.all(NATS_SERVERS.map(routesOf))).size === 1;
+  const isCut = async (server: string) => /\bbackoff:/.test(await system.hosts.run(server, ROUTE_SOCKETS));
+  const hasCutRoute = async () => (await Promise.all(NATS_SERVERS.map(isCut))).includes(true);
+  const isHealed = async () => (!(await hasCutRoute()) && (await isMeshed())) || sleep(250, false);
+  await until(isHealed, 'the NATS servers have all their routes', 120_000);
   await system.untilHealthy(NATS_SERVERS);
 }
 
