@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
 import type { Client } from '@trunkline/subscriber';
+import { resumeSource } from '../../../dispatcher/dist/admin/actions/resume-source.js';
 import { Ledger } from '../../../dispatcher/dist/sources/ledger.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
@@ -54,6 +55,19 @@ test('resume-source lifts a pause for good, and restores the pace', async (t) =>
   await local.run();
   const later = observe(await connectClient(t, local.address), 2);
   await until(() => later.texts.length > 0, 'the pause has not come back', PATIENCE);
+});
+
+test('the pause has ended for every service of the source when resumeSource answers', async (t) => {
+  const api = await startApi(t, (_request, response) => response.writeHead(429, { 'retry-after': '900' }).end());
+  const { local, client } = await startSources(t, { api: { http: api.url, budget: '100/1s' } }, [
+    ...services,
+    { ...services[0], code: 3 },
+  ]);
+  const remaining = () => [2, 3].map((code) => local.dispatcher.sourceRunners.pauses.remaining(code));
+  observe(client, 2);
+  await until(() => remaining().every((ms) => ms > 0), 'both services are paused', PATIENCE);
+  await resumeSource.run(local.dispatcher, { code: 2 }, {} as never);
+  assert.deepEqual(remaining(), [0, 0]);
 });
 
 test('new credentials lift a pause, and other changes do not', async (t) => {

@@ -31,7 +31,7 @@ export const resumeSource: Action = {
       invalid(`the source of service ${code} has no budget, or is active in an older release, which cannot reset it`);
     const { pauses } = sourceRunners;
     const pauseMs = pauses.remaining(code);
-    const shared = await Promise.all([pauses.lift(code), !resets || pauses.resetBudget(code)]);
+    const shared = await Promise.all([sourceRunners.resume(code), !resets || pauses.resetBudget(code)]);
     if (shared.every(Boolean)) return { pauseMs, ...(resets && { budgetReset: true }) };
     const problem = 'the pause is lifted at this node, but the other nodes learn that only when it reaches NATS again';
     throw new TrunklineError('DISCONNECTED', problem, { retryable: true });

@@ -210,6 +210,13 @@ export class SourceRunners implements TimerOwner {
     return this.claims.of(code).length > 0 || this.configured().some(({ codes }) => codes.includes(code));
   }
 
+  /** Lifts a pause like `Pauses.lift`, and applies that at once, so that no view shows the pause after the answer. */
+  resume(code: number): Promise<boolean> {
+    const shared = this.pauses.lift(code);
+    this.pauses.apply([...this.claims.of(code), ...this.configured()]);
+    return shared;
+  }
+
   /** Whether a reset of the code's budget takes effect, as far as the active runner is known. */
   canResetBudget(code: number): boolean {
     const held = this.claims.of(code).filter((claim) => claim.held);
