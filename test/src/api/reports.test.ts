@@ -30,7 +30,7 @@ async function incompatibleIn(report: string): Promise<[line: string, error: str
 }
 
 test('there is an API report for every release', () => {
-  for (const release of ['2d09149', '974b0e0', '310997f1', 'c347545b', '1.1.0', '1.2.0', '1.3.0', '1.4.0'])
+  for (const release of ['2d09149', '974b0e0', '310997f1', 'c347545b', '1.1.0', '1.2.0', '1.3.0', '1.4.0', '1.5.0'])
     assert.ok(releases.includes(release), release);
 });
 
