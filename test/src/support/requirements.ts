@@ -33,11 +33,12 @@ export const RELEASE_COMMITS = {
   '1.2.0': 'cf2852b2',
   '1.3.0': '46d5f4a6',
   '1.4.0': '8861c2c2',
+  '1.5.0': '75c6e2ab',
 } as const;
 export type Release = keyof typeof RELEASE_COMMITS;
 export const RELEASES = Object.keys(RELEASE_COMMITS) as readonly Release[];
 /** The release whose tests and manual `npm run test:released` runs against the current build. */
-export const LAST_RELEASE: Release = '1.4.0';
+export const LAST_RELEASE: Release = '1.5.0';
 /** Search path for servers. Debian installs them in `/usr/sbin`, which is not on the PATH of ordinary users. */
 export const SERVER_PATH = `${process.env.PATH}${delimiter}/usr/sbin`;
 const POSTGRES_VERSIONS = '/usr/lib/postgresql';
