@@ -210,7 +210,7 @@ export class SourceRunners implements TimerOwner {
     return this.claims.of(code).length > 0 || this.configured().some(({ codes }) => codes.includes(code));
   }
 
-  /** Lifts a pause like `Pauses.lift`, and applies that at once, so that no view shows the pause after the answer. */
+  /** Like `Pauses.lift`, but updates this node's ledger at once. Runners and other nodes follow asynchronously. */
   resume(code: number): Promise<boolean> {
     const shared = this.pauses.lift(code);
     this.pauses.apply([...this.claims.of(code), ...this.configured()]);
