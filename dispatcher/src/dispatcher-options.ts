@@ -9,8 +9,8 @@ import type { joinCluster } from './join-cluster.js';
 import type { MemoryProbe } from './memory/meter.js';
 import type { QueueOptions } from './queues/index.js';
 import type { Store } from './queues/storage/store.js';
-import type { Certificate } from './table/certificate-expiry.js';
-import type { Configuration } from './table/configuration.js';
+import type { Certificate } from './routing/certificate-expiry.js';
+import type { Configuration } from './routing/configuration.js';
 
 /** The AMQP listener's part in a graceful shutdown. */
 export interface DrainingEndpoint {

@@ -19,12 +19,12 @@ import type { Provider } from './providers/provider.js';
 import type { StaticProviders } from './providers/static-providers.js';
 import type { QueueOptions, Queues } from './queues/index.js';
 import type { Reloader } from './reloader.js';
+import type { CodeOwners } from './routing/code-owners.js';
+import type { Configuration } from './routing/configuration.js';
+import type { QueueHomes } from './routing/queue-homes.js';
 import { type StopReport, shutDown } from './shutdown.js';
 import type { ExchangePort } from './streams/recorder.js';
 import type { Registry } from './streams/registry.js';
-import type { CodeOwners } from './table/code-owners.js';
-import type { Configuration } from './table/configuration.js';
-import type { QueueHomes } from './table/queue-homes.js';
 
 export type { DaemonState } from './dispatcher-options.js';
 export type { DispatcherOptions, ReloadOptions, ReloadReport, StopReport };

@@ -127,13 +127,6 @@ export {
   type Run,
   SharedConfirm,
 } from './queues/index.js';
-export type { SourceDefinition, SourceServiceDefinition, SourcesDefinition } from './sources/definitions.js';
-export type { CommandServiceDefinition } from './sources/kinds/command.js';
-export type { HttpServiceDefinition, HttpSourceDefinition } from './sources/kinds/http.js';
-export type { MessageMatch } from './sources/kinds/values.js';
-export type { WebSocketServiceDefinition, WebSocketSourceDefinition } from './sources/kinds/websocket.js';
-export type { SourceHooks, SourceModuleContext } from './sources/module.js';
-export type { FromSourcesProcess, ToSourcesProcess } from './sources/supervisor.js';
 export type {
   AmqpDefinition,
   AmqpTlsDefinition,
@@ -145,7 +138,7 @@ export type {
   ListenDefinition,
   ModuleReference,
   TlsDefinition,
-} from './table/configuration.js';
+} from './routing/configuration.js';
 export {
   type ConfigurationDiff,
   changedFields,
@@ -156,6 +149,19 @@ export {
   keptListen,
   type ServiceChange,
   type TableDiff,
-} from './table/configuration-diff.js';
-export { ForwardingTable } from './table/forwarding-table.js';
-export { type Keep, type Overflow, overflows, type RecordDefinition, type ServiceDefinition } from './table/service.js';
+} from './routing/configuration-diff.js';
+export { ForwardingTable } from './routing/forwarding-table.js';
+export {
+  type Keep,
+  type Overflow,
+  overflows,
+  type RecordDefinition,
+  type ServiceDefinition,
+} from './routing/service.js';
+export type { SourceDefinition, SourceServiceDefinition, SourcesDefinition } from './sources/definitions.js';
+export type { CommandServiceDefinition } from './sources/kinds/command.js';
+export type { HttpServiceDefinition, HttpSourceDefinition } from './sources/kinds/http.js';
+export type { MessageMatch } from './sources/kinds/values.js';
+export type { WebSocketServiceDefinition, WebSocketSourceDefinition } from './sources/kinds/websocket.js';
+export type { SourceHooks, SourceModuleContext } from './sources/module.js';
+export type { FromSourcesProcess, ToSourcesProcess } from './sources/supervisor.js';

@@ -12,15 +12,57 @@ import {
 import { NO_LINE, NO_SERVICE, RoutesQuery } from '@trunkline/proto/internal/header-values';
 import { NODE } from './access/access.js';
 import { answerAdmin } from './admin/code-zero.js';
-import type { Modules } from './modules.js';
+import type { Admin } from './admin/index.js';
+import type { Cluster } from './cluster/cluster.js';
+import type { Core } from './core/core.js';
+import type { Drain } from './peers/drain.js';
 import type { Peer } from './peers/peer.js';
+import type { PeerTable } from './peers/peer-table.js';
+import type { ApplicationMessages } from './protocol/application.js';
+import type { Departures } from './protocol/departures.js';
 import { receiveFlow } from './protocol/flow.js';
+import type { OfferMessages } from './protocol/offer-messages.js';
 import { isPassive } from './protocol/passive-peers.js';
+import type { ProviderMessages } from './protocol/provider-messages.js';
+import type { ProviderSessions } from './protocol/provider-sessions.js';
+import type { PushMessages } from './protocol/push-messages.js';
+import type { QueueMessages } from './protocol/queue-messages.js';
+import type { Relays } from './protocol/relay/relays.js';
+import type { SourceRunners } from './protocol/sources/source-runners.js';
+import type { Subscriptions } from './protocol/subscriptions.js';
 import { commandIn } from './protocol/subscriptions.js';
+import type { TokenRenewals } from './protocol/token-renewals.js';
+import type { Queues } from './queues/index.js';
 import { reviewGroups } from './streams/delivery/member.js';
+import type { Registry } from './streams/registry.js';
 
 /** Once a shutdown has ignored a session's publishes to this many queues, it ignores all of them. */
 const MAX_IGNORED_QUEUES = 1024;
+
+/** The modules to which the router passes events. It reads them for each event, because some are set or replaced later. */
+export interface RoutedModules {
+  readonly core: Core;
+  readonly peerTable: PeerTable;
+  readonly peers: Map<number, Peer>;
+  readonly relays: Relays;
+  readonly registry: Registry;
+  readonly subscriptions: Subscriptions;
+  readonly offers: OfferMessages;
+  readonly providers: ProviderMessages;
+  readonly providerSessions: ProviderSessions;
+  readonly pushMessages: PushMessages;
+  readonly queueMessages: QueueMessages;
+  readonly queues: Queues;
+  readonly application: ApplicationMessages;
+  readonly renewals: TokenRenewals;
+  readonly sourceRunners: SourceRunners;
+  readonly admin: Admin;
+  readonly clustering: Cluster;
+  readonly drain: Drain | undefined;
+  readonly departures: Departures | undefined;
+  isQueue(code: number): boolean;
+  homeOf(code: number): string | undefined;
+}
 
 /** Passes the events and messages of each session to the modules that handle them. */
 export class MessageRouter {
@@ -37,7 +79,7 @@ export class MessageRouter {
   /** The queues for which a shutdown has ignored a session's publish, which later ones must not overtake. */
   private readonly ignored = new WeakMap<Peer, Set<number>>();
 
-  constructor(private readonly modules: Modules) {}
+  constructor(private readonly modules: RoutedModules) {}
 
   // ---- Sessions ----
 

@@ -35,14 +35,14 @@ import { StaticProviders } from './providers/static-providers.js';
 import { Queues } from './queues/index.js';
 import type { Store } from './queues/storage/store.js';
 import { Reloader } from './reloader.js';
+import { CodeOwners } from './routing/code-owners.js';
+import type { Configuration } from './routing/configuration.js';
+import { mayUseStore } from './routing/former-copy.js';
+import type { QueueHomes } from './routing/queue-homes.js';
 import { standalone } from './standalone.js';
 import { releaseStreams } from './streams/memory-shortage.js';
 import { Recorder } from './streams/recorder.js';
 import { Registry } from './streams/registry.js';
-import { CodeOwners } from './table/code-owners.js';
-import type { Configuration } from './table/configuration.js';
-import { mayUseStore } from './table/former-copy.js';
-import type { QueueHomes } from './table/queue-homes.js';
 
 /** Creates the modules of a dispatcher, connects them with each other, and starts them. */
 export class Modules {

@@ -14,18 +14,13 @@ import type { SourceRunners } from './protocol/sources/source-runners.js';
 import { type CodeUse, noticeChangedOffers } from './protocol/unused-offers.js';
 import type { StaticProviders } from './providers/static-providers.js';
 import type { Queues } from './queues/index.js';
-import { changedSources } from './sources/changed-values.js';
-import { memoryEffects } from './streams/memory-shortage.js';
-import type { Recorder } from './streams/recorder.js';
-import type { Registry } from './streams/registry.js';
-import { streamEffects } from './streams/reload-effects.js';
-import type { Configuration, ConfiguredQueue } from './table/configuration.js';
-import { type ConfigurationDiff, diffConfigurations, withRestartSettings } from './table/configuration-diff.js';
-import { accessEffects } from './table/plan/access-effects.js';
-import { type Effect, needsAttention } from './table/plan/effect.js';
-import { effectsAtHomes } from './table/plan/home-effects.js';
-import { nameEffects } from './table/plan/name-effects.js';
-import { planOutdated } from './table/plan/outdated-file.js';
+import type { Configuration, ConfiguredQueue } from './routing/configuration.js';
+import { type ConfigurationDiff, diffConfigurations, withRestartSettings } from './routing/configuration-diff.js';
+import { accessEffects } from './routing/plan/access-effects.js';
+import { type Effect, needsAttention } from './routing/plan/effect.js';
+import { effectsAtHomes } from './routing/plan/home-effects.js';
+import { nameEffects } from './routing/plan/name-effects.js';
+import { planOutdated } from './routing/plan/outdated-file.js';
 import {
   type Conflict,
   measureQueues,
@@ -36,13 +31,18 @@ import {
   type Terms,
   type Wanted,
   withoutConflicts,
-} from './table/plan/queue-effects.js';
-import { type BindingEnds, referenceEffects } from './table/plan/reference-effects.js';
-import { replacedServices } from './table/plan/replaced-services.js';
-import { restartEffects } from './table/plan/restart-effects.js';
-import { urlEffects } from './table/plan/url-effects.js';
-import { diffQueues } from './table/queue-diff.js';
-import { QueueHomes } from './table/queue-homes.js';
+} from './routing/plan/queue-effects.js';
+import { type BindingEnds, referenceEffects } from './routing/plan/reference-effects.js';
+import { replacedServices } from './routing/plan/replaced-services.js';
+import { restartEffects } from './routing/plan/restart-effects.js';
+import { urlEffects } from './routing/plan/url-effects.js';
+import { diffQueues } from './routing/queue-diff.js';
+import { QueueHomes } from './routing/queue-homes.js';
+import { changedSources } from './sources/changed-values.js';
+import { memoryEffects } from './streams/memory-shortage.js';
+import type { Recorder } from './streams/recorder.js';
+import type { Registry } from './streams/registry.js';
+import { streamEffects } from './streams/reload-effects.js';
 
 /** The components of a dispatcher that depend on its configuration. */
 interface Configurable {

@@ -5,7 +5,7 @@ import standalone from 'ajv/dist/standalone/index.js';
 import { transformSync } from 'esbuild';
 import { contractFile } from '../../dispatcher/dist/config/contracts/schema.js';
 import { configurationFile, editorKeywords } from '../../dispatcher/dist/config/schema.js';
-import { queueSection } from '../../dispatcher/dist/queues/options.js';
+import { queueSection } from '../../dispatcher/dist/options/tables/queues.js';
 
 // The output embeds the schema, of which error messages need only the titles.
 const withoutDescriptions = (schema) =>

@@ -1,5 +1,5 @@
 import { bytesText, counted, exactText } from '@trunkline/dispatcher/words';
-import type { QueueOptions as Options, QueueScheduling } from '../../../dispatcher/dist/queues/options.js';
+import type { QueueOptions as Options, QueueScheduling } from '../../../dispatcher/dist/options/tables/queues.js';
 import type { QueueRow } from '../rows.js';
 
 const units = [

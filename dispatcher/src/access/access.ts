@@ -1,6 +1,6 @@
 import { type Log, sameText, TrunklineError } from '@trunkline/proto';
+import type { AccessValues } from '../options/tables/access.js';
 import { AuthenticationError, quoted } from './authentication-error.js';
-import type { AccessValues } from './options.js';
 import { type AccessRole, FULL_ROLE, type RoleDefinition } from './role.js';
 import { RoleTable } from './role-table.js';
 

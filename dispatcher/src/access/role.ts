@@ -1,7 +1,7 @@
 import { NO_TOKEN_SENT, TrunklineError } from '@trunkline/proto';
 import type { MistypedClaim } from '../filters/index.js';
 import { Pattern } from '../filters/pattern.js';
-import { type AccessValues, rights } from './options.js';
+import { type AccessValues, rights } from '../options/tables/access.js';
 import { type Restriction, RoleExpressions, type StreamRequest } from './role-expressions.js';
 
 /** Permissions that apply to service codes. */

@@ -3,8 +3,8 @@ import type { Principal } from '../access/access.js';
 import type { Peer } from '../peers/peer.js';
 import type { Admission } from '../protocol/admission.js';
 import type { RemoteQueueRouter } from '../protocol/remote-queues.js';
-import type { ConfigurationDiff } from '../table/configuration-diff.js';
-import type { QueueHomes } from '../table/queue-homes.js';
+import type { ConfigurationDiff } from '../routing/configuration-diff.js';
+import type { QueueHomes } from '../routing/queue-homes.js';
 import type { NodeServices } from './node-services.js';
 import type { StreamRouter } from './streams/stream-router.js';
 

@@ -3,9 +3,9 @@
 import { writeJson } from '@trunkline/proto';
 import { hashOf } from '../core/hash.js';
 import type { AnyOption } from '../options/option.js';
-import { queueOptions } from '../queues/options.js';
-import { serviceOptions } from '../streams/options.js';
-import type { Configuration } from '../table/configuration.js';
+import { queueOptions } from '../options/tables/queues.js';
+import { serviceOptions } from '../options/tables/streams.js';
+import type { Configuration } from '../routing/configuration.js';
 import type { Lease } from './ports.js';
 
 type OptionTable = Readonly<Record<string, AnyOption>>;

@@ -1,7 +1,7 @@
 import { OFFSET, readU32 } from '@trunkline/proto';
 import type { Peer } from '../peers/peer.js';
 import type { Queues } from '../queues/index.js';
-import type { QueueHomes } from '../table/queue-homes.js';
+import type { QueueHomes } from '../routing/queue-homes.js';
 import type { Handovers } from './queues/proxy.js';
 import { QueueNames } from './queues/queue-names.js';
 import { RemoteQueues } from './queues/remote-queues.js';

@@ -1,13 +1,13 @@
 import { section } from '../options/containers.js';
 import type { Files, In, Out } from '../options/option.js';
+import { MAX_WAIT, ownServiceOptions, pushDefaults, type ServiceOptionsInput } from '../options/tables/streams.js';
+import { settings } from '../options/tables/top-level.js';
 import { ParamsSchema } from '../params/params-schema.js';
+import type { Configuration, ConfiguredQueue } from '../routing/configuration.js';
+import { relayName } from '../routing/relay-name.js';
+import type { RecordDefinition, ServiceDefinition } from '../routing/service.js';
 import { keepOfSource } from '../sources/build.js';
 import { sourceProviders } from '../sources/definitions.js';
-import { MAX_WAIT, ownServiceOptions, pushDefaults, type ServiceOptionsInput } from '../streams/options.js';
-import type { Configuration, ConfiguredQueue } from '../table/configuration.js';
-import { settings } from '../table/options.js';
-import { relayName } from '../table/relay-name.js';
-import type { RecordDefinition, ServiceDefinition } from '../table/service.js';
 import { buildAccess } from './access.js';
 import { type ConfigurationInput, liveEntry, queueEntry, type ServiceInput } from './schema.js';
 import type { ServiceNames } from './service-names.js';

@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { type Certificate, expiryText } from '../table/certificate-expiry.js';
-import type { Configuration } from '../table/configuration.js';
+import { type Certificate, expiryText } from '../routing/certificate-expiry.js';
+import type { Configuration } from '../routing/configuration.js';
 import type { ConfigurationProblem } from './problems.js';
 
 /** Maximum number of certificates that are reported from one file. A CA bundle can hold hundreds. */

@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { pathToFileURL } from 'node:url';
-import type { Configuration } from '../table/configuration.js';
+import type { Configuration } from '../routing/configuration.js';
 import type { ConfigurationProblem } from './problems.js';
 
 /** Time that a module has to link, in ms. */

@@ -4,11 +4,11 @@ import { silentLog, TrunklineError } from '@trunkline/proto';
 import { nodeContext } from '@trunkline/proto/connect';
 import { systemUptime } from '@trunkline/proto/node';
 import { Queues } from '../queues/index.js';
+import type { Configuration } from '../routing/configuration.js';
+import { needsAttention } from '../routing/plan/effect.js';
+import { measureQueues, planQueues, preventsStartup } from '../routing/plan/queue-effects.js';
+import { QueueHomes } from '../routing/queue-homes.js';
 import { SqliteStore, storeFiles } from '../stores/index.js';
-import type { Configuration } from '../table/configuration.js';
-import { needsAttention } from '../table/plan/effect.js';
-import { measureQueues, planQueues, preventsStartup } from '../table/plan/queue-effects.js';
-import { QueueHomes } from '../table/queue-homes.js';
 import type { ConfigurationProblem } from './problems.js';
 
 interface Findings {

@@ -1,8 +1,8 @@
 import { parseAddress } from '@trunkline/proto/address';
-import { clusterOptions } from '../cluster/options.js';
 import { asDictionary, asList, type Dictionary } from '../options/json.js';
+import { clusterOptions } from '../options/tables/cluster.js';
+import { sessionDefaults } from '../options/tables/peers.js';
 import { parseDuration, parseSize } from '../options/units.js';
-import { sessionDefaults } from '../peers/options.js';
 import type { JsonDocument } from './document.js';
 import type { ReferencedFiles } from './referenced-files.js';
 

@@ -5,20 +5,18 @@ export {
   type RoleInput,
   rateDefaults,
   type VirtualHostInput,
-} from '../access/options.js';
-export type { AmqpInput } from '../amqp/options.js';
-export type { ClusterInput } from '../cluster/options.js';
+} from '../options/tables/access.js';
+export type { AmqpInput } from '../options/tables/amqp.js';
+export type { ClusterInput } from '../options/tables/cluster.js';
 export {
   builtInReturnHandlers,
   builtInSendHandlers,
   type ModuleInput,
   type ModulesInput,
-} from '../handlers/options.js';
-export type { HttpInput } from '../http/options.js';
-export type { SizeInput } from '../options/units.js';
-export { type SessionInput, sessionDefaults } from '../peers/options.js';
-export { type QueueOptionsInput, queueOptionDefaults } from '../queues/options.js';
-export type { ServiceSourceInput, SourceInput } from '../sources/schema.js';
+} from '../options/tables/handlers.js';
+export type { HttpInput } from '../options/tables/http.js';
+export { type SessionInput, sessionDefaults } from '../options/tables/peers.js';
+export { type QueueOptionsInput, queueOptionDefaults } from '../options/tables/queues.js';
 export {
   type KeepInput,
   type LimitsInput,
@@ -27,8 +25,10 @@ export {
   type ServiceOptions,
   type ServiceOptionsInput,
   serviceDefaults,
-} from '../streams/options.js';
-export type { CurveInput, ListenInput, LogLevel } from '../table/options.js';
+} from '../options/tables/streams.js';
+export type { CurveInput, ListenInput, LogLevel } from '../options/tables/top-level.js';
+export type { SizeInput } from '../options/units.js';
+export type { ServiceSourceInput, SourceInput } from '../sources/schema.js';
 export { type CheckedFile, checkFiles, formatChecks } from './check.js';
 export { type LoadedConfiguration, maxFileBytes, parseConfiguration, readConfiguration } from './load.js';
 export { ConfigurationError, type ConfigurationProblem, formatProblem } from './problems.js';

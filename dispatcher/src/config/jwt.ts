@@ -1,7 +1,7 @@
 import type { JwtDefinition } from '../access/access.js';
 import { readPublicKeys } from '../access/credentials/public-keys.js';
-import { type AccessValues, PUBLIC_KEY_ALGORITHMS } from '../access/options.js';
 import type { Dictionary } from '../options/json.js';
+import { type AccessValues, PUBLIC_KEY_ALGORITHMS } from '../options/tables/access.js';
 import { isLoopback } from './address-rules.js';
 import type { JsonDocument } from './document.js';
 import type { ReferencedFiles } from './referenced-files.js';

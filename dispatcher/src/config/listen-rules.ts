@@ -1,8 +1,8 @@
 import { TrunklineError } from '@trunkline/proto';
 import { type Address, parseAddress } from '@trunkline/proto/address';
 import { TrustedProxies } from '@trunkline/proto/ws';
-import { amqpOptions, secureAddress } from '../amqp/options.js';
 import { asDictionary, asList, type Dictionary, own } from '../options/json.js';
+import { amqpOptions, secureAddress } from '../options/tables/amqp.js';
 import { patterns } from '../options/units.js';
 import { conflicts, isLoopback } from './address-rules.js';
 import type { JsonDocument } from './document.js';

@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
+import type { Configuration } from '../routing/configuration.js';
 import { buildSources, configuredSources } from '../sources/build.js';
 import { sourcesFingerprint } from '../sources/fingerprint.js';
-import type { Configuration } from '../table/configuration.js';
 import { checkAccess } from './access.js';
 import { availableMemory, checkMemoryLimit } from './available-memory.js';
 import { buildConfiguration } from './build.js';

@@ -1,6 +1,6 @@
 import { TrunklineError } from '@trunkline/proto';
 import { isObject, type Path } from '../options/json.js';
-import { type QueueOptions, queueScheduling, queueSection } from '../queues/options.js';
+import { type QueueOptions, queueScheduling, queueSection } from '../options/tables/queues.js';
 import { checkSchema } from './check-schema.js';
 import { validateQueue } from './validator.js';
 

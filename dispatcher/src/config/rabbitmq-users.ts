@@ -1,9 +1,9 @@
 import { quoted } from '../access/authentication-error.js';
 import { hashPassword, parsePasswordHash } from '../access/credentials/password-hash.js';
-import { type AccessInput, type RoleInput, rights } from '../access/options.js';
 import type { Right } from '../access/role.js';
 import { Pattern } from '../filters/pattern.js';
 import type { Dictionary } from '../options/json.js';
+import { type AccessInput, type RoleInput, rights } from '../options/tables/access.js';
 
 /**
  * The admin permissions for RabbitMQ's user tags. The tags `management` and `policymaker` are limited to the user's own

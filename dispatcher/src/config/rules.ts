@@ -1,8 +1,11 @@
 import { resolve } from 'node:path';
 import { writeJson } from '@trunkline/proto';
-import { builtInReturnHandlers, builtInSendHandlers, replaceableSendHandlers } from '../handlers/options.js';
 import { hint } from '../options/hint.js';
 import { asDictionary, asList, type Dictionary, own } from '../options/json.js';
+import { builtInReturnHandlers, builtInSendHandlers, replaceableSendHandlers } from '../options/tables/handlers.js';
+import { sessionDefaults } from '../options/tables/peers.js';
+import { queueOptionDefaults, queueScheduling } from '../options/tables/queues.js';
+import { serviceDefaults } from '../options/tables/streams.js';
 import {
   type CodeRange,
   maxCode,
@@ -12,10 +15,7 @@ import {
   parseSize,
   singleCode,
 } from '../options/units.js';
-import { sessionDefaults } from '../peers/options.js';
-import { queueOptionDefaults, queueScheduling } from '../queues/options.js';
 import { checkSources } from '../sources/rules.js';
-import { serviceDefaults } from '../streams/options.js';
 import { reaches } from './address-rules.js';
 import { checkCluster } from './cluster.js';
 import type { JsonDocument } from './document.js';

@@ -2,12 +2,12 @@
 import { codeOrRange, either, list, section } from '../options/containers.js';
 import { asDictionary } from '../options/json.js';
 import type { AnyOption, In, InputOf, Schema, Table } from '../options/option.js';
+import { queueOptions, queuePlacement, queueRetryForms, queueScheduling } from '../options/tables/queues.js';
+import { ownServiceOptions, serviceOptions } from '../options/tables/streams.js';
+import { settings } from '../options/tables/top-level.js';
 import { maxCode } from '../options/units.js';
 import { choice, flag, nonEmpty, string } from '../options/values.js';
-import { queueOptions, queuePlacement, queueRetryForms, queueScheduling } from '../queues/options.js';
 import { serviceSourceOption, sourcesOption } from '../sources/schema.js';
-import { ownServiceOptions, serviceOptions } from '../streams/options.js';
-import { settings } from '../table/options.js';
 import { contractsOption } from './contracts/schema.js';
 import { acknowledgeOption } from './production/acknowledgements.js';
 

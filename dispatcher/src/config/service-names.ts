@@ -2,7 +2,7 @@ import { type AllowedCodes, joinedCodes } from '../access/role.js';
 import { hint } from '../options/hint.js';
 import { asDictionary, asList, type Dictionary, type Path } from '../options/json.js';
 import { parseCode } from '../options/units.js';
-import { without } from '../table/plan/permission-changes.js';
+import { without } from '../routing/plan/permission-changes.js';
 import type { Contracts } from './contracts/include.js';
 import type { JsonDocument } from './document.js';
 

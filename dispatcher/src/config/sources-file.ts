@@ -1,11 +1,11 @@
 import { dirname, resolve } from 'node:path';
 import { section } from '../options/containers.js';
 import { isObject } from '../options/json.js';
+import { settings } from '../options/tables/top-level.js';
 import { buildSources } from '../sources/build.js';
 import type { SourcesDefinition } from '../sources/definitions.js';
 import { SourceModules } from '../sources/modules/source-modules.js';
 import { checkSources } from '../sources/rules.js';
-import { settings } from '../table/options.js';
 import { checkSchema } from './check-schema.js';
 import { Contracts } from './contracts/include.js';
 import { JsonDocument } from './document.js';

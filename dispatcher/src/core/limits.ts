@@ -1,8 +1,8 @@
 import { type Clock, type Log, TrunklineError } from '@trunkline/proto';
 import type { AuditSubject, AuditTrail } from '../access/audit.js';
-import type { RateLimits } from '../access/options.js';
 import { type ClientQuota, ClientQuotas } from '../access/rate-limits.js';
 import { Throttle } from '../access/throttle.js';
+import type { RateLimits } from '../options/tables/access.js';
 import type { Failures } from './failures.js';
 
 /** Names of the per-client limits. */

@@ -1,6 +1,6 @@
 import type { Log } from '@trunkline/proto';
 import { type AuditTrail, MERGE_WINDOW_MS } from '../access/audit.js';
-import type { Configuration } from '../table/configuration.js';
+import type { Configuration } from '../routing/configuration.js';
 import { AuditOutput } from './audit-output.js';
 import type { Part } from './parts.js';
 

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import type { ReloadReport } from '../admin/context.js';
-import type { Configuration } from '../table/configuration.js';
+import type { Configuration } from '../routing/configuration.js';
 
 /** The files of the handler modules as they were at startup. A reload does not import them again. */
 export class HandlerFiles {

@@ -1,5 +1,5 @@
 import type { Log } from '@trunkline/proto';
-import type { Configuration } from '../table/configuration.js';
+import type { Configuration } from '../routing/configuration.js';
 
 /** Something that the daemon has started. */
 export interface Part {

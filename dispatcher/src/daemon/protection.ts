@@ -2,10 +2,10 @@ import { isDeepStrictEqual } from 'node:util';
 import { TrunklineError } from '@trunkline/proto';
 import { parseAddress } from '@trunkline/proto/address';
 import { isLoopback } from '../config/address-rules.js';
-import type { Configuration } from '../table/configuration.js';
-import { keptListen } from '../table/configuration-diff.js';
-import { isOpen } from '../table/plan/clients.js';
-import { isWithin } from '../table/plan/permission-changes.js';
+import type { Configuration } from '../routing/configuration.js';
+import { keptListen } from '../routing/configuration-diff.js';
+import { isOpen } from '../routing/plan/clients.js';
+import { isWithin } from '../routing/plan/permission-changes.js';
 
 /** A listener, with the settings that decide who can reach it and that only a restart can change. */
 interface Entrance {

@@ -1,7 +1,7 @@
 import { pathToFileURL } from 'node:url';
 import { TrunklineError } from '@trunkline/proto';
 import { messageOf } from '@trunkline/proto/internal/thrown';
-import type { Configuration, ModuleReference } from '../table/configuration.js';
+import type { Configuration, ModuleReference } from '../routing/configuration.js';
 import type { Handlers } from './handlers.js';
 
 /**

@@ -2,7 +2,7 @@ import { TrunklineError } from '@trunkline/proto';
 import type { Principal } from '../access/access.js';
 import type { AuthResult } from '../access/authenticator.js';
 import type { AdminContext } from '../admin/context.js';
-import type { Configuration } from '../table/configuration.js';
+import type { Configuration } from '../routing/configuration.js';
 
 export interface HttpClient {
   /** The client's IP address. */

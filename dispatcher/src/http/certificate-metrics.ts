@@ -1,6 +1,6 @@
 import { readCertificates } from '../config/certificates.js';
-import type { Certificate } from '../table/certificate-expiry.js';
-import type { Configuration } from '../table/configuration.js';
+import type { Certificate } from '../routing/certificate-expiry.js';
+import type { Configuration } from '../routing/configuration.js';
 import { label, type MetricSample, type MetricsText } from './metrics-text.js';
 
 export async function addCertificates(text: MetricsText, configuration: Configuration): Promise<void> {

@@ -9,7 +9,7 @@ import { acceptSlices } from '@trunkline/proto/internal/accept-slices';
 import { queueHandshakes } from '@trunkline/proto/internal/tls-queue';
 import { connectionLimit } from '@trunkline/proto/transport';
 import { RateLimitedWarnings } from '@trunkline/proto/ws';
-import type { HttpDefinition, TlsDefinition } from '../table/configuration.js';
+import type { HttpDefinition, TlsDefinition } from '../routing/configuration.js';
 import { HttpConnections } from './connections.js';
 import type { HttpLimits } from './responses.js';
 

@@ -1,5 +1,5 @@
 import type { NodeState } from '../cluster/ports.js';
-import type { QueueHomes } from '../table/queue-homes.js';
+import type { QueueHomes } from '../routing/queue-homes.js';
 import type { MetricsText } from './metrics-text.js';
 
 /** Adds the state of the replicated queues. Adds nothing unless `cluster.home` is a list. */

@@ -5,7 +5,7 @@ import { TrustedProxies } from '@trunkline/proto/ws';
 import type { Principal } from '../access/access.js';
 import type { AdminContext } from '../admin/context.js';
 import { type Admin, type Caller, views } from '../admin/index.js';
-import type { HttpDefinition } from '../table/configuration.js';
+import type { HttpDefinition } from '../routing/configuration.js';
 import { dispatcherVersion } from '../version.js';
 import { allowsAnonymous, HttpAuthentication, type HttpClient } from './authentication.js';
 import { HttpClients } from './clients/index.js';

@@ -8,11 +8,11 @@ import { ADAPTED } from '../handlers/adapter/host.js';
 import { addUser } from '../params/per-user.js';
 import type { FormerPeers } from '../peers/former-peers.js';
 import type { Peer } from '../peers/peer.js';
+import type { Overflow, ServiceDefinition } from '../routing/service.js';
 import { logHandlerFailure } from '../streams/delivery/handler-failures.js';
 import { BROADCAST, groupOf, type LaneOptions, PLAIN } from '../streams/delivery/lane.js';
 import { StreamMember } from '../streams/delivery/member.js';
 import type { Service } from '../streams/services.js';
-import type { Overflow, ServiceDefinition } from '../table/service.js';
 
 export interface SubscriptionLimits {
   /** Maximum number of subscriptions per session. */

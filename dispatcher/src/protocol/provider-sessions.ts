@@ -12,11 +12,11 @@ import type { Peer } from '../peers/peer.js';
 import { LostProviders } from '../providers/lost-providers.js';
 import type { Provider } from '../providers/provider.js';
 import { PROVIDER_REMOVED } from '../providers/static-providers.js';
+import type { Configuration } from '../routing/configuration.js';
+import type { ServiceDefinition } from '../routing/service.js';
 import { SOURCES_PROVIDER } from '../sources/definitions.js';
 import type { Registry } from '../streams/registry.js';
 import { streamOf } from '../streams/status/upstream-events.js';
-import type { Configuration } from '../table/configuration.js';
-import type { ServiceDefinition } from '../table/service.js';
 import type { Relay } from './relay/relay.js';
 import type { Relays } from './relay/relays.js';
 

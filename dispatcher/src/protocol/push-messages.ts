@@ -17,9 +17,9 @@ import {
 import type { Core } from '../core/core.js';
 import { shortened } from '../params/rule.js';
 import type { Peer } from '../peers/peer.js';
+import { declarationOf } from '../routing/service.js';
 import type { Registry } from '../streams/registry.js';
 import type { Service } from '../streams/services.js';
-import { declarationOf } from '../table/service.js';
 import { PushTarget } from './push-target.js';
 import { MAX_POST, type PushedEvent, type Pushes, type Receipt } from './pushes.js';
 import { WaitingPushes } from './waiting-pushes.js';

@@ -3,11 +3,11 @@ import type { Authenticator } from '../access/authenticator.js';
 import { counted } from '../core/words.js';
 import { sameValue } from '../options/json.js';
 import type { Peer } from '../peers/peer.js';
+import type { Configuration } from '../routing/configuration.js';
+import { ForwardingTable } from '../routing/forwarding-table.js';
+import { isOpen } from '../routing/plan/clients.js';
+import { type Effect, labelOf } from '../routing/plan/effect.js';
 import type { StreamMember } from '../streams/delivery/member.js';
-import type { Configuration } from '../table/configuration.js';
-import { ForwardingTable } from '../table/forwarding-table.js';
-import { isOpen } from '../table/plan/clients.js';
-import { type Effect, labelOf } from '../table/plan/effect.js';
 import { isPerUser, judgeRole, subscriptionsOf } from './session-access.js';
 
 /** The connected clients, and the names of the queues that they use. */

@@ -3,8 +3,8 @@ import { NO_SERVICE } from '@trunkline/proto/internal/header-values';
 import type { Peer } from '../peers/peer.js';
 import type { OfferedRange } from '../providers/offers.js';
 import type { Provider } from '../providers/provider.js';
+import type { ForwardingTable } from '../routing/forwarding-table.js';
 import { SOURCES_PROVIDER } from '../sources/definitions.js';
-import type { ForwardingTable } from '../table/forwarding-table.js';
 
 /** Maximum number of codes and ranges listed in the text of a NOTICE. */
 const MAX_NAMED = 5;

@@ -1,7 +1,7 @@
 import { Fifo, Timer, type TimerOwner } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 import { OverloadQueue, type QueueTraits } from '../core/overload-queue.js';
-import { declaresRuns } from '../table/service.js';
+import { declaresRuns } from '../routing/service.js';
 import { NOT_PENDING, type Upstream, type UpstreamOwner } from './upstream.js';
 
 /** Minimum number of cancelled requests that triggers their removal from the send queue. */

@@ -1,8 +1,8 @@
 import { type Connection, TrunklineError } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
+import type { Configuration } from '../routing/configuration.js';
+import { parseProviderName } from '../routing/relay-name.js';
 import { SOURCES_PROVIDER } from '../sources/definitions.js';
-import type { Configuration } from '../table/configuration.js';
-import { parseProviderName } from '../table/relay-name.js';
 import { Provider } from './provider.js';
 
 export const PROVIDER_REMOVED = new TrunklineError('CLOSED', 'the provider was removed from the configuration');

@@ -13,7 +13,7 @@ import { StaleKind, UpstreamCancel, UpstreamRequest } from '@trunkline/proto/int
 import { exponentialDelay } from '../core/backoff.js';
 import type { Core } from '../core/core.js';
 import type { ProbeListener } from '../handlers/handlers.js';
-import { declaresRuns, type ServiceDefinition } from '../table/service.js';
+import { declaresRuns, type ServiceDefinition } from '../routing/service.js';
 import type { ServiceShare } from './pacer.js';
 import type { Provider } from './provider.js';
 

@@ -5,7 +5,7 @@ import {
   type QueueSettings,
   queueDefaults,
   queueScheduling,
-} from './options.js';
+} from '../options/tables/queues.js';
 import type { Range } from './ranges.js';
 
 /**

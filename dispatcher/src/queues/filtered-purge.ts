@@ -6,9 +6,9 @@
 
 import { readU32, TrunklineError } from '@trunkline/proto';
 import { sleep } from '../core/waiting.js';
+import type { MessageFilter } from '../options/tables/queues.js';
 import { MIB } from '../options/units.js';
 import { State } from './groups/message-page.js';
-import type { MessageFilter } from './options.js';
 import type { Queue } from './queue.js';
 import type { Queues } from './queues.js';
 import type { CachedChunk } from './storage/cached-chunk.js';

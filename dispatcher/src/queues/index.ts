@@ -1,3 +1,11 @@
+export {
+  AMQP_GROUP,
+  type GroupStart,
+  type MessageFilter,
+  type QueueOptions,
+  queueDefaults,
+  type RetryPolicy,
+} from '../options/tables/queues.js';
 export { MIB } from '../options/units.js';
 export { Declaration, type DeclaredBy, type QueueDeclaration, type QueueName, type QueueState } from './declaration.js';
 export { backoffDelay } from './groups/backoff.js';
@@ -7,14 +15,6 @@ export type { Group } from './groups/group.js';
 export type { GroupRules } from './groups/group-rules.js';
 export type { DeliveryTerms, Member, MemberPort, MemberTerms } from './groups/member.js';
 export { LazySet } from './lazy-collections.js';
-export {
-  AMQP_GROUP,
-  type GroupStart,
-  type MessageFilter,
-  type QueueOptions,
-  queueDefaults,
-  type RetryPolicy,
-} from './options.js';
 export { type Confirm, Publisher, type PublishRefusal, type Run } from './publish/publisher.js';
 export { SharedConfirm } from './publish/shared-confirm.js';
 export type { Queue } from './queue.js';

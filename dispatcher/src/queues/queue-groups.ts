@@ -1,10 +1,10 @@
 import { TrunklineError } from '@trunkline/proto';
+import { AMQP_GROUP, type GroupStart, type MessageFilter } from '../options/tables/queues.js';
 import { DetachedGroups } from './groups/detached-groups.js';
 import { Group } from './groups/group.js';
 import { type GroupState, newGroup } from './groups/group-record.js';
 import type { GroupRules } from './groups/group-rules.js';
 import type { Member, MemberPort, MemberTerms } from './groups/member.js';
-import { AMQP_GROUP, type GroupStart, type MessageFilter } from './options.js';
 import type { Queue } from './queue.js';
 import type { Range } from './ranges.js';
 

@@ -1,8 +1,8 @@
 import type { Clock, Log, Timers } from '@trunkline/proto';
 import type { FailureName } from '../core/failure-causes.js';
 import type { Destination, MemoryBudget } from '../memory/budget.js';
+import type { MessageFilter } from '../options/tables/queues.js';
 import type { Group } from './groups/group.js';
-import type { MessageFilter } from './options.js';
 import type { Confirm, Publisher, PublishRefusal } from './publish/publisher.js';
 import type { Queue } from './queue.js';
 import type { Store } from './storage/store.js';

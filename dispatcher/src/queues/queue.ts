@@ -1,8 +1,4 @@
 import type { Clock, Log, Timers } from '@trunkline/proto';
-import type { QueueState } from './declaration.js';
-import { currentPort, type FirstMemberPort } from './groups/first-member-port.js';
-import type { Group } from './groups/group.js';
-import type { Member, MemberPort } from './groups/member.js';
 import {
   type GroupStart,
   type MessageFilter,
@@ -10,7 +6,11 @@ import {
   type QueueScheduling,
   type QueueSettings,
   queueDefaults,
-} from './options.js';
+} from '../options/tables/queues.js';
+import type { QueueState } from './declaration.js';
+import { currentPort, type FirstMemberPort } from './groups/first-member-port.js';
+import type { Group } from './groups/group.js';
+import type { Member, MemberPort } from './groups/member.js';
 import { MessageIds } from './publish/message-ids.js';
 import { type PublishBatch, PublishBuffer } from './publish/publish-buffer.js';
 import type { Confirm, PublishRefusal } from './publish/publisher.js';

@@ -2,7 +2,7 @@ import type { Log } from '@trunkline/proto';
 import { TrunklineError } from '@trunkline/proto/errors';
 import { BucketVisit } from '../cluster/nats/bucket-visit.js';
 import { NatsConnection } from '../cluster/nats/connection.js';
-import type { ClusterDefinition } from '../table/configuration.js';
+import type { ClusterDefinition } from '../routing/configuration.js';
 import { advance, continues, decodeJson, Kind, type Position } from './entry.js';
 import { JetStreamLog } from './jetstream-log.js';
 import { LogUnavailable, type ReplicationLog } from './log.js';

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Log } from '@trunkline/proto';
 import { NatsConnection } from '../cluster/nats/connection.js';
 import type { QueueReplica } from '../cluster/queues/replica.js';
-import type { ClusterDefinition } from '../table/configuration.js';
+import type { ClusterDefinition } from '../routing/configuration.js';
 import { CopyDirectory } from './copy-directory.js';
 import { JetStreamLog } from './jetstream-log.js';
 import { LogUnavailable } from './log.js';

@@ -2,7 +2,7 @@ import type { StreamConfig, StreamInfo } from '@nats-io/jetstream';
 import { headers, type Msg, type MsgHdrs } from '@nats-io/transport-node';
 import type { Log } from '@trunkline/proto';
 import type { NatsConnection } from '../cluster/nats/connection.js';
-import type { ClusterDefinition } from '../table/configuration.js';
+import type { ClusterDefinition } from '../routing/configuration.js';
 import {
   LogRejection,
   type LogState,

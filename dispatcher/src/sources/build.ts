@@ -1,7 +1,7 @@
 import { section } from '../options/containers.js';
 import type { Dictionary, Path } from '../options/json.js';
 import type { Files, Table } from '../options/option.js';
-import { serviceOptions } from '../streams/options.js';
+import { serviceOptions } from '../options/tables/streams.js';
 import {
   type ConfiguredSource,
   MIN_SECRET,

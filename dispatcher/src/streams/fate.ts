@@ -4,7 +4,7 @@ import { sameValue } from '../options/json.js';
 import { ParamsSchema } from '../params/params-schema.js';
 import { normalizeWithUser } from '../params/per-user.js';
 import type { Upstream } from '../providers/upstream.js';
-import type { Keep, ServiceDefinition } from '../table/service.js';
+import type { Keep, ServiceDefinition } from '../routing/service.js';
 import { lacksRemovals } from './retained/outdated-keys.js';
 import { isHistoryOf } from './retained/retention.js';
 import type { Stream } from './stream.js';

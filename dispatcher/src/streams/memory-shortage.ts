@@ -1,7 +1,7 @@
 import { TrunklineError } from '@trunkline/proto';
 import type { Core } from '../core/core.js';
 import { counted, listText } from '../core/words.js';
-import type { Effect } from '../table/plan/effect.js';
+import type { Effect } from '../routing/plan/effect.js';
 import type { Registry } from './registry.js';
 import { RingHistory } from './retained/ring.js';
 import type { Service } from './services.js';

@@ -1,13 +1,13 @@
 import { NODE } from '../access/access.js';
 import { counted } from '../core/words.js';
 import { sameValue } from '../options/json.js';
+import type { Configuration } from '../routing/configuration.js';
+import { changedFields } from '../routing/configuration-diff.js';
+import { ForwardingTable } from '../routing/forwarding-table.js';
+import { type Effect, labelOf } from '../routing/plan/effect.js';
+import type { ServiceDefinition } from '../routing/service.js';
 import type { ChangedSources } from '../sources/changed-values.js';
 import { reservedCodes } from '../sources/definitions.js';
-import type { Configuration } from '../table/configuration.js';
-import { changedFields } from '../table/configuration-diff.js';
-import { ForwardingTable } from '../table/forwarding-table.js';
-import { type Effect, labelOf } from '../table/plan/effect.js';
-import type { ServiceDefinition } from '../table/service.js';
 import { changesUsers, fateOf, judgeParams } from './fate.js';
 import type { Registry } from './registry.js';
 import type { Stream } from './stream.js';

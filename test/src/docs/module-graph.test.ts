@@ -28,9 +28,7 @@ function layersOf(source: string): string[] {
     .map((name) => name.slice(source.length, -1));
 }
 
-/** The option tables of all modules belong to the module `options`. */
-const isOptionTable = (path: string) => /^(dispatcher\/src\/)?\w+\/options\.ts$/.test(path);
-const moduleOf = (path: string) => (isOptionTable(path) ? 'options' : path.slice(0, Math.max(0, path.indexOf('/'))));
+const moduleOf = (path: string) => path.slice(0, Math.max(0, path.indexOf('/')));
 
 /** Describes the layering violation of one import within a package, if there is one. */
 function violation(from: string, to: string, layers: readonly string[]): string | undefined {
@@ -122,7 +120,7 @@ test('a standalone dispatcher loads no cluster module, even with HTTP and AMQP',
   const clusterModules = (...entries: string[]) => {
     const loaded = new Set(entries.map((entry) => `dispatcher/src/${entry}`));
     for (const file of loaded) for (const next of graph.get(file) ?? []) loaded.add(next);
-    return [...loaded].filter((file) => file.includes('/cluster/') && !isOptionTable(file));
+    return [...loaded].filter((file) => file.includes('/cluster/'));
   };
   assert.ok(clusterModules('join-cluster.ts').includes('dispatcher/src/cluster/cluster-node.ts'));
   assert.deepEqual(clusterModules('index.ts', 'http/index.ts', 'amqp/index.ts'), []);

@@ -59,7 +59,7 @@ export const TEST_MAP: Readonly<Record<string, readonly string[]>> = {
     'sim/commands',
     'sim/streams',
   ],
-  'dispatcher/src/table': dispatcher('config', 'reload'),
+  'dispatcher/src/routing': dispatcher('config', 'reload'),
   'dispatcher/*': ['package', ...PAGE_CHECKS],
 
   proto: [BASIC, 'proto', 'conformance', 'fuzz'],

@@ -4,7 +4,7 @@ import { nodeContext } from '@trunkline/proto/connect';
 import { ANYBODY } from '../../../dispatcher/dist/access/access.js';
 import type { AmqpSettings } from '../../../dispatcher/dist/amqp/connection/connection-settings.js';
 import { AmqpListener } from '../../../dispatcher/dist/amqp/connection/listener.js';
-import type { AmqpDefinition } from '../../../dispatcher/dist/table/configuration.js';
+import type { AmqpDefinition } from '../../../dispatcher/dist/routing/configuration.js';
 import { MemoryBroker } from '../dispatcher/amqp/memory-broker.js';
 import { RawClient } from '../dispatcher/amqp/raw-client.js';
 import { openLogins } from './amqp-logins.js';

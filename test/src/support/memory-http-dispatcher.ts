@@ -2,7 +2,7 @@ import { request } from 'node:http';
 import type { TestContext } from 'node:test';
 import { silentLog } from '@trunkline/proto';
 import { type HttpLimits, HttpServer, httpLimits } from '../../../dispatcher/dist/http/index.js';
-import type { HttpDefinition } from '../../../dispatcher/dist/table/configuration.js';
+import type { HttpDefinition } from '../../../dispatcher/dist/routing/configuration.js';
 import { MemoryDispatcher } from './memory-dispatcher.js';
 
 export interface HttpReply {

@@ -10,9 +10,9 @@ import {
   type JWTPayload,
 } from 'jose';
 import { parseJsonBody } from '../../filters/json-body.js';
+import { PUBLIC_KEY_ALGORITHMS } from '../../options/tables/access.js';
 import { type Claims, type JwtDefinition, MAX_JWT_NAME } from '../access.js';
 import { AuthenticationError, quoted } from '../authentication-error.js';
-import { PUBLIC_KEY_ALGORITHMS } from '../options.js';
 import type { PublicKey } from './public-keys.js';
 
 /** Default for the allowed clock skew between the token issuer and the dispatcher, in milliseconds. */

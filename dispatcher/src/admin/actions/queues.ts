@@ -5,7 +5,7 @@ import { sleep } from '../../core/waiting.js';
 import type { Group, MessageFilter, Queue } from '../../queues/index.js';
 import { ReadWindow } from '../../queues/storage/read-window.js';
 import { nativeCopy, storedAt } from '../../queues/storage/stored-message.js';
-import { danglingReferences } from '../../table/plan/reference-effects.js';
+import { danglingReferences } from '../../routing/plan/reference-effects.js';
 import type { AdminContext } from '../context.js';
 import { type Fields, type Inputs, invalid } from '../input.js';
 import { type Action, unfiltered } from '../operation.js';

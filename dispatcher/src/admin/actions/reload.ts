@@ -1,4 +1,4 @@
-import { queueChanges } from '../../table/queue-diff.js';
+import { queueChanges } from '../../routing/queue-diff.js';
 import type { ReloadReport } from '../context.js';
 import type { Action } from '../operation.js';
 

@@ -1,7 +1,7 @@
 // Finds the nodes that an admin request about queues depends on.
 
 import type { NodeState } from '../../cluster/ports.js';
-import type { QueueHomes } from '../../table/queue-homes.js';
+import type { QueueHomes } from '../../routing/queue-homes.js';
 import { NO_HOME } from '../views/replication-problems.js';
 
 /** Returns the other nodes that store queues. `anyHome` stands for the missing home of replicated queues. */

@@ -1,4 +1,4 @@
-import { expiryText } from '../../table/certificate-expiry.js';
+import { expiryText } from '../../routing/certificate-expiry.js';
 import type { AdminContext } from '../context.js';
 import { counted, listText, shortName } from '../words.js';
 import type { ProblemList } from './problems.js';

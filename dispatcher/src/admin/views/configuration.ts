@@ -1,4 +1,4 @@
-import type { Configuration } from '../../table/configuration.js';
+import type { Configuration } from '../../routing/configuration.js';
 
 /** Placeholder for redacted secrets. */
 const HIDDEN = '(hidden)';

@@ -1,6 +1,6 @@
 import { writeJson } from '@trunkline/proto';
-import { rights } from '../../access/options.js';
 import type { Right } from '../../access/role.js';
+import { rights } from '../../options/tables/access.js';
 import { definitions, route } from '../amqp/actions.js';
 import { channels, connections, consumers } from '../amqp/clients.js';
 import { bindings, exchanges, policies, vhosts } from '../amqp/topology.js';

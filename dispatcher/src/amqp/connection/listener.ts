@@ -1,5 +1,5 @@
 import { collectYoung } from '@trunkline/proto/transport';
-import type { AmqpDefinition } from '../../table/configuration.js';
+import type { AmqpDefinition } from '../../routing/configuration.js';
 import type { AmqpDrain } from '../broker/drain.js';
 import { AmqpConnection } from './connection.js';
 import type { AmqpSettings, ClientSocket } from './connection-settings.js';

@@ -7,7 +7,7 @@ import { acceptSlices } from '@trunkline/proto/internal/accept-slices';
 import { queueHandshakes } from '@trunkline/proto/internal/tls-queue';
 import { admit, connectionLimit } from '@trunkline/proto/transport';
 import { RateLimitedWarnings } from '@trunkline/proto/ws';
-import type { AmqpDefinition, AmqpTlsDefinition } from '../../table/configuration.js';
+import type { AmqpDefinition, AmqpTlsDefinition } from '../../routing/configuration.js';
 
 /** Time that AMQP connections are given to close during shutdown, in milliseconds. */
 export const CLOSE_MS = 2000;

@@ -3,7 +3,7 @@ import type { OperatedCluster } from '../../admin/context.js';
 import type { Caller } from '../../admin/index.js';
 import type { Fields, Inputs } from '../../admin/input.js';
 import type { Core } from '../../core/core.js';
-import type { Configuration } from '../../table/configuration.js';
+import type { Configuration } from '../../routing/configuration.js';
 import type { Broker } from '../broker/broker.js';
 import type { BrokerUser } from '../broker/names.js';
 import type { BrokerOperator } from '../broker/operator.js';

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLog } from '@trunkline/proto';
+import type { ClusterDefinition } from '../../routing/configuration.js';
 import type { SavedRecord } from '../../sources/records.js';
-import type { ClusterDefinition } from '../../table/configuration.js';
 import type { Lease } from '../ports.js';
 import { NatsConnection } from './connection.js';
 import { NatsLeaseStore } from './lease-store.js';

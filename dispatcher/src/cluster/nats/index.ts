@@ -1,5 +1,5 @@
 import { type LinkEvents, type Log, type Transport, TrunklineError } from '@trunkline/proto';
-import type { ClusterDefinition } from '../../table/configuration.js';
+import type { ClusterDefinition } from '../../routing/configuration.js';
 import { buildCommit, dispatcherVersion } from '../../version.js';
 import type { ClusterOptions } from '../ports.js';
 import { NatsConnection } from './connection.js';

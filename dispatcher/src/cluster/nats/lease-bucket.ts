@@ -1,6 +1,6 @@
 import type { JetStreamManager, StreamConfig, StreamInfo } from '@nats-io/jetstream';
 import type { Log } from '@trunkline/proto';
-import type { ClusterDefinition } from '../../table/configuration.js';
+import type { ClusterDefinition } from '../../routing/configuration.js';
 
 /**
  * Number of past values that the NATS key-value store keeps for each lease, so that a node can catch up after a short

@@ -1,5 +1,5 @@
 import { Timer, type TimerOwner, TrunklineError } from '@trunkline/proto';
-import type { QueueHomes } from '../../table/queue-homes.js';
+import type { QueueHomes } from '../../routing/queue-homes.js';
 import type { Membership } from '../membership/membership.js';
 import type { ClusterOptions } from '../ports.js';
 import { HostedQueues, type QueuesHost } from './hosted-queues.js';

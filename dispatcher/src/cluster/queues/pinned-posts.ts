@@ -1,5 +1,5 @@
 import type { Peer } from '../../peers/peer.js';
-import type { QueueHomes } from '../../table/queue-homes.js';
+import type { QueueHomes } from '../../routing/queue-homes.js';
 import type { NodeNetwork } from '../rpc/node-session.js';
 
 /**

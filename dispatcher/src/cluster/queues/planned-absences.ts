@@ -1,4 +1,4 @@
-import type { QueueHomes } from '../../table/queue-homes.js';
+import type { QueueHomes } from '../../routing/queue-homes.js';
 import type { StreamRouter } from '../streams/stream-router.js';
 import { currentHome } from './succession.js';
 

@@ -3,7 +3,7 @@ import { sleep, withDeadline } from '../../core/waiting.js';
 import type { Peer } from '../../peers/peer.js';
 import type { QueueName, Queues } from '../../queues/index.js';
 import { type NamedQueue, namedQueue } from '../../queues/named-queue.js';
-import type { QueueHomes } from '../../table/queue-homes.js';
+import type { QueueHomes } from '../../routing/queue-homes.js';
 import type { NodeCalls } from '../rpc/node-calls.js';
 import { type NodeNetwork, unavailableError } from '../rpc/node-session.js';
 import type { Handovers } from './proxy.js';

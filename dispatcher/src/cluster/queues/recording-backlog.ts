@@ -1,5 +1,5 @@
 import { Fifo } from '@trunkline/proto';
-import type { RecordDefinition } from '../../table/service.js';
+import type { RecordDefinition } from '../../routing/service.js';
 
 /** Heap size of a buffered response's objects, in bytes. */
 const RESPONSE_OVERHEAD = 256;

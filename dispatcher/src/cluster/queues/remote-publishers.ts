@@ -1,7 +1,7 @@
 import { OFFSET, payload, readU32, Type } from '@trunkline/proto';
 import { NO_SERVICE } from '@trunkline/proto/internal/header-values';
 import type { Peer } from '../../peers/peer.js';
-import { describeNode } from '../../table/queue-homes.js';
+import { describeNode } from '../../routing/queue-homes.js';
 import type { NodeSession } from '../rpc/node-session.js';
 
 /**

@@ -9,9 +9,9 @@ import {
   writeU32,
 } from '@trunkline/proto';
 import { sleep } from '../../core/waiting.js';
+import type { RecordDefinition } from '../../routing/service.js';
 import type { Recording, RemoteRecording } from '../../streams/recorder.js';
 import type { Stream } from '../../streams/stream.js';
-import type { RecordDefinition } from '../../table/service.js';
 import type { ClusterHost } from '../cluster-node.js';
 import { spans } from '../membership/owner-table.js';
 import type { Lease, RecordingBarrier } from '../ports.js';

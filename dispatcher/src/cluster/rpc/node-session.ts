@@ -14,7 +14,7 @@ import {
   Type,
 } from '@trunkline/proto';
 import type { Core } from '../../core/core.js';
-import { describeNode } from '../../table/queue-homes.js';
+import { describeNode } from '../../routing/queue-homes.js';
 import type { NodeRoute } from '../ports.js';
 import { NodeDialer } from './node-dialer.js';
 import { type QueuedRun, SendQueue } from './send-queue.js';

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import { hint } from '../../options/hint.js';
 import { asDictionary, asList, type Dictionary, isObject, type Path } from '../../options/json.js';
-import type { ContractSchemas } from '../../table/configuration.js';
+import type { ContractSchemas } from '../../routing/configuration.js';
 import type { JsonDocument, Place } from '../document.js';
 import type { RuleOptions } from '../rules.js';
 import { hasOnlyRelays, isRelay } from '../serves-rules.js';

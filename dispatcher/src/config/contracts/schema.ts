@@ -1,9 +1,9 @@
 // The option `contracts`, and the format of the files that it names.
 import { dictionary, distinctAndNotEmpty, either, list, section, shorthand } from '../../options/containers.js';
 import type { In } from '../../options/option.js';
+import { provider } from '../../options/tables/streams.js';
 import { maxCode } from '../../options/units.js';
 import { choice, flag, integer, pathText, plain, queueCode, string } from '../../options/values.js';
-import { provider } from '../../streams/options.js';
 
 export const contractsOption = list(
   'a list of contract files such as ["shop.contract.json"]',

@@ -3,11 +3,11 @@ import type { AccessDefinition } from '../../access/access.js';
 import { joinedCodes, type RoleDefinition, type RoleLimitName } from '../../access/role.js';
 import { listText } from '../../core/words.js';
 import { ClaimsTemplate } from '../../filters/index.js';
-import { ForwardingTable } from '../../table/forwarding-table.js';
-import { claimableRoles } from '../../table/plan/clients.js';
-import { quoted } from '../../table/plan/effect.js';
-import { common, without } from '../../table/plan/permission-changes.js';
-import type { ServiceDefinition } from '../../table/service.js';
+import { ForwardingTable } from '../../routing/forwarding-table.js';
+import { claimableRoles } from '../../routing/plan/clients.js';
+import { quoted } from '../../routing/plan/effect.js';
+import { common, without } from '../../routing/plan/permission-changes.js';
+import type { ServiceDefinition } from '../../routing/service.js';
 import type { Entries, Entry, Finding, ValidFile } from './finding.js';
 
 const readsClaims = (expression: string): boolean => new ClaimsTemplate(expression).usesClaims;

@@ -1,6 +1,6 @@
 import type { Path } from '../../options/json.js';
 import { parseCode } from '../../options/units.js';
-import type { Configuration } from '../../table/configuration.js';
+import type { Configuration } from '../../routing/configuration.js';
 import type { ConfigurationInput } from '../schema.js';
 import type { FindingName } from './acknowledgements.js';
 

@@ -1,8 +1,8 @@
 // The findings about how clients connect and authenticate.
 import { parseAddress } from '@trunkline/proto/address';
 import type { Path } from '../../options/json.js';
-import type { Configuration } from '../../table/configuration.js';
-import { isOpen } from '../../table/plan/clients.js';
+import type { Configuration } from '../../routing/configuration.js';
+import { isOpen } from '../../routing/plan/clients.js';
 import { isLoopback } from '../address-rules.js';
 import type { Finding, ValidFile } from './finding.js';
 

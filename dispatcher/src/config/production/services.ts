@@ -1,8 +1,8 @@
 // The findings about work that is lost or repeated.
 import { durationText } from '../../core/words.js';
-import type { Configuration } from '../../table/configuration.js';
-import { quoted } from '../../table/plan/effect.js';
-import { common } from '../../table/plan/permission-changes.js';
+import type { Configuration } from '../../routing/configuration.js';
+import { quoted } from '../../routing/plan/effect.js';
+import { common } from '../../routing/plan/permission-changes.js';
 import type { Entries, Finding } from './finding.js';
 
 export function* queueFindings({ queues, access }: Configuration, entries: Entries): Generator<Finding> {

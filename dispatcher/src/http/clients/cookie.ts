@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import { unescape as percentDecode } from 'node:querystring';
-import type { HttpDefinition } from '../options.js';
+import type { HttpDefinition } from '../../options/tables/http.js';
 
 /**
  * Returns the token in the cookie that `http.cookie` names, or an empty string. A browser attaches cookies whichever page

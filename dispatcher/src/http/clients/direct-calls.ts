@@ -1,10 +1,10 @@
 import { paramsKey, TrunklineError } from '@trunkline/proto';
 import type { AdminContext } from '../../admin/context.js';
+import { HTTP_LINGER } from '../../options/tables/http.js';
 import { clientParamsOf } from '../../protocol/admission.js';
 import { DirectReads, type Found, type Read, type Reader } from '../../protocol/direct-reads.js';
+import type { Configuration } from '../../routing/configuration.js';
 import type { Service } from '../../streams/services.js';
-import type { Configuration } from '../../table/configuration.js';
-import { HTTP_LINGER } from '../options.js';
 import type { Route } from './routes.js';
 import { findTarget } from './targets.js';
 

@@ -3,6 +3,7 @@ import { type Meta, paramsKey, payload, TrunklineError, Type } from '@trunkline/
 import type { Principal } from '../../access/access.js';
 import type { AdminContext } from '../../admin/context.js';
 import type { MemoryAccount } from '../../memory/accounts.js';
+import { HTTP_LINGER } from '../../options/tables/http.js';
 import type { Peer } from '../../peers/peer.js';
 import { ClientAdmission, overflowOfPage, unknownService } from '../../protocol/admission.js';
 import { MAX_POST } from '../../protocol/pushes.js';
@@ -13,7 +14,6 @@ import type { Service } from '../../streams/services.js';
 import { HttpAuthentication } from '../authentication.js';
 import { PREFLIGHT_VARY, VARY } from '../cors.js';
 import { isRead } from '../guards.js';
-import { HTTP_LINGER } from '../options.js';
 import { canonicalParams } from '../query.js';
 import { type HttpLimits, HttpResponder, MAX_BODY, tokenOf } from '../responses.js';
 import { type AnswerCall, AnswerResponses } from './answer-response.js';

@@ -1,5 +1,5 @@
 import { type EmbeddedSchema, embedSchema } from '../../params/embedded-schema.js';
-import type { Configuration } from '../../table/configuration.js';
+import type { Configuration } from '../../routing/configuration.js';
 import type { ApiObject } from '../open-api.js';
 
 /** The schemas of one service or queue, in the form that an OpenAPI document can contain. */

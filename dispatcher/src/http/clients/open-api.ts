@@ -1,7 +1,7 @@
 import { payload } from '@trunkline/proto';
 import type { AccessRole } from '../../access/role.js';
 import type { EmbeddedSchema } from '../../params/embedded-schema.js';
-import type { Configuration } from '../../table/configuration.js';
+import type { Configuration } from '../../routing/configuration.js';
 import { type ApiObject, type ClientApi, errorSchema, json } from '../open-api.js';
 import { ANY, type Schemas, schemasOf } from './open-api-schemas.js';
 import { optionSchemas, optionsOf, type Verb } from './options.js';

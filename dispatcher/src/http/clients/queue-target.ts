@@ -3,7 +3,7 @@ import type { AdminContext } from '../../admin/context.js';
 import { shortened } from '../../params/rule.js';
 import type { Peer } from '../../peers/peer.js';
 import { type NamedQueue, namedQueue } from '../../queues/named-queue.js';
-import type { Configuration } from '../../table/configuration.js';
+import type { Configuration } from '../../routing/configuration.js';
 import { invalidOption } from './options.js';
 import type { Route } from './routes.js';
 import { allowsTarget, authorizeTarget, decodeTarget, findTarget, namesOf, resolveTarget } from './targets.js';

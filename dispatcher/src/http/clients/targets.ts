@@ -1,7 +1,7 @@
 import { TrunklineError } from '@trunkline/proto';
 import { shortened } from '../../params/rule.js';
 import type { Peer } from '../../peers/peer.js';
-import type { Configuration } from '../../table/configuration.js';
+import type { Configuration } from '../../routing/configuration.js';
 import { invalidOption } from './options.js';
 
 const MAX_CODE = 0xffff_ffff;

@@ -1,6 +1,6 @@
 import { Flag, hiddenResult, LoadPhase, messageKey, OFFSET, payload, readU53, Type } from '@trunkline/proto';
+import { LOAD_WAIT } from '../../options/tables/streams.js';
 import { selectsOneKey } from '../../protocol/direct-reads.js';
-import { LOAD_WAIT } from '../../streams/options.js';
 import { LOADING_REASON } from '../../streams/retained/load.js';
 import type { Stream } from '../../streams/stream.js';
 import type { StreamMessage } from './event-formats.js';

@@ -1,4 +1,4 @@
-import type { Overflow } from '../../table/service.js';
+import type { Overflow } from '../../routing/service.js';
 import type { OutboxEntry } from './outbox-entry.js';
 import type { OutboxPort } from './outbox-port.js';
 

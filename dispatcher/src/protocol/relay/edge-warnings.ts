@@ -1,7 +1,7 @@
 // Warns of the options with which an edge loses something that its upstream dispatcher declares or retains.
 import type { Log } from '@trunkline/proto';
-import { parseProviderName } from '../../table/relay-name.js';
-import type { ServiceDefinition } from '../../table/service.js';
+import { parseProviderName } from '../../routing/relay-name.js';
+import type { ServiceDefinition } from '../../routing/service.js';
 import { type Piece, within } from './relay-routes.js';
 import { isStateMode, type ReportedFacts, type ServiceFacts, sizeOf } from './service-facts.js';
 

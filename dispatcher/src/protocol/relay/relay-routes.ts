@@ -1,4 +1,4 @@
-import type { ForwardingTable } from '../../table/forwarding-table.js';
+import type { ForwardingTable } from '../../routing/forwarding-table.js';
 
 /** Length of a dispatcher ID, in bytes. */
 export const ID_BYTES = 8;

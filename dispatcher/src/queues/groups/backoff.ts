@@ -1,4 +1,4 @@
-import type { RetryPolicy } from '../options.js';
+import type { RetryPolicy } from '../../options/tables/queues.js';
 
 /**
  * Returns the delay in ms before a message is redelivered after its failed delivery attempt number `failures`. Jitter

@@ -1,5 +1,5 @@
 import type { TimerOwner } from '@trunkline/proto';
-import type { MessageFilter, QueueScheduling } from '../options.js';
+import type { MessageFilter, QueueScheduling } from '../../options/tables/queues.js';
 import type { Queue } from '../queue.js';
 import type { Range } from '../ranges.js';
 import type { CachedChunk } from '../storage/cached-chunk.js';

@@ -1,4 +1,4 @@
-import type { MessageFilter } from '../options.js';
+import type { MessageFilter } from '../../options/tables/queues.js';
 import type { Range } from '../ranges.js';
 import type { Group } from './group.js';
 import { InFlight, type Reclaimed } from './in-flight.js';

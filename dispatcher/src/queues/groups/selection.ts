@@ -1,4 +1,4 @@
-import type { MessageFilter } from '../options.js';
+import type { MessageFilter } from '../../options/tables/queues.js';
 import { Ranges } from '../ranges.js';
 import type { Group } from './group.js';
 import type { ReadyRun } from './message-states.js';

@@ -1,8 +1,8 @@
 import { readU32, TrunklineError } from '@trunkline/proto';
 import { sleep } from '../../core/waiting.js';
+import { AMQP_GROUP, type MessageFilter } from '../../options/tables/queues.js';
 import { MIB } from '../../options/units.js';
 import { State } from '../groups/message-page.js';
-import { AMQP_GROUP, type MessageFilter } from '../options.js';
 import type { Confirm, PublishRefusal } from '../publish/publisher.js';
 import type { Queue } from '../queue.js';
 import type { Queues } from '../queues.js';

@@ -1,4 +1,5 @@
 import { TrunklineError } from '@trunkline/proto';
+import type { MessageFilter } from '../../options/tables/queues.js';
 import { Declaration } from '../declaration.js';
 import {
   applyFirstFormat,
@@ -9,7 +10,6 @@ import {
 } from '../groups/group-record.js';
 import { MessagePage } from '../groups/message-page.js';
 import { MessageStates } from '../groups/message-states.js';
-import type { MessageFilter } from '../options.js';
 import { decodeIds, type IdBlock } from '../publish/message-ids.js';
 import { PublishedRanges } from '../publish/published-ranges.js';
 import { Publisher } from '../publish/publisher.js';

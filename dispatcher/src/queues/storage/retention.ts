@@ -1,6 +1,6 @@
 import { Timer } from '@trunkline/proto';
 import { sleep } from '../../core/waiting.js';
-import type { QueueOptions } from '../options.js';
+import type { QueueOptions } from '../../options/tables/queues.js';
 import type { Queue } from '../queue.js';
 import type { CachedChunk } from './cached-chunk.js';
 import { ReadWindow } from './read-window.js';

@@ -2,7 +2,7 @@
 // have both callers and subscribers, so each decision has its own rule. `call-rules.test.ts` has them in one table.
 import type { Peer } from '../../peers/peer.js';
 import type { Upstream } from '../../providers/upstream.js';
-import { declaresRuns } from '../../table/service.js';
+import { declaresRuns } from '../../routing/service.js';
 import type { StreamMember } from '../delivery/member.js';
 import type { Stream } from '../stream.js';
 

@@ -1,8 +1,8 @@
 // One command, from its arrival to its outcome (PROTOCOL.md §43).
 import { Flag, OFFSET, OUTCOME_UNKNOWN, Timer, type TimerOwner } from '@trunkline/proto';
+import { MAX_WAIT } from '../../options/tables/streams.js';
 import { type Ending, isSuccess, type UpstreamCommand } from '../../providers/upstream.js';
 import { findResult } from '../answers/results.js';
-import { MAX_WAIT } from '../options.js';
 import { SHUTDOWN_REASON } from '../status/stream-status.js';
 import type { Stream } from '../stream.js';
 import { MAX_KEPT_ANSWER } from './kept-outcomes.js';

@@ -3,7 +3,7 @@ import { decodeParams, keyBytes, OUTCOME_UNKNOWN, payload, TrunklineError } from
 import type { Core } from '../../core/core.js';
 import { addUser } from '../../params/per-user.js';
 import type { Peer, Refusal } from '../../peers/peer.js';
-import { parseProviderName } from '../../table/relay-name.js';
+import { parseProviderName } from '../../routing/relay-name.js';
 import type { Service } from '../services.js';
 import type { Stream } from '../stream.js';
 import { type Attempt, Command, isUnaccounted, STOPPING, unknownOutcome } from './command.js';

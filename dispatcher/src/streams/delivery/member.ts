@@ -6,7 +6,7 @@ import type { OutboxPort } from '../../peers/outbox/outbox-port.js';
 import type { Missed, Subscriber } from '../../peers/outbox/recipient.js';
 import type { Snapshot } from '../../peers/outbox/snapshot-source.js';
 import type { Peer, Refusal } from '../../peers/peer.js';
-import type { Overflow } from '../../table/service.js';
+import type { Overflow } from '../../routing/service.js';
 import { requestLeft } from '../outcomes/request-progress.js';
 import { TrackedRequests } from '../outcomes/tracked-requests.js';
 import { gapMessage, NOWHERE } from './announcements.js';

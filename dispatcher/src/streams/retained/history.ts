@@ -1,7 +1,7 @@
 import { readU32 } from '@trunkline/proto';
 import type { Filter } from '../../filters/index.js';
 import type { RetainedAccount } from '../../memory/accounts.js';
-import type { Keep } from '../../table/service.js';
+import type { Keep } from '../../routing/service.js';
 import { passes } from '../delivery/visible-keys.js';
 import { HistoryReader, HistoryReaders } from './history-reader.js';
 import type { ResponseReader, ResponseSource } from './response-source.js';

@@ -2,7 +2,7 @@
 import { Fifo, Flag, messageKey, OFFSET, readU32 } from '@trunkline/proto';
 import type { Filter } from '../../filters/index.js';
 import type { RetainedAccount } from '../../memory/accounts.js';
-import type { Keep } from '../../table/service.js';
+import type { Keep } from '../../routing/service.js';
 import { passes } from '../delivery/visible-keys.js';
 import { History, type Replaced } from './history.js';
 import type { HistoryReader } from './history-reader.js';

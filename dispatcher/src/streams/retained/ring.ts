@@ -1,7 +1,7 @@
 import { readU32 } from '@trunkline/proto';
 import type { RetainedAccount } from '../../memory/accounts.js';
 import type { Ring, RingHeap } from '../../memory/ring-heap.js';
-import type { Keep } from '../../table/service.js';
+import type { Keep } from '../../routing/service.js';
 import { History, RESPONSE_OVERHEAD } from './history.js';
 import { HistoryReader } from './history-reader.js';
 import type { ResponseReader } from './response-source.js';

@@ -13,7 +13,7 @@
 // With the service option `failoverAfter`, `outage.ts` applies these rules to a provider whose source is unavailable.
 
 import { Timer, type TimerOwner } from '@trunkline/proto';
-import { builtInSendHandlers } from '../../handlers/options.js';
+import { builtInSendHandlers } from '../../options/tables/handlers.js';
 import type { Provider } from '../../providers/provider.js';
 import { type Ending, isSuccess, requestBackoff, type Upstream } from '../../providers/upstream.js';
 import { hasCall, isAbandoned } from '../answers/call-rules.js';

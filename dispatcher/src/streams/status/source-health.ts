@@ -1,9 +1,9 @@
 import { Timer, type TimerOwner } from '@trunkline/proto';
+import { retryBackoff } from '../../options/tables/streams.js';
 import type { Provider } from '../../providers/provider.js';
 import { type Ending, isSuccess, type Upstream } from '../../providers/upstream.js';
 import { backoffDelay } from '../../queues/index.js';
 import { failsWithoutRetry } from '../answers/call-rules.js';
-import { retryBackoff } from '../options.js';
 import type { Stream } from '../stream.js';
 import { reportLoss } from './continuity.js';
 import { reportMove } from './moves.js';

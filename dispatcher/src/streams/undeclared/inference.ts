@@ -2,8 +2,8 @@
 // upstream dispatchers that are older or retain no keys (PROTOCOL.md §31.2). Released providers depend on these rules.
 // Add none: a provider that they do not suit should use `provideTable`.
 import { Timer } from '@trunkline/proto';
+import { LOAD_WAIT } from '../../options/tables/streams.js';
 import type { Upstream } from '../../providers/upstream.js';
-import { LOAD_WAIT } from '../options.js';
 import { Load, type LoadEvents } from '../retained/load.js';
 import { initialStateLoaded } from '../retained/outdated-keys.js';
 import type { Stream } from '../stream.js';

@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import type { TrunklineError } from '@trunkline/proto';
 import { connect } from '@trunkline/subscriber';
-import { rights } from '../../../../dispatcher/dist/access/options.js';
 import { actions, views } from '../../../../dispatcher/dist/admin/index.js';
+import { rights } from '../../../../dispatcher/dist/options/tables/access.js';
 import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
 
 test('enforces admin permissions for every view and action over the protocol and HTTP, and audits each denial', async (t) => {

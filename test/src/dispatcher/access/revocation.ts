@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { connect as connectPublisher } from '@trunkline/publisher';
 import type { Principal } from '../../../../dispatcher/dist/access/access.js';
-import { rights } from '../../../../dispatcher/dist/access/options.js';
+import { rights } from '../../../../dispatcher/dist/options/tables/access.js';
 import { quiet } from '../../support/in-process-daemon.js';
 import { until } from '../../support/wait.js';
 import { namedToken, SecuredDaemon, SigningKey, trusting } from './secured-daemon.js';

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fingerprintsOf } from '../../../../dispatcher/dist/cluster/fingerprints.js';
+import { queueOptions } from '../../../../dispatcher/dist/options/tables/queues.js';
+import { serviceOptions } from '../../../../dispatcher/dist/options/tables/streams.js';
 import { duration } from '../../../../dispatcher/dist/options/values.js';
-import { queueOptions } from '../../../../dispatcher/dist/queues/options.js';
-import { serviceOptions } from '../../../../dispatcher/dist/streams/options.js';
-import type { Configuration } from '../../../../dispatcher/dist/table/configuration.js';
-import { QueueHomes } from '../../../../dispatcher/dist/table/queue-homes.js';
+import type { Configuration } from '../../../../dispatcher/dist/routing/configuration.js';
+import { QueueHomes } from '../../../../dispatcher/dist/routing/queue-homes.js';
 import { ScriptedCluster, SETTLED } from '../../sim/scripted-cluster.js';
 import { parse } from '../config/helpers.js';
 

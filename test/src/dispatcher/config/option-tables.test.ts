@@ -6,7 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { diffConfigurations, type QueueOptionsInput, readQueueOptions } from '@trunkline/dispatcher';
 import type { QueueOptions } from '@trunkline/subscriber';
 import { fingerprintsOf } from '../../../../dispatcher/dist/cluster/fingerprints.js';
-import { withRestartSettings } from '../../../../dispatcher/dist/table/configuration-diff.js';
+import { withRestartSettings } from '../../../../dispatcher/dist/routing/configuration-diff.js';
 import { filesUnder, read, root } from '../../docs/repository.js';
 import { requires } from '../../support/requirements.js';
 import { minimal, parse } from './helpers.js';

@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { HEADER_BYTES, OFFSET, readU32, readU53, Type, writeHeader } from '@trunkline/proto';
 import { Outbox } from '../../../../dispatcher/dist/peers/outbox/outbox.js';
 import { compactEntries, OutboxEntry } from '../../../../dispatcher/dist/peers/outbox/outbox-entry.js';
+import type { Overflow } from '../../../../dispatcher/dist/routing/service.js';
 import type { StreamMember } from '../../../../dispatcher/dist/streams/delivery/member.js';
-import type { Overflow } from '../../../../dispatcher/dist/table/service.js';
 import fc from '../../support/fast-check.js';
 
 const unlimitedMemory = { outboxes: { add() {}, isFrozen: false } };

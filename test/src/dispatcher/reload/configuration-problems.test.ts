@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { checkFiles } from '@trunkline/dispatcher';
 import { connect } from '@trunkline/publisher';
 import type { Overview } from '../../../../dispatcher/dist/admin/views/overview.js';
-import { expiryText } from '../../../../dispatcher/dist/table/certificate-expiry.js';
+import { expiryText } from '../../../../dispatcher/dist/routing/certificate-expiry.js';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { repository } from '../../support/command.js';
 import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { parseConfiguration } from '@trunkline/dispatcher';
 import { checkProtection } from '../../../../dispatcher/dist/daemon/protection.js';
-import { accessEffects } from '../../../../dispatcher/dist/table/plan/access-effects.js';
+import { accessEffects } from '../../../../dispatcher/dist/routing/plan/access-effects.js';
 import { configure, noHandlers } from '../../support/memory-dispatcher.js';
 import { settled } from '../../support/memory-queue-system.js';
 import { MemorySystem } from '../../support/memory-system.js';

@@ -1,6 +1,6 @@
 import { defaultSessionLimits, TrunklineError } from '@trunkline/proto';
+import { retryBackoff } from '../../../options/tables/streams.js';
 import { backoffDelay } from '../../../queues/groups/backoff.js';
-import { retryBackoff } from '../../../streams/options.js';
 import { type CommandServiceDefinition, selectsItems } from '../../kinds/command.js';
 import type { BudgetQueue } from '../budget-queue.js';
 import { parseDocument, textOf } from '../document.js';

@@ -1,6 +1,6 @@
-import { dictionary, distinct, distinctAndNotEmpty, either, list, section } from '../options/containers.js';
-import type { In, Out, Table } from '../options/option.js';
-import { maxCode, parseCode, parseDuration } from '../options/units.js';
+import { dictionary, distinct, distinctAndNotEmpty, either, list, section } from '../containers.js';
+import type { In, Out, Table } from '../option.js';
+import { maxCode, parseCode, parseDuration } from '../units.js';
 import {
   checkRange,
   choice,
@@ -14,7 +14,7 @@ import {
   secret,
   size,
   string,
-} from '../options/values.js';
+} from '../values.js';
 
 /** Administrative permissions on the dispatcher. */
 export const rights = ['view', 'kick', 'reload', 'queues', 'audit', 'metrics', 'backup'] as const;

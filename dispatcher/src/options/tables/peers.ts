@@ -1,6 +1,6 @@
-import { defaultsOf, section } from '../options/containers.js';
-import type { InputOf, Requiring, ValueOf } from '../options/option.js';
-import { count, duration, durationOrZero, integer, size } from '../options/values.js';
+import { defaultsOf, section } from '../containers.js';
+import type { InputOf, Requiring, ValueOf } from '../option.js';
+import { count, duration, durationOrZero, integer, size } from '../values.js';
 
 const buffer = (text: string) => size(`${text} At least \`"1KiB"\`.`, { min: 1024 });
 

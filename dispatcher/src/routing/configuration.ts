@@ -1,17 +1,17 @@
 import type { AccessDefinition } from '../access/access.js';
-import type { HttpDefinition } from '../http/options.js';
 import type { Requiring, ValueOf } from '../options/option.js';
-import type { SessionDefinition } from '../peers/options.js';
+import type { HttpDefinition } from '../options/tables/http.js';
+import type { SessionDefinition } from '../options/tables/peers.js';
+import type { settings } from '../options/tables/top-level.js';
 import type { QueueDeclaration } from '../queues/declaration.js';
 import type { ConfiguredSource, SourcesDefinition } from '../sources/definitions.js';
-import type { settings } from './options.js';
 import type { ServiceDefinition } from './service.js';
 
-export type { AmqpDefinition, AmqpTlsDefinition } from '../amqp/options.js';
-export type { ClusterDefinition } from '../cluster/options.js';
-export type { ModuleReference } from '../handlers/options.js';
-export type { HttpDefinition } from '../http/options.js';
-export type { CurveDefinition } from './options.js';
+export type { AmqpDefinition, AmqpTlsDefinition } from '../options/tables/amqp.js';
+export type { ClusterDefinition } from '../options/tables/cluster.js';
+export type { ModuleReference } from '../options/tables/handlers.js';
+export type { HttpDefinition } from '../options/tables/http.js';
+export type { CurveDefinition } from '../options/tables/top-level.js';
 
 /** @internal */
 export interface ConfiguredQueue extends QueueDeclaration {

@@ -1,11 +1,6 @@
-import { accessSection, rateSection } from '../access/options.js';
-import { amqpSection } from '../amqp/options.js';
-import { clusterSection } from '../cluster/options.js';
-import { modulesSection } from '../handlers/options.js';
-import { httpSection } from '../http/options.js';
-import { distinct, distinctAndNotEmpty, list, section, shorthand } from '../options/containers.js';
-import type { In, Out } from '../options/option.js';
-import { maxQueueSize } from '../options/units.js';
+import { distinct, distinctAndNotEmpty, list, section, shorthand } from '../containers.js';
+import type { In, Out } from '../option.js';
+import { maxQueueSize } from '../units.js';
 import {
   choice,
   duration,
@@ -17,8 +12,13 @@ import {
   secret,
   size,
   string,
-} from '../options/values.js';
-import { sessionSection } from '../peers/options.js';
+} from '../values.js';
+import { accessSection, rateSection } from './access.js';
+import { amqpSection } from './amqp.js';
+import { clusterSection } from './cluster.js';
+import { modulesSection } from './handlers.js';
+import { httpSection } from './http.js';
+import { sessionSection } from './peers.js';
 
 export const listener = shorthand(
   'an address, or {"address": ADDRESS, "origins": […], "certificateFile": PATH, "keyFile": PATH}',

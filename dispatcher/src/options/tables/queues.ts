@@ -1,8 +1,8 @@
 import type { TrunklineError } from '@trunkline/proto';
-import { BACKOFF_TITLE, type Backoff, backoff } from '../options/backoff.js';
-import { defaultsOf, either, section, shorthand } from '../options/containers.js';
-import type { InputOf, Requiring, ValueOf } from '../options/option.js';
-import { maxQueueSize, parseDuration } from '../options/units.js';
+import { BACKOFF_TITLE, type Backoff, backoff } from '../backoff.js';
+import { defaultsOf, either, section, shorthand } from '../containers.js';
+import type { InputOf, Requiring, ValueOf } from '../option.js';
+import { maxQueueSize, parseDuration } from '../units.js';
 import {
   amqpName,
   choice,
@@ -14,7 +14,7 @@ import {
   queueCode,
   rate,
   size,
-} from '../options/values.js';
+} from '../values.js';
 
 /** Upper limit of the durations that apply to stored messages. Their timers wake up earlier and wait again. */
 const MAX_RETENTION = parseDuration('36500d')!;

@@ -1,7 +1,6 @@
-import { builtInReturnHandlers, builtInSendHandlers, replaceableSendHandlers } from '../handlers/options.js';
-import { BACKOFF_TITLE, backoff } from '../options/backoff.js';
-import { defaultsOf, distinctAndNotEmpty, either, list, section, shorthand } from '../options/containers.js';
-import type { In, InputOf, Option, Requiring } from '../options/option.js';
+import { BACKOFF_TITLE, backoff } from '../backoff.js';
+import { defaultsOf, distinctAndNotEmpty, either, list, section, shorthand } from '../containers.js';
+import type { In, InputOf, Option, Requiring } from '../option.js';
 import {
   amqpName,
   choice,
@@ -17,7 +16,8 @@ import {
   secret,
   size,
   string,
-} from '../options/values.js';
+} from '../values.js';
+import { builtInReturnHandlers, builtInSendHandlers, replaceableSendHandlers } from './handlers.js';
 
 /**
  * Which responses a stream retains for late subscribers (protocol rule 9).

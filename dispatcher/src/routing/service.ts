@@ -1,8 +1,8 @@
 import type { Requiring, ValueOf } from '../options/option.js';
+import type { ReleasedServiceOption, serviceOptions } from '../options/tables/streams.js';
 import type { QueueName } from '../queues/declaration.js';
-import type { ReleasedServiceOption, serviceOptions } from '../streams/options.js';
 
-export { type Keep, type Overflow, overflows } from '../streams/options.js';
+export { type Keep, type Overflow, overflows } from '../options/tables/streams.js';
 
 type Options = Requiring<ValueOf<typeof serviceOptions>, ReleasedServiceOption | 'limits'>;
 

@@ -1,8 +1,8 @@
-import { distinct, list, section, shorthand } from '../options/containers.js';
-import { certificateFiles, hostAndPort, ifTaken } from '../options/listeners.js';
-import type { InputOf, Requiring, ValueOf } from '../options/option.js';
-import { patterns } from '../options/units.js';
-import { durationOrZero, matching } from '../options/values.js';
+import { distinct, list, section, shorthand } from '../containers.js';
+import { certificateFiles, hostAndPort, ifTaken } from '../listeners.js';
+import type { InputOf, Requiring, ValueOf } from '../option.js';
+import { patterns } from '../units.js';
+import { durationOrZero, matching } from '../values.js';
 
 export const httpOptions = {
   address: hostAndPort(

@@ -1,7 +1,7 @@
-import { list, section } from '../options/containers.js';
-import { certificateFiles, hostAndPort, ifTaken, pemFile } from '../options/listeners.js';
-import type { InputOf, Out, Requiring, Table, ValueOf } from '../options/option.js';
-import { choice, codeRange, flag, plain, string } from '../options/values.js';
+import { list, section } from '../containers.js';
+import { certificateFiles, hostAndPort, ifTaken, pemFile } from '../listeners.js';
+import type { InputOf, Out, Requiring, Table, ValueOf } from '../option.js';
+import { choice, codeRange, flag, plain, string } from '../values.js';
 
 const name = (text: string) => string('a string of at most 255 characters', text).with({ maxLength: 255 });
 const objects = (text: string, fields: Table) => list('a list of objects', text, section(text, fields));

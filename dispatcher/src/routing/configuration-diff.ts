@@ -1,5 +1,6 @@
 import { sameValue } from '../options/json.js';
 import { OptionChanges } from '../options/reload.js';
+import { settings } from '../options/tables/top-level.js';
 import { changedSources } from '../sources/changed-values.js';
 import { reservedCodes, sourceProviders } from '../sources/definitions.js';
 import type {
@@ -9,7 +10,6 @@ import type {
   ListenDefinition,
   ModuleReference,
 } from './configuration.js';
-import { settings } from './options.js';
 import type { ServiceDefinition } from './service.js';
 
 /**

@@ -1,7 +1,7 @@
-import { dictionary, section } from '../options/containers.js';
-import type { In, Out, Schema } from '../options/option.js';
-import { patterns } from '../options/units.js';
-import { path, plain } from '../options/values.js';
+import { dictionary, section } from '../containers.js';
+import type { In, Out, Schema } from '../option.js';
+import { patterns } from '../units.js';
+import { path, plain } from '../values.js';
 
 /** @internal */
 export const builtInSendHandlers: readonly string[] = ['failover', 'roundRobin', 'hash', 'all'];

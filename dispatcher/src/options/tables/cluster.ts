@@ -1,7 +1,7 @@
-import { distinctAndNotEmpty, either, list, section } from '../options/containers.js';
-import type { InputOf, Requiring, ValueOf } from '../options/option.js';
-import { maxQueueSize, patterns } from '../options/units.js';
-import { choice, duration, integer, matching, nodeName, nonEmpty, path, size } from '../options/values.js';
+import { distinctAndNotEmpty, either, list, section } from '../containers.js';
+import type { InputOf, Requiring, ValueOf } from '../option.js';
+import { maxQueueSize, patterns } from '../units.js';
+import { choice, duration, integer, matching, nodeName, nonEmpty, path, size } from '../values.js';
 
 export const clusterOptions = {
   name: nodeName('Name of the cluster, which must be the same on all nodes.').required(),
