@@ -126,7 +126,7 @@ spec:
               app.kubernetes.io/name: trunkline
       containers:
         - name: trunkline
-          image: registry.example.com/trunkline:1.5.0
+          image: registry.example.com/trunkline:2.0.0-dev
           env:
             - name: POD_NAME
               valueFrom:
