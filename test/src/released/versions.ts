@@ -35,6 +35,8 @@ const VALIDATOR_SCRIPTS = ['scripts/config-validator.mjs', 'scripts/options/vali
 export interface Version {
   /** The folder with the built packages and the Python SDK. */
   readonly root: string;
+  /** The script of the `trunkline` command, to be run with `process.execPath`. */
+  readonly command: string;
   readonly Daemon: typeof import('@trunkline/dispatcher').Daemon;
   readonly ZmtpTransport: typeof import('@trunkline/proto/zmtp').ZmtpTransport;
   readonly publish: typeof import('@trunkline/publisher').connect;
@@ -49,7 +51,8 @@ async function load(root: string): Promise<Version> {
     take('publisher-sdk/dist/index.js'),
     take('subscriber-sdk/dist/index.js'),
   ]);
-  return { root, Daemon, ZmtpTransport, publish: publisher.connect, subscribe: subscriber.connect };
+  const command = join(root, 'cli/bin/trunkline.js');
+  return { root, command, Daemon, ZmtpTransport, publish: publisher.connect, subscribe: subscriber.connect };
 }
 
 export const current = await load(repository);
@@ -61,7 +64,7 @@ function linkLibraries(modules: string): void {
   for (const name of readdirSync(installed)) {
     if (!name.startsWith('.') && name !== '@trunkline') symlinkSync(join(installed, name), join(modules, name));
   }
-  for (const [folder, name] of Object.entries({ ...packages, cli: 'cli' })) {
+  for (const [folder, name] of Object.entries({ ...packages, contract: 'contract', cli: 'cli' })) {
     symlinkSync(join(modules, '..', folder), join(modules, '@trunkline', name));
   }
   const sqlite = join(modules, 'better-sqlite3');
@@ -91,7 +94,8 @@ export async function buildRelease(release: Release, more: readonly string[] = [
   const optional = ['python-sdk', 'scripts', 'config', 'package.json'];
   const { stdout } = await run('git', ['ls-tree', '--name-only', commit, ...optional], { cwd: repository });
   // This release runs sources in a process of its command-line package.
-  const folders = [...Object.keys(packages), ...(release === 'early-3' ? ['cli'] : more)];
+  const further = release === '1.5.0' ? ['contract', 'cli'] : release === 'early-3' ? ['cli'] : more;
+  const folders = [...Object.keys(packages), ...further];
   const wanted = [...folders, 'tsconfig.json', ...stdout.trim().split('\n')];
   await run('git', ['archive', '--output', archive, commit, ...wanted], { cwd: repository });
   await run('tar', ['-xf', archive, '-C', root]);

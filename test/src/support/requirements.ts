@@ -33,7 +33,7 @@ export const RELEASE_COMMITS = {
   '1.2.0': 'cf2852b2',
   '1.3.0': '46d5f4a6',
   '1.4.0': '8861c2c2',
-  '1.5.0': '75c6e2ab',
+  '1.5.0': 'ac33d953',
 } as const;
 export type Release = keyof typeof RELEASE_COMMITS;
 export const RELEASES = Object.keys(RELEASE_COMMITS) as readonly Release[];
