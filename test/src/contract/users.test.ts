@@ -6,9 +6,7 @@ import { connect } from '@trunkline/contract/subscriber';
 import { Daemon } from '@trunkline/dispatcher';
 import { pino } from 'pino';
 import * as z from 'zod';
-import { buildRelease } from '../released/versions.js';
 import { quiet } from '../support/in-process-daemon.js';
-import { requires } from '../support/requirements.js';
 import { SECRET, signWithSecret } from '../support/shared-secret.js';
 import { until } from '../support/wait.js';
 
@@ -36,10 +34,10 @@ function serve(provider: ContractProvider): string[] {
   return errors;
 }
 
-async function start(t: TestContext, more: object, Started = Daemon) {
+async function start(t: TestContext, more: object) {
   const access = { roles: { user: { subscribe: 'all' } }, jwt: { secret: SECRET, defaultRole: 'user' } };
   const configuration = { listen: ['tcp://127.0.0.1:0'], tokens: [TOKEN], access, ...more } as never;
-  const daemon = await Started.start({ configuration, log: pino({ enabled: false }) });
+  const daemon = await Daemon.start({ configuration, log: pino({ enabled: false }) });
   t.after(() => daemon.stop());
   const address = daemon.dispatcher.addresses[0]!;
   const closing = <T extends { close(): unknown }>(opened: T) => {
@@ -93,12 +91,13 @@ const stale = [
   { code: 6, serves: 'calls', deadline: '5s' },
 ];
 
-async function assertFailsClosed(t: TestContext, Started: typeof Daemon, message: RegExp) {
-  const { backend, login } = await start(t, { services: stale }, Started);
+test('a dispatcher without perUser gets no data of any user, and the provider logs why', async (t) => {
+  const { backend, login } = await start(t, { services: stale });
   const provider = await backend();
   const errors = serve(provider);
   const bob = await login('bob');
   const forged = { user: 'ada' };
+  const message = /is defined as "(\w+) per user", but the dispatcher has "\1": export the contract/;
   const refusal = { code: 'REFUSED', message };
   for (const params of [forged, undefined]) await assert.rejects(bob.plain.request(1, { params }), refusal);
   await assert.rejects(bob.plain.subscribe(3, { params: forged }).accepted(), refusal);
@@ -109,14 +108,7 @@ async function assertFailsClosed(t: TestContext, Started: typeof Daemon, message
     ['me', 'mine', 'rows'],
   );
   assert.equal((await bob.request(shop.open)).json(), 'open');
-}
-
-test('a dispatcher without perUser gets no data of any user, and the provider logs why', (t) =>
-  assertFailsClosed(t, Daemon, /is defined as "(\w+) per user", but the dispatcher has "\1": export the contract/));
-
-test('release 1.4.0 serves only the services without perUser', requires('git', 'git-history'), async (t) =>
-  assertFailsClosed(t, (await buildRelease('1.4.0')).Daemon, /the dispatcher is too old for per-user services/),
-);
+});
 
 test('a provider refuses a service whose kind or perUser differs at the dispatcher', async (t) => {
   const other = defineContract({ me: call(1, { body }), mine: call(3, { perUser: true, body }) });

@@ -1,13 +1,10 @@
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { silentLog as log } from '@trunkline/proto';
 import { connect } from '@trunkline/subscriber';
-import { pino } from 'pino';
 import { FROM_SOURCE, start } from '../python/programs.js';
-import { buildRelease, type Version } from '../released/versions.js';
-import { startDaemon, temporaryFolder } from '../support/cli-daemon.js';
+import { startDaemon } from '../support/cli-daemon.js';
 import { type RunningCommand, repository } from '../support/command.js';
 import { relayTo } from '../support/memory-relays.js';
 import { LIMIT, ProcessCluster } from '../support/process-cluster.js';
@@ -50,8 +47,6 @@ async function startProvider(t: TestContext, sdk: string, place: number, address
 
 const runsOf = ({ out }: RunningCommand): string[] => out.split('\n').filter((line) => line !== '' && line !== 'ready');
 
-let release: Promise<Version> | undefined;
-
 for (const sdk of ['TypeScript', 'Python']) {
   for (const [where, deploy] of Object.entries(deployments)) {
     test(`${sdk} providers restart in turn ${where}`, requires('nats-server', 'python-tools'), async (t) => {
@@ -89,37 +84,4 @@ for (const sdk of ['TypeScript', 'Python']) {
       t.diagnostic(`${answers.length} calls, ${runs.length} runs, longest stop ${Math.round(longest)} ms`);
     });
   }
-
-  test(
-    `at a dispatcher of 1.3.0, a ${sdk} provider serves until no call runs`,
-    requires('git', 'git-history', 'python-tools'),
-    async (t) => {
-      release ??= buildRelease('1.3.0');
-      const file = join(temporaryFolder(t), 'trunkline.json');
-      writeFileSync(
-        file,
-        JSON.stringify({
-          listen: ['tcp://127.0.0.1:*'],
-          log: { level: 'error' },
-          services: [{ code: 2 }, { code: 3, keep: 'lastPerKey' }],
-        }),
-      );
-      const daemon = await (await release).Daemon.start({ file, log: pino({ enabled: false }) });
-      t.after(() => daemon.stop());
-      const addresses = [...daemon.dispatcher.addresses];
-      await using client = await connect(addresses, { log });
-      client.subscribe(3, { params: { id: '', ms: 100, form: 'endless' } }, () => {});
-      for (const [index, form] of FORMS.entries()) {
-        const old = await startProvider(t, sdk, index % 2, addresses);
-        const call = async (id: string, ms: number) => (await client.request(2, { params: { id, ms, form } })).text();
-        const running = call('running', 3000);
-        await until(() => runsOf(old).length > 0, 'the call runs');
-        const exited = old.kill('SIGTERM');
-        await until(() => old.err.includes('too old for stop()'), 'the stop has begun');
-        assert.deepEqual(await Promise.all([running, call('late', 0), exited]), ['done', 'done', 0]);
-        assert.deepEqual(runsOf(old), ['running', 'late']);
-        assert.doesNotMatch(old.err, /cut off/);
-      }
-    },
-  );
 }

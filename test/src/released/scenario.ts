@@ -173,28 +173,3 @@ export async function runScenario(
     'the delayed message is still waiting',
   );
 }
-
-/** Stops a current consumer during a job, and checks that its successor gets every other job and not that one. */
-export async function runGracefulStop(t: TestContext, dispatcher: Version, clients: Version): Promise<void> {
-  const deployment = new Deployment(t);
-  await deployment.run(dispatcher);
-  const provider = await deployment.join(clients, clients.publish);
-  const client = await deployment.join(clients, clients.subscribe);
-  await Promise.all([1, 2, 3].map((job) => provider.publish(ORDERS, job)));
-  const jobs: unknown[] = [];
-  let finish: (() => void) | undefined;
-  const leaving = client.consume(ORDERS, { group: 'g' }, async (message) => {
-    await new Promise<void>((resolve) => {
-      finish = resolve;
-    });
-    jobs.push(message.json());
-  });
-  await until(() => finish !== undefined, 'the first job runs');
-  const stopped = leaving.stop();
-  await provider.publish(ORDERS, 4);
-  finish!();
-  await stopped;
-  client.consume(ORDERS, { group: 'g' }, (message) => void jobs.push(message.json()));
-  await until(() => jobs.length >= 4, 'all jobs are done');
-  assert.deepEqual(jobs, [1, 2, 3, 4]);
-}

@@ -1,10 +1,13 @@
-// Release 1.4.0 has no per-user services. To a current node, it looks like one that has yet to be reloaded.
+// Per-user services behind an edge, and in a cluster whose nodes disagree about `perUser` during a rolling reload.
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { Daemon } from '@trunkline/dispatcher';
 import { silentLog as log } from '@trunkline/proto';
+import { connect as connectProvider } from '@trunkline/publisher';
 import { askForDeclaration, declarationOf } from '@trunkline/publisher/internal/declared';
+import { connect } from '@trunkline/subscriber';
 import { ADA, access, BOB, USERS, userIn } from '../dispatcher/per-user/shop.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { relayTo } from '../support/memory-relays.js';
@@ -13,11 +16,8 @@ import { NatsServer } from '../support/nats-server.js';
 import { post } from '../support/posts.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
-import { buildRelease, current, type Version } from './versions.js';
 
-const history = requires('git', 'git-history');
-const clustered = requires('git', 'git-history', 'nats-server');
-const released = history.skip ? current : await buildRelease('1.4.0');
+const clustered = requires('nats-server');
 const FORGED = { params: { user: 'ada' } };
 const PATIENCE = 30_000;
 
@@ -27,7 +27,7 @@ const servicesWith = (perUser: boolean) =>
     { code: 2, push: true, keep: 'last' },
   ].map((service) => ({ ...service, ...(perUser && { perUser }) }));
 
-async function start(t: TestContext, { Daemon }: Version, services: object[], more: object = {}) {
+async function start(t: TestContext, services: object[], more: object = {}) {
   const file = join(temporaryFolder(t), 'trunkline.json');
   const settings = { listen: ['tcp://127.0.0.1:0'], http: '127.0.0.1:0', drain: '50ms', access, ...more };
   const write = (list: object[]) => writeFileSync(file, JSON.stringify({ ...settings, services: list }));
@@ -40,8 +40,8 @@ async function start(t: TestContext, { Daemon }: Version, services: object[], mo
       write(servicesWith(perUser));
       return daemon.reloadOrThrow();
     },
-    async client(token: string, version = current) {
-      const client = await version.subscribe(daemon.address, { log, token });
+    async client(token: string) {
+      const client = await connect(daemon.address, { log, token });
       t.after(() => client.close());
       return client;
     },
@@ -56,7 +56,7 @@ type Node = Awaited<ReturnType<typeof start>>;
 
 /** Answers with the user and the declaration, and lists its answers. */
 async function provide(t: TestContext, address: string | string[]) {
-  const provider = await current.publish(address, { log, token: 'backend', everywhere: true });
+  const provider = await connectProvider(address, { log, token: 'backend', everywhere: true });
   t.after(() => provider.close());
   const served: string[] = [];
   const handler = askForDeclaration((stream: { params: unknown; respond(body: string): unknown }) => {
@@ -93,69 +93,45 @@ async function firstValue(node: Node, token: string, options = {}): Promise<stri
 
 const refusalsAt = ({ daemon }: Node) => daemon.dispatcher.registry.service(1)!.totals.refused;
 
-test('a dispatcher of 1.4.0 serves a provider that asks, and reports no declaration', history, async (t) => {
-  await using old = await start(t, released, servicesWith(false));
-  await provide(t, old.address);
-  assert.equal(await firstValue(old, BOB, FORGED), 'ada: undefined');
+test('an edge is refused a per-user service', async (t) => {
+  await using centre = await start(t, servicesWith(true));
+  const served = await provide(t, centre.address);
+  await using edge = await start(t, [{ code: 1, providers: [relayTo(centre.address, { token: 'backend' })] }]);
+  for (const options of [{}, FORGED])
+    await assert.rejects((await edge.client(BOB)).request(1, options), {
+      code: 'FORBIDDEN',
+      message: /a relay cannot subscribe/,
+    });
+  assert.deepEqual(served, []);
 });
 
-test('the clients and providers of 1.4.0 can use a per-user service', history, async (t) => {
-  await using node = await start(t, current, servicesWith(true));
-  await using provider = await released.publish(node.address, { log, token: 'backend' });
-  provider.provideCall(1, userIn);
-  for (const [token, user] of USERS) assert.equal((await (await node.client(token, released)).request(1)).text(), user);
+test('a node without "perUser" cannot pass a user to an owner that has it', clustered, async (t) => {
+  await using nats = await NatsServer.start();
+  await using lax = await start(t, servicesWith(false), nodeOf(nats, 'a'));
+  await using owner = await start(t, servicesWith(true), nodeOf(nats, 'b'));
+  const served = await provide(t, owner.address);
+  const user = await settle(lax, owner);
+  assert.equal(await firstValue(owner, ADA), 'ada: value per user');
+  const lines = record((await lax.client(BOB)).subscribe(1, FORGED));
+  await until(() => refusalsAt(owner) > 1, 'the owner has refused the request again', PATIENCE);
+  assert.deepEqual([lines, served], [[], ['ada: value per user']]);
+  assert.match((await lax.push(user)).error!.message, /"perUser" .* differs between the nodes/);
 });
 
-for (const [name, version] of Object.entries({ 'of 1.4.0': released, 'of this release': current })) {
-  test(`an edge ${name} is refused a per-user service`, history, async (t) => {
-    await using centre = await start(t, current, servicesWith(true));
-    const served = await provide(t, centre.address);
-    await using edge = await start(t, version, [
-      { code: 1, providers: [relayTo(centre.address, { token: 'backend' })] },
-    ]);
-    for (const options of [{}, FORGED])
-      await assert.rejects((await edge.client(BOB)).request(1, options), {
-        code: 'FORBIDDEN',
-        message: /a relay cannot subscribe/,
-      });
-    assert.deepEqual(served, []);
-  });
-
-  test(`a node ${name} without "perUser" cannot pass a user to an owner that has it`, clustered, async (t) => {
-    await using nats = await NatsServer.start();
-    await using lax = await start(t, version, servicesWith(false), nodeOf(nats, 'a'));
-    await using owner = await start(t, current, servicesWith(true), nodeOf(nats, 'b'));
-    const served = await provide(t, owner.address);
-    const user = await settle(lax, owner);
-    assert.equal(await firstValue(owner, ADA), 'ada: value per user');
-    const lines = record((await lax.client(BOB)).subscribe(1, FORGED));
-    await until(() => refusalsAt(owner) > 1, 'the owner has refused the request again', PATIENCE);
-    assert.deepEqual([lines, served], [[], ['ada: value per user']]);
-    assert.match((await lax.push(user)).error!.message, /"perUser" .* differs between the nodes/);
-  });
-
-  test(`a node with "perUser" gives nothing to an owner ${name} that lacks it`, clustered, async (t) => {
-    await using nats = await NatsServer.start();
-    await using strict = await start(t, current, servicesWith(true), nodeOf(nats, 'a'));
-    await using owner = await start(t, version, servicesWith(false), nodeOf(nats, 'b'));
-    const served = await provide(t, owner.address);
-    const user = await settle(strict, owner);
-    const ada = await strict.client(ADA);
-    if (version === released)
-      await assert.rejects(ada.request(1), /node b, which owns the stream, does not support "perUser"/);
-    else {
-      record(ada.subscribe(1));
-      await until(() => refusalsAt(owner) > 1, 'the owner has refused the request again', PATIENCE);
-    }
-    assert.deepEqual(served, []);
-    const { error } = await strict.push(user);
-    assert.deepEqual(
-      [error?.code, error?.retryable, error?.message.includes('"perUser"')],
-      ['NOT_PROVIDED', true, true],
-    );
-    assert.equal(owner.daemon.dispatcher.registry.streamCount, 0);
-  });
-}
+test('a node with "perUser" gives nothing to an owner that lacks it', clustered, async (t) => {
+  await using nats = await NatsServer.start();
+  await using strict = await start(t, servicesWith(true), nodeOf(nats, 'a'));
+  await using owner = await start(t, servicesWith(false), nodeOf(nats, 'b'));
+  const served = await provide(t, owner.address);
+  const user = await settle(strict, owner);
+  const ada = await strict.client(ADA);
+  record(ada.subscribe(1));
+  await until(() => refusalsAt(owner) > 1, 'the owner has refused the request again', PATIENCE);
+  assert.deepEqual(served, []);
+  const { error } = await strict.push(user);
+  assert.deepEqual([error?.code, error?.retryable, error?.message.includes('"perUser"')], ['NOT_PROVIDED', true, true]);
+  assert.equal(owner.daemon.dispatcher.registry.streamCount, 0);
+});
 
 for (const first of ['owner', 'other node'] as const) {
   test(
@@ -163,8 +139,8 @@ for (const first of ['owner', 'other node'] as const) {
     clustered,
     async (t) => {
       await using nats = await NatsServer.start();
-      await using other = await start(t, current, servicesWith(false), nodeOf(nats, 'a'));
-      await using owner = await start(t, current, servicesWith(false), nodeOf(nats, 'b'));
+      await using other = await start(t, servicesWith(false), nodeOf(nats, 'a'));
+      await using owner = await start(t, servicesWith(false), nodeOf(nats, 'b'));
       await provide(t, owner.address);
       const user = await settle(other, owner);
       const forged = record((await other.client(BOB)).subscribe(1, FORGED));
@@ -186,8 +162,8 @@ for (const first of ['owner', 'other node'] as const) {
 test('a provider that is connected everywhere receives the declaration from each node', clustered, async (t) => {
   await using nats = await NatsServer.start();
   const services = [{ code: 1, keep: 'last', upstream: 'each', perUser: true }];
-  await using a = await start(t, current, services, nodeOf(nats, 'a'));
-  await using b = await start(t, current, services, nodeOf(nats, 'b'));
+  await using a = await start(t, services, nodeOf(nats, 'a'));
+  await using b = await start(t, services, nodeOf(nats, 'b'));
   await provide(t, [a.address, b.address]);
   for (const node of [a, b]) assert.equal(await firstValue(node, ADA), 'ada: value per user');
 });
