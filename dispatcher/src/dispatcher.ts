@@ -290,28 +290,6 @@ export class Dispatcher implements AdminContext {
     this.stopped ??= shutDown(this.modules);
     return this.stopped;
   }
-
-  // ---- Names of earlier releases ----
-
-  /** @deprecated Use `authenticator`. */
-  get doorkeeper(): Authenticator {
-    return this.authenticator;
-  }
-
-  /** @deprecated Use `nodeServices`. */
-  get otherNodes(): NodeServices | undefined {
-    return this.nodeServices;
-  }
-
-  /** @deprecated Use `reloadFile`. */
-  reread(dryRun?: boolean): Promise<ReloadReport> {
-    return this.reloadFile(dryRun);
-  }
-
-  /** @deprecated Use `planReload`. */
-  rehearse(configuration: Configuration): ReloadReport {
-    return this.planReload(configuration);
-  }
 }
 
 function noOptions(): never {

@@ -55,7 +55,6 @@ export { type ContractOptions, Daemon, type DaemonOptions, type EmbeddedOptions 
 export { createLog, type DaemonLog } from './daemon/log.js';
 export { runDaemon } from './daemon/run-daemon.js';
 export { TrialRecords } from './daemon/trial-records.js';
-export { PUBLISHER_RANGES } from './deprecated.js';
 export { Dispatcher, type DispatcherOptions, type ReloadReport, type StopReport } from './dispatcher.js';
 export {
   Condition,

@@ -18,7 +18,6 @@ export {
 } from './consumers/queue-admin.js';
 export { type ExtendOptions, type NackOptions, QueueMessage } from './consumers/queue-message.js';
 export { type RedriveOptions, type RedriveResult, redriveInSteps } from './consumers/redrive.js';
-export { Consumption, type ConsumptionEvents, type ConsumptionState } from './deprecated.js';
 export type { MessageIterator } from './iterator.js';
 export { Message } from './message.js';
 export type {

@@ -277,18 +277,6 @@ export class Daemon {
     const report = await this.dispatcher.stop();
     this.log[report.undeliveredBytes > 0 ? 'warn' : 'info'](report, 'dispatcher stopped');
   }
-
-  // ---- Names of earlier releases ----
-
-  /** @deprecated Use `reloadOrThrow`. */
-  reread(): Promise<ReloadReport> {
-    return this.reloadOrThrow();
-  }
-
-  /** @deprecated Use `planReload`. */
-  rehearse(): Promise<ReloadReport> {
-    return this.planReload();
-  }
 }
 
 /** @throws TrunklineError OPTION_INVALID */

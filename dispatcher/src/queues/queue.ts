@@ -1,16 +1,12 @@
 import type { Clock, Log, Timers } from '@trunkline/proto';
 import {
-  type GroupStart,
-  type MessageFilter,
   type QueueOptions,
   type QueueScheduling,
   type QueueSettings,
   queueDefaults,
 } from '../options/tables/queues.js';
 import type { QueueState } from './declaration.js';
-import { currentPort, type FirstMemberPort } from './groups/first-member-port.js';
 import type { Group } from './groups/group.js';
-import type { Member, MemberPort } from './groups/member.js';
 import { MessageIds } from './publish/message-ids.js';
 import { type PublishBatch, PublishBuffer } from './publish/publish-buffer.js';
 import type { Confirm, PublishRefusal } from './publish/publisher.js';
@@ -485,107 +481,5 @@ export class Queue {
     this.chunks.cache.clear();
     this.publishBuffer.refuse({ code: 'UNKNOWN_SERVICE', message: reason, retryable: false });
     this.publishBuffer.resume();
-  }
-
-  // ---- Names of earlier releases ----
-
-  /** @deprecated Use `counters.published`. */
-  get published(): number {
-    return this.counters.published;
-  }
-
-  /** @deprecated Use `counters.dropped`. */
-  get dropped(): number {
-    return this.counters.dropped;
-  }
-
-  /** @deprecated Use `counters.acknowledged`. */
-  get acknowledged(): number {
-    return this.counters.acknowledged;
-  }
-
-  /** @deprecated Use `counters.redelivered`. */
-  get redelivered(): number {
-    return this.counters.redelivered;
-  }
-
-  /** @deprecated Use `counters.deadLettered`. */
-  get deadLettered(): number {
-    return this.counters.deadLettered;
-  }
-
-  /** @deprecated Use `pending.hasRecord`. */
-  get recordDue(): boolean {
-    return this.pending.hasRecord;
-  }
-
-  /** @deprecated Use `pending.deletion`. */
-  get trimDue(): boolean {
-    return this.pending.deletion === 'trim';
-  }
-
-  /** @deprecated Use `pending.deletion`. */
-  get dropDue(): boolean {
-    return this.pending.deletion === 'drop';
-  }
-
-  /** @deprecated Use `privateGroups`. */
-  get privates(): Set<Group> {
-    return this.groupSet.unnamed;
-  }
-
-  /** @deprecated Use `reclaimer`. */
-  get settledPieces(): Reclaimer {
-    return this.reclaimer;
-  }
-
-  /** @deprecated Use `publishBuffer`. */
-  get inlet(): PublishBuffer {
-    return this.publishBuffer;
-  }
-
-  /** @deprecated Use `groupSet.join`. */
-  join(name: string, filter: string, start: GroupStart, port: MemberPort | FirstMemberPort, window: number): Member {
-    return this.groupSet.join(name, filter, start, currentPort(port), { window });
-  }
-
-  /** @deprecated Use `groupSet.open`. */
-  openGroup(name: string, filter: MessageFilter | undefined, after: number): Group {
-    return this.groupSet.open(name, filter, after);
-  }
-
-  /** @deprecated Use `groupSet.restored`. */
-  groupsRestored(): void {
-    this.groupSet.restored();
-  }
-
-  /** @deprecated Use `groupSet.close`. */
-  closeGroup(closed: Group): void {
-    this.groupSet.close(closed);
-  }
-
-  /** @deprecated Use `groupSet.delete`. */
-  deleteGroup(name: string): boolean {
-    return this.groupSet.delete(name);
-  }
-
-  /** @deprecated Use `groupSet.endMembers`. */
-  endMembers(reason: string): void {
-    this.groupSet.endMembers(reason);
-  }
-
-  /** @deprecated Use `Group.changed`. */
-  groupChanged(changed: Group, urgent: boolean): void {
-    this.host.groupChanged(changed, urgent);
-  }
-
-  /** @deprecated Groups report their progress automatically. */
-  passed(_before: number): void {
-    if (this.options.retain === 0) this.trimConsumed();
-  }
-
-  /** @deprecated Use `trimConsumed`. */
-  release(): void {
-    this.trimConsumed();
   }
 }

@@ -673,11 +673,6 @@ export class Queues implements QueueHost {
     const names = discarded.slice(0, MAX_LOGGED_NAMES).map(({ declaration }) => declaration.name);
     this.log.warn({ messages, queues: discarded.length, names }, 'the messages of in-memory queues are discarded');
   }
-
-  /** @deprecated Use `deadLetter`. */
-  bury(queue: Queue, message: DeadLetter, confirm: Confirm): void {
-    this.deadLetter(queue, message, confirm);
-  }
 }
 
 function declaredElsewhereError({ declaration: { code, by } }: QueueEntry): TrunklineError {

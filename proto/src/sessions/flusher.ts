@@ -69,16 +69,4 @@ export class Flusher {
     this.flushing = false;
     for (const error of errors) reportFault(this.onFault, error);
   }
-
-  // ---- Names of earlier releases ----
-
-  /** @deprecated Use `beginStep`. */
-  hold(): void {
-    this.beginStep();
-  }
-
-  /** @deprecated Use `endStep`. */
-  release(): void {
-    this.endStep();
-  }
 }

@@ -556,9 +556,4 @@ export class Session extends SendingEnd implements TimerOwner {
     this.outgoing.clear();
     this.events.onClosed(this, reason);
   }
-
-  /** @deprecated Use `lastReceived`. */
-  get lastHeard(): number {
-    return this.lastReceived;
-  }
 }

@@ -5,8 +5,13 @@ import { requires } from '../support/requirements.js';
 
 test('only parameters accept undefined options with TypeScript 5', requires('typescript-5'), () => {
   const flags = '--noEmit --strict --exactOptionalPropertyTypes --skipLibCheck --module nodenext --target esnext';
-  const files = ['src/api/released-option-types.ts', 'src/api/lenient-parameters.ts'];
-  const args = ['tools/node_modules/typescript/bin/tsc', ...flags.split(' '), '--types', 'node', ...files];
+  const args = [
+    'tools/node_modules/typescript/bin/tsc',
+    ...flags.split(' '),
+    '--types',
+    'node',
+    'src/api/lenient-parameters.ts',
+  ];
   const { stdout, status } = spawnSync(process.execPath, args, { cwd: new URL('../..', import.meta.url) });
   assert.deepEqual([String(stdout), status], ['', 0]);
 });

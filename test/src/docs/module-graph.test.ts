@@ -99,22 +99,6 @@ test('the source has no run-time import cycles', () => {
   assert.deepEqual(cyclesIn(runtimeGraph()), []);
 });
 
-test('no import cycle passes through deprecated.ts, not even a cycle of types', () => {
-  const files = [...runtimeGraph().keys()].filter((path) => !path.startsWith('console/'));
-  const importsIn = (path: string) =>
-    importsOf(path).flatMap((name) => (name.startsWith('.') ? [resolve(path, name)] : []));
-  const graph = new Map(files.map((path) => [path, importsIn(path)]));
-  const deprecated = files.filter((path) => path.endsWith('/deprecated.ts'));
-  assert.ok(deprecated.includes('dispatcher/src/deprecated.ts'));
-  for (const path of deprecated) {
-    const reached = new Set(graph.get(path));
-    for (const file of reached) for (const next of graph.get(file) ?? []) reached.add(next);
-    assert.ok(!reached.has(path), `${path} is part of a cycle`);
-    const below = files.filter((file) => graph.get(file)!.includes(path) && !/\/src\/(index|core)\.ts$/.test(file));
-    assert.deepEqual(below, [], `only entry points may import ${path}`);
-  }
-});
-
 test('a standalone dispatcher loads no cluster module, even with HTTP and AMQP', () => {
   const graph = runtimeGraph();
   const clusterModules = (...entries: string[]) => {

@@ -7,9 +7,7 @@ import { isForGroup } from '../storage/stored-message.js';
 import { CrashSuspects } from './crash-suspects.js';
 import { DeadLetterer } from './dead-letterer.js';
 import { DeliveryLoop } from './delivery-loop.js';
-import { DeprecatedGroup } from './deprecated-group.js';
 import { FailedMessages } from './failed-messages.js';
-import { currentPort, type FirstMemberPort } from './first-member-port.js';
 import { GroupLosses } from './group-losses.js';
 import type { GroupState, LostMessages } from './group-record.js';
 import { type GroupRules, groupDefaults } from './group-rules.js';
@@ -31,7 +29,7 @@ const MAX_DEAD = 100_000;
  * waiting (for redelivery, a delay, its key or dead-lettering), or settled (finished).
  * @internal
  */
-export class Group extends DeprecatedGroup implements TimerOwner {
+export class Group implements TimerOwner {
   readonly states: MessageStates;
   /** The group's consumers, sorted by descending priority. */
   readonly members: Member[] = [];
@@ -66,7 +64,6 @@ export class Group extends DeprecatedGroup implements TimerOwner {
     private currentFilter: MessageFilter | undefined,
     { next, reserved, lost, states, paused = false, hadConsumer = false }: GroupState,
   ) {
-    super();
     this.states = states;
     this.nextUnread = next;
     this.losses = new GroupLosses(this, lost);
@@ -308,8 +305,8 @@ export class Group extends DeprecatedGroup implements TimerOwner {
   // ---- Members ----
 
   /** Adds a consumer to the group. Deliveries begin when the caller invokes `start` on the result. */
-  join(port: MemberPort | FirstMemberPort, terms: MemberTerms | number): Member {
-    const member = new Member(this, currentPort(port), typeof terms === 'number' ? { window: terms } : terms);
+  join(port: MemberPort, terms: MemberTerms): Member {
+    const member = new Member(this, port, terms);
     const { members } = this;
     let at = members.length;
     while (at > 0 && members[at - 1]!.priority < member.priority) at--;

@@ -532,11 +532,6 @@ export class Member {
   leave(lost = true): void {
     this.group.leave(this, lost);
   }
-
-  /** @deprecated Use `inFlight`. */
-  get held(): InFlight {
-    return this.inFlight;
-  }
 }
 
 interface TakenRanges {

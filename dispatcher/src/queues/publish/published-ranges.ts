@@ -11,7 +11,7 @@ interface PublishedRange {
  * Maximum number of message ranges that a queue remembers per publisher for deduplication. The oldest range is evicted
  * first.
  */
-export const PUBLISHER_RANGES = 1024;
+const PUBLISHER_RANGES = 1024;
 /**
  * Maximum number of deduplication ranges that are rewritten on every commit. Older ranges move to a second, rarely
  * written record.

@@ -92,36 +92,4 @@ export class Publisher {
   settled(run: Run): void {
     this.pending.delete(run);
   }
-
-  // ---- Names of earlier releases ----
-
-  /** @deprecated Use `ranges.lastSequence`. */
-  get lastSequence(): number {
-    return this.ranges.lastSequence;
-  }
-
-  /** @deprecated Use `ranges.add`. */
-  assigned({ number, count, sequence }: Run): void {
-    this.ranges.add(number, count, sequence);
-  }
-
-  /** @deprecated Use `ranges.remove`. */
-  unassigned({ number, count }: Run): void {
-    this.ranges.remove(number, count);
-  }
-
-  /** @deprecated Use `ranges.forgetAbove`. */
-  forgetAbove(sequence: number): void {
-    this.ranges.forgetAbove(sequence);
-  }
-
-  /** @deprecated Use `ranges.encode`. */
-  encode(): Uint8Array {
-    return this.ranges.encode();
-  }
-
-  /** @deprecated Use `new Publisher(id, ranges)`. */
-  static decode(id: string, bytes: Uint8Array): Publisher {
-    return new Publisher(id, PublishedRanges.decode(bytes));
-  }
 }
