@@ -4,7 +4,7 @@ import { closeSync, fdatasyncSync, mkdtempSync, openSync, rmSync, writeSync } fr
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { SqliteStore } from '@trunkline/dispatcher/stores';
+import { SqliteStore } from '@trunkline/dispatcher/internal/stores';
 
 const { values } = parseArgs({ options: { seconds: { type: 'string' }, directory: { type: 'string' } } });
 const seconds = Number(values.seconds ?? 2);

@@ -1,5 +1,5 @@
 // How `request` and `command` print an answer.
-import { printableLines } from '@trunkline/proto';
+import { printableLines } from '@trunkline/proto/internal';
 import type { Message } from '@trunkline/subscriber/core';
 import type { ByteBuffer } from './byte-buffer.js';
 import type { Input, Options } from './command.js';

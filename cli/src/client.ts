@@ -1,5 +1,5 @@
 import type { TrunklineError } from '@trunkline/proto';
-import { type ConnectOptions, collectGarbageEarly, openConnection } from '@trunkline/proto/connect';
+import { type ConnectOptions, collectGarbageEarly, openConnection } from '@trunkline/proto/internal/connect';
 import { Client } from '@trunkline/subscriber/core';
 import type { Input, Options } from './command.js';
 import { curveOf } from './curve.js';

@@ -7,7 +7,7 @@ import {
   exactText,
   sharingText,
   virtualHostText,
-} from '@trunkline/dispatcher/words';
+} from '@trunkline/dispatcher/internal/words';
 import { toJson } from './json.js';
 
 /** A row of an admin view. */

@@ -1,7 +1,6 @@
 import { parseArgs } from 'node:util';
-import { maxDuration, parseDuration } from '@trunkline/dispatcher/units';
-import { decodeParams, TrunklineError } from '@trunkline/proto';
-import { checkPrecision } from '@trunkline/proto/internal/json';
+import { maxDuration, parseDuration } from '@trunkline/dispatcher/internal/cli';
+import { checkPrecision, decodeParams, TrunklineError } from '@trunkline/proto/internal';
 import { Exit, Failure } from './exit.js';
 import { didYouMean } from './suggestions.js';
 

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
-import { decodeText } from '@trunkline/dispatcher/internal/text';
-import type { ConnectCurve } from '@trunkline/proto/connect';
-import { curveKeyBytes, type KeyFault, parseKey, parseKeys, publicKeyOf } from '@trunkline/proto/keys';
+import { decodeText } from '@trunkline/dispatcher/internal/cli';
+import type { ConnectCurve } from '@trunkline/proto/internal/connect';
+import { curveKeyBytes, type KeyFault, parseKey, parseKeys, publicKeyOf } from '@trunkline/proto/internal/node';
 import type { Input } from './command.js';
 import { Exit, Failure } from './exit.js';
 

@@ -1,4 +1,4 @@
-import { printable } from '@trunkline/proto';
+import { printable } from '@trunkline/proto/internal';
 import type { ViewRow } from './columns.js';
 
 const TITLES: Readonly<Record<string, readonly string[]>> = {

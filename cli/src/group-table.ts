@@ -1,4 +1,4 @@
-import { backlogOf, blockedKeyText, idleConsumerLines } from '@trunkline/dispatcher/words';
+import { backlogOf, blockedKeyText, idleConsumerLines } from '@trunkline/dispatcher/internal/words';
 import type { GroupRow, ViewRow } from './columns.js';
 import { table } from './table.js';
 

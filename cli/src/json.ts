@@ -1,5 +1,5 @@
-import { attributesJson, bodyText, type PrintedMessage, toJson } from '@trunkline/dispatcher/json-lines';
-import { type DataMessage, printable } from '@trunkline/proto';
+import { attributesJson, bodyText, type PrintedMessage, toJson } from '@trunkline/dispatcher/internal/cli';
+import { type DataMessage, printable } from '@trunkline/proto/internal';
 
 export {
   attributesJson,
@@ -8,7 +8,7 @@ export {
   type PrintedMessage,
   toJson,
   withJsonBody,
-} from '@trunkline/dispatcher/json-lines';
+} from '@trunkline/dispatcher/internal/cli';
 
 /** Returns the body as text for display, or as base64 if the body is not valid UTF-8. */
 export function readableBody(message: DataMessage): string {

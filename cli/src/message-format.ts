@@ -1,4 +1,4 @@
-import { printable } from '@trunkline/proto';
+import { printable } from '@trunkline/proto/internal';
 import { Exit, Failure } from './exit.js';
 import { attributesJson, type PrintedMessage, readableBody, toJson } from './json.js';
 

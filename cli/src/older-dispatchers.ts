@@ -1,4 +1,4 @@
-import { UNKNOWN_OPERATION } from '@trunkline/dispatcher/words';
+import { UNKNOWN_OPERATION } from '@trunkline/dispatcher/internal/words';
 import { TrunklineError } from '@trunkline/proto';
 
 /** Whether an admin request has failed because the dispatcher is too old for it. Takes the error or its `Failure`. */

@@ -1,6 +1,6 @@
 import { write } from 'node:fs';
 import { isatty } from 'node:tty';
-import { printable, printableJson, printableLines, printableMessage } from '@trunkline/proto';
+import { printable, printableJson, printableLines, printableMessage } from '@trunkline/proto/internal';
 import { ByteBuffer } from './byte-buffer.js';
 
 /** Number of buffered bytes above which writers should pause. */

@@ -1,5 +1,5 @@
 import { fstatSync } from 'node:fs';
-import { bytesText, exactText } from '@trunkline/dispatcher/words';
+import { bytesText, exactText } from '@trunkline/dispatcher/internal/words';
 import { setStatusLine } from './output.js';
 
 const REDRAW_MS = 250;

@@ -1,5 +1,5 @@
-import { buildCommit, dispatcherVersion } from '@trunkline/dispatcher/internal/version';
-import { NO_TOKEN_SENT } from '@trunkline/proto';
+import { buildCommit, dispatcherVersion } from '@trunkline/dispatcher/internal/cli';
+import { NO_TOKEN_SENT } from '@trunkline/proto/internal';
 import { parseInput, unknownCommand } from './command.js';
 import { dispatcher } from './commands/dispatcher.js';
 import { Exit, failureOf } from './exit.js';

@@ -1,4 +1,4 @@
-import type { payload } from '@trunkline/proto';
+import type { payload } from '@trunkline/proto/internal';
 import type { ViewRow } from './columns.js';
 import { table } from './table.js';
 

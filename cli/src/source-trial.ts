@@ -5,9 +5,9 @@ import {
   type SourcesDefinition,
   SourcesFile,
   TrialRecords,
-} from '@trunkline/dispatcher';
+} from '@trunkline/dispatcher/internal';
 import { trySource } from '@trunkline/dispatcher/internal/sources';
-import { printableLines, TrunklineError } from '@trunkline/proto';
+import { printableLines, TrunklineError } from '@trunkline/proto/internal';
 import type { Input } from './command.js';
 import { Exit, Failure } from './exit.js';
 import { didYouMean } from './suggestions.js';

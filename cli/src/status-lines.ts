@@ -1,5 +1,5 @@
-import { bytesText, counted, durationText, exactText, failureMeanings } from '@trunkline/dispatcher/words';
-import { printable } from '@trunkline/proto';
+import { bytesText, counted, durationText, exactText, failureMeanings } from '@trunkline/dispatcher/internal/words';
+import { printable } from '@trunkline/proto/internal';
 import type { ViewRow } from './columns.js';
 import { table } from './table.js';
 

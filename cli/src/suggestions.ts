@@ -43,7 +43,7 @@ async function guessWord(word: string, known: readonly string[], prefix: string)
   const other = known.find((each) => synonyms[prefix + each]?.includes(lower));
   const begun = lower === '' ? undefined : known.find((each) => each.startsWith(lower));
   if (other !== undefined || begun !== undefined) return other ?? begun;
-  const { closest } = await import('@trunkline/dispatcher');
+  const { closest } = await import('@trunkline/dispatcher/internal');
   return closest(word, known);
 }
 

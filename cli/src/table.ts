@@ -1,4 +1,4 @@
-import { printable } from '@trunkline/proto';
+import { printable } from '@trunkline/proto/internal';
 import { toJson } from './json.js';
 
 /** Formats rows as a text table with a header line. Numeric columns are right-aligned. */

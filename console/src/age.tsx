@@ -1,4 +1,4 @@
-import { durationText } from '@trunkline/dispatcher/words';
+import { durationText } from '@trunkline/dispatcher/internal/words';
 import { useEffect, useState } from 'preact/hooks';
 
 const watchers = new Set<() => void>();

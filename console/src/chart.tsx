@@ -1,4 +1,4 @@
-import { counted } from '@trunkline/dispatcher/words';
+import { counted } from '@trunkline/dispatcher/internal/words';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type uPlot from 'uplot';
 import { moment, tick, type Unit, units } from './format.js';

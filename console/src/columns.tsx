@@ -5,7 +5,7 @@ import {
   durationText,
   sharingText,
   virtualHostText,
-} from '@trunkline/dispatcher/words';
+} from '@trunkline/dispatcher/internal/words';
 import { Age } from './age.js';
 import { moment, units } from './format.js';
 import type { GridColumn, Row } from './grid.js';

@@ -2,7 +2,7 @@
  * Formatting of times and bytes for the console. Number formats shared with the CLI are in the dispatcher's words.ts.
  */
 
-import { bytesText, compactText, durationText } from '@trunkline/dispatcher/words';
+import { bytesText, compactText, durationText } from '@trunkline/dispatcher/internal/words';
 
 const clock = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit', second: '2-digit' });
 const day = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short', hour: '2-digit', minute: '2-digit' });

@@ -1,4 +1,4 @@
-import { exactText } from '@trunkline/dispatcher/words';
+import { exactText } from '@trunkline/dispatcher/internal/words';
 import { Component, type ComponentChildren } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { onResize } from './resize.js';

@@ -1,5 +1,5 @@
-import type { Overview } from '@trunkline/dispatcher';
-import { counted, durationText } from '@trunkline/dispatcher/words';
+import type { Overview } from '@trunkline/dispatcher/internal';
+import { counted, durationText } from '@trunkline/dispatcher/internal/words';
 import { askForToken, hasToken, type LinkState } from './dispatcher.js';
 import { moment } from './format.js';
 import { addressOf } from './route.js';

@@ -1,6 +1,5 @@
 // Converts a contract to the file that a dispatcher includes.
-import { TrunklineError } from '@trunkline/proto/errors';
-import { messageOf } from '@trunkline/proto/internal/thrown';
+import { messageOf, TrunklineError } from '@trunkline/proto/internal';
 import { isService } from './definitions.js';
 import type { Schema } from './schema.js';
 import type { Contract, Kind, Service, Settings } from './service.js';

@@ -10,8 +10,7 @@ import {
   push,
   type StopOptions,
 } from '@trunkline/publisher/core';
-import { askForDeclaration } from '@trunkline/publisher/internal/declared';
-import { reportError } from '@trunkline/publisher/internal/handlers';
+import { askForDeclaration, reportError } from '@trunkline/publisher/internal';
 import { asJson, parseBody } from './bodies.js';
 import { callHandler } from './call-handler.js';
 import type { OrderedQueue } from './definitions.js';

@@ -1,6 +1,6 @@
 // Checks a request against its definition before the handler runs.
 import { TrunklineError } from '@trunkline/proto';
-import { declarationOf } from '@trunkline/publisher/internal/declared';
+import { declarationOf } from '@trunkline/publisher/internal';
 import { hidden, throwHidden } from './bodies.js';
 import type { Service } from './service.js';
 import { isPromise, parse } from './validation.js';

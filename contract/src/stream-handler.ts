@@ -1,5 +1,5 @@
 import { type Handler, type RespondOptions, response, type Subscription } from '@trunkline/publisher/core';
-import { retryUnlessRefused, valuesOf } from '@trunkline/publisher/internal/handlers';
+import { retryUnlessRefused, valuesOf } from '@trunkline/publisher/internal';
 import { asJson, hidden, parseBody } from './bodies.js';
 import { checkedHandler, ParsedRequest, type Report } from './requests.js';
 import type { Service } from './service.js';

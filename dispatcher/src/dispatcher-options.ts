@@ -1,4 +1,4 @@
-import type { ConnectionOptions, Log, SessionContext, Transport, Uptime } from '@trunkline/proto';
+import type { ConnectionOptions, Log, SessionContext, Transport, Uptime } from '@trunkline/proto/internal';
 import type { CredentialTools } from './access/access.js';
 import type { ReloadOptions, ReloadReport } from './admin/context.js';
 import type { History } from './admin/history/history.js';

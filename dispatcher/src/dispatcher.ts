@@ -1,4 +1,4 @@
-import { type Lenient, type SessionHost, TrunklineError } from '@trunkline/proto';
+import { type Lenient, type SessionHost, TrunklineError } from '@trunkline/proto/internal';
 import type { Authenticator } from './access/authenticator.js';
 import type { OperatedBroker } from './admin/amqp/broker.js';
 import type { AdminContext, ReloadOptions, ReloadReport } from './admin/context.js';

@@ -1,15 +1,17 @@
 import {
   FIRST_APPLICATION_TYPE,
+  NO_LINE,
+  NO_SERVICE,
   OFFSET,
   payload,
+  RoutesQuery,
   readU32,
   readU53,
   type Session,
   type SessionEvents,
   type TrunklineError,
   Type,
-} from '@trunkline/proto';
-import { NO_LINE, NO_SERVICE, RoutesQuery } from '@trunkline/proto/internal/header-values';
+} from '@trunkline/proto/internal';
 import { NODE } from './access/access.js';
 import { answerAdmin } from './admin/code-zero.js';
 import type { Admin } from './admin/index.js';

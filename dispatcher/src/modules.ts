@@ -1,4 +1,4 @@
-import { type Listener, type Session, SessionHost } from '@trunkline/proto';
+import { type Listener, type Session, SessionHost } from '@trunkline/proto/internal';
 import type { Principal } from './access/access.js';
 import { AuditTrail } from './access/audit.js';
 import { Authenticator } from './access/authenticator.js';

@@ -1,4 +1,4 @@
-import { Timer } from '@trunkline/proto';
+import { Timer } from '@trunkline/proto/internal';
 import type { Core } from './core/core.js';
 import type { Modules } from './modules.js';
 import { Drain, LAST_PART } from './peers/drain.js';

@@ -1,4 +1,4 @@
-import { Type } from '@trunkline/proto';
+import { Type } from '@trunkline/proto/internal';
 import type { Cluster } from './cluster/cluster.js';
 
 /** The `Cluster` of a dispatcher without a `cluster` configuration: all streams and queues are local. */

@@ -26,6 +26,7 @@ export type { ConnectCurve, ConnectOptions, ConnectTarget } from './connect-opti
 export { sessionLimits } from './connect-options.js';
 export { LogOutput } from './log-output.js';
 export { collectGarbageEarly } from './transports/collect-young.js';
+export type { CurveOptions } from './transports/settings.js';
 
 const lineOf = (fields: object, message: string) =>
   printableLines(format('trunkline: %s', printableMessage(message), fields));

@@ -1,113 +1,12 @@
-export { integer, shown, text } from './checks.js';
-export { claimAt } from './claim-at.js';
-export { closest } from './closest.js';
-export { Emitter, type EventMap, isThenable } from './emitter.js';
-export {
-  type ErrorCode,
-  errorCodes,
-  hiddenResult,
-  incompleteAnswer,
-  isOutcomeUnknown,
-  knownCode,
-  OUTCOME_UNKNOWN,
-  TrunklineError,
-} from './errors.js';
-export { type FaultListener, reportFault } from './fault.js';
-export { Fifo } from './fifo.js';
+// The public entry point: the names in the manual, and the types that those need.
+
+export { type ErrorCode, isOutcomeUnknown, TrunklineError } from './errors.js';
 export type * from './globals.js';
-export { IdMap } from './id-map.js';
-export { keepUnproxied } from './keep-unproxied.js';
-export { KnownOptions } from './known-options.js';
 export type { Lenient } from './lenient.js';
-export { aborted, onAbort } from './on-abort.js';
-export {
-  type Clock,
-  HANDSHAKE_REFUSED,
-  type Link,
-  type LinkEvents,
-  type Listener,
-  type Log,
-  type Random,
-  silentLog,
-  type Transport,
-  type Uptime,
-} from './ports.js';
-export { nextPublisher } from './publishers.js';
-export { NO_TOKEN_SENT, PEER_TIMED_OUT } from './reasons.js';
-export type { BodyOf, CodeOf, Opened, ParamsOf, ServiceType, ServiceTypes } from './service-types.js';
-export { Connection, type ConnectionOptions, type ConnectionState, type Role } from './sessions/connection.js';
-export { BASE_OVERHEAD, DeltaStep, MAX_SESSION_BASES } from './sessions/delta-bases.js';
-export { type Flushable, Flusher } from './sessions/flusher.js';
-export { Outgoing } from './sessions/outgoing.js';
-export { Session } from './sessions/session.js';
-export { type Admission, SessionHost, type SessionHostOptions } from './sessions/session-host.js';
-export {
-  defaultSessionLimits,
-  type FaultCounters,
-  type Identity,
-  type SessionContext,
-  type SessionEvents,
-  type SessionLimits,
-  type SessionState,
-  type WaitingEvent,
-} from './sessions/session-types.js';
-export { BEHIND, BEHIND_LATE, BEHIND_ROUND, CAUGHT_UP } from './sessions/transit.js';
-export { LONGEST_TURN, type Resumable, Turns } from './sessions/turns.js';
-export { type Alarm, MAX_DELAY, Timer, type TimerOwner, Timers } from './timers.js';
-export { type Address, formatAddress, parseAddress } from './transports/address.js';
-export { Waiters, type WaitLimit } from './waiters.js';
-export { warnOnce } from './warn-once.js';
-export { applyDelta, createDelta, matchLength } from './wire/fossil-delta.js';
-export {
-  BatchError,
-  bodyStart,
-  checkBatch,
-  FIRST_APPLICATION_TYPE,
-  Flag,
-  HEADER_BYTES,
-  HEADER_WORDS,
-  type Header,
-  type HeaderFault,
-  hasGoodHeaders,
-  headerFault,
-  isData,
-  isKnownType,
-  isNewerGeneration,
-  LoadPhase,
-  MAX_SEQUENCE,
-  metaStart,
-  OFFSET,
-  readU16,
-  readU32,
-  readU53,
-  Type,
-  typeName,
-  VERSION,
-  writeHeader,
-  writeResponseHeader,
-  writeU32,
-  writeU53,
-} from './wire/header.js';
-export { exactNumber, markedJson, readJson, writeJson } from './wire/json.js';
-export { isPage } from './wire/json-losses.js';
-export { DataMessage, decodeJson, encodeBody, encodeMessage, MessageEncoder, messageKey } from './wire/message.js';
-export {
-  type Attributes,
-  type AttributeValue,
-  decodeMeta,
-  EMPTY_META,
-  encodeMeta,
-  isTimed,
-  MAX_MESSAGE_ID,
-  MAX_META,
-  type Meta,
-} from './wire/meta.js';
-export { isReadableMeta } from './wire/meta-check.js';
-export { MetaScan } from './wire/meta-scan.js';
-export { MetaWriter } from './wire/meta-writer.js';
-export { decodeParams, encodeParams, keyBytes, keyOf, MAX_PARAMS_DEPTH, packParams, paramsKey } from './wire/params.js';
-// A bundler keeps every codec of this namespace, so the subscriber SDK imports `internal/payload` instead.
-export * as payload from './wire/payload.js';
-export { joinBytes, sameBytes, singleMessage } from './wire/single-message.js';
-export { isWellFormed, printable, printableJson, printableLines, printableMessage, sameText } from './wire/text.js';
-export { FieldReader } from './wire/wire-fields.js';
+export type { Link, LinkEvents, Listener, Log, Transport } from './ports.js';
+export { Connection } from './sessions/connection.js';
+export type { SessionLimits, WaitingEvent } from './sessions/session-types.js';
+export { bodyStart } from './wire/header.js';
+export { DataMessage } from './wire/message.js';
+export type { Attributes, AttributeValue, Meta } from './wire/meta.js';
+export { decodeParams, encodeParams } from './wire/params.js';

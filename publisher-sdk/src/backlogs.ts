@@ -1,4 +1,4 @@
-import { Fifo, Flag, isData, OFFSET, type Session, sameBytes } from '@trunkline/proto';
+import { Fifo, Flag, isData, OFFSET, type Session, sameBytes } from '@trunkline/proto/internal';
 
 /** Bytes that are sent from one backlog before the next has its turn. */
 const TURN_BYTES = 64 * 1024;

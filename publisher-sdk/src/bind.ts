@@ -1,18 +1,21 @@
-import type { Lenient, Opened, ServiceTypes } from '@trunkline/proto';
 import {
+  checkCurveAddresses,
+  guardedLog,
+  isEncryptionOption,
   KnownOptions,
+  type Lenient,
   type Log,
+  type Opened,
   type payload,
+  type ServiceTypes,
   type SessionLimits,
   sameText,
   type Transport,
   TrunklineError,
   text,
-} from '@trunkline/proto';
-import { consoleLog, nodeContext } from '@trunkline/proto/connect';
-import { checkCurveAddresses, isEncryptionOption } from '@trunkline/proto/internal/security-options';
-import { guardedLog } from '@trunkline/proto/internal/thrown';
-import { type CurveOptions, openTransport } from '@trunkline/proto/transport';
+} from '@trunkline/proto/internal';
+import { type CurveOptions, consoleLog, nodeContext } from '@trunkline/proto/internal/connect';
+import { openTransport } from '@trunkline/proto/internal/node';
 import { Provider } from './provider.js';
 import type { TypedProvider } from './typed-provider.js';
 

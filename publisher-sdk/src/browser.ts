@@ -5,7 +5,7 @@ export {
   type ConnectOptions,
   type ConnectTarget,
   collectGarbageEarly,
-} from '@trunkline/proto/browser';
+} from '@trunkline/proto/internal/browser';
 export {
   type CallHandler,
   type Codes,
@@ -45,9 +45,8 @@ export {
   type TypedSubscription,
 } from './core.js';
 
-import type { Lenient, Opened, ServiceTypes } from '@trunkline/proto';
-import { TrunklineError } from '@trunkline/proto';
-import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } from '@trunkline/proto/browser';
+import { type Lenient, type Opened, type ServiceTypes, TrunklineError } from '@trunkline/proto/internal';
+import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } from '@trunkline/proto/internal/browser';
 import { type OfferOptions, openProvider } from './open-provider.js';
 import type { Provider } from './provider.js';
 import type { TypedProvider } from './typed-provider.js';

@@ -1,4 +1,4 @@
-import { isThenable, keepUnproxied, TrunklineError } from '@trunkline/proto';
+import { isThenable, keepUnproxied, TrunklineError } from '@trunkline/proto/internal';
 import { declarationOf } from './declared.js';
 import { isResponse, response, type StreamResponse } from './response.js';
 import { valuesOf } from './returned-values.js';

@@ -1,4 +1,4 @@
-import { integer, type Log, MAX_DELAY, Timer, type Timers } from '@trunkline/proto';
+import { integer, type Log, MAX_DELAY, Timer, type Timers } from '@trunkline/proto/internal';
 import { LateHandlers } from './late-handlers.js';
 import type { ProviderSubscription } from './provider-subscription.js';
 

@@ -1,5 +1,5 @@
-import type { Lenient, Opened, ServiceTypes } from '@trunkline/proto';
-import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } from '@trunkline/proto/connect';
+import type { Lenient, Opened, ServiceTypes } from '@trunkline/proto/internal';
+import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } from '@trunkline/proto/internal/connect';
 import { type OfferOptions, openProvider } from './open-provider.js';
 import type { Provider } from './provider.js';
 import type { TypedProvider } from './typed-provider.js';

@@ -1,5 +1,4 @@
-import { type ErrorCode, TrunklineError } from '@trunkline/proto';
-import { messageOf } from '@trunkline/proto/internal/thrown';
+import { type ErrorCode, messageOf, TrunklineError } from '@trunkline/proto/internal';
 
 /** Longest error message that subscribers receive. A message beyond the dispatcher's size limit would end the session. */
 const MAX_MESSAGE = 8192;

@@ -1,6 +1,6 @@
 // Sends what a handler returns or yields. Unlike `respond`, this code waits for credit, so it needs no buffer.
 
-import { EMPTY_META } from '@trunkline/proto';
+import { EMPTY_META } from '@trunkline/proto/internal';
 import type { ProviderSubscription } from './provider-subscription.js';
 import { isResponse } from './response.js';
 import type { Values } from './returned-values.js';

@@ -1,5 +1,12 @@
-import { type Connection, type Lenient, type Log, TrunklineError, type WaitingEvent, warnOnce } from '@trunkline/proto';
-import { guardedLog } from '@trunkline/proto/internal/thrown';
+import {
+  type Connection,
+  guardedLog,
+  type Lenient,
+  type Log,
+  TrunklineError,
+  type WaitingEvent,
+  warnOnce,
+} from '@trunkline/proto/internal';
 import { Provider } from './provider.js';
 
 /** Provider options that `connect` accepts in addition to the connection options. */

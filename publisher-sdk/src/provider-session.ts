@@ -10,6 +10,8 @@ import {
   type Log,
   MessageEncoder,
   type Meta,
+  NO_LINE,
+  NO_SERVICE,
   OFFSET,
   payload,
   readU32,
@@ -19,16 +21,12 @@ import {
   type Timers,
   TrunklineError,
   Type,
-  type WaitingEvent,
-  writeHeader,
-} from '@trunkline/proto';
-import {
-  NO_LINE,
-  NO_SERVICE,
   UpstreamCancel,
   UpstreamRefusal,
   UpstreamRequest,
-} from '@trunkline/proto/internal/header-values';
+  type WaitingEvent,
+  writeHeader,
+} from '@trunkline/proto/internal';
 import { type Backlog, Backlogs } from './backlogs.js';
 import type { Cleanups } from './cleanups.js';
 import { ProviderSubscription } from './provider-subscription.js';

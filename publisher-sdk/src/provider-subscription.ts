@@ -11,14 +11,14 @@ import {
   LoadPhase,
   paramsKey,
   payload,
+  StaleKind,
   shown,
   singleMessage,
   TrunklineError,
   Type,
   text,
   warnOnce,
-} from '@trunkline/proto';
-import { StaleKind } from '@trunkline/proto/internal/header-values';
+} from '@trunkline/proto/internal';
 import { bindOnUse } from './bound-methods.js';
 import { type Deferred, deferred } from './deferred.js';
 import { handlerFailure, isReason } from './handler-failure.js';

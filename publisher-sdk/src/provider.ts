@@ -3,11 +3,13 @@ import {
   type DataMessage,
   Emitter,
   FIRST_APPLICATION_TYPE,
+  guardedLog,
   integer,
   keepUnproxied,
   type Lenient,
   type Log,
   type Meta,
+  NO_SERVICE,
   payload,
   type Role,
   type Session,
@@ -18,9 +20,7 @@ import {
   TrunklineError,
   Type,
   type WaitingEvent,
-} from '@trunkline/proto';
-import { NO_SERVICE } from '@trunkline/proto/internal/header-values';
-import { guardedLog } from '@trunkline/proto/internal/thrown';
+} from '@trunkline/proto/internal';
 import { type CallHandler, callHandler } from './call.js';
 import { Cleanups } from './cleanups.js';
 import { asksForDeclaration } from './declared.js';

@@ -1,4 +1,4 @@
-import { Fifo, type TrunklineError } from '@trunkline/proto';
+import { Fifo, type TrunklineError } from '@trunkline/proto/internal';
 
 /** A published message that is waiting for its confirmation. */
 export interface UnconfirmedPublish {

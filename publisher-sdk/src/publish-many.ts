@@ -1,5 +1,4 @@
-import { type Lenient, type Meta, TrunklineError } from '@trunkline/proto';
-import { textOf } from '@trunkline/proto/internal/thrown';
+import { type Lenient, type Meta, TrunklineError, textOf } from '@trunkline/proto/internal';
 import type { UnconfirmedPublish } from './publish-backlog.js';
 
 /** One message passed to `provider.publishMany()`: a body and its metadata. */

@@ -6,7 +6,7 @@ import {
   MAX_MESSAGE_ID,
   type Meta,
   TrunklineError,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 
 /** Metadata and options for `provider.publish()` and `provider.publishMany()`. */
 export interface PublishOptions extends Partial<Meta> {

@@ -18,7 +18,7 @@ import {
   TrunklineError,
   Type,
   writeHeader,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { Backlog, type UnconfirmedPublish } from './publish-backlog.js';
 import { Batch, type PublishMessage } from './publish-many.js';
 import { checkSignal, hasId, knownInMessage, type PublishOptions, timeoutOf } from './publish-options.js';

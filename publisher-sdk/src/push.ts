@@ -6,7 +6,7 @@ import {
   type ParamsOf,
   type ServiceType,
   TrunklineError,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import type { Provider } from './provider.js';
 import type { Encoded, TypedProvider } from './typed-provider.js';
 

@@ -21,7 +21,7 @@ import {
   TrunklineError,
   Type,
   text,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { checkSignal } from './publish-options.js';
 import { MAX_UNCONFIRMED, MAX_UNCONFIRMED_BYTES } from './publishing.js';
 import type { PushOptions, PushResult } from './push.js';

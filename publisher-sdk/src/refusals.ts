@@ -1,4 +1,4 @@
-import { type Lenient, MessageEncoder, sameBytes, silentLog, Timer, type Timers } from '@trunkline/proto';
+import { type Lenient, MessageEncoder, sameBytes, silentLog, Timer, type Timers } from '@trunkline/proto/internal';
 import type { RespondOptions } from './subscription.js';
 
 /** Time after which a refused response that nothing waits for counts as lost, in milliseconds. */

@@ -1,4 +1,4 @@
-import { shown, TrunklineError } from '@trunkline/proto';
+import { shown, TrunklineError } from '@trunkline/proto/internal';
 import type { Handler } from './subscription.js';
 
 /** One service code, or an inclusive range of codes. Codes are integers from 1 to 2^32-1. */

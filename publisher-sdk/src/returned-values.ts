@@ -1,5 +1,5 @@
 // Reads and closes the generator, stream or other async iterable that a handler returns.
-import { isPage } from '@trunkline/proto';
+import { isPage } from '@trunkline/proto/internal';
 
 export interface Values {
   readonly iterator: Pick<AsyncIterator<unknown> | Iterator<unknown>, 'next'>;

@@ -1,4 +1,4 @@
-import { Flag, type Header, type Lenient, singleMessage, type TrunklineError, Type } from '@trunkline/proto';
+import { Flag, type Header, type Lenient, singleMessage, type TrunklineError, Type } from '@trunkline/proto/internal';
 import { Backlog } from './backlogs.js';
 import { type Deferred, deferred } from './deferred.js';
 import type { ProviderSession } from './provider-session.js';

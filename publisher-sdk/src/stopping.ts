@@ -11,8 +11,8 @@ import {
   type Timers,
   TrunklineError,
   Type,
-} from '@trunkline/proto';
-import { Withdrawal } from '@trunkline/proto/internal/header-values';
+  Withdrawal,
+} from '@trunkline/proto/internal';
 import { deferred } from './deferred.js';
 import type { ProviderSession } from './provider-session.js';
 

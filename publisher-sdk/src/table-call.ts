@@ -3,12 +3,12 @@ import {
   isThenable,
   keepUnproxied,
   type Lenient,
+  messageOf,
   paramsKey,
   shown,
   Timer,
   TrunklineError,
-} from '@trunkline/proto';
-import { messageOf } from '@trunkline/proto/internal/thrown';
+} from '@trunkline/proto/internal';
 import { type Deferred, deferred } from './deferred.js';
 import type { ProvidedTable, RowKey, RowOptions, TableHandler } from './provided-table.js';
 import type { ProviderSubscription } from './provider-subscription.js';

@@ -1,4 +1,4 @@
-import { Flag, keyBytes } from '@trunkline/proto';
+import { Flag, keyBytes } from '@trunkline/proto/internal';
 import type { ProviderSubscription } from './provider-subscription.js';
 import { ABSENT, type EncodedRow, TableRows } from './table-rows.js';
 

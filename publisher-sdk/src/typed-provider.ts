@@ -1,4 +1,4 @@
-import type { BodyOf, CodeOf, Lenient, ParamsOf, ServiceTypes } from '@trunkline/proto';
+import type { BodyOf, CodeOf, Lenient, ParamsOf, ServiceTypes } from '@trunkline/proto/internal';
 import type { CallHandler, ProvidedCall } from './call.js';
 import type { LenientSubscription, LenientTable, LenientTypedSubscription } from './lenient-handlers.js';
 import type { Provided, Provider } from './provider.js';

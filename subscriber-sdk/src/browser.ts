@@ -5,7 +5,7 @@ export {
   type ConnectOptions,
   type ConnectTarget,
   collectGarbageEarly,
-} from '@trunkline/proto/browser';
+} from '@trunkline/proto/internal/browser';
 export {
   type AcceptedEvent,
   Client,
@@ -59,8 +59,8 @@ export {
   type TypedSubscription,
 } from './core.js';
 
-import type { Lenient, Opened, ServiceTypes } from '@trunkline/proto';
-import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } from '@trunkline/proto/browser';
+import type { Lenient, Opened, ServiceTypes } from '@trunkline/proto/internal';
+import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } from '@trunkline/proto/internal/browser';
 import type { Client } from './client.js';
 import { openClient } from './open-client.js';
 import type { TypedClient } from './typed-client.js';

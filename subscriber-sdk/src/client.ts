@@ -7,7 +7,7 @@ import {
   type Meta,
   onAbort,
   TrunklineError,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import type { Consumer, QueueHandler } from './consumers/consumer.js';
 import { ConsumerTable } from './consumers/consumer-table.js';
 import { QueueAdmin } from './consumers/queue-admin.js';

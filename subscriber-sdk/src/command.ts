@@ -1,4 +1,4 @@
-import { type BodyOf, type CodeOf, type Lenient, type ServiceType, TrunklineError } from '@trunkline/proto';
+import { type BodyOf, type CodeOf, type Lenient, type ServiceType, TrunklineError } from '@trunkline/proto/internal';
 import type { Client } from './client.js';
 import { SEND_COMMAND } from './live-client.js';
 import type { Message } from './message.js';

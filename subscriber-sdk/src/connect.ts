@@ -1,5 +1,5 @@
-import type { Lenient, Opened, ServiceTypes } from '@trunkline/proto';
-import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } from '@trunkline/proto/connect';
+import type { Lenient, Opened, ServiceTypes } from '@trunkline/proto/internal';
+import { type ConnectOptions, type ConnectTarget, consoleLog, openConnection } from '@trunkline/proto/internal/connect';
 import type { Client } from './client.js';
 import { openClient } from './open-client.js';
 import type { TypedClient } from './typed-client.js';

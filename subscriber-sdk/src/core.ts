@@ -8,7 +8,7 @@ export {
   type QueueHandler,
 } from './consumers/consumer.js';
 export { PermanentError } from './consumers/permanent-error.js';
-export { type PurgeOptions, type PurgeResult, purgeInSteps, purgeMatching } from './consumers/purge.js';
+export { type PurgeOptions, type PurgeResult, purgeMatching } from './consumers/purge.js';
 export {
   type GroupInfo,
   type PeekedMessage,
@@ -17,7 +17,7 @@ export {
   type QueueOptions,
 } from './consumers/queue-admin.js';
 export { type ExtendOptions, type NackOptions, QueueMessage } from './consumers/queue-message.js';
-export { type RedriveOptions, type RedriveResult, redriveInSteps } from './consumers/redrive.js';
+export type { RedriveOptions, RedriveResult } from './consumers/redrive.js';
 export type { MessageIterator } from './iterator.js';
 export { Message } from './message.js';
 export type {

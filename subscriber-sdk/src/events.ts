@@ -1,5 +1,4 @@
-import { Emitter, type EventMap, type Log, TrunklineError } from '@trunkline/proto';
-import { messageOf } from '@trunkline/proto/internal/thrown';
+import { Emitter, type EventMap, type Log, messageOf, TrunklineError } from '@trunkline/proto/internal';
 
 export interface ErrorEvents {
   error: readonly [error: TrunklineError];

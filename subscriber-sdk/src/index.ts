@@ -4,7 +4,7 @@ export {
   type ConnectOptions,
   type ConnectTarget,
   collectGarbageEarly,
-} from '@trunkline/proto/connect';
+} from '@trunkline/proto/internal/connect';
 export { connect } from './connect.js';
 export {
   type AcceptedEvent,

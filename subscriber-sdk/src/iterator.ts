@@ -1,4 +1,4 @@
-import { Fifo, keepUnproxied, type TrunklineError } from '@trunkline/proto';
+import { Fifo, keepUnproxied, type TrunklineError } from '@trunkline/proto/internal';
 import type { Message } from './message.js';
 
 interface NextWaiter<Item> {

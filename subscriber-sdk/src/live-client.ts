@@ -1,6 +1,7 @@
 import {
   type Connection,
   FIRST_APPLICATION_TYPE,
+  guardedLog,
   keepUnproxied,
   type Lenient,
   type Log,
@@ -12,8 +13,7 @@ import {
   TrunklineError,
   Type,
   type WaitingEvent,
-} from '@trunkline/proto';
-import { guardedLog } from '@trunkline/proto/internal/thrown';
+} from '@trunkline/proto/internal';
 import type { ConsumerTable } from './consumers/consumer-table.js';
 import { Events } from './events.js';
 import { hold, Message, release, settle } from './message.js';

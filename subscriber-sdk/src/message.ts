@@ -1,4 +1,4 @@
-import { DataMessage, Flag } from '@trunkline/proto';
+import { DataMessage, Flag } from '@trunkline/proto/internal';
 
 /**
  * Reference count given to a message once its flow-control credit has been returned. The large negative value keeps the

@@ -9,7 +9,7 @@ import {
   type Random,
   TrunklineError,
   text as textOf,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import * as payload from '@trunkline/proto/internal/payload';
 import type { Message } from './message.js';
 import type { Uuids } from './uuids.js';

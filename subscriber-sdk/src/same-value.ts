@@ -1,4 +1,4 @@
-import { sameBytes } from '@trunkline/proto';
+import { sameBytes } from '@trunkline/proto/internal';
 
 /** Deeper values count as different, which also ends the comparison of values with cycles. */
 const MAX_DEPTH = 64;

@@ -1,4 +1,4 @@
-import { aborted, onAbort, type Session, TrunklineError } from '@trunkline/proto';
+import { aborted, onAbort, type Session, TrunklineError } from '@trunkline/proto/internal';
 
 /** Maximum number of application-defined messages that may wait for credit. */
 const MAX_WAITING = 1024;

@@ -5,14 +5,14 @@ import {
   keepUnproxied,
   LoadPhase,
   type Log,
+  messageOf,
   onAbort,
   type SessionContext,
   sameBytes,
   Timer,
   TrunklineError,
   Waiters,
-} from '@trunkline/proto';
-import { messageOf } from '@trunkline/proto/internal/thrown';
+} from '@trunkline/proto/internal';
 import { Events } from './events.js';
 import type { Message } from './message.js';
 import type { TableSettings } from './options.js';

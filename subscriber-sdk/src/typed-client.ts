@@ -1,4 +1,4 @@
-import type { BodyOf, CodeOf, Lenient, ParamsOf, ServiceType, ServiceTypes } from '@trunkline/proto';
+import type { BodyOf, CodeOf, Lenient, ParamsOf, ServiceType, ServiceTypes } from '@trunkline/proto/internal';
 import type { Client } from './client.js';
 import type { Consumer } from './consumers/consumer.js';
 import type { QueueMessage } from './consumers/queue-message.js';

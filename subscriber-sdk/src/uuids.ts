@@ -1,4 +1,4 @@
-import { keyOf, type Random } from '@trunkline/proto';
+import { keyOf, type Random } from '@trunkline/proto/internal';
 
 const PATTERN = 'xxxxxxxx-xxxx-4xxx-yxxx-xxxxxxxxxxxx';
 const DIGITS = '0123456789abcdef';

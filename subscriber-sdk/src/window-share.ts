@@ -1,4 +1,4 @@
-import { type Session, type SessionContext, Timer, type TimerOwner, Type } from '@trunkline/proto';
+import { type Session, type SessionContext, Timer, type TimerOwner, Type } from '@trunkline/proto/internal';
 import * as payload from '@trunkline/proto/internal/payload';
 import type { Consumer } from './consumers/consumer.js';
 import type { CreditSink } from './message.js';

@@ -1,4 +1,4 @@
-import { counted } from '@trunkline/dispatcher/words';
+import { counted } from '@trunkline/dispatcher/internal/words';
 import { TrunklineError } from '@trunkline/proto';
 import type { Client } from '@trunkline/subscriber/core';
 import { connectionOptions, openClient, refusalOf } from '../client.js';

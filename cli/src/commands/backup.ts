@@ -3,9 +3,9 @@ import { accessSync, constants, lstatSync, statfsSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { BackupHeader } from '@trunkline/dispatcher/stores';
-import { bytesText } from '@trunkline/dispatcher/words';
-import { printable, type TrunklineError } from '@trunkline/proto';
+import type { BackupHeader } from '@trunkline/dispatcher/internal/stores';
+import { bytesText } from '@trunkline/dispatcher/internal/words';
+import { printable, type TrunklineError } from '@trunkline/proto/internal';
 import type { Client } from '@trunkline/subscriber/core';
 import type { Command, Input } from '../command.js';
 import { Exit, Failure } from '../exit.js';
@@ -105,7 +105,7 @@ class Download {
   ) {}
 
   async save(file: string): Promise<Snapshot> {
-    const { encodeBackup } = await import('@trunkline/dispatcher/stores');
+    const { encodeBackup } = await import('@trunkline/dispatcher/internal/stores');
     const snapshot = (await this.request({ do: 'startBackup', allowBehind: true })) as Snapshot;
     const progress = new TransferProgress('backup');
     let completed = false;

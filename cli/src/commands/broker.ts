@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
-import { decodeText } from '@trunkline/dispatcher/internal/text';
-import { readJson } from '@trunkline/proto';
+import { decodeText } from '@trunkline/dispatcher/internal/cli';
+import { readJson } from '@trunkline/proto/internal';
 import type { Command, Input } from '../command.js';
 import { Exit, Failure } from '../exit.js';
 import { toJson } from '../json.js';
@@ -165,7 +165,7 @@ Exit codes: 1 a virtual host, exchange, queue or binding was left out, 3 request
 async function printAccess({ operands: [file] }: Input): Promise<number> {
   if (file === undefined) throw new Failure(Exit.USAGE, '--access needs a definitions FILE');
   const given = parse(await textOf(file), file);
-  const { accessFromDefinitions } = await import('@trunkline/dispatcher');
+  const { accessFromDefinitions } = await import('@trunkline/dispatcher/internal');
   const { access, notes } = await accessFromDefinitions(given);
   if (notes.length > 0) note(notes.join('\n'));
   if (Object.keys(access.roles).length === 0) throw new Failure(Exit.FAILED, `${file} contains no users`);

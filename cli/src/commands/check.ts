@@ -21,7 +21,7 @@ Unless a dispatcher is using the data directory, also checks that starting with 
 Settings that are valid but probably unintended produce a warning, which does not affect the exit code.`,
   async run(input: Input): Promise<number> {
     const files = input.operands.length > 0 ? input.operands : [defaultFile('check requires FILE')];
-    const { checkFiles, formatChecks } = await import('@trunkline/dispatcher/config');
+    const { checkFiles, formatChecks } = await import('@trunkline/dispatcher/internal/config');
     const checked = await checkFiles(files, input.flag('without-secrets'), input.flag('production'));
     if (input.flag('json')) stdout.json(JSON.stringify(checked));
     else for (const line of formatChecks(checked)) stdout.lines(line);

@@ -1,4 +1,4 @@
-import { exactText } from '@trunkline/dispatcher/words';
+import { exactText } from '@trunkline/dispatcher/internal/words';
 import type { TrunklineError } from '@trunkline/proto';
 import type { ConsumeOptions, Consumer, QueueMessage } from '@trunkline/subscriber/core';
 import { type Command, type Input, integerOf } from '../command.js';

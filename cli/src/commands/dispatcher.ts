@@ -32,7 +32,7 @@ Exit codes: 1 address in use, 2 invalid configuration (printed as FILE:LINE:COLU
   async run(input: Input): Promise<number> {
     const file = input.text('config') ?? defaultFile('dispatcher requires --config FILE');
     // Load in two steps, because Node.js opens many modules of one import at once and can exceed a low file limit.
-    const { ConfigurationError, formatChecks } = await import('@trunkline/dispatcher/config');
+    const { ConfigurationError, formatChecks } = await import('@trunkline/dispatcher/internal/config');
     const { runDaemon } = await import('@trunkline/dispatcher');
     stopWithNpx();
     try {

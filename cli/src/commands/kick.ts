@@ -1,4 +1,4 @@
-import { CREDENTIAL_KINDS, counted } from '@trunkline/dispatcher/words';
+import { CREDENTIAL_KINDS, counted } from '@trunkline/dispatcher/internal/words';
 import type { Client } from '@trunkline/subscriber/core';
 import { type Command, type Input, integerOf } from '../command.js';
 import { Exit, Failure } from '../exit.js';

@@ -19,7 +19,7 @@ scrypt hash. See docs/authentication.md for roles.`,
     const [role] = input.operands;
     const text = process.stdin.isTTY ? await prompt() : await piped();
     if (text === '') throw new Failure(Exit.USAGE, 'the password is empty');
-    const { hashPassword } = await import('@trunkline/dispatcher');
+    const { hashPassword } = await import('@trunkline/dispatcher/internal');
     stdout.json(JSON.stringify({ name: input.text('name') ?? role, passwordHash: await hashPassword(text), role }));
     return Exit.OK;
   },

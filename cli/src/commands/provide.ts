@@ -1,7 +1,7 @@
 import { CommandService } from '@trunkline/dispatcher/internal/commands';
 import { TrunklineError } from '@trunkline/proto';
 import { type BindOptions, bind, type Codes, connect, type Provider } from '@trunkline/publisher';
-import { withStopPolicy } from '@trunkline/publisher/internal/stopping';
+import { withStopPolicy } from '@trunkline/publisher/internal';
 import { addressesOf, connectionOptions, connectOptions, processOptions } from '../client.js';
 import { type Command, type Input, integerOf } from '../command.js';
 import { allowedKeysOf, pairOf } from '../curve.js';

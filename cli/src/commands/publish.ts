@@ -1,8 +1,8 @@
+import { publishedLine } from '@trunkline/dispatcher/internal/cli';
 import { LineSplitter } from '@trunkline/dispatcher/internal/commands';
-import { publishedLine } from '@trunkline/dispatcher/json-lines';
-import { bytesText, exactText } from '@trunkline/dispatcher/words';
+import { bytesText, exactText } from '@trunkline/dispatcher/internal/words';
 import { TrunklineError } from '@trunkline/proto';
-import { openConnection } from '@trunkline/proto/connect';
+import { openConnection } from '@trunkline/proto/internal/connect';
 import { Provider, type PublishMessage } from '@trunkline/publisher/core';
 import { addressesOf, connectionOptions, connectOptions } from '../client.js';
 import type { Command, Input } from '../command.js';

@@ -1,6 +1,7 @@
-import { exactText } from '@trunkline/dispatcher/words';
+import { exactText } from '@trunkline/dispatcher/internal/words';
 import { TrunklineError } from '@trunkline/proto';
-import { type Client, type PurgeResult, purgeInSteps } from '@trunkline/subscriber/core';
+import type { Client, PurgeResult } from '@trunkline/subscriber/core';
+import { purgeInSteps } from '@trunkline/subscriber/internal';
 import type { Command, Input } from '../command.js';
 import { Exit, Failure } from '../exit.js';
 import { toJson } from '../json.js';

@@ -1,5 +1,5 @@
-import { durationText } from '@trunkline/dispatcher/words';
-import { printable, readJson } from '@trunkline/proto';
+import { durationText } from '@trunkline/dispatcher/internal/words';
+import { printable, readJson } from '@trunkline/proto/internal';
 import type { PeekedMessage } from '@trunkline/subscriber/core';
 import type { Input } from '../command.js';
 import { type Command, integerOf } from '../command.js';

@@ -1,6 +1,7 @@
-import { exactText } from '@trunkline/dispatcher/words';
-import { printable } from '@trunkline/proto';
-import { type RedriveResult, redriveInSteps } from '@trunkline/subscriber/core';
+import { exactText } from '@trunkline/dispatcher/internal/words';
+import { printable } from '@trunkline/proto/internal';
+import type { RedriveResult } from '@trunkline/subscriber/core';
+import { redriveInSteps } from '@trunkline/subscriber/internal';
 import { type Command, integerOf } from '../command.js';
 import { Exit, Failure } from '../exit.js';
 import { groupNameOf } from '../group.js';

@@ -1,5 +1,5 @@
-import { bytesText } from '@trunkline/dispatcher/words';
-import { type ErrorCode, type Lenient, sameBytes } from '@trunkline/proto';
+import { bytesText } from '@trunkline/dispatcher/internal/words';
+import { type ErrorCode, type Lenient, sameBytes } from '@trunkline/proto/internal';
 import {
   type Client,
   type EndEvent,

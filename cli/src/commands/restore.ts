@@ -4,9 +4,9 @@ import { open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { addAbortSignal, type Readable } from 'node:stream';
-import type { UnpackedBackup } from '@trunkline/dispatcher/stores';
-import { exactText } from '@trunkline/dispatcher/words';
-import { printable } from '@trunkline/proto';
+import type { UnpackedBackup } from '@trunkline/dispatcher/internal/stores';
+import { exactText } from '@trunkline/dispatcher/internal/words';
+import { printable } from '@trunkline/proto/internal';
 import type { Command, Input } from '../command.js';
 import { Exit, Failure } from '../exit.js';
 import { toJson } from '../json.js';
@@ -59,7 +59,7 @@ async function directoryOf(input: Input): Promise<string> {
     throw new Failure(Exit.USAGE, 'give DIRECTORY or --config, not both');
   if (given !== undefined) return resolve(given);
   const file = config ?? defaultFile('restore requires DIRECTORY or --config FILE');
-  const { readDataDirectory } = await import('@trunkline/dispatcher/config');
+  const { readDataDirectory } = await import('@trunkline/dispatcher/internal/config');
   const unset: string[] = [];
   const dataDirectory = await readDataDirectory(file, (variable) => unset.push(variable));
   if (dataDirectory === undefined) throw new Failure(Exit.USAGE, `${file} has no "dataDirectory" to restore into`);
@@ -71,7 +71,7 @@ async function directoryOf(input: Input): Promise<string> {
 }
 
 async function restoreInto(directory: string, input: Input, signal: AbortSignal): Promise<UnpackedBackup> {
-  const { storeFiles } = await import('@trunkline/dispatcher/stores');
+  const { storeFiles } = await import('@trunkline/dispatcher/internal/stores');
   const occupied = new Failure(
     Exit.FAILED,
     `${directory} already contains a store: restore into another directory, or stop the dispatcher and move the store away`,
@@ -108,7 +108,7 @@ async function unpack(
   signal: AbortSignal,
   keep?: (scratch: string) => Promise<void>,
 ): Promise<UnpackedBackup> {
-  const { unpackBackup } = await import('@trunkline/dispatcher/stores');
+  const { unpackBackup } = await import('@trunkline/dispatcher/internal/stores');
   const scratch = join(parent, `${SCRATCH}${randomUUID()}`);
   const progress = new TransferProgress('restore');
   try {

@@ -1,4 +1,4 @@
-import type { SourcesDefinition } from '@trunkline/dispatcher';
+import type { SourcesDefinition } from '@trunkline/dispatcher/internal';
 import type { SourceRunner } from '@trunkline/dispatcher/internal/sources';
 import { connect } from '@trunkline/publisher';
 import { addressesOf, connectionOptions, connectOptions } from '../client.js';
@@ -40,7 +40,7 @@ async function run(input: Input): Promise<number> {
   if (input.flag('try')) return (await import('../source-trial.js')).runTrial(input, path);
   for (const name of ['params', 'count', 'wait'])
     if (input.flag(name)) throw new Failure(Exit.USAGE, `--${name} requires --try`);
-  const { ConfigurationError, createLog, formatChecks, SourcesFile } = await import('@trunkline/dispatcher');
+  const { ConfigurationError, createLog, formatChecks, SourcesFile } = await import('@trunkline/dispatcher/internal');
   const { SerialQueue, SourceRunner } = await import('@trunkline/dispatcher/internal/sources');
   const { log, output } = createLog();
   let definition: SourcesDefinition | undefined;

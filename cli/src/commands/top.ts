@@ -1,5 +1,5 @@
-import type { Overview } from '@trunkline/dispatcher';
-import { openConnection } from '@trunkline/proto/connect';
+import type { Overview } from '@trunkline/dispatcher/internal';
+import { openConnection } from '@trunkline/proto/internal/connect';
 import { Client } from '@trunkline/subscriber/core';
 import { addressesOf, connectOptions } from '../client.js';
 import type { ViewRow } from '../columns.js';

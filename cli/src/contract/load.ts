@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Contract } from '@trunkline/contract';
 import { isContract } from '@trunkline/contract/internal/file';
-import { messageOf } from '@trunkline/proto/internal/thrown';
+import { messageOf } from '@trunkline/proto/internal';
 import { Exit, Failure } from '../exit.js';
 
 interface Module {

@@ -1,4 +1,4 @@
-import { printable } from '@trunkline/proto';
+import { printable } from '@trunkline/proto/internal';
 
 /** Characters that occupy two terminal cells: East Asian wide characters and emoji. */
 const WIDE =

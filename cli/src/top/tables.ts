@@ -1,4 +1,4 @@
-import { durationText } from '@trunkline/dispatcher/words';
+import { durationText } from '@trunkline/dispatcher/internal/words';
 import { type Column, clusterColumns, columnsNamed, type ViewRow } from '../columns.js';
 
 export interface TopTable {

@@ -1,4 +1,4 @@
-import type { Overview } from '@trunkline/dispatcher';
+import type { Overview } from '@trunkline/dispatcher/internal';
 import type { Client } from '@trunkline/subscriber/core';
 import type { Column, ViewRow } from '../columns.js';
 import { toJson } from '../json.js';

@@ -1,4 +1,4 @@
-import { counted, exactText } from '@trunkline/dispatcher/words';
+import { counted, exactText } from '@trunkline/dispatcher/internal/words';
 import type { GridAnswer } from '../grid.js';
 import { Find } from '../parts.js';
 import { addressOf, adjust, type Route } from '../route.js';

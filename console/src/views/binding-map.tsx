@@ -1,4 +1,4 @@
-import { compactText } from '@trunkline/dispatcher/words';
+import { compactText } from '@trunkline/dispatcher/internal/words';
 import { useMemo, useRef } from 'preact/hooks';
 import { Curves } from '../curves.js';
 import { addressOf } from '../route.js';

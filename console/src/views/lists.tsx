@@ -1,4 +1,4 @@
-import { exactText } from '@trunkline/dispatcher/words';
+import { exactText } from '@trunkline/dispatcher/internal/words';
 import type { ComponentChildren } from 'preact';
 import { useCallback, useState } from 'preact/hooks';
 import {

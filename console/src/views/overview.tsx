@@ -1,5 +1,5 @@
-import type { Overview } from '@trunkline/dispatcher';
-import { bytesText, compactText, counted, sharingNote, sharingText } from '@trunkline/dispatcher/words';
+import type { Overview } from '@trunkline/dispatcher/internal';
+import { bytesText, compactText, counted, sharingNote, sharingText } from '@trunkline/dispatcher/internal/words';
 import { type ChartDefinition, Charts, Sparkline } from '../chart.js';
 import { Bad, codesOf, Delivered, ErrorRate, Latency, serviceAddress, serviceKey } from '../columns.js';
 import { moment, type Unit, units } from '../format.js';

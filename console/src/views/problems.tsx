@@ -1,5 +1,5 @@
-import type { Overview, Trouble } from '@trunkline/dispatcher';
-import { counted, durationText } from '@trunkline/dispatcher/words';
+import type { Overview, Trouble } from '@trunkline/dispatcher/internal';
+import { counted, durationText } from '@trunkline/dispatcher/internal/words';
 import { Action } from '../action.js';
 import { act } from '../dispatcher.js';
 import { addressOf } from '../route.js';

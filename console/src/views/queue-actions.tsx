@@ -1,4 +1,4 @@
-import { counted } from '@trunkline/dispatcher/words';
+import { counted } from '@trunkline/dispatcher/internal/words';
 import { useState } from 'preact/hooks';
 import { connectProvider } from 'trunkline/browser';
 import { Action } from '../action.js';

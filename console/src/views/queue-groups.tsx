@@ -1,4 +1,4 @@
-import { backlogOf, blockedKeyText, counted, exactText, idleConsumerLines } from '@trunkline/dispatcher/words';
+import { backlogOf, blockedKeyText, counted, exactText, idleConsumerLines } from '@trunkline/dispatcher/internal/words';
 import { Action } from '../action.js';
 import { Bad, Count } from '../columns.js';
 import { act } from '../dispatcher.js';

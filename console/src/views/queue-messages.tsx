@@ -1,4 +1,4 @@
-import { bytesText, counted, durationText } from '@trunkline/dispatcher/words';
+import { bytesText, counted, durationText } from '@trunkline/dispatcher/internal/words';
 import { useEffect, useState } from 'preact/hooks';
 import { Action } from '../action.js';
 import { act } from '../dispatcher.js';

@@ -1,4 +1,4 @@
-import { bytesText, counted, exactText } from '@trunkline/dispatcher/words';
+import { bytesText, counted, exactText } from '@trunkline/dispatcher/internal/words';
 import type { QueueOptions as Options, QueueScheduling } from '../../../dispatcher/dist/options/tables/queues.js';
 import type { QueueRow } from '../rows.js';
 

@@ -1,4 +1,4 @@
-import { bytesText, compactText, counted, durationText } from '@trunkline/dispatcher/words';
+import { bytesText, compactText, counted, durationText } from '@trunkline/dispatcher/internal/words';
 import { type ChartDefinition, Charts } from '../chart.js';
 import { fillOf, queuePlace } from '../columns.js';
 import type { GridAnswer } from '../grid.js';

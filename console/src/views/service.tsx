@@ -1,4 +1,11 @@
-import { callsSaved, compactText, counted, exactText, sharingNote, sharingText } from '@trunkline/dispatcher/words';
+import {
+  callsSaved,
+  compactText,
+  counted,
+  exactText,
+  sharingNote,
+  sharingText,
+} from '@trunkline/dispatcher/internal/words';
 import { useState } from 'preact/hooks';
 import { Action } from '../action.js';
 import { type ChartDefinition, Charts } from '../chart.js';

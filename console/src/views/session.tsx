@@ -1,4 +1,4 @@
-import { bytesText, compactText, counted, exactText } from '@trunkline/dispatcher/words';
+import { bytesText, compactText, counted, exactText } from '@trunkline/dispatcher/internal/words';
 import { subscriptionColumns } from '../columns.js';
 import { moment } from '../format.js';
 import { Grid } from '../grid.js';

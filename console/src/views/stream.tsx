@@ -1,4 +1,4 @@
-import { compactText, counted } from '@trunkline/dispatcher/words';
+import { compactText, counted } from '@trunkline/dispatcher/internal/words';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { Params, Status } from '../columns.js';
 import { Curves } from '../curves.js';

@@ -1,4 +1,4 @@
-import { counted } from '@trunkline/dispatcher/words';
+import { counted } from '@trunkline/dispatcher/internal/words';
 import { useEffect, useState } from 'preact/hooks';
 import { Action } from '../action.js';
 import { act } from '../dispatcher.js';

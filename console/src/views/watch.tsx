@@ -1,4 +1,4 @@
-import { counted, exactText } from '@trunkline/dispatcher/words';
+import { counted, exactText } from '@trunkline/dispatcher/internal/words';
 import type { Message } from '@trunkline/subscriber';
 import { useEffect, useState } from 'preact/hooks';
 import { currentClient } from '../dispatcher.js';

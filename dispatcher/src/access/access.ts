@@ -1,4 +1,4 @@
-import { type Log, sameText, TrunklineError } from '@trunkline/proto';
+import { type Log, sameText, TrunklineError } from '@trunkline/proto/internal';
 import type { AccessValues } from '../options/tables/access.js';
 import { AuthenticationError, quoted } from './authentication-error.js';
 import { type AccessRole, FULL_ROLE, type RoleDefinition } from './role.js';

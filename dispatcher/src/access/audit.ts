@@ -1,4 +1,4 @@
-import { printableJson } from '@trunkline/proto';
+import { printableJson } from '@trunkline/proto/internal';
 import { RecentEntries } from './recent-entries.js';
 
 /** Number of operators' actions, and of other entries, that are kept for the audit view. */

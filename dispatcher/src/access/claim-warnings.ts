@@ -1,4 +1,4 @@
-import type { Clock, Log } from '@trunkline/proto';
+import type { Clock, Log } from '@trunkline/proto/internal';
 import type { MistypedClaim } from '../filters/index.js';
 import type { Principal } from './access.js';
 import type { StreamRequest } from './role-expressions.js';

@@ -1,4 +1,4 @@
-import { MAX_DELAY, type SessionContext, Timer, type TimerOwner, TrunklineError } from '@trunkline/proto';
+import { MAX_DELAY, type SessionContext, Timer, type TimerOwner, TrunklineError } from '@trunkline/proto/internal';
 import type { Principal } from './access.js';
 import type { Revocation } from './audit.js';
 

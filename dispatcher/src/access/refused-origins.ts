@@ -1,4 +1,4 @@
-import type { Clock, Log } from '@trunkline/proto';
+import type { Clock, Log } from '@trunkline/proto/internal';
 import type { AuditTrail } from './audit.js';
 import { Throttle } from './throttle.js';
 

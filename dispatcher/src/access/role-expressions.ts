@@ -1,4 +1,4 @@
-import { decodeParams, keyBytes, TrunklineError } from '@trunkline/proto';
+import { decodeParams, keyBytes, TrunklineError } from '@trunkline/proto/internal';
 import { ClaimsTemplate, Condition, MAX_FILTER_STEPS, type MistypedClaim } from '../filters/index.js';
 import { keyOf } from '../params/rule.js';
 

@@ -1,4 +1,4 @@
-import { NO_TOKEN_SENT, TrunklineError } from '@trunkline/proto';
+import { NO_TOKEN_SENT, TrunklineError } from '@trunkline/proto/internal';
 import type { MistypedClaim } from '../filters/index.js';
 import { Pattern } from '../filters/pattern.js';
 import { type AccessValues, rights } from '../options/tables/access.js';

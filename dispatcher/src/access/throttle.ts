@@ -1,4 +1,4 @@
-import type { Clock } from '@trunkline/proto';
+import type { Clock } from '@trunkline/proto/internal';
 
 /** Lets an event through at most once per interval, so that a recurring problem cannot flood the log. */
 export class Throttle {

@@ -1,4 +1,4 @@
-import { isWellFormed, TrunklineError } from '@trunkline/proto';
+import { isWellFormed, TrunklineError } from '@trunkline/proto/internal';
 import { MAX_JWT_NAME, type Principal } from './access.js';
 
 /** Keeps the names of different kinds of credentials apart. The name of a JWT has no prefix. */

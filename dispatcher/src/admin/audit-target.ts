@@ -1,4 +1,4 @@
-import { shown, writeJson } from '@trunkline/proto';
+import { shown, writeJson } from '@trunkline/proto/internal';
 import type { Fields } from './input.js';
 
 /** The inputs that name the object of an action, in the order in which the audit log lists them. */

@@ -7,7 +7,7 @@ import {
   TrunklineError,
   Type,
   writeHeader,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { ReaderFlow } from '../peers/outbox/reader-flow.js';
 import type { Peer, QueueReader } from '../peers/peer.js';
 import type { Caller } from './caller.js';

@@ -1,4 +1,4 @@
-import type { SessionHost } from '@trunkline/proto';
+import type { SessionHost } from '@trunkline/proto/internal';
 import type { Authenticator } from '../access/authenticator.js';
 import type { NodeServices } from '../cluster/node-services.js';
 import type { NodeState } from '../cluster/ports.js';

@@ -1,4 +1,4 @@
-import { TrunklineError, writeJson } from '@trunkline/proto';
+import { TrunklineError, writeJson } from '@trunkline/proto/internal';
 import type { Right } from '../access/role.js';
 import { actions } from './actions/index.js';
 import { auditTarget } from './audit-target.js';

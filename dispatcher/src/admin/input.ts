@@ -1,4 +1,4 @@
-import { shown, TrunklineError } from '@trunkline/proto';
+import { shown, TrunklineError } from '@trunkline/proto/internal';
 
 /** The input fields of an admin request. Values are validated without type coercion. */
 export type Fields = Readonly<Record<string, unknown>>;

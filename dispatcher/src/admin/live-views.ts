@@ -1,4 +1,4 @@
-import { Timer, type TimerOwner, TrunklineError } from '@trunkline/proto';
+import { Timer, type TimerOwner, TrunklineError } from '@trunkline/proto/internal';
 import type { Core } from '../core/core.js';
 
 /** Maximum number of concurrent live views. Identical queries count as one view. */

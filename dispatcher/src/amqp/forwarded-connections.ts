@@ -1,4 +1,4 @@
-import { Timer } from '@trunkline/proto';
+import { Timer } from '@trunkline/proto/internal';
 import type { Tunnel } from '../cluster/rpc/tunnel.js';
 import { hex } from '../core/hex.js';
 import type { Queues } from '../queues/index.js';

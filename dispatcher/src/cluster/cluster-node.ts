@@ -1,4 +1,4 @@
-import { payload, type Transport, TrunklineError, Type } from '@trunkline/proto';
+import { payload, type Transport, TrunklineError, Type } from '@trunkline/proto/internal';
 import { NODE, type Principal } from '../access/access.js';
 import type { Authenticator } from '../access/authenticator.js';
 import type { Core } from '../core/core.js';

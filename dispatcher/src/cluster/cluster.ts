@@ -1,4 +1,4 @@
-import type { payload } from '@trunkline/proto';
+import type { payload } from '@trunkline/proto/internal';
 import type { Principal } from '../access/access.js';
 import type { Peer } from '../peers/peer.js';
 import type { Admission } from '../protocol/admission.js';

@@ -1,6 +1,6 @@
 // Nodes of different releases compare these hashes, so an unchanged file must keep them.
 
-import { writeJson } from '@trunkline/proto';
+import { writeJson } from '@trunkline/proto/internal';
 import { hashOf } from '../core/hash.js';
 import type { AnyOption } from '../options/option.js';
 import { queueOptions } from '../options/tables/queues.js';

@@ -1,4 +1,4 @@
-import { type Random, sameText, TrunklineError } from '@trunkline/proto';
+import { type Random, sameText, TrunklineError } from '@trunkline/proto/internal';
 import { NODE } from '../access/access.js';
 import type { AuthResult } from '../access/authenticator.js';
 import type { Peer } from '../peers/peer.js';

@@ -1,4 +1,4 @@
-import { OFFSET, readU32 } from '@trunkline/proto';
+import { OFFSET, readU32 } from '@trunkline/proto/internal';
 import type { Peer } from '../peers/peer.js';
 import type { Queues } from '../queues/index.js';
 import type { QueueHomes } from '../routing/queue-homes.js';

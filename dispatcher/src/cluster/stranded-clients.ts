@@ -1,5 +1,4 @@
-import { Timer, type TimerOwner, Type } from '@trunkline/proto';
-import { LeaveCause, NO_SERVICE } from '@trunkline/proto/internal/header-values';
+import { LeaveCause, NO_SERVICE, Timer, type TimerOwner, Type } from '@trunkline/proto/internal';
 import type { Peer } from '../peers/peer.js';
 import { Consumer } from '../protocol/consumer.js';
 import { StreamMember } from '../streams/delivery/member.js';

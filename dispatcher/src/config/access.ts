@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { TrunklineError } from '@trunkline/proto';
-import { curveKeyBytes } from '@trunkline/proto/keys';
+import { curveKeyBytes } from '@trunkline/proto/internal/node';
 import type { AccessDefinition } from '../access/access.js';
 import { parsePasswordHash } from '../access/credentials/password-hash.js';
 import { type AllowedCodes, allCodes, joinedCodes, type Right, type RoleDefinition, verbs } from '../access/role.js';

@@ -1,4 +1,4 @@
-import type { Address } from '@trunkline/proto/address';
+import type { Address } from '@trunkline/proto/internal';
 
 const everyInterface = new Set(['*', '0.0.0.0', '::']);
 

@@ -1,4 +1,4 @@
-import { shown } from '@trunkline/proto';
+import { shown } from '@trunkline/proto/internal';
 import type { ErrorObject, ValidateFunction } from 'ajv';
 import { hint } from '../options/hint.js';
 import { hasType } from '../options/json.js';

@@ -1,8 +1,8 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { silentLog, TrunklineError } from '@trunkline/proto';
-import { nodeContext } from '@trunkline/proto/connect';
-import { systemUptime } from '@trunkline/proto/node';
+import { silentLog, TrunklineError } from '@trunkline/proto/internal';
+import { nodeContext } from '@trunkline/proto/internal/connect';
+import { systemUptime } from '@trunkline/proto/internal/node';
 import { Queues } from '../queues/index.js';
 import type { Configuration } from '../routing/configuration.js';
 import { needsAttention } from '../routing/plan/effect.js';

@@ -1,4 +1,4 @@
-import { parseAddress } from '@trunkline/proto/address';
+import { parseAddress } from '@trunkline/proto/internal';
 import { asDictionary, asList, type Dictionary } from '../options/json.js';
 import { clusterOptions } from '../options/tables/cluster.js';
 import { sessionDefaults } from '../options/tables/peers.js';

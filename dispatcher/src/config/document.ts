@@ -1,4 +1,4 @@
-import { exactNumber, isWellFormed } from '@trunkline/proto';
+import { exactNumber, isWellFormed } from '@trunkline/proto/internal';
 import {
   createScanner,
   findNodeAtLocation,

@@ -1,4 +1,4 @@
-export { closest } from '@trunkline/proto';
+export { closest } from '@trunkline/proto/internal';
 export {
   type AccessInput,
   type CodesInput,

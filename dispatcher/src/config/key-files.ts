@@ -1,5 +1,5 @@
 import { readFileSync, statSync } from 'node:fs';
-import { curveKeyBytes, parseKey, parseKeys, publicKeyOf } from '@trunkline/proto/keys';
+import { curveKeyBytes, parseKey, parseKeys, publicKeyOf } from '@trunkline/proto/internal/node';
 import { asDictionary } from '../options/json.js';
 import type { JsonDocument } from './document.js';
 import { describeFileError } from './file-errors.js';

@@ -1,6 +1,5 @@
-import { TrunklineError } from '@trunkline/proto';
-import { type Address, parseAddress } from '@trunkline/proto/address';
-import { TrustedProxies } from '@trunkline/proto/ws';
+import { type Address, parseAddress, TrunklineError } from '@trunkline/proto/internal';
+import { TrustedProxies } from '@trunkline/proto/internal/node';
 import { asDictionary, asList, type Dictionary, own } from '../options/json.js';
 import { amqpOptions, secureAddress } from '../options/tables/amqp.js';
 import { patterns } from '../options/units.js';

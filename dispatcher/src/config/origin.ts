@@ -1,5 +1,5 @@
 import { basename, resolve } from 'node:path';
-import { type Lenient, writeJson } from '@trunkline/proto';
+import { type Lenient, writeJson } from '@trunkline/proto/internal';
 import { isObject } from '../options/json.js';
 import { ConfigurationError, type ConfigurationProblem } from './problems.js';
 import type { ConfigurationInput } from './schema.js';

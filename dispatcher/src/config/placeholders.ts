@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
-import { shown } from '@trunkline/proto';
-import { curveKeyBytes } from '@trunkline/proto/keys';
+import { shown } from '@trunkline/proto/internal';
+import { curveKeyBytes } from '@trunkline/proto/internal/node';
 import { MIN_SECRET } from '../sources/definitions.js';
 import { ENCODE_CREDENTIALS } from '../sources/kinds/values.js';
 import { templateKeys } from '../sources/schema.js';

@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import { parseKeys } from '@trunkline/proto/keys';
+import { parseKeys } from '@trunkline/proto/internal/node';
 import type { Path } from '../options/json.js';
 import type { Files } from '../options/option.js';
 import type { JsonDocument } from './document.js';

@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import { writeJson } from '@trunkline/proto';
+import { writeJson } from '@trunkline/proto/internal';
 import { hint } from '../options/hint.js';
 import { asDictionary, asList, type Dictionary, own } from '../options/json.js';
 import { builtInReturnHandlers, builtInSendHandlers, replaceableSendHandlers } from '../options/tables/handlers.js';

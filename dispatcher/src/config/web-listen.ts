@@ -1,5 +1,5 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import type { Address } from '@trunkline/proto/address';
+import type { Address } from '@trunkline/proto/internal';
 import { asDictionary, asList, type Dictionary } from '../options/json.js';
 import { isLoopback } from './address-rules.js';
 import type { JsonDocument } from './document.js';

@@ -1,4 +1,4 @@
-import type { Clock, Resumable, SessionContext } from '@trunkline/proto';
+import type { Clock, Resumable, SessionContext } from '@trunkline/proto/internal';
 
 /** Total time budget for background work between two pauses, in ms. */
 export const BACKGROUND_TURN = 0.2;

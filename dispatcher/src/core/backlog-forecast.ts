@@ -1,4 +1,4 @@
-import { Fifo } from '@trunkline/proto';
+import { Fifo } from '@trunkline/proto/internal';
 
 /** The duration of a call is this quantile of the last `SAMPLES`, of which there must be `MIN_SAMPLES`. */
 const QUANTILE = 0.9;

@@ -1,4 +1,11 @@
-import { Fifo, type Flushable, LONGEST_TURN, type Resumable, reportFault, type SessionContext } from '@trunkline/proto';
+import {
+  Fifo,
+  type Flushable,
+  LONGEST_TURN,
+  type Resumable,
+  reportFault,
+  type SessionContext,
+} from '@trunkline/proto/internal';
 
 interface BulkTask {
   readonly items: Iterator<unknown>;

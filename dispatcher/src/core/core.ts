@@ -1,5 +1,4 @@
-import type { Flushable, Log, Session, SessionContext } from '@trunkline/proto';
-import { textOf } from '@trunkline/proto/internal/thrown';
+import { type Flushable, type Log, type Session, type SessionContext, textOf } from '@trunkline/proto/internal';
 import { AuditTrail } from '../access/audit.js';
 import { ClaimWarnings } from '../access/claim-warnings.js';
 import { RefusedOrigins } from '../access/refused-origins.js';

@@ -9,7 +9,7 @@ import {
   OFFSET,
   readU32,
   readU53,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { MIB } from '../options/units.js';
 import type { Core } from './core.js';
 

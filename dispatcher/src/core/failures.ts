@@ -1,4 +1,4 @@
-import type { Clock, ErrorCode, Log } from '@trunkline/proto';
+import type { Clock, ErrorCode, Log } from '@trunkline/proto/internal';
 import { type FailureCause, type FailureName, failureCauses } from './failure-causes.js';
 
 /** Time for which a failure stays in the problem list by default, in ms. */

@@ -1,4 +1,4 @@
-import type { Clock, Log } from '@trunkline/proto';
+import type { Clock, Log } from '@trunkline/proto/internal';
 import { Throttle } from '../access/throttle.js';
 import { unbound } from '../filters/claims-template.js';
 import { STRING_AS_NUMBER } from '../filters/pitfalls.js';

@@ -1,4 +1,4 @@
-import { type Clock, type Log, TrunklineError } from '@trunkline/proto';
+import { type Clock, type Log, TrunklineError } from '@trunkline/proto/internal';
 import type { AuditSubject, AuditTrail } from '../access/audit.js';
 import { type ClientQuota, ClientQuotas } from '../access/rate-limits.js';
 import { Throttle } from '../access/throttle.js';

@@ -1,4 +1,4 @@
-import { Fifo } from '@trunkline/proto';
+import { Fifo } from '@trunkline/proto/internal';
 import { OverloadDetector, type Tolerances } from './overload-detector.js';
 
 /** Equal timeouts arrive with some jitter, so a call outwaits them only by this factor plus this many ms. */

@@ -1,4 +1,4 @@
-import { LONGEST_TURN, type Log, type Resumable, reportFault, type SessionContext } from '@trunkline/proto';
+import { LONGEST_TURN, type Log, type Resumable, reportFault, type SessionContext } from '@trunkline/proto/internal';
 import { Throttle } from '../access/throttle.js';
 
 /** Time per event-loop iteration in which scans run without waiting for a time slice, in ms. */

@@ -1,4 +1,4 @@
-import { Fifo } from '@trunkline/proto';
+import { Fifo } from '@trunkline/proto/internal';
 import { OverloadQueue, type QueueTraits } from './overload-queue.js';
 
 /** Number of bytes after which a service passes its turn on. */

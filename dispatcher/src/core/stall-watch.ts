@@ -1,4 +1,4 @@
-import { type SessionContext, Timer, type TimerOwner } from '@trunkline/proto';
+import { type SessionContext, Timer, type TimerOwner } from '@trunkline/proto/internal';
 
 /** Interval between checks, in ms. */
 const CHECK_MS = 1000;

@@ -1,4 +1,4 @@
-import { Timer, type Timers } from '@trunkline/proto';
+import { Timer, type Timers } from '@trunkline/proto/internal';
 
 export function sleep(timers: Timers, ms: number): Promise<void> {
   return new Promise((resolve) => timers.start(new Timer({ onTimer: () => resolve() }), ms));

@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { closeSync, fstatSync, mkdirSync, openSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { LogOutput } from '@trunkline/proto/connect';
+import { LogOutput } from '@trunkline/proto/internal/connect';
 
 /**
  * One opened audit file. A write to a deleted file succeeds, so each line is kept until it is known to be in a file that

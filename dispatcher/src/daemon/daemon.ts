@@ -1,5 +1,5 @@
 import { type Lenient, TrunklineError } from '@trunkline/proto';
-import type { LogOutput } from '@trunkline/proto/connect';
+import type { LogOutput } from '@trunkline/proto/internal/connect';
 import { checkCertificates, readCertificates } from '../config/certificates.js';
 import { checkHandlerModules } from '../config/check-handlers.js';
 import { FileWatcher } from '../config/file-watcher.js';

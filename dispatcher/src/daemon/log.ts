@@ -1,5 +1,5 @@
-import { type Log, printableJson } from '@trunkline/proto';
-import { LogOutput } from '@trunkline/proto/connect';
+import { type Log, printableJson } from '@trunkline/proto/internal';
+import { LogOutput } from '@trunkline/proto/internal/connect';
 import { pino } from 'pino';
 import { withSourcePositions } from './stack-trace.js';
 

@@ -1,5 +1,5 @@
 import { getHeapStatistics } from 'node:v8';
-import { collectAll } from '@trunkline/proto/transport';
+import { collectAll } from '@trunkline/proto/internal/node';
 import { availableMemory } from '../config/available-memory.js';
 import type { MemoryProbe } from '../memory/meter.js';
 

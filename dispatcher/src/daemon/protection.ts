@@ -1,6 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { TrunklineError } from '@trunkline/proto';
-import { parseAddress } from '@trunkline/proto/address';
+import { parseAddress, TrunklineError } from '@trunkline/proto/internal';
 import { isLoopback } from '../config/address-rules.js';
 import type { Configuration } from '../routing/configuration.js';
 import { keptListen } from '../routing/configuration-diff.js';

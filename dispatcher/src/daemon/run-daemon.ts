@@ -1,5 +1,5 @@
-import { type Lenient, MAX_DELAY, TrunklineError } from '@trunkline/proto';
-import { collectGarbageEarly, type LogOutput } from '@trunkline/proto/connect';
+import { type Lenient, MAX_DELAY, TrunklineError } from '@trunkline/proto/internal';
+import { collectGarbageEarly, type LogOutput } from '@trunkline/proto/internal/connect';
 import { Daemon, type DaemonOptions, logOf } from './daemon.js';
 import type { DaemonLog } from './log.js';
 

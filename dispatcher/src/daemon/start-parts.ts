@@ -6,10 +6,9 @@ import {
   Timer,
   type Transport,
   TrunklineError,
-} from '@trunkline/proto';
-import { type LogOutput, nodeContext, proverOf } from '@trunkline/proto/connect';
-import { systemUptime } from '@trunkline/proto/node';
-import { type CurveOptions, openTransport, type WebOptions } from '@trunkline/proto/transport';
+} from '@trunkline/proto/internal';
+import { type LogOutput, nodeContext, proverOf } from '@trunkline/proto/internal/connect';
+import { type CurveOptions, openTransport, systemUptime, type WebOptions } from '@trunkline/proto/internal/node';
 import { Credentials } from '../access/credentials/index.js';
 import { History } from '../admin/history/history.js';
 import type { AmqpEndpoint } from '../amqp/index.js';

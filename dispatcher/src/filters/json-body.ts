@@ -1,4 +1,4 @@
-import { readJson } from '@trunkline/proto';
+import { readJson } from '@trunkline/proto/internal';
 
 /**
  * Parses a message body for filters, keeping large integers exact. Returns undefined if the body is not JSON.

@@ -9,7 +9,7 @@ import {
   readU32,
   singleMessage,
   Type,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { type FilterInput, parseJsonBody } from './index.js';
 
 /** An empty message, used as a placeholder between evaluations. */

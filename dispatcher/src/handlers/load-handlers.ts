@@ -1,6 +1,5 @@
 import { pathToFileURL } from 'node:url';
-import { TrunklineError } from '@trunkline/proto';
-import { messageOf } from '@trunkline/proto/internal/thrown';
+import { messageOf, TrunklineError } from '@trunkline/proto/internal';
 import type { Configuration, ModuleReference } from '../routing/configuration.js';
 import type { Handlers } from './handlers.js';
 

@@ -1,7 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
-import { acceptSlices } from '@trunkline/proto/internal/accept-slices';
-import { takeDescriptor } from '@trunkline/proto/transport';
+import { acceptSlices, takeDescriptor } from '@trunkline/proto/internal/node';
 import type { HttpLimits } from './responses.js';
 
 /** Number of connections that the HTTP port accepts after the process has reached its connection limit. */

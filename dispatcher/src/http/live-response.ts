@@ -1,5 +1,5 @@
 import type { ServerResponse } from 'node:http';
-import { type TrunklineError, writeJson } from '@trunkline/proto';
+import { type TrunklineError, writeJson } from '@trunkline/proto/internal';
 import type { Watcher } from '../admin/index.js';
 import { PacedWriter } from './paced-writer.js';
 

@@ -1,4 +1,4 @@
-import { type ErrorCode, errorCodes } from '@trunkline/proto';
+import { type ErrorCode, errorCodes } from '@trunkline/proto/internal';
 import { LATENCY_BOUNDS, type Outcomes } from '../streams/outcomes/outcomes.js';
 import type { Service } from '../streams/services.js';
 import type { Metric } from './labelled-metrics.js';

@@ -1,7 +1,7 @@
 import type { ServerResponse } from 'node:http';
 import type { Writable } from 'node:stream';
 import { TLSSocket } from 'node:tls';
-import { Fifo } from '@trunkline/proto';
+import { Fifo } from '@trunkline/proto/internal';
 
 /** Maximum number of bytes that are passed to the socket at once. */
 export const SLICE_BYTES = 64 * 1024;

@@ -4,11 +4,8 @@ import { createServer as createSecureServer, type Server as SecureServer } from 
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type Log, TrunklineError } from '@trunkline/proto';
-import { withTlsReasons } from '@trunkline/proto/connect';
-import { acceptSlices } from '@trunkline/proto/internal/accept-slices';
-import { queueHandshakes } from '@trunkline/proto/internal/tls-queue';
-import { connectionLimit } from '@trunkline/proto/transport';
-import { RateLimitedWarnings } from '@trunkline/proto/ws';
+import { withTlsReasons } from '@trunkline/proto/internal/connect';
+import { acceptSlices, connectionLimit, queueHandshakes, RateLimitedWarnings } from '@trunkline/proto/internal/node';
 import type { HttpDefinition, TlsDefinition } from '../routing/configuration.js';
 import { HttpConnections } from './connections.js';
 import type { HttpLimits } from './responses.js';

@@ -1,5 +1,4 @@
-import { decodeParams, encodeParams, TrunklineError } from '@trunkline/proto';
-import { checkPrecision } from '@trunkline/proto/internal/json';
+import { checkPrecision, decodeParams, encodeParams, TrunklineError } from '@trunkline/proto/internal';
 import { everyInput, nodeInput, views } from '../admin/index.js';
 import type { Fields, Inputs } from '../admin/input.js';
 

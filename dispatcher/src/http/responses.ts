@@ -1,5 +1,5 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
-import { type ErrorCode, TrunklineError, writeJson } from '@trunkline/proto';
+import { type ErrorCode, TrunklineError, writeJson } from '@trunkline/proto/internal';
 import type { Failures } from '../core/failures.js';
 import { PacedWriter, SLICE_BYTES } from './paced-writer.js';
 

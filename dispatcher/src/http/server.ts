@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { type Log, TrunklineError, writeJson } from '@trunkline/proto';
-import { TrustedProxies } from '@trunkline/proto/ws';
+import { type Log, TrunklineError, writeJson } from '@trunkline/proto/internal';
+import { TrustedProxies } from '@trunkline/proto/internal/node';
 import type { Principal } from '../access/access.js';
 import type { AdminContext } from '../admin/context.js';
 import { type Admin, type Caller, views } from '../admin/index.js';

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { LinkEvents, Log } from '@trunkline/proto';
-import { acceptUpgrades, refuseUpgrade, type WsAcceptor } from '@trunkline/proto/ws';
+import { acceptUpgrades, refuseUpgrade, type WsAcceptor } from '@trunkline/proto/internal/node';
 
 /** Path of the WebSocket endpoint on the HTTP listener. */
 export const WEB_SOCKET_PATH = '/trunkline';

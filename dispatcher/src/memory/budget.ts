@@ -1,4 +1,4 @@
-import { type Clock, type Flushable, type Flusher, type Log, Timer, type Timers } from '@trunkline/proto';
+import { type Clock, type Flushable, type Flusher, type Log, Timer, type Timers } from '@trunkline/proto/internal';
 import { Throttle } from '../access/throttle.js';
 import { MIB } from '../options/units.js';
 import { FAIR_SHARE, MemoryAccount, RetainedAccount, THAW_RETAINED_AT } from './accounts.js';

@@ -1,4 +1,4 @@
-import type { Clock } from '@trunkline/proto';
+import type { Clock } from '@trunkline/proto/internal';
 import { MIB } from '../options/units.js';
 import type { MemoryBudget } from './budget.js';
 

@@ -1,4 +1,4 @@
-import { Timer, type Timers } from '@trunkline/proto';
+import { Timer, type Timers } from '@trunkline/proto/internal';
 
 const SLAB_BYTES = 4 * 1024 * 1024;
 /** Maximum number of slabs compacted or returned to the operating system at once, which takes about 10 ms. */

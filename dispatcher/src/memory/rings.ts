@@ -1,4 +1,4 @@
-import type { Clock, Log } from '@trunkline/proto';
+import type { Clock, Log } from '@trunkline/proto/internal';
 import { RingHeap } from './ring-heap.js';
 
 /** Minimum time between two warnings, and the time for which the problem list mentions a shortening, in ms. */

@@ -1,4 +1,4 @@
-import { MAX_DELAY } from '@trunkline/proto';
+import { MAX_DELAY } from '@trunkline/proto/internal';
 
 /** @internal */
 export const MIB = 1024 * 1024;

@@ -1,4 +1,4 @@
-import { TrunklineError, writeJson } from '@trunkline/proto';
+import { TrunklineError, writeJson } from '@trunkline/proto/internal';
 import { isObject } from '../options/json.js';
 import { PARTS, readKeywords, type SchemaPath } from './keywords.js';
 import { Normalization } from './normalization.js';

@@ -1,4 +1,4 @@
-import { MAX_PARAMS_DEPTH } from '@trunkline/proto';
+import { MAX_PARAMS_DEPTH } from '@trunkline/proto/internal';
 import { type Step, UNKNOWN_FIELD } from './failure.js';
 import { isContainer, itemRule, type JsonObject, type Rule, type Union } from './rule.js';
 import { RULE_STEPS, Validation } from './validation.js';

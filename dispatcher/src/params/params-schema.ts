@@ -1,5 +1,4 @@
-import { decodeParams, keyBytes, TrunklineError } from '@trunkline/proto';
-import { checkPrecision } from '@trunkline/proto/internal/json';
+import { checkPrecision, decodeParams, keyBytes, TrunklineError } from '@trunkline/proto/internal';
 import { compileSchema, type ReportFault } from './compile.js';
 import { flatParamsPattern } from './flat-params.js';
 import { isSimpleRule, Normalization } from './normalization.js';

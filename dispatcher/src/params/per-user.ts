@@ -1,6 +1,5 @@
 // The params of a per-user service are an object with the string `user`. The service's schema describes the other fields.
-import { decodeParams, keyBytes, TrunklineError } from '@trunkline/proto';
-import { checkPrecision } from '@trunkline/proto/internal/json';
+import { checkPrecision, decodeParams, keyBytes, TrunklineError } from '@trunkline/proto/internal';
 import { type Dictionary, isObject } from '../options/json.js';
 import type { ParamsSchema } from './params-schema.js';
 import { keyOf } from './rule.js';

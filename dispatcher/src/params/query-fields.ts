@@ -1,5 +1,4 @@
-import { decodeParams, TrunklineError } from '@trunkline/proto';
-import { checkPrecision } from '@trunkline/proto/internal/json';
+import { checkPrecision, decodeParams, TrunklineError } from '@trunkline/proto/internal';
 import { hasType, itemRule, type Rule, shortened } from './rule.js';
 import { choicesOf, fieldNamesOf, innerRule, typesOf } from './shape.js';
 import { Validation } from './validation.js';

@@ -1,4 +1,4 @@
-import { encodeParams, paramsKey } from '@trunkline/proto';
+import { encodeParams, paramsKey } from '@trunkline/proto/internal';
 import { isObject } from '../options/json.js';
 import type { Format } from './formats.js';
 import type { SchemaPattern } from './schema-pattern.js';

@@ -1,4 +1,4 @@
-import { paramsKey, Timer, type TimerOwner } from '@trunkline/proto';
+import { paramsKey, Timer, type TimerOwner } from '@trunkline/proto/internal';
 import type { Principal } from '../access/access.js';
 import type { Core } from '../core/core.js';
 import type { User } from '../core/users.js';

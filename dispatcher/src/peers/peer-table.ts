@@ -1,4 +1,4 @@
-import { PEER_TIMED_OUT, type Session, type TrunklineError } from '@trunkline/proto';
+import { PEER_TIMED_OUT, type Session, type TrunklineError } from '@trunkline/proto/internal';
 import { NODE, type Principal } from '../access/access.js';
 import type { LivePrincipal } from '../access/live-principals.js';
 import type { Core } from '../core/core.js';

@@ -9,7 +9,7 @@ import {
   type TimerOwner,
   type TrunklineError,
   Type,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { ANYBODY, NODE, type Principal } from '../access/access.js';
 import type { AuditSubject, Revocation } from '../access/audit.js';
 import type { LivePrincipal } from '../access/live-principals.js';

@@ -1,4 +1,4 @@
-import { type payload, TrunklineError } from '@trunkline/proto';
+import { type payload, TrunklineError } from '@trunkline/proto/internal';
 import type { Principal } from '../access/access.js';
 import { userOf } from '../access/user-name.js';
 import type { Core } from '../core/core.js';

@@ -6,7 +6,7 @@ import {
   type Session,
   TrunklineError,
   writeHeader,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import type { Core } from '../core/core.js';
 import type { ApplicationContext, ApplicationMessage, Handlers } from '../handlers/handlers.js';
 import type { Peer } from '../peers/peer.js';

@@ -1,4 +1,4 @@
-import { Fifo } from '@trunkline/proto';
+import { Fifo } from '@trunkline/proto/internal';
 import { MAX_BLOCKED, MAX_UNSTORED, type MemoryBudget } from '../memory/budget.js';
 import type { Peer } from '../peers/peer.js';
 import type { Queue } from '../queues/index.js';

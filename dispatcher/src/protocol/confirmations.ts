@@ -1,4 +1,4 @@
-import { type Flushable, payload, Type } from '@trunkline/proto';
+import { type Flushable, payload, Type } from '@trunkline/proto/internal';
 import { hex } from '../core/hex.js';
 import type { Peer } from '../peers/peer.js';
 import type { Confirm, PublishRefusal } from '../queues/index.js';

@@ -1,4 +1,4 @@
-import { payload, Type } from '@trunkline/proto';
+import { payload, Type } from '@trunkline/proto/internal';
 import { ReaderFlow } from '../peers/outbox/reader-flow.js';
 import type { Peer, QueueReader } from '../peers/peer.js';
 import type { Contender, FairShare } from '../queues/groups/fair-share.js';

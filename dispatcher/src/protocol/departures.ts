@@ -1,5 +1,13 @@
-import { paramsKey, type payload, Timer, type TimerOwner, TrunklineError, Type } from '@trunkline/proto';
-import { LeaveCause, NO_SERVICE } from '@trunkline/proto/internal/header-values';
+import {
+  LeaveCause,
+  NO_SERVICE,
+  paramsKey,
+  type payload,
+  Timer,
+  type TimerOwner,
+  TrunklineError,
+  Type,
+} from '@trunkline/proto/internal';
 import { NODE, type Principal } from '../access/access.js';
 import type { Core } from '../core/core.js';
 import { DataInFlight } from '../peers/data-in-flight.js';

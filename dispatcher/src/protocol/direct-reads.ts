@@ -1,4 +1,4 @@
-import { OFFSET, readU53 } from '@trunkline/proto';
+import { OFFSET, readU53 } from '@trunkline/proto/internal';
 import type { Principal } from '../access/access.js';
 import { RecentMap } from '../access/recent-map.js';
 import type { Core } from '../core/core.js';

@@ -1,4 +1,4 @@
-import { OFFSET, payload, readU32, readU53, TrunklineError, Type, writeU32 } from '@trunkline/proto';
+import { OFFSET, payload, readU32, readU53, TrunklineError, Type, writeU32 } from '@trunkline/proto/internal';
 import { GapEntry, type OutboxEntry } from '../peers/outbox/outbox-entry.js';
 import { SnapshotEntry } from '../peers/outbox/snapshot-queue.js';
 import type { Peer } from '../peers/peer.js';

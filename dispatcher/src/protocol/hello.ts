@@ -1,4 +1,4 @@
-import { type Link, type payload, TrunklineError } from '@trunkline/proto';
+import { type Link, type payload, TrunklineError } from '@trunkline/proto/internal';
 import type { AuditSubject } from '../access/audit.js';
 import type { Authenticator, AuthResult } from '../access/authenticator.js';
 import type { Limits } from '../core/limits.js';

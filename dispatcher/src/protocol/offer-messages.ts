@@ -1,5 +1,4 @@
-import { OFFSET, payload, readU32, readU53, type Session } from '@trunkline/proto';
-import { Withdrawal } from '@trunkline/proto/internal/header-values';
+import { OFFSET, payload, readU32, readU53, type Session, Withdrawal } from '@trunkline/proto/internal';
 import type { Core } from '../core/core.js';
 import type { Peer } from '../peers/peer.js';
 import { MAX_OFFERED_CODES, MAX_OFFERED_RANGES } from '../providers/offers.js';

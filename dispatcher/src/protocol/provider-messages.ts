@@ -9,9 +9,10 @@ import {
   payload,
   readU32,
   readU53,
+  StaleKind,
   Type,
-} from '@trunkline/proto';
-import { StaleKind, UpstreamRefusal } from '@trunkline/proto/internal/header-values';
+  UpstreamRefusal,
+} from '@trunkline/proto/internal';
 import type { Core } from '../core/core.js';
 import { CreditHold, type CreditTaker } from '../peers/outbox/credit-hold.js';
 import type { Peer } from '../peers/peer.js';

@@ -5,7 +5,7 @@ import {
   type SessionEvents,
   type Transport,
   type TrunklineError,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import type { Core } from '../core/core.js';
 import type { Severity } from '../core/timeline.js';
 import type { Peer } from '../peers/peer.js';

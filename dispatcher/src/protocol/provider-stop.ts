@@ -1,4 +1,4 @@
-import { payload, type Session, Timer, type TimerOwner, Type } from '@trunkline/proto';
+import { payload, type Session, Timer, type TimerOwner, Type } from '@trunkline/proto/internal';
 import type { Core } from '../core/core.js';
 import type { Provider } from '../providers/provider.js';
 import type { Upstream } from '../providers/upstream.js';

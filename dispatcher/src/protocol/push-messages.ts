@@ -13,7 +13,7 @@ import {
   TrunklineError,
   Type,
   writeHeader,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import type { Core } from '../core/core.js';
 import { shortened } from '../params/rule.js';
 import type { Peer } from '../peers/peer.js';

@@ -1,4 +1,4 @@
-import { HEADER_BYTES, TrunklineError } from '@trunkline/proto';
+import { HEADER_BYTES, TrunklineError } from '@trunkline/proto/internal';
 import type { Core } from '../core/core.js';
 import type { Peer } from '../peers/peer.js';
 import type { Registry } from '../streams/registry.js';

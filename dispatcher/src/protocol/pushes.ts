@@ -1,4 +1,4 @@
-import { OFFSET, TrunklineError, writeU32 } from '@trunkline/proto';
+import { OFFSET, TrunklineError, writeU32 } from '@trunkline/proto/internal';
 import type { Core } from '../core/core.js';
 import { MIB } from '../options/units.js';
 import { checkMemoryFor } from '../streams/memory-shortage.js';

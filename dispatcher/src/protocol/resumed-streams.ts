@@ -1,4 +1,4 @@
-import { type Link, sameBytes } from '@trunkline/proto';
+import { type Link, sameBytes } from '@trunkline/proto/internal';
 import type { Core } from '../core/core.js';
 import type { User } from '../core/users.js';
 import { Peer } from '../peers/peer.js';

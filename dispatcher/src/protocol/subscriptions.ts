@@ -1,5 +1,15 @@
-import { OFFSET, payload, readU32, readU53, type Session, sameBytes, TrunklineError, Type } from '@trunkline/proto';
-import { RelayCancel, StreamUse } from '@trunkline/proto/internal/header-values';
+import {
+  OFFSET,
+  payload,
+  RelayCancel,
+  readU32,
+  readU53,
+  type Session,
+  StreamUse,
+  sameBytes,
+  TrunklineError,
+  Type,
+} from '@trunkline/proto/internal';
 import { NODE } from '../access/access.js';
 import type { Core } from '../core/core.js';
 import type { FormerPeers } from '../peers/former-peers.js';

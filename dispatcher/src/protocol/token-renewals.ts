@@ -1,4 +1,4 @@
-import { payload, reportFault, TrunklineError, Type } from '@trunkline/proto';
+import { payload, reportFault, TrunklineError, Type } from '@trunkline/proto/internal';
 import type { Authenticator, AuthResult } from '../access/authenticator.js';
 import type { Peer } from '../peers/peer.js';
 

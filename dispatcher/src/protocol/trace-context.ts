@@ -1,5 +1,5 @@
 // The syntax of a trace context: https://www.w3.org/TR/trace-context/
-import { payload } from '@trunkline/proto';
+import { payload } from '@trunkline/proto/internal';
 
 /** Version, trace ID, parent ID and flags. Only a version after 00 may have further fields. */
 const TRACEPARENT = /^(?!ff|00.{54})[\da-f]{2}-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}(-[!-~]*)?$/;

@@ -1,5 +1,4 @@
-import { type ErrorCode, payload, Type } from '@trunkline/proto';
-import { NO_SERVICE } from '@trunkline/proto/internal/header-values';
+import { type ErrorCode, NO_SERVICE, payload, Type } from '@trunkline/proto/internal';
 import type { Peer } from '../peers/peer.js';
 import type { OfferedRange } from '../providers/offers.js';
 import type { Provider } from '../providers/provider.js';

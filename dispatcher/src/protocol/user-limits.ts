@@ -1,4 +1,4 @@
-import type { Link, payload, TrunklineError } from '@trunkline/proto';
+import type { Link, payload, TrunklineError } from '@trunkline/proto/internal';
 import type { Principal } from '../access/access.js';
 import type { AuditSubject } from '../access/audit.js';
 import type { AccessRole, RoleLimit } from '../access/role.js';

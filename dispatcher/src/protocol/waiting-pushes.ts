@@ -1,4 +1,4 @@
-import { reportFault, TrunklineError } from '@trunkline/proto';
+import { reportFault, TrunklineError } from '@trunkline/proto/internal';
 import type { Core } from '../core/core.js';
 import { sleep } from '../core/waiting.js';
 import type { Peer } from '../peers/peer.js';

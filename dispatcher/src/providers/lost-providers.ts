@@ -1,4 +1,4 @@
-import type { Clock } from '@trunkline/proto';
+import type { Clock } from '@trunkline/proto/internal';
 import type { Provider } from './provider.js';
 
 const MAX_LOST = 100;

@@ -1,4 +1,4 @@
-import { Fifo, Timer, type TimerOwner } from '@trunkline/proto';
+import { Fifo, Timer, type TimerOwner } from '@trunkline/proto/internal';
 import type { Core } from '../core/core.js';
 import { OverloadQueue, type QueueTraits } from '../core/overload-queue.js';
 import { declaresRuns } from '../routing/service.js';

@@ -1,4 +1,4 @@
-import type { payload, Session } from '@trunkline/proto';
+import type { payload, Session } from '@trunkline/proto/internal';
 import type { Core } from '../core/core.js';
 import type { ProviderView } from '../handlers/handlers.js';
 import type { SourceRow } from '../sources/view.js';

@@ -4,12 +4,14 @@ import {
   MAX_DELAY,
   payload,
   reportFault,
+  StaleKind,
   Timer,
   type TimerOwner,
   TrunklineError,
   Type,
-} from '@trunkline/proto';
-import { StaleKind, UpstreamCancel, UpstreamRequest } from '@trunkline/proto/internal/header-values';
+  UpstreamCancel,
+  UpstreamRequest,
+} from '@trunkline/proto/internal';
 import { exponentialDelay } from '../core/backoff.js';
 import type { Core } from '../core/core.js';
 import type { ProbeListener } from '../handlers/handlers.js';

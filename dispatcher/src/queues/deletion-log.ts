@@ -1,4 +1,4 @@
-import { type Log, Timer, type Timers } from '@trunkline/proto';
+import { type Log, Timer, type Timers } from '@trunkline/proto/internal';
 import type { QueueDeclaration } from './declaration.js';
 
 /** Delay of the first line, so that it counts a whole burst, in ms. */

@@ -4,7 +4,7 @@
 // 2. The noted messages are deleted from the newest to the oldest. Deleting a message that a group has read can release
 //    a later one for delivery, so the later one must be gone by then.
 
-import { readU32, TrunklineError } from '@trunkline/proto';
+import { readU32, TrunklineError } from '@trunkline/proto/internal';
 import { sleep } from '../core/waiting.js';
 import type { MessageFilter } from '../options/tables/queues.js';
 import { MIB } from '../options/units.js';

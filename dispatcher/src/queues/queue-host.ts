@@ -1,4 +1,4 @@
-import type { Clock, Log, Timers } from '@trunkline/proto';
+import type { Clock, Log, Timers } from '@trunkline/proto/internal';
 import type { FailureName } from '../core/failure-causes.js';
 import type { Destination, MemoryBudget } from '../memory/budget.js';
 import type { MessageFilter } from '../options/tables/queues.js';

@@ -1,4 +1,4 @@
-import type { Clock, Log, Uptime } from '@trunkline/proto';
+import type { Clock, Log, Uptime } from '@trunkline/proto/internal';
 import { RecordReader, RecordWriter } from './storage/record-bytes.js';
 
 /**

@@ -1,4 +1,4 @@
-import type { Clock, Log, Timers } from '@trunkline/proto';
+import type { Clock, Log, Timers } from '@trunkline/proto/internal';
 import {
   type QueueOptions,
   type QueueScheduling,

@@ -8,7 +8,7 @@ import {
   type Timers,
   TrunklineError,
   type Uptime,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import type { FailureName } from '../core/failure-causes.js';
 import { Failures } from '../core/failures.js';
 import type { Allocator } from '../core/slabs.js';

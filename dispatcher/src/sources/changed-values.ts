@@ -1,4 +1,4 @@
-import { writeJson } from '@trunkline/proto';
+import { writeJson } from '@trunkline/proto/internal';
 import { sameValue } from '../options/json.js';
 import type { SourceServiceDefinition, SourcesDefinition } from './definitions.js';
 import type { EndpointDefinition } from './kinds/endpoint.js';

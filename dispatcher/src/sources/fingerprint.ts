@@ -1,5 +1,5 @@
 // Nodes of different releases compare these hashes, so an unchanged file must keep them.
-import { writeJson } from '@trunkline/proto';
+import { writeJson } from '@trunkline/proto/internal';
 import { hashOf } from '../core/hash.js';
 import { asDictionary, type Dictionary, type Path, sameValue } from '../options/json.js';
 import type { Table } from '../options/option.js';

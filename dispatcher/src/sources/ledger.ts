@@ -1,4 +1,4 @@
-import type { payload } from '@trunkline/proto';
+import type { payload } from '@trunkline/proto/internal';
 import { type Claim, UNUSED } from './election.js';
 
 /** Longest pause, in ms. It covers daily quotas, and bounds the effect of a nonsensical header. */

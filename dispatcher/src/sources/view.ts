@@ -1,4 +1,4 @@
-import type { payload } from '@trunkline/proto';
+import type { payload } from '@trunkline/proto/internal';
 import { type Columns, dateOf, flag, integer, text } from '../core/columns.js';
 import { kinds } from './kinds/index.js';
 

@@ -1,4 +1,4 @@
-import { LoadPhase } from '@trunkline/proto';
+import { LoadPhase } from '@trunkline/proto/internal';
 import { type Adoption, adoptionOf } from './fate.js';
 import { reportEvictedKeys } from './retained/outdated-keys.js';
 import { createHistory, isHistoryOf } from './retained/retention.js';

@@ -1,6 +1,6 @@
 // The built-in send handler `leastLoaded`. Unlike a module, it sees the room that each provider has for the service, and
 // moves requests that are still waiting.
-import type { Flushable } from '@trunkline/proto';
+import type { Flushable } from '@trunkline/proto/internal';
 import type { RequestView, SendHandler } from '../handlers/handlers.js';
 import type { ServiceShare } from '../providers/pacer.js';
 import type { Provider } from '../providers/provider.js';

@@ -1,4 +1,4 @@
-import { Timer, Type } from '@trunkline/proto';
+import { Timer, Type } from '@trunkline/proto/internal';
 import type { StreamUsage } from '../core/users.js';
 import type { Ending, Upstream } from '../providers/upstream.js';
 import { hasDeclaredRun, mayYield, servesCalls } from './answers/call-rules.js';

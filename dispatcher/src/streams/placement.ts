@@ -1,4 +1,4 @@
-import type { payload } from '@trunkline/proto';
+import type { payload } from '@trunkline/proto/internal';
 import type { Provider } from '../providers/provider.js';
 import type { StreamMember } from './delivery/member.js';
 import type { Stream } from './stream.js';

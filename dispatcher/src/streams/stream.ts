@@ -1,4 +1,4 @@
-import { OFFSET, type payload, readU32, type TimerOwner, writeU53 } from '@trunkline/proto';
+import { OFFSET, type payload, readU32, type TimerOwner, writeU53 } from '@trunkline/proto/internal';
 import type { Core } from '../core/core.js';
 import type { Provider } from '../providers/provider.js';
 import { type Ending, type Missing, Upstream, type UpstreamOwner } from '../providers/upstream.js';

@@ -9,7 +9,7 @@ import {
   type SessionContext,
   TrunklineError,
   Type,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import * as payload from '@trunkline/proto/internal/payload';
 import type { ConsumeFields } from '../options.js';
 import { type SharedWindow, WindowShare } from '../window-share.js';

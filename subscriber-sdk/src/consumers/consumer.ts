@@ -5,6 +5,7 @@ import {
   type Lenient,
   type Log,
   type payload,
+  reasonOf,
   type Session,
   type SessionContext,
   sameBytes,
@@ -12,8 +13,7 @@ import {
   Waiters,
   type WaitingEvent,
   warnOnce,
-} from '@trunkline/proto';
-import { reasonOf } from '@trunkline/proto/internal/thrown';
+} from '@trunkline/proto/internal';
 import { type CallablePromise, callablePromise } from '../callable-promise.js';
 import { Events } from '../events.js';
 import { type LoopSource, MessageIterator } from '../iterator.js';

@@ -1,4 +1,4 @@
-import { DataMessage, Flag, integer, type Lenient, MAX_DELAY, TrunklineError } from '@trunkline/proto';
+import { DataMessage, Flag, integer, type Lenient, MAX_DELAY, TrunklineError } from '@trunkline/proto/internal';
 import { flag, text } from '../options.js';
 import type { Consumer } from './consumer.js';
 import { SELF, unproxied } from './unproxied.js';

@@ -1,4 +1,4 @@
-import { type Flushable, type Flusher, knownCode, type Session, TrunklineError, Type } from '@trunkline/proto';
+import { type Flushable, type Flusher, knownCode, type Session, TrunklineError, Type } from '@trunkline/proto/internal';
 import * as payload from '@trunkline/proto/internal/payload';
 import { notHeld } from './queue-message.js';
 

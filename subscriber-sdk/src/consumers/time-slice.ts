@@ -1,4 +1,4 @@
-import { LONGEST_TURN, type Resumable, type SessionContext, Timer, type TimerOwner } from '@trunkline/proto';
+import { LONGEST_TURN, type Resumable, type SessionContext, Timer, type TimerOwner } from '@trunkline/proto/internal';
 
 /** Messages that start less than this time apart form a burst, in ms. */
 const BURST_GAP = 1;

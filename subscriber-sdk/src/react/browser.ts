@@ -1,7 +1,7 @@
 'use client';
 // Entry point for browsers and bundlers. It has the same exports as `index.ts` and imports no Node.js module.
 import type { Lenient } from '@trunkline/proto';
-import { consoleLog, openConnection } from '@trunkline/proto/browser';
+import { consoleLog, openConnection } from '@trunkline/proto/internal/browser';
 import type { ReactElement } from 'react';
 import { Client } from '../client.js';
 import { type TrunklineProviderProps, useProvider } from './provider.js';

@@ -1,5 +1,4 @@
-import { TrunklineError } from '@trunkline/proto';
-import { messageOf } from '@trunkline/proto/internal/thrown';
+import { messageOf, TrunklineError } from '@trunkline/proto/internal';
 import type { LiveClient } from '../live-client.js';
 import type { Message } from '../message.js';
 import type { ClientSource } from './client-source.js';

@@ -1,4 +1,4 @@
-import { type Lenient, paramsKey, TrunklineError } from '@trunkline/proto';
+import { type Lenient, paramsKey, TrunklineError } from '@trunkline/proto/internal';
 import type { LiveClient } from '../live-client.js';
 import type { Message } from '../message.js';
 import type { SubscribeOptions } from '../options.js';

@@ -6,7 +6,7 @@ import {
   type ParamsOf,
   paramsKey,
   type ServiceTypes,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { useCallback, useInsertionEffect, useMemo, useRef, useSyncExternalStore } from 'react';
 import { type Client, completed } from '../client.js';
 import { type LiveClient, latestOf } from '../live-client.js';

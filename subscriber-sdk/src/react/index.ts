@@ -1,6 +1,6 @@
 'use client';
 import type { Lenient } from '@trunkline/proto';
-import { consoleLog, openConnection } from '@trunkline/proto/connect';
+import { consoleLog, openConnection } from '@trunkline/proto/internal/connect';
 import type { ReactElement } from 'react';
 import { Client } from '../client.js';
 import { type TrunklineProviderProps, useProvider } from './provider.js';

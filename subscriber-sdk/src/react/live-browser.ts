@@ -1,5 +1,5 @@
 // The twin of `live.ts` for browsers and bundlers.
-import { consoleLog, openConnection } from '@trunkline/proto/browser';
+import { consoleLog, openConnection } from '@trunkline/proto/internal/browser';
 import type { ReactElement } from 'react';
 import { LiveClient } from '../live-client.js';
 import { type GivenProps, useProvider } from './provider.js';

@@ -1,5 +1,5 @@
 // The internal entry point for the hooks of contracts, whose pages need no queues.
-import { consoleLog, openConnection } from '@trunkline/proto/connect';
+import { consoleLog, openConnection } from '@trunkline/proto/internal/connect';
 import type { ReactElement } from 'react';
 import { LiveClient } from '../live-client.js';
 import { type GivenProps, useProvider } from './provider.js';

@@ -1,5 +1,4 @@
-import { TrunklineError } from '@trunkline/proto';
-import { messageOf } from '@trunkline/proto/internal/thrown';
+import { messageOf, TrunklineError } from '@trunkline/proto/internal';
 import { isUnnamedJwt, rankOf, userOf } from './token-user.js';
 
 export type TokenFunction = () => string | Promise<string>;

@@ -1,5 +1,5 @@
 import { type Connection, type Lenient, type Log, TrunklineError } from '@trunkline/proto';
-import type { ConnectOptions } from '@trunkline/proto/browser';
+import type { ConnectOptions } from '@trunkline/proto/internal/browser';
 import {
   createContext,
   createElement,

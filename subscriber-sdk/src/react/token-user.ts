@@ -1,5 +1,5 @@
 // Reads the user from a token. Only the dispatcher verifies tokens.
-import { claimAt } from '@trunkline/proto';
+import { claimAt } from '@trunkline/proto/internal';
 
 /** The claims that differ between two tokens with otherwise equal contents. */
 const PER_TOKEN_CLAIMS = /"(?:exp|iat|nbf|jti)"\s*:\s*(?:"[^"]*"|[\d.]+)/g;

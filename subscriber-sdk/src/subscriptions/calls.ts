@@ -12,7 +12,7 @@ import {
   Timer,
   type TimerOwner,
   TrunklineError,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { type Message, separate } from '../message.js';
 import {
   type CommandOptions,

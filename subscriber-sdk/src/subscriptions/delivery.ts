@@ -1,4 +1,4 @@
-import { Fifo, isThenable, Timer, type Timers, type TrunklineError } from '@trunkline/proto';
+import { Fifo, isThenable, Timer, type Timers, type TrunklineError } from '@trunkline/proto/internal';
 import { type LoopSource, MessageIterator } from '../iterator.js';
 import { hold, Message, release } from '../message.js';
 

@@ -6,7 +6,7 @@ import {
   Timer,
   type TimerOwner,
   TrunklineError,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import type { Message } from '../message.js';
 import type { RequestFields } from '../options.js';
 import type { Calls } from './calls.js';

@@ -7,7 +7,7 @@ import {
   paramsKey,
   type Timers,
   type TrunklineError,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import * as payload from '@trunkline/proto/internal/payload';
 import type { RequestFields, RequestTerms } from '../options.js';
 import type { WindowShare } from '../window-share.js';

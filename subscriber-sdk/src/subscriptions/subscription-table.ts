@@ -7,6 +7,8 @@ import {
   knownCode,
   LoadPhase,
   type Log,
+  NO_LINE,
+  NO_SERVICE,
   OFFSET,
   readU32,
   readU53,
@@ -17,8 +19,7 @@ import {
   Type,
   type WaitingEvent,
   warnOnce,
-} from '@trunkline/proto';
-import { NO_LINE, NO_SERVICE } from '@trunkline/proto/internal/header-values';
+} from '@trunkline/proto/internal';
 import * as payload from '@trunkline/proto/internal/payload';
 import { charge, Message, separate, settle } from '../message.js';
 import type { RequestFields } from '../options.js';

@@ -7,7 +7,7 @@ import {
   TrunklineError,
   Waiters,
   type WaitingEvent,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { Events } from '../events.js';
 import type { MessageIterator } from '../iterator.js';
 import type { Message } from '../message.js';

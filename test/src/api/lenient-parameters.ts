@@ -1,6 +1,6 @@
 // Compiled and never run. `option-types.test.ts` repeats the check with TypeScript 5.
 import { type CommandConfiguration, Daemon } from '@trunkline/dispatcher';
-import { ZmqTransport } from '@trunkline/proto/zmq';
+import { ZmqTransport } from '@trunkline/proto/internal/node';
 import { bind, Provider, response, type TypedProvider } from '@trunkline/publisher';
 import { Client, type ConnectOptions, connect, type Lenient, type TypedClient } from '@trunkline/subscriber';
 import { TrunklineProvider, typedHooks, useEvents, useTable, useValue } from '@trunkline/subscriber/react';

@@ -1,7 +1,7 @@
 // Runs on a small disk: a backup gives way to commits, and a full store can still be backed up.
 
 import assert from 'node:assert/strict';
-import { SqliteStore } from '@trunkline/dispatcher/stores';
+import { SqliteStore } from '@trunkline/dispatcher/internal/stores';
 import { chunk, commit, put, rejects } from '../dispatcher/stores/helpers.js';
 
 const store = new SqliteStore({ directory: process.argv[2]! });

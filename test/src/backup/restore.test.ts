@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import { encodeBackup, unpackBackup } from '@trunkline/dispatcher/stores';
+import { encodeBackup, unpackBackup } from '@trunkline/dispatcher/internal/stores';
 import { closedStore, corruptAfter, databaseOf } from '../dispatcher/stores/damaged-files.js';
 import { rejects } from '../dispatcher/stores/helpers.js';
 import { temporaryFolder } from '../support/cli-daemon.js';

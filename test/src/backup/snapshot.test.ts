@@ -26,7 +26,7 @@ test('a snapshot holds exactly the earlier commits while later ones continue, an
   await store.usage();
   assert.ok(statSync(logOf(directory)).size <= sizes.logBytes);
 
-  const stores = JSON.stringify(import.meta.resolve('@trunkline/dispatcher/stores'));
+  const stores = JSON.stringify(import.meta.resolve('@trunkline/dispatcher/internal/stores'));
   const other = `new (await import(${stores})).SqliteStore({ directory: process.argv[1] }).open()
     .catch((error) => console.log(error.code)).then(() => process.exit())`;
   assert.equal(run(process.execPath, ['--input-type=module', '-e', other, directory]).stdout, 'STORE_LOCKED\n');

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { buildCommit } from '@trunkline/dispatcher/internal/version';
+import { buildCommit } from '@trunkline/dispatcher/internal/cli';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { repository, trunkline } from '../support/command.js';
 

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
-import type { Overview } from '@trunkline/dispatcher';
-import { buildCommit } from '@trunkline/dispatcher/internal/version';
+import type { Overview } from '@trunkline/dispatcher/internal';
+import { buildCommit } from '@trunkline/dispatcher/internal/cli';
 import { ConsolePage } from '../browser/console-page.js';
 import { Browser } from '../support/browser.js';
 import { trunkline } from '../support/command.js';

@@ -1,4 +1,4 @@
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { NatsConnection } from '../../../dispatcher/dist/cluster/nats/connection.js';
 import { NatsLeaseStore } from '../../../dispatcher/dist/cluster/nats/lease-store.js';
 import type { Lease, LeaseEvents } from '../../../dispatcher/dist/cluster/ports.js';

@@ -1,7 +1,7 @@
 // A connection leaves a NATS server that has stopped reading, however much data waits for that server.
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { NatsConnection } from '../../../dispatcher/dist/cluster/nats/connection.js';
 import { FaultyProxy } from '../support/faulty-proxy.js';
 import { NatsServer } from '../support/nats-server.js';

@@ -6,7 +6,7 @@ import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer, Socket } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { BucketVisit } from '../../../dispatcher/dist/cluster/nats/bucket-visit.js';
 import { NatsConnection, type NatsOptions } from '../../../dispatcher/dist/cluster/nats/connection.js';
 import { temporaryFolder } from '../support/cli-daemon.js';

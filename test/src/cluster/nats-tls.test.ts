@@ -5,7 +5,7 @@ import { type AddressInfo, connect } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect as connectTls, createServer } from 'node:tls';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { NatsConnection } from '../../../dispatcher/dist/cluster/nats/connection.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { repository } from '../support/command.js';

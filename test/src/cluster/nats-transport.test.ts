@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Link, type LinkEvents, silentLog } from '@trunkline/proto';
+import { type Link, type LinkEvents, silentLog } from '@trunkline/proto/internal';
 import { NatsConnection } from '../../../dispatcher/dist/cluster/nats/connection.js';
 import { NatsTransport } from '../../../dispatcher/dist/cluster/nats/transport.js';
 import { NatsServer } from '../support/nats-server.js';

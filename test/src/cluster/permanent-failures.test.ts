@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { promisify } from 'node:util';
 import { Daemon } from '@trunkline/dispatcher';
-import { silentLog as log } from '@trunkline/proto';
+import { silentLog as log } from '@trunkline/proto/internal';
 import { connect as connectPublisher } from '@trunkline/publisher';
 import { connect, PermanentError } from '@trunkline/subscriber';
 import { temporaryFolder } from '../support/cli-daemon.js';

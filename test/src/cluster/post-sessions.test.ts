@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Daemon } from '@trunkline/dispatcher';
-import { type Session, silentLog, Timers } from '@trunkline/proto';
+import { type Session, silentLog, Timers } from '@trunkline/proto/internal';
 import { PostSessions } from '../../../dispatcher/dist/cluster/queues/post-sessions.js';
 import type { NodeNetwork, NodeSession } from '../../../dispatcher/dist/cluster/rpc/node-session.js';
 import { namedToken } from '../dispatcher/access/secured-daemon.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { connect as connectProvider, type Subscription as Run } from '@trunkline/publisher';
 import { type Client, connect } from '@trunkline/subscriber';
 import { LIMIT, ProcessCluster } from '../support/process-cluster.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Daemon } from '@trunkline/dispatcher';
-import { silentLog as log } from '@trunkline/proto';
+import { silentLog as log } from '@trunkline/proto/internal';
 import { connect } from '@trunkline/subscriber';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { NatsServer } from '../support/nats-server.js';

@@ -1,4 +1,4 @@
-import { Flag, headerFault, isData, OFFSET, payload, readU16, readU32, Type, typeName } from 'trunkline/proto';
+import { Flag, headerFault, isData, OFFSET, payload, readU16, readU32, Type, typeName } from 'trunkline/proto/internal';
 import { messagesOf, nonceOf, type WireMessage } from './wire.js';
 
 const MAX_BATCH = 64 * 1024 * 1024;

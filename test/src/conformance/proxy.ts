@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { OFFSET, payload, singleMessage, Type, typeName } from 'trunkline/proto';
+import { OFFSET, payload, singleMessage, Type, typeName } from 'trunkline/proto/internal';
 import { Monitor } from './monitor.js';
 import { takeFirst, type Waits } from './waiting.js';
 import { bytesOf, FrameDecoder, frameOf, messagesOf, nonceOf, type WireMessage } from './wire.js';

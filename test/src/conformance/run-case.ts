@@ -1,4 +1,4 @@
-import { payload, printable, Type } from 'trunkline/proto';
+import { payload, printable, Type } from 'trunkline/proto/internal';
 import { type Case, Scene, START_MS } from './scene.js';
 import { Waits } from './waiting.js';
 

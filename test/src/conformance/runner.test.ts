@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { payload, singleMessage, Type } from 'trunkline/proto';
+import { payload, singleMessage, Type } from 'trunkline/proto/internal';
 import { read } from '../docs/repository.js';
 import { cases } from './cases/index.js';
 import { Monitor } from './monitor.js';

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Daemon, type EmbeddedConfiguration } from 'trunkline/dispatcher';
-import { payload, silentLog, singleMessage, Type } from 'trunkline/proto';
+import { payload, silentLog, singleMessage, Type } from 'trunkline/proto/internal';
 import { connect as connectProvider, type Provider, type Subscription as Upstream } from 'trunkline/publisher';
 import { type Client, connect, type Message, type SubscribeOptions } from 'trunkline/subscriber';
 import { type Call, DriverProcess } from './driver-process.js';

@@ -1,4 +1,4 @@
-import { DataMessage, payload, readU32, Type } from 'trunkline/proto';
+import { DataMessage, payload, readU32, Type } from 'trunkline/proto/internal';
 
 /** A message of any type. `DataMessage` provides the header fields, and its `body` is a control message's payload. */
 export type WireMessage = DataMessage;

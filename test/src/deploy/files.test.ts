@@ -4,7 +4,7 @@ import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { parseConfiguration } from '@trunkline/dispatcher';
+import { parseConfiguration } from '@trunkline/dispatcher/internal';
 import { read, root } from '../docs/repository.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { RunningCommand, trunkline } from '../support/command.js';

@@ -5,7 +5,7 @@ import { Agent, request } from 'node:https';
 import { text } from 'node:stream/consumers';
 import type { TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { queue, ReplicatedCluster } from '../replication/replicated-cluster.js';
 import { freePort } from '../support/process-system.js';
 import { CERTIFICATE, startProxy } from './proxy-process.js';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { connect as connectTls, createSecureContext } from 'node:tls';
-import { nodeContext } from '@trunkline/proto/connect';
+import { nodeContext } from '@trunkline/proto/internal/connect';
 import { connected, echo, numbered } from '../proto/transports/record.js';
 import { CERTIFICATE } from '../support/event-reader.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';

@@ -4,7 +4,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { type ConfigurationInput, Daemon } from '@trunkline/dispatcher';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { Parts } from '../../../dispatcher/dist/daemon/parts.js';
 import { watchEventLoop } from '../../../dispatcher/dist/http/event-loop-monitor.js';
 import { temporaryFolder } from '../support/cli-daemon.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { rateDefaults, serviceDefaults, sessionDefaults } from '@trunkline/dispatcher';
+import { rateDefaults, serviceDefaults, sessionDefaults } from '@trunkline/dispatcher/internal';
 import { filesUnder, read, root, rows, section } from './repository.js';
 
 const namesIn = (cell: string): string[] => [...cell.matchAll(/`([^`]+)`/g)].map(([, name]) => name!);

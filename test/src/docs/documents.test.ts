@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { test } from 'node:test';
-import { checkFiles, formatChecks, readConfiguration } from '@trunkline/dispatcher';
-import { errorCodes } from '@trunkline/proto';
+import { checkFiles, formatChecks, readConfiguration } from '@trunkline/dispatcher/internal';
+import { errorCodes } from '@trunkline/proto/internal';
 import { filesUnder, read, root, rows, section } from './repository.js';
 
 const pages = filesUnder('docs', '.md');

@@ -6,6 +6,9 @@ import { filesUnder, importsOf, read, rows, section, withoutComments } from './r
 /** Top-level files that assemble the modules of a package. Only the module `daemon` may import them. */
 const compositionRoots = [
   'index.ts',
+  'internal.ts',
+  'internal-cli.ts',
+  'internal-node.ts',
   'dispatcher.ts',
   'dispatcher-options.ts',
   'modules.ts',
@@ -33,7 +36,7 @@ const moduleOf = (path: string) => path.slice(0, Math.max(0, path.indexOf('/')))
 /** Describes the layering violation of one import within a package, if there is one. */
 function violation(from: string, to: string, layers: readonly string[]): string | undefined {
   const [module, target] = [from, to].map(moduleOf);
-  if (module === target || module === 'daemon' || from === 'index.ts') return undefined;
+  if (module === target || module === 'daemon' || from === 'index.ts' || from === 'internal.ts') return undefined;
   if (module === '') return target === 'daemon' ? `${from} imports upwards: ${to}` : undefined;
   if (target === '') return compositionRoots.includes(to) ? `${from} imports the composition root ${to}` : undefined;
   return layers.indexOf(module!) < layers.indexOf(target!) ? undefined : `${from} imports upwards: ${to}`;

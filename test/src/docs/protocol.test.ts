@@ -10,7 +10,7 @@ import {
   isData,
   OFFSET,
   Type,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import protobuf from 'protobufjs';
 import { schemaPath, toHex } from '../proto/fixtures.js';
 import { filesUnder, read, rows, section } from './repository.js';

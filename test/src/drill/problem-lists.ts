@@ -1,4 +1,4 @@
-import type { Overview, Trouble } from '@trunkline/dispatcher';
+import type { Overview, Trouble } from '@trunkline/dispatcher/internal';
 import { CENTRALS } from './deployments.js';
 import type { Problem } from './ledger.js';
 import { LIST_EVERY_MS } from './promises.js';

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import type { Socket } from 'node:net';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { decodeMethod } from '../../../dispatcher/dist/amqp/codec/methods.js';
 import { EMPTY_TABLE, type FieldTable } from '../../../dispatcher/dist/amqp/codec/table.js';
 import { AmqpConnection } from '../../../dispatcher/dist/amqp/connection/connection.js';

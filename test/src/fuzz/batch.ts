@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { BatchError, checkBatch, hasGoodHeaders, headerFault, readU32 } from '@trunkline/proto';
+import { BatchError, checkBatch, hasGoodHeaders, headerFault, readU32 } from '@trunkline/proto/internal';
 import { randomMessage } from './header.js';
 import { below, guarded, mutate, randomBytes } from './random.js';
 

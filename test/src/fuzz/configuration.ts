@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ConfigurationError, ForwardingTable, parseConfiguration } from '@trunkline/dispatcher';
+import { ConfigurationError, ForwardingTable, parseConfiguration } from '@trunkline/dispatcher/internal';
 import { type ParseError, parse } from 'jsonc-parser';
 
 const valid = JSON.stringify(

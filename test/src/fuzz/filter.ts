@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { FilterCompiler, FilterIndex, type FilterInput } from '@trunkline/dispatcher';
+import { FilterCompiler, FilterIndex, type FilterInput } from '@trunkline/dispatcher/internal';
 import { type AttributeValue, TrunklineError } from '@trunkline/proto';
 
 const words = ['', 'a', 'b', 'ACME', 'é', 'e\u0301', 'straße', '😀', '\ue000', '10', 'true', 'aaaaab'];

@@ -10,7 +10,7 @@ import {
   readU53,
   Type,
   writeHeader,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { below, embed, guarded, mutate, pick, randomBytes } from './random.js';
 
 const TYPES = Object.values(Type);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
-import { payload, singleMessage, Type } from '@trunkline/proto';
+import { payload, singleMessage, Type } from '@trunkline/proto/internal';
 import { connect as connectPublisher } from '@trunkline/publisher';
 import { type Client, connect as connectSubscriber } from '@trunkline/subscriber';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';

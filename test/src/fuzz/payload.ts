@@ -10,7 +10,7 @@ import {
   TrunklineError,
   Type,
   writeHeader,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { below, mutate, pick, randomBytes } from './random.js';
 
 type AnyCodec = payload.Codec<Record<string, unknown>>;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
-import { buildCommit, dispatcherVersion } from '@trunkline/dispatcher/internal/version';
+import { buildCommit, dispatcherVersion } from '@trunkline/dispatcher/internal/cli';
 import { connect as connectPublisher } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import amqplib from 'amqplib';

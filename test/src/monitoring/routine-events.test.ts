@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type TestContext, test } from 'node:test';
-import type { Overview } from '@trunkline/dispatcher';
+import type { Overview } from '@trunkline/dispatcher/internal';
 import { connect } from '@trunkline/subscriber';
 import { namedToken, SecuredDaemon, SigningKey, trusting } from '../dispatcher/access/secured-daemon.js';
 import { ask } from '../dispatcher/admin/operator.js';

@@ -19,7 +19,7 @@ const whole = manifest('.');
 const parts = whole.workspaces.map((folder) => ({ folder, ...manifest(folder) }));
 /** The entry points that do not depend on Node.js. */
 const browserExports = [
-  ...['', '/address', '/browser', '/errors'].map((path) => `./proto${path}`),
+  ...['./proto', './proto/errors'],
   ...['./publisher', './publisher/core', './subscriber', './subscriber/core', './react'],
   ...['', '/publisher', '/react', '/subscriber'].map((path) => `./contract${path}`),
 ];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createServer } from 'node:net';
 import { test } from 'node:test';
-import { type Log, silentLog } from '@trunkline/proto';
+import { type Log, silentLog } from '@trunkline/proto/internal';
 import { connect as provide } from '@trunkline/publisher';
 import { connect as subscribe } from '@trunkline/subscriber';
 import { until } from '../support/wait.js';

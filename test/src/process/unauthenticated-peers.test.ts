@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { type TestContext, test } from 'node:test';
-import { payload, singleMessage, Type } from '@trunkline/proto';
+import { payload, singleMessage, Type } from '@trunkline/proto/internal';
 import { connect as connectPublisher } from '@trunkline/publisher';
 import { connect as connectSubscriber } from '@trunkline/subscriber';
 import { dealer, frame, greeting } from '../proto/transports/zmtp/raw.js';

@@ -12,7 +12,7 @@ import {
   singleMessage,
   TrunklineError,
   Type,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { MemoryNetwork, MemoryRuntime } from '../support/memory-link.js';
 
 const [A, B, C] = ['tcp://127.0.0.1:1', 'tcp://127.0.0.1:2', 'tcp://127.0.0.1:3'] as const;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Fifo } from '@trunkline/proto';
+import { Fifo } from '@trunkline/proto/internal';
 import fc from '../support/fast-check.js';
 
 const step = fc.oneof(

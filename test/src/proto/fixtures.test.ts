@@ -19,7 +19,7 @@ import {
   Type,
   typeName,
   writeHeader,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import protobuf from 'protobufjs';
 import { fromHex, loadFixtures, schemaPath, toHex } from './fixtures.js';
 

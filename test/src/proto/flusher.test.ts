@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Flusher, HEADER_BYTES, Outgoing, Type } from '@trunkline/proto';
+import { Flusher, HEADER_BYTES, Outgoing, Type } from '@trunkline/proto/internal';
 
 test('reports a failing flush and still flushes the other items', () => {
   const faults: unknown[] = [];

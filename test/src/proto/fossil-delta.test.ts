@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { applyDelta, createDelta } from '@trunkline/proto';
+import { applyDelta, createDelta } from '@trunkline/proto/internal';
 import * as reference from 'fossil-delta';
 import fc from '../support/fast-check.js';
 

@@ -21,7 +21,7 @@ import {
   writeHeader,
   writeU32,
   writeU53,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { fuzzBatch } from '../fuzz/batch.js';
 import { fuzzHeader } from '../fuzz/header.js';
 import { seededRandom } from '../fuzz/random.js';

@@ -9,7 +9,7 @@ import {
   SessionHost,
   type SessionLimits,
   Type,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { MemoryLink, MemoryRuntime } from '../support/memory-link.js';
 import { response, Scripted } from './session-ends.js';
 

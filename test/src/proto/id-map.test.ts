@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { IdMap } from '@trunkline/proto';
+import { IdMap } from '@trunkline/proto/internal';
 import fc from '../support/fast-check.js';
 
 const id = fc.oneof(fc.nat({ max: 100 }), fc.integer({ min: 2 ** 32 - 70, max: 2 ** 32 - 1 }), fc.nat());

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeBody, MessageEncoder, silentLog } from '@trunkline/proto';
+import { encodeBody, MessageEncoder, silentLog } from '@trunkline/proto/internal';
 
 class Point {
   x = 1;

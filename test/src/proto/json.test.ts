@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeBody, readJson, writeJson } from '@trunkline/proto';
+import { encodeBody, readJson, writeJson } from '@trunkline/proto/internal';
 import fc from '../support/fast-check.js';
 
 const read = (text: string) => readJson(new TextEncoder().encode(text));

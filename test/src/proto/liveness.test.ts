@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HEADER_BYTES, payload, Type, writeHeader } from '@trunkline/proto';
+import { HEADER_BYTES, payload, Type, writeHeader } from '@trunkline/proto/internal';
 import { MemoryRuntime } from '../support/memory-link.js';
 import { Pair } from './session-ends.js';
 

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { closeSync, constants, openSync, readSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { LogOutput } from '@trunkline/proto/connect';
+import { LogOutput } from '@trunkline/proto/internal/connect';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';

@@ -13,7 +13,7 @@ import {
   MetaWriter,
   TrunklineError,
   Type,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import fc from '../support/fast-check.js';
 
 const code = (expected: string) => (error: unknown) => error instanceof TrunklineError && error.code === expected;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { decodeMeta, encodeMeta, isReadableMeta } from '@trunkline/proto';
+import { decodeMeta, encodeMeta, isReadableMeta } from '@trunkline/proto/internal';
 import fc from '../support/fast-check.js';
 
 function decodes(bytes: Uint8Array): boolean {

@@ -8,7 +8,7 @@ import {
   MAX_META,
   type Meta,
   TrunklineError,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { fuzzPayload } from '../fuzz/payload.js';
 import { seededRandom } from '../fuzz/random.js';
 import fc from '../support/fast-check.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
-import { MAX_DELAY, Timer, Timers } from '@trunkline/proto';
-import { createNodeTimers, NodeAlarm, systemClock, systemRandom, systemUptime } from '@trunkline/proto/node';
+import { MAX_DELAY, Timer, Timers } from '@trunkline/proto/internal';
+import { createNodeTimers, NodeAlarm, systemClock, systemRandom, systemUptime } from '@trunkline/proto/internal/node';
 
 /** Runs `script` as an ES module in a child process, which must exit on its own, and returns its output. */
 function run(script: string): string {
@@ -15,8 +15,8 @@ function run(script: string): string {
   return child.stdout.trim();
 }
 const imports = `
-  import { Timer } from '@trunkline/proto';
-  import { createNodeTimers } from '@trunkline/proto/node';`;
+  import { Timer } from '@trunkline/proto/internal';
+  import { createNodeTimers } from '@trunkline/proto/internal/node';`;
 
 test('Node timers fire automatically, in order and never early', async (t) => {
   const timers = createNodeTimers();
@@ -157,7 +157,7 @@ test('systemRandom returns numbers in [0, 1) and bytes in an unshared buffer', (
 test('the uptime is consistent across processes and independent of the system date', (t) => {
   const before = systemUptime();
   t.mock.method(Date, 'now', () => 0);
-  const script = `import { systemUptime } from '@trunkline/proto/node'; console.log(JSON.stringify(systemUptime()));`;
+  const script = `import { systemUptime } from '@trunkline/proto/internal/node'; console.log(JSON.stringify(systemUptime()));`;
   const other = JSON.parse(run(script));
   const after = systemUptime();
   assert.ok(before.ms > 0 && before.ms <= other.ms && other.ms <= after.ms);

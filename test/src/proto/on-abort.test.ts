@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
-import { onAbort, Waiters } from '@trunkline/proto';
+import { onAbort, Waiters } from '@trunkline/proto/internal';
 
 test('uses one abort listener per signal and removes it with the last callback', async () => {
   const controller = new AbortController();

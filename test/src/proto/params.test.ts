@@ -9,7 +9,7 @@ import {
   packParams,
   paramsKey,
   TrunklineError,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import fc from '../support/fast-check.js';
 import { loadFixtures } from './fixtures.js';
 

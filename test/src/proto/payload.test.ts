@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HEADER_BYTES, paramsKey, payload, singleMessage, Type } from '@trunkline/proto';
+import { HEADER_BYTES, paramsKey, payload, singleMessage, Type } from '@trunkline/proto/internal';
 import fc from '../support/fast-check.js';
 
 /** A message type of the generated protobuf codec, used as the reference. */

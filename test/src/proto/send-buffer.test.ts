@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HEADER_BYTES, type Link, type SessionContext, Type, writeHeader } from '@trunkline/proto';
+import { HEADER_BYTES, type Link, type SessionContext, Type, writeHeader } from '@trunkline/proto/internal';
 import { SendingEnd } from '../../../proto/dist/sessions/sending-end.js';
 import { writeResponseHeader } from '../../../proto/dist/wire/header.js';
 import fc from '../support/fast-check.js';

@@ -13,7 +13,7 @@ import {
   singleMessage,
   Type,
   typeName,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { type MemoryLink, MemoryRuntime, memoryPair } from '../support/memory-link.js';
 
 /** A link endpoint that the test controls. It records the batches it receives. */

@@ -11,7 +11,7 @@ import {
   singleMessage,
   TrunklineError,
   Type,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { MemoryLink, MemoryRuntime } from '../support/memory-link.js';
 import { Scripted } from './session-ends.js';
 

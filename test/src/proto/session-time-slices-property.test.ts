@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { bodyStart, OFFSET, payload, readU32, singleMessage, Type } from '@trunkline/proto';
+import { bodyStart, OFFSET, payload, readU32, singleMessage, Type } from '@trunkline/proto/internal';
 import fc from '../support/fast-check.js';
 import { MemoryRuntime } from '../support/memory-link.js';
 import { batchOf, Pair, response } from './session-ends.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LONGEST_TURN, OFFSET, payload, readU32, singleMessage, Timer, Turns, Type } from '@trunkline/proto';
+import { LONGEST_TURN, OFFSET, payload, readU32, singleMessage, Timer, Turns, Type } from '@trunkline/proto/internal';
 import { MemoryRuntime } from '../support/memory-link.js';
 import { batchOf, Pair, response } from './session-ends.js';
 

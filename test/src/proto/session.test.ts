@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { payload, singleMessage, Type } from '@trunkline/proto';
+import { payload, singleMessage, Type } from '@trunkline/proto/internal';
 import { MemoryRuntime } from '../support/memory-link.js';
 import { batchOf, Pair, response } from './session-ends.js';
 

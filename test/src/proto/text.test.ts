@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { printable, printableJson, printableLines, printableMessage } from '@trunkline/proto';
+import { printable, printableJson, printableLines, printableMessage } from '@trunkline/proto/internal';
 
 test('escapes terminal control characters and bidirectional controls in untrusted text', () => {
   const evil = '\x1b[2J\u202egpj.exe\u2066\x9b\ttab é 😀';

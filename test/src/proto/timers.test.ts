@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MAX_DELAY, Timer, Timers, TrunklineError } from '@trunkline/proto';
+import { MAX_DELAY, Timer, Timers, TrunklineError } from '@trunkline/proto/internal';
 import fc from '../support/fast-check.js';
 
 class ManualClock {

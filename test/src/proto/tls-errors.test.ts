@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { connect } from 'node:tls';
-import { withTlsReasons } from '@trunkline/proto/connect';
+import { withTlsReasons } from '@trunkline/proto/internal/connect';
 
 test('the error of a TLS handshake with a plain port is reduced to its reason', async (t) => {
   const server = createServer().listen(0, '127.0.0.1');

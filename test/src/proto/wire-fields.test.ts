@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FieldReader } from '@trunkline/proto';
+import { FieldReader } from '@trunkline/proto/internal';
 
 /** Encodes a varint from 7-bit groups, least significant first. */
 function varint(...groups: readonly number[]): Uint8Array {

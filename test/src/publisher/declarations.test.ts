@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Provider } from '@trunkline/publisher/core';
-import { askForDeclaration, declarationOf } from '@trunkline/publisher/internal/declared';
+import { askForDeclaration, declarationOf } from '@trunkline/publisher/internal';
 import { command } from '@trunkline/subscriber/core';
 import { MemoryDispatcher } from '../support/memory-dispatcher.js';
 import { BACK, MemorySystem, record } from '../support/memory-system.js';

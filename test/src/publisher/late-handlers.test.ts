@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { silentLog, TrunklineError } from '@trunkline/proto';
+import { silentLog, TrunklineError } from '@trunkline/proto/internal';
 import { bind, connect } from '@trunkline/publisher';
 import type { Handler, OfferOptions, Provider } from '@trunkline/publisher/core';
 import { MemorySystem, record } from '../support/memory-system.js';

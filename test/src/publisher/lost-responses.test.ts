@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { Provider, response, type Subscription } from '@trunkline/publisher/core';
 import { MemorySystem, record } from '../support/memory-system.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type DataMessage, type ErrorCode, payload, type Role, TrunklineError, Type } from '@trunkline/proto';
+import { type DataMessage, type ErrorCode, payload, type Role, TrunklineError, Type } from '@trunkline/proto/internal';
 import { Provider, type Reply } from '@trunkline/publisher/core';
 import fc from '../support/fast-check.js';
 import { MemoryNetwork, MemoryRuntime } from '../support/memory-link.js';

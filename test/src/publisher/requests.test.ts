@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { payload, TrunklineError, Type } from '@trunkline/proto';
+import { payload, TrunklineError, Type } from '@trunkline/proto/internal';
 import type { Subscription } from '@trunkline/publisher/core';
 import { bench, read } from './scripted-dispatcher.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type ErrorCode, payload, TrunklineError } from '@trunkline/proto';
+import { type ErrorCode, payload, TrunklineError } from '@trunkline/proto/internal';
 import type { Subscription } from '@trunkline/publisher/core';
 import { type Bench, bench, read } from './scripted-dispatcher.js';
 

@@ -11,7 +11,7 @@ import {
   silentLog,
   Type,
   typeName,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { Provider } from '@trunkline/publisher/core';
 import { MemoryNetwork, MemoryRuntime } from '../support/memory-link.js';
 

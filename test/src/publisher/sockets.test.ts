@@ -4,9 +4,9 @@ import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { type Session, SessionHost, TrunklineError, Type } from '@trunkline/proto';
-import { nodeContext, openConnection } from '@trunkline/proto/connect';
-import { ZmtpTransport } from '@trunkline/proto/zmtp';
+import { type Session, SessionHost, TrunklineError, Type } from '@trunkline/proto/internal';
+import { nodeContext, openConnection } from '@trunkline/proto/internal/connect';
+import { ZmtpTransport } from '@trunkline/proto/internal/node';
 import { bind, connect, type Provider } from '@trunkline/publisher';
 
 const LOOPBACK = 'tcp://127.0.0.1:*';

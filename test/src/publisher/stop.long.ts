@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { silentLog as log } from '@trunkline/proto';
+import { silentLog as log } from '@trunkline/proto/internal';
 import { connect } from '@trunkline/subscriber';
 import { FROM_SOURCE, start } from '../python/programs.js';
 import { startDaemon } from '../support/cli-daemon.js';

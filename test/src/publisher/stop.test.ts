@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Connection, silentLog, Timer, type Timers } from '@trunkline/proto';
+import { type Connection, silentLog, Timer, type Timers } from '@trunkline/proto/internal';
 import { Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import { ClusterSimulation } from '../sim/cluster.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { format, inspect } from 'node:util';
-import { Connection, type Log, silentLog, TrunklineError } from '@trunkline/proto';
+import { Connection, type Log, silentLog, TrunklineError } from '@trunkline/proto/internal';
 import { type Handler, Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import { FRONT, MemorySystem } from '../support/memory-system.js';

@@ -1,5 +1,5 @@
 // Compiled and never run. `typed-handlers.test.ts` repeats the check with TypeScript 5.
-import type { BodyOf, CodeOf, ParamsOf, ServiceTypes } from '@trunkline/proto';
+import type { BodyOf, CodeOf, ParamsOf, ServiceTypes } from '@trunkline/proto/internal';
 import { response, type TypedHandler, type TypedProvider } from '@trunkline/publisher';
 import type { TypedClient } from '@trunkline/subscriber';
 

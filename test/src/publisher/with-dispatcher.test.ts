@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Dispatcher, parseConfiguration } from '@trunkline/dispatcher';
-import { Connection, silentLog } from '@trunkline/proto';
+import { Dispatcher, parseConfiguration } from '@trunkline/dispatcher/internal';
+import { Connection, silentLog } from '@trunkline/proto/internal';
 import { Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import { MemoryNetwork, MemoryRuntime } from '../support/memory-link.js';

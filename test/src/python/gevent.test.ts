@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { connect } from '@trunkline/subscriber';
 import { startDaemon } from '../support/cli-daemon.js';
 import { GUNICORN, requires } from '../support/requirements.js';

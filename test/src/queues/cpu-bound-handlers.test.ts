@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Timer } from '@trunkline/proto';
+import { Timer } from '@trunkline/proto/internal';
 import { QUEUE, settled, startQueueSystem } from '../support/memory-queue-system.js';
 
 const COUNT = 6;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { OFFSET, payload, readU53, Type } from '@trunkline/proto';
+import { OFFSET, payload, readU53, Type } from '@trunkline/proto/internal';
 import { MAX_UNCONFIRMED, PublishManyError, type Subscription } from '@trunkline/publisher/core';
 import { type Bench, bench } from '../publisher/scripted-dispatcher.js';
 import { QUEUE, settled, startQueueSystem } from '../support/memory-queue-system.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { payload } from '@trunkline/proto';
+import { payload } from '@trunkline/proto/internal';
 import type { ConsumeOptions, QueueMessage } from '@trunkline/subscriber';
 import { events } from '../support/memory-queue-system.js';
 import { items, member, numbers, QUEUE, startQueueSystem, stored } from '../support/queue-clients.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Overview } from '@trunkline/dispatcher';
+import type { Overview } from '@trunkline/dispatcher/internal';
 import { DEAD, QUEUE, settled, startQueueSystem, stored } from '../support/memory-queue-system.js';
 
 const MINUTE = 60_000;

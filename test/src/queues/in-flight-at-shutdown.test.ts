@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Type } from '@trunkline/proto';
+import { Type } from '@trunkline/proto/internal';
 import { DEAD } from '../support/memory-queue-system.js';
 import { items, member, numbers, QUEUE, settled, startQueueSystem, stored } from '../support/queue-clients.js';
 

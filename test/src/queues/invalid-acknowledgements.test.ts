@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { payload, Type } from '@trunkline/proto';
+import { payload, Type } from '@trunkline/proto/internal';
 import type { QueueMessage } from '@trunkline/subscriber/core';
 import { QUEUE, settled, startQueueSystem, stored, texts } from '../support/memory-queue-system.js';
 import { items, member } from '../support/queue-clients.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Overview } from '@trunkline/dispatcher';
+import type { Overview } from '@trunkline/dispatcher/internal';
 import { QUEUE, settled } from '../support/memory-queue-system.js';
 import { repeated, startTenants } from './tenants.js';
 

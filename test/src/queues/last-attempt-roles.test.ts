@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { Connection, silentLog } from '@trunkline/proto';
+import { Connection, silentLog } from '@trunkline/proto/internal';
 import { Client } from '@trunkline/subscriber/core';
 import { FRONT } from '../support/memory-system.js';
 import { startTenants } from './tenants.js';

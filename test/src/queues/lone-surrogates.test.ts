@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { payload, type TrunklineError, Type } from '@trunkline/proto';
-import { nodeContext, openConnection } from '@trunkline/proto/connect';
+import { payload, type TrunklineError, Type } from '@trunkline/proto/internal';
+import { nodeContext, openConnection } from '@trunkline/proto/internal/connect';
 import type { Subscription } from '@trunkline/publisher/core';
 import { MemoryDispatcher, type RawPeer } from '../support/memory-dispatcher.js';
 import { QUEUE, settled, startQueueSystem } from '../support/memory-queue-system.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { readQueueOptions } from '@trunkline/dispatcher';
+import { readQueueOptions } from '@trunkline/dispatcher/internal';
 import { Provider } from '@trunkline/publisher/core';
 import type { QueueMessage } from '@trunkline/subscriber/core';
 import { configure } from '../support/memory-dispatcher.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { Client, PermanentError, type QueueHandler } from '@trunkline/subscriber/core';
 import { DEAD, events, QUEUE, settled, stored } from '../support/memory-queue-system.js';
 import { MemorySystem } from '../support/memory-system.js';

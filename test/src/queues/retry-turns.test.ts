@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import type { Overview } from '@trunkline/dispatcher';
-import { Connection, silentLog } from '@trunkline/proto';
+import type { Overview } from '@trunkline/dispatcher/internal';
+import { Connection, silentLog } from '@trunkline/proto/internal';
 import { Client } from '@trunkline/subscriber/core';
 import { QUEUE, settled, stored } from '../support/memory-queue-system.js';
 import { FRONT } from '../support/memory-system.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { readQueueOptions } from '@trunkline/dispatcher';
+import { readQueueOptions } from '@trunkline/dispatcher/internal';
 import { Client, type ConsumeOptions, type QueueMessage } from '@trunkline/subscriber/core';
 import { backoffDelay } from '../../../dispatcher/dist/queues/groups/backoff.js';
 import { configure } from '../support/memory-dispatcher.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { Connection, silentLog } from '@trunkline/proto';
+import { Connection, silentLog } from '@trunkline/proto/internal';
 import { Client, type ConsumeOptions, type QueueMessage } from '@trunkline/subscriber/core';
 import { QUEUE, settled, stored } from '../support/memory-queue-system.js';
 import { FRONT, MemorySystem } from '../support/memory-system.js';

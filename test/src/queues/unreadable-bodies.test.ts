@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeMeta, Flag, HEADER_BYTES, Type, writeHeader } from '@trunkline/proto';
+import { encodeMeta, Flag, HEADER_BYTES, Type, writeHeader } from '@trunkline/proto/internal';
 import type { QueueMessage } from '@trunkline/subscriber/core';
 import { DEAD } from '../support/memory-queue-system.js';
 import { items, QUEUE, settled, startQueueSystem, stored } from '../support/queue-clients.js';

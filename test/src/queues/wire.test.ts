@@ -9,7 +9,7 @@ import {
   payload,
   Type,
   writeHeader,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { Provider } from '@trunkline/publisher/core';
 import { Client, type QueueMessage } from '@trunkline/subscriber/core';
 import { MemoryDispatcher, type RawPeer } from '../support/memory-dispatcher.js';

@@ -1,5 +1,5 @@
 import type { TestContext } from 'node:test';
-import { payload } from '@trunkline/proto';
+import { payload } from '@trunkline/proto/internal';
 
 /** Removes all protocol features from this process's HELLO and WELCOME messages until the test ends. */
 export function announceNoFeatures(t: TestContext): void {

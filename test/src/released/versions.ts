@@ -38,7 +38,7 @@ export interface Version {
   /** The script of the `trunkline` command, to be run with `process.execPath`. */
   readonly command: string;
   readonly Daemon: typeof import('@trunkline/dispatcher').Daemon;
-  readonly ZmtpTransport: typeof import('@trunkline/proto/zmtp').ZmtpTransport;
+  readonly ZmtpTransport: typeof import('@trunkline/proto/internal/node').ZmtpTransport;
   readonly publish: typeof import('@trunkline/publisher').connect;
   readonly subscribe: typeof import('@trunkline/subscriber').connect;
 }

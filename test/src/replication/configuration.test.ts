@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseConfiguration } from '@trunkline/dispatcher';
+import { parseConfiguration } from '@trunkline/dispatcher/internal';
 
 const nats = ['nats://n1:4222', 'nats://n2:4222', 'nats://n3:4222'];
 

@@ -1,6 +1,6 @@
 // The home's store passes the contract of all stores. Each reopening is a takeover by a node with an empty directory.
 
-import type { Store } from '@trunkline/dispatcher/stores';
+import type { Store } from '@trunkline/dispatcher/internal/stores';
 import { TrunklineError } from '@trunkline/proto';
 import type { Replica } from '../../../dispatcher/dist/replication/replica.js';
 import { contract } from '../dispatcher/stores/contract.js';

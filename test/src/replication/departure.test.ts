@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClusterDefinition } from '@trunkline/dispatcher';
-import { silentLog } from '@trunkline/proto';
+import type { ClusterDefinition } from '@trunkline/dispatcher/internal';
+import { silentLog } from '@trunkline/proto/internal';
 import { checkDeparture } from '../../../dispatcher/dist/replication/departure.js';
 import { encodeJson, Kind, type Position, START } from '../../../dispatcher/dist/replication/entry.js';
 import { JetStreamLog } from '../../../dispatcher/dist/replication/jetstream-log.js';

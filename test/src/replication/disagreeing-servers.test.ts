@@ -3,8 +3,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClusterDefinition } from '@trunkline/dispatcher';
-import { silentLog } from '@trunkline/proto';
+import type { ClusterDefinition } from '@trunkline/dispatcher/internal';
+import { silentLog } from '@trunkline/proto/internal';
 import type { NatsConnection } from '../../../dispatcher/dist/cluster/nats/connection.js';
 import { EMPTY_COMMIT, encodeCommit } from '../../../dispatcher/dist/replication/commit-codec.js';
 import { CopyDirectory } from '../../../dispatcher/dist/replication/copy-directory.js';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { errors } from '@nats-io/transport-node';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { JetStreamLog } from '../../../dispatcher/dist/replication/jetstream-log.js';
 import { LogRejection, LogUnavailable } from '../../../dispatcher/dist/replication/log.js';
 

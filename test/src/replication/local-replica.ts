@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import type { HomeStore } from '../../../dispatcher/dist/cluster/queues/replica.js';
 import type { CopyLocation } from '../../../dispatcher/dist/replication/copy.js';
 import type { ReplicationLog } from '../../../dispatcher/dist/replication/log.js';

@@ -1,8 +1,8 @@
 // The log on a link to NATS that takes longer for one large entry than a request may.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClusterDefinition } from '@trunkline/dispatcher';
-import { silentLog } from '@trunkline/proto';
+import type { ClusterDefinition } from '@trunkline/dispatcher/internal';
+import { silentLog } from '@trunkline/proto/internal';
 import { NatsConnection } from '../../../dispatcher/dist/cluster/nats/connection.js';
 import { JetStreamLog } from '../../../dispatcher/dist/replication/jetstream-log.js';
 import { entrySize } from '../../../dispatcher/dist/replication/log.js';

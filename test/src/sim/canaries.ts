@@ -1,4 +1,4 @@
-import { Flag, messageKey, OFFSET, payload, readU32, Session, Turns, Type } from '@trunkline/proto';
+import { Flag, messageKey, OFFSET, payload, readU32, Session, Turns, Type } from '@trunkline/proto/internal';
 import { LivePrincipal } from '../../../dispatcher/dist/access/live-principals.js';
 import { AccessRole } from '../../../dispatcher/dist/access/role.js';
 import { Drain } from '../../../dispatcher/dist/peers/drain.js';

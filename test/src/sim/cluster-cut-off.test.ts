@@ -1,7 +1,7 @@
 // Clients leave a node that is cut off, and stay while NATS is down for all nodes.
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { Connection, Session, silentLog } from '@trunkline/proto';
+import { Connection, Session, silentLog } from '@trunkline/proto/internal';
 import { Client } from '@trunkline/subscriber/core';
 import { SimProcess } from '../support/simulated-runtime.js';
 import { CONFIGURED, LEASE, OperatedCluster } from './replication/operated-cluster.js';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { Dispatcher } from '@trunkline/dispatcher';
-import { silentLog, type Transport } from '@trunkline/proto';
+import { silentLog, type Transport } from '@trunkline/proto/internal';
 import { NodeSession } from '../../../dispatcher/dist/cluster/rpc/node-session.js';
 import { configure } from '../support/memory-dispatcher.js';
 import { SimProcess } from '../support/simulated-runtime.js';

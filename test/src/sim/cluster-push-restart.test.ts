@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { OFFSET, singleMessage, Type } from '@trunkline/proto';
+import { OFFSET, singleMessage, Type } from '@trunkline/proto/internal';
 import { NodeType } from '../../../dispatcher/dist/cluster/rpc/node-session.js';
 import { ScriptedCluster, SETTLED } from './scripted-cluster.js';
 

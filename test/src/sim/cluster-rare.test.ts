@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { Type } from '@trunkline/proto';
+import { Type } from '@trunkline/proto/internal';
 import { StrandedClients } from '../../../dispatcher/dist/cluster/stranded-clients.js';
 import { ClusterHistory } from '../../../dispatcher/dist/cluster/streams/cluster-history.js';
 import { StreamRouter } from '../../../dispatcher/dist/cluster/streams/stream-router.js';

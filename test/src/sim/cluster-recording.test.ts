@@ -1,7 +1,7 @@
 // The backlog of a pushed recording while nodes come and go. `cluster/recording.long` does the same with processes.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { singleMessage, Type } from '@trunkline/proto';
+import { singleMessage, Type } from '@trunkline/proto/internal';
 import { ScriptedCluster, SETTLED } from './scripted-cluster.js';
 
 const STREAMS = Array.from({ length: 24 }, (_, index) => `${index}`);

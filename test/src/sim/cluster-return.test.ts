@@ -1,7 +1,7 @@
 // Sessions that have fallen back to NATS return to the direct address while they are in use.
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { singleMessage, Type } from '@trunkline/proto';
+import { singleMessage, Type } from '@trunkline/proto/internal';
 import type { Tunnel } from '../../../dispatcher/dist/cluster/rpc/tunnel.js';
 import { OutgoingLink } from './network.js';
 import { ScriptedCluster, SETTLED } from './scripted-cluster.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { singleMessage, Type } from '@trunkline/proto';
+import { singleMessage, Type } from '@trunkline/proto/internal';
 import { OutgoingLink } from './network.js';
 import { record, ScriptedCluster, SETTLED } from './scripted-cluster.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Type } from '@trunkline/proto';
+import { Type } from '@trunkline/proto/internal';
 import { Fence } from '../../../dispatcher/dist/cluster/membership/fence.js';
 import { Membership } from '../../../dispatcher/dist/cluster/membership/membership.js';
 import { OwnLease } from '../../../dispatcher/dist/cluster/membership/own-lease.js';

@@ -1,5 +1,5 @@
-import { type Configuration, Dispatcher, type Handlers, type StopReport } from '@trunkline/dispatcher';
-import type { Store } from '@trunkline/dispatcher/stores';
+import { type Configuration, Dispatcher, type Handlers, type StopReport } from '@trunkline/dispatcher/internal';
+import type { Store } from '@trunkline/dispatcher/internal/stores';
 import type { Log } from '@trunkline/proto';
 import { SimProcess, type SimulatedRuntime, Violation } from '../support/simulated-runtime.js';
 import { DATE, simCredentials } from './access.js';

@@ -1,4 +1,4 @@
-import { payload, singleMessage, Type } from '@trunkline/proto';
+import { payload, singleMessage, Type } from '@trunkline/proto/internal';
 import { type Dice, SimProcess, type SimulatedRuntime } from '../support/simulated-runtime.js';
 import type { SimDispatcher } from './dispatcher-process.js';
 import type { Network } from './network.js';

@@ -1,5 +1,5 @@
-import type { Keep } from '@trunkline/dispatcher';
-import { type Clock, DataMessage, readU32 } from '@trunkline/proto';
+import type { Keep } from '@trunkline/dispatcher/internal';
+import { type Clock, DataMessage, readU32 } from '@trunkline/proto/internal';
 import type { Ending } from '../../../dispatcher/dist/providers/upstream.js';
 import { Stream } from '../../../dispatcher/dist/streams/stream.js';
 import { ParallelCalls } from '../../../dispatcher/dist/streams/undeclared/parallel-calls.js';

@@ -1,4 +1,4 @@
-import { Connection, type Listener, silentLog, TrunklineError } from '@trunkline/proto';
+import { Connection, type Listener, silentLog, TrunklineError } from '@trunkline/proto/internal';
 import { SimProcess, Violation } from '../support/simulated-runtime.js';
 import type { Network } from './network.js';
 import { ProviderRole, type ProviderWorld } from './provider-role.js';

@@ -8,7 +8,7 @@ import {
   type Transport,
   TrunklineError,
   Type,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import type { Dice, SimProcess, SimulatedRuntime } from '../support/simulated-runtime.js';
 
 /** Observes all traffic on the simulated network. */

@@ -1,4 +1,4 @@
-import { OFFSET } from '@trunkline/proto';
+import { OFFSET } from '@trunkline/proto/internal';
 import { StreamMember } from '../../../dispatcher/dist/streams/delivery/member.js';
 
 type Call = (...args: unknown[]) => unknown;

@@ -1,5 +1,4 @@
-import type { Session } from '@trunkline/proto';
-import { OFFSET, TrunklineError, Type } from '@trunkline/proto';
+import { OFFSET, type Session, TrunklineError, Type } from '@trunkline/proto/internal';
 import { type Handler, type Provided, Provider, type Subscription } from '@trunkline/publisher/core';
 import type { Sender } from '../../../publisher-sdk/dist/sender.js';
 import type { Dice, SimProcess, SimulatedRuntime } from '../support/simulated-runtime.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Type } from '@trunkline/proto';
+import { Type } from '@trunkline/proto/internal';
 import { RelayRequest } from '../../../dispatcher/dist/protocol/relay/relay-request.js';
 import { dropMessages, patch } from './patch.js';
 import { RelaySimulation } from './relay.js';

@@ -1,4 +1,4 @@
-import type { Configuration, Keep, Overflow, ServiceDefinition } from '@trunkline/dispatcher';
+import type { Configuration, Keep, Overflow, ServiceDefinition } from '@trunkline/dispatcher/internal';
 import type { SessionLimits } from '@trunkline/proto';
 import { Dice } from '../support/simulated-runtime.js';
 import type { NetworkTimes } from './network.js';

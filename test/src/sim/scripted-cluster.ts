@@ -1,5 +1,5 @@
 import { Dispatcher } from '@trunkline/dispatcher';
-import { Connection, silentLog } from '@trunkline/proto';
+import { Connection, silentLog } from '@trunkline/proto/internal';
 import { Provider } from '@trunkline/publisher/core';
 import { Client, type Subscription } from '@trunkline/subscriber/core';
 import { joinCluster } from '../../../dispatcher/dist/join-cluster.js';

@@ -1,7 +1,7 @@
 // `push` through reconnects, handovers and shutdowns, on the virtual clock.
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { encodeParams, OFFSET, paramsKey, payload, type TrunklineError, Type } from '@trunkline/proto';
+import { encodeParams, OFFSET, paramsKey, payload, type TrunklineError, Type } from '@trunkline/proto/internal';
 import { type Provider, type PushOptions, push } from '@trunkline/publisher/core';
 import { NodeType } from '../../../dispatcher/dist/cluster/rpc/node-session.js';
 import { ScriptedCluster, SETTLED } from './scripted-cluster.js';

@@ -1,7 +1,7 @@
 // A stopping dispatcher serves what its jobs need, sends other clients away, and reports what it no longer serves.
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { Session } from '@trunkline/proto';
+import { Session } from '@trunkline/proto/internal';
 import type { Subscription as Run } from '@trunkline/publisher/core';
 import type { Client } from '@trunkline/subscriber/core';
 import { relayTo } from '../support/memory-relays.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ConfigurationError, formatProblem, parseConfiguration } from '@trunkline/dispatcher';
+import { ConfigurationError, formatProblem, parseConfiguration } from '@trunkline/dispatcher/internal';
 import { read } from '../docs/repository.js';
 
 const environment = { GITHUB_TOKEN: 'token', KEY: 'secret-{name}' };

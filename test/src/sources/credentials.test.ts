@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseConfiguration } from '@trunkline/dispatcher';
+import { parseConfiguration } from '@trunkline/dispatcher/internal';
 
 function parse(source: object, environment: Record<string, string> = {}) {
   const input = {

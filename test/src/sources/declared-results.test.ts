@@ -1,7 +1,7 @@
 // The error rules "data" and "empty", a service's own rules, and the warnings about "accept".
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseConfiguration } from '@trunkline/dispatcher';
+import { parseConfiguration } from '@trunkline/dispatcher/internal';
 import { type SimulatedAnswer, SimulatedApi } from './simulated-api.js';
 
 const TABLE = { every: '10s', each: '/*', key: '/id' };

@@ -1,7 +1,7 @@
 // Feeds that replay their deletions, or whose deletions fail `where`.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog, Timers } from '@trunkline/proto';
+import { silentLog, Timers } from '@trunkline/proto/internal';
 import { parseDocument } from '../../../dispatcher/dist/sources/process/document.js';
 import { eventParser } from '../../../dispatcher/dist/sources/process/feed/message-parser.js';
 import { Topics } from '../../../dispatcher/dist/sources/process/feed/topics.js';

@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { TestContext } from 'node:test';
-import { parseConfiguration, type SourcesDefinition } from '@trunkline/dispatcher';
-import type { payload } from '@trunkline/proto';
+import { parseConfiguration, type SourcesDefinition } from '@trunkline/dispatcher/internal';
+import type { payload } from '@trunkline/proto/internal';
 import { type Client, connect, type Table } from '@trunkline/subscriber';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 

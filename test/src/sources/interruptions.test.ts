@@ -1,7 +1,7 @@
 // What subscribers learn when a runner stalls, or when a feed is interrupted by something other than a lost connection.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog, Timers } from '@trunkline/proto';
+import { silentLog, Timers } from '@trunkline/proto/internal';
 import { Feed } from '../../../dispatcher/dist/sources/process/feed/feed.js';
 import { InitialKeys } from '../../../dispatcher/dist/sources/process/feed/initial-keys.js';
 import { Topics } from '../../../dispatcher/dist/sources/process/feed/topics.js';

@@ -1,7 +1,7 @@
 // What an outlet tells the dispatcher about the completeness of a stream, on a virtual clock.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog, Timers } from '@trunkline/proto';
+import { silentLog, Timers } from '@trunkline/proto/internal';
 import { TopicState } from '../../../dispatcher/dist/sources/process/feed/topic-state.js';
 import { SourceStatistics } from '../../../dispatcher/dist/sources/process/source.js';
 import { RecordingSubscription } from './simulated-api.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checkFiles, formatChecks } from '@trunkline/dispatcher';
+import { checkFiles, formatChecks } from '@trunkline/dispatcher/internal';
 import { until } from '../support/wait.js';
 import { observe, startSources } from './harness.js';
 import { answering, BROKEN, moduleProject } from './module-project.js';

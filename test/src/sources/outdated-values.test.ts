@@ -1,8 +1,8 @@
 // What subscribers see of the values that a source sends during an outage, on a virtual clock.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { HttpServiceDefinition } from '@trunkline/dispatcher';
-import { silentLog, Timers } from '@trunkline/proto';
+import type { HttpServiceDefinition } from '@trunkline/dispatcher/internal';
+import { silentLog, Timers } from '@trunkline/proto/internal';
 import { TopicState } from '../../../dispatcher/dist/sources/process/feed/topic-state.js';
 import { Outlet } from '../../../dispatcher/dist/sources/process/outlet.js';
 import { SourceStatistics } from '../../../dispatcher/dist/sources/process/source.js';

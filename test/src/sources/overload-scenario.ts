@@ -1,8 +1,8 @@
 import { EventEmitter } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { type Configuration, Dispatcher, parseConfiguration } from '@trunkline/dispatcher';
+import { type Configuration, Dispatcher, parseConfiguration } from '@trunkline/dispatcher/internal';
 import { SourceRunner } from '@trunkline/dispatcher/internal/sources';
-import { Connection, silentLog } from '@trunkline/proto';
+import { Connection, silentLog } from '@trunkline/proto/internal';
 import { Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import type { SourceIo } from '../../../dispatcher/dist/sources/process/io.js';

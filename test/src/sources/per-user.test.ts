@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { parseConfiguration, SourcesFile } from '@trunkline/dispatcher';
+import { parseConfiguration, SourcesFile } from '@trunkline/dispatcher/internal';
 import { ADA, BOB, Shop, USERS } from '../dispatcher/per-user/shop.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';

@@ -1,7 +1,7 @@
 // Which reloads keep the results of a source.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseConfiguration } from '@trunkline/dispatcher';
+import { parseConfiguration } from '@trunkline/dispatcher/internal';
 import { changedSources } from '../../../dispatcher/dist/sources/changed-values.js';
 import { until } from '../support/wait.js';
 import { observe, startSources } from './harness.js';

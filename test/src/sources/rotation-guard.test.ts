@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { SourceStateFile } from '../../../dispatcher/dist/daemon/source-state-file.js';
 import { RotationGuard, type Sharing } from '../../../dispatcher/dist/sources/process/rotation-guard.js';
 import { SealedRecord } from '../../../dispatcher/dist/sources/process/sealed-record.js';

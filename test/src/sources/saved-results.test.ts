@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { Provider } from '@trunkline/publisher/core';
 import { ResultRecords } from '../../../dispatcher/dist/protocol/sources/result-records.js';
 import { SourceRunner } from '../../../dispatcher/dist/sources/process/runner.js';

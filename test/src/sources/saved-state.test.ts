@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { SourceStateFile } from '../../../dispatcher/dist/daemon/source-state-file.js';
 import { SavedBudget } from '../../../dispatcher/dist/sources/process/saved-budget.js';
 import { StoredState } from '../../../dispatcher/dist/sources/process/stored-state.js';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { SourceStateFile } from '../../../dispatcher/dist/daemon/source-state-file.js';
 import { ResultRecord } from '../../../dispatcher/dist/sources/process/result-record.js';
 import type { SavedRecord } from '../../../dispatcher/dist/sources/records.js';

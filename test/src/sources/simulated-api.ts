@@ -1,5 +1,9 @@
-import { type HttpServiceDefinition, type HttpSourceDefinition, parseConfiguration } from '@trunkline/dispatcher';
-import { silentLog, Timers } from '@trunkline/proto';
+import {
+  type HttpServiceDefinition,
+  type HttpSourceDefinition,
+  parseConfiguration,
+} from '@trunkline/dispatcher/internal';
+import { silentLog, Timers } from '@trunkline/proto/internal';
 import type { RespondOptions, Subscription } from '@trunkline/publisher';
 import { Budget } from '../../../dispatcher/dist/sources/process/budget.js';
 import { HttpSource } from '../../../dispatcher/dist/sources/process/http/http-source.js';

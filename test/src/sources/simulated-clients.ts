@@ -1,5 +1,5 @@
-import type { HttpSourceDefinition } from '@trunkline/dispatcher';
-import { silentLog, Timers } from '@trunkline/proto';
+import type { HttpSourceDefinition } from '@trunkline/dispatcher/internal';
+import { silentLog, Timers } from '@trunkline/proto/internal';
 import { Budget } from '../../../dispatcher/dist/sources/process/budget.js';
 import { parseDocument } from '../../../dispatcher/dist/sources/process/document.js';
 import { Hooks } from '../../../dispatcher/dist/sources/process/hooks.js';

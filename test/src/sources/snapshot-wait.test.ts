@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog, Timers } from '@trunkline/proto';
+import { silentLog, Timers } from '@trunkline/proto/internal';
 import { parseDocument } from '../../../dispatcher/dist/sources/process/document.js';
 import { Topics } from '../../../dispatcher/dist/sources/process/feed/topics.js';
 import { Selector } from '../../../dispatcher/dist/sources/process/selector.js';

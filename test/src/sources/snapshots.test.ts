@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { ServerResponse } from 'node:http';
 import { test } from 'node:test';
-import { silentLog, Timers } from '@trunkline/proto';
+import { silentLog, Timers } from '@trunkline/proto/internal';
 import { WebSocketServer } from 'ws';
 import { Snapshots } from '../../../dispatcher/dist/sources/process/feed/snapshots.js';
 import { Selector } from '../../../dispatcher/dist/sources/process/selector.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { posix } from 'node:path';
 import { test } from 'node:test';
-import { TrunklineError, writeJson } from '@trunkline/proto';
+import { TrunklineError, writeJson } from '@trunkline/proto/internal';
 import { fillArguments } from '../../../dispatcher/dist/sources/process/command/arguments.js';
 import { fillJson, fillPath, fillText } from '../../../dispatcher/dist/sources/process/templates.js';
 import fc from '../support/fast-check.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseConfiguration } from '@trunkline/dispatcher';
+import { parseConfiguration } from '@trunkline/dispatcher/internal';
 import { fillArguments } from '../../../dispatcher/dist/sources/process/command/arguments.js';
 import { fillJson, fillPath } from '../../../dispatcher/dist/sources/process/templates.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog, Timers } from '@trunkline/proto';
+import { silentLog, Timers } from '@trunkline/proto/internal';
 import { Budget } from '../../../dispatcher/dist/sources/process/budget.js';
 import { Client } from '../../../dispatcher/dist/sources/process/network/client.js';
 import { SourceStatistics } from '../../../dispatcher/dist/sources/process/source.js';

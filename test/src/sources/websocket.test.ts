@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { connect } from '@trunkline/publisher';
 import type { ServerOptions } from 'ws';
 import type { WebSocketServiceDefinition } from '../../../dispatcher/dist/sources/kinds/websocket.js';

@@ -11,7 +11,7 @@ import {
   readU32,
   silentLog,
   TrunklineError,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { Client, type Message } from '@trunkline/subscriber/core';
 import { ADDRESS, setUp } from './fake-dispatcher.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
-import { encodeMessage, Flag, type TrunklineError, Type } from '@trunkline/proto';
+import { encodeMessage, Flag, type TrunklineError, Type } from '@trunkline/proto/internal';
 import type { Message } from '@trunkline/subscriber/core';
 import { type Setup, setUp } from './fake-dispatcher.js';
 

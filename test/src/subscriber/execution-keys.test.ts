@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { Client, type TypedClient } from '@trunkline/subscriber/core';
 import { relayTo } from '../support/memory-relays.js';
 import { CENTRE, CODE, EDGE, standalone, topologies } from '../support/topologies.js';

@@ -15,7 +15,7 @@ import {
   silentLog,
   type TrunklineError,
   Type,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { Client, type ClientOptions } from '@trunkline/subscriber/core';
 import { MemoryNetwork, MemoryRuntime } from '../support/memory-link.js';
 

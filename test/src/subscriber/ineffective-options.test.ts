@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '@trunkline/proto';
-import { openConnection } from '@trunkline/proto/connect';
+import { silentLog } from '@trunkline/proto/internal';
+import { openConnection } from '@trunkline/proto/internal/connect';
 import { curveKeyPair } from '@trunkline/proto/zmq';
 import { bind, connect as connectProvider } from '@trunkline/publisher';
 import { Client, connect } from '@trunkline/subscriber';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Flag, HEADER_BYTES, OFFSET, Type, writeHeader } from '@trunkline/proto';
+import { Flag, HEADER_BYTES, OFFSET, Type, writeHeader } from '@trunkline/proto/internal';
 import type { Provider, Subscription } from '@trunkline/publisher/core';
 import { MemorySystem, record } from '../support/memory-system.js';
 

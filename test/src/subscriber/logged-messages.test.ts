@@ -2,7 +2,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { format, inspect } from 'node:util';
 import { Daemon } from '@trunkline/dispatcher';
-import { DataMessage, encodeMessage, Flag, HEADER_BYTES, joinBytes, silentLog as log, Type } from '@trunkline/proto';
+import {
+  DataMessage,
+  encodeMessage,
+  Flag,
+  HEADER_BYTES,
+  joinBytes,
+  silentLog as log,
+  Type,
+} from '@trunkline/proto/internal';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { connect, type QueueMessage } from '@trunkline/subscriber';
 import { pino } from 'pino';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Connection, Flag, payload, silentLog } from '@trunkline/proto';
+import { Connection, Flag, payload, silentLog } from '@trunkline/proto/internal';
 import { Client, type Subscription } from '@trunkline/subscriber/core';
 import { ADDRESS, type Answer, EPOCH, type Setup, setUp } from './fake-dispatcher.js';
 

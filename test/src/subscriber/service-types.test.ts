@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Daemon } from '@trunkline/dispatcher';
-import type { ServiceTypes } from '@trunkline/proto';
+import type { ServiceTypes } from '@trunkline/proto/internal';
 import { bind, connect as connectProvider, type Provider, response, type TypedProvider } from '@trunkline/publisher';
 import { Client, command, connect, type Message, type TypedClient } from '@trunkline/subscriber';
 import { quiet } from '../support/in-process-daemon.js';

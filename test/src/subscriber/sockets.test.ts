@@ -14,9 +14,9 @@ import {
   SessionHost,
   TrunklineError,
   Type,
-} from '@trunkline/proto';
-import { nodeContext, openConnection } from '@trunkline/proto/connect';
-import { ZmtpTransport } from '@trunkline/proto/zmtp';
+} from '@trunkline/proto/internal';
+import { nodeContext, openConnection } from '@trunkline/proto/internal/connect';
+import { ZmtpTransport } from '@trunkline/proto/internal/node';
 import { connect } from '@trunkline/subscriber';
 import { until } from '../support/wait.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
-import { decodeParams, Flag, payload, type TrunklineError } from '@trunkline/proto';
+import { decodeParams, Flag, payload, type TrunklineError } from '@trunkline/proto/internal';
 import type { Message, Subscription } from '@trunkline/subscriber/core';
 import { ADDRESS, EPOCH, setUp } from './fake-dispatcher.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Connection, silentLog } from '@trunkline/proto';
+import { Connection, silentLog } from '@trunkline/proto/internal';
 import { connect } from '@trunkline/subscriber';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { ADDRESS, MemoryDispatcher } from '../support/memory-dispatcher.js';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Daemon } from '@trunkline/dispatcher';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import * as publisher from '@trunkline/publisher';
 import * as subscriber from '@trunkline/subscriber';
 

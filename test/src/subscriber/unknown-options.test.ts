@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Log, silentLog } from '@trunkline/proto';
-import { openConnection } from '@trunkline/proto/connect';
+import { type Log, silentLog } from '@trunkline/proto/internal';
+import { openConnection } from '@trunkline/proto/internal/connect';
 import { bind } from '@trunkline/publisher';
 import { Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';

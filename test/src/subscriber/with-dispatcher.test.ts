@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Connection, type SessionLimits, silentLog, type Transport } from '@trunkline/proto';
+import { Connection, type SessionLimits, silentLog, type Transport } from '@trunkline/proto/internal';
 import { Provider, type Subscription as Request } from '@trunkline/publisher/core';
 import { Client, type Subscription } from '@trunkline/subscriber/core';
 import { ADDRESS, MemoryDispatcher, nothing } from '../support/memory-dispatcher.js';

@@ -1,4 +1,4 @@
-import type { SessionContext } from '@trunkline/proto';
+import type { SessionContext } from '@trunkline/proto/internal';
 import { ANYBODY } from '../../../dispatcher/dist/access/access.js';
 import { AuditTrail } from '../../../dispatcher/dist/access/audit.js';
 import { LivePrincipals } from '../../../dispatcher/dist/access/live-principals.js';

@@ -1,6 +1,6 @@
 import type { TestContext } from 'node:test';
-import { silentLog } from '@trunkline/proto';
-import { nodeContext } from '@trunkline/proto/connect';
+import { silentLog } from '@trunkline/proto/internal';
+import { nodeContext } from '@trunkline/proto/internal/connect';
 import { ANYBODY } from '../../../dispatcher/dist/access/access.js';
 import type { AmqpSettings } from '../../../dispatcher/dist/amqp/connection/connection-settings.js';
 import { AmqpListener } from '../../../dispatcher/dist/amqp/connection/listener.js';

@@ -1,8 +1,8 @@
 import type { TestContext } from 'node:test';
 import { Dispatcher } from '@trunkline/dispatcher';
-import { silentLog } from '@trunkline/proto';
-import { nodeContext } from '@trunkline/proto/connect';
-import { curveKeyPair, ZmqTransport } from '@trunkline/proto/zmq';
+import { silentLog } from '@trunkline/proto/internal';
+import { nodeContext } from '@trunkline/proto/internal/connect';
+import { curveKeyPair, ZmqTransport } from '@trunkline/proto/internal/node';
 import { quiet } from './in-process-daemon.js';
 import { configure, noHandlers } from './memory-dispatcher.js';
 

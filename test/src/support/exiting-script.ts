@@ -11,7 +11,7 @@ export async function assertExits(body: string, address: string): Promise<void> 
   const source = `
     const { connect, Client } = await import(${resolve('@trunkline/subscriber')});
     const { connect: connectProvider, bind, Provider } = await import(${resolve('@trunkline/publisher')});
-    const { openConnection } = await import(${resolve('@trunkline/proto/connect')});
+    const { openConnection } = await import(${resolve('@trunkline/proto/internal/connect')});
     const address = ${JSON.stringify(address)};
     const pause = (ms) => new Promise((done) => setTimeout(done, ms));
     ${body}`;

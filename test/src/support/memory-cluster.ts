@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { type Configuration, Dispatcher, type Handlers } from '@trunkline/dispatcher';
-import { type LinkEvents, OFFSET, readU32, type Transport, Type } from '@trunkline/proto';
+import { type Configuration, Dispatcher, type Handlers } from '@trunkline/dispatcher/internal';
+import { type LinkEvents, OFFSET, readU32, type Transport, Type } from '@trunkline/proto/internal';
 import { WHOLE_SHARE } from '../../../dispatcher/dist/cluster/membership/owner-table.js';
 import type { Lease, LeaseEvents, LeaseStore } from '../../../dispatcher/dist/cluster/ports.js';
 import type { ReloadReport } from '../../../dispatcher/dist/dispatcher.js';

@@ -5,7 +5,7 @@ import {
   type Handlers,
   parseConfiguration,
   readQueueOptions,
-} from '@trunkline/dispatcher';
+} from '@trunkline/dispatcher/internal';
 import {
   bodyStart,
   encodeMeta,
@@ -26,7 +26,7 @@ import {
   Type,
   typeName,
   writeHeader,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { Credentials } from '../../../dispatcher/dist/access/credentials/index.js';
 import type { DispatcherOptions, ReloadReport } from '../../../dispatcher/dist/dispatcher.js';
 import type { Peer } from '../../../dispatcher/dist/peers/peer.js';

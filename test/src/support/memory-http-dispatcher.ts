@@ -1,6 +1,6 @@
 import { request } from 'node:http';
 import type { TestContext } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { type HttpLimits, HttpServer, httpLimits } from '../../../dispatcher/dist/http/index.js';
 import type { HttpDefinition } from '../../../dispatcher/dist/routing/configuration.js';
 import { MemoryDispatcher } from './memory-dispatcher.js';

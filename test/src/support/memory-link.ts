@@ -13,7 +13,7 @@ import {
   type Transport,
   TrunklineError,
   Turns,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 
 /** Seeded random number generator (mulberry32). */
 export class SeededRandom implements Random {

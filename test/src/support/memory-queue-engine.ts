@@ -11,8 +11,8 @@ import {
   Queues,
   queueDefaults,
   type Range,
-} from '@trunkline/dispatcher';
-import type { Commit, Store } from '@trunkline/dispatcher/stores';
+} from '@trunkline/dispatcher/internal';
+import type { Commit, Store } from '@trunkline/dispatcher/internal/stores';
 import {
   encodeMessage,
   Flusher,
@@ -24,7 +24,7 @@ import {
   Timer,
   Type,
   type Uptime,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { withHeaders } from '../../../dispatcher/dist/amqp/broker/format/native-form.js';
 import { MemoryRuntime } from './memory-link.js';
 import { SimulatedDisk } from './simulated-store.js';

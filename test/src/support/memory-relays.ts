@@ -1,5 +1,5 @@
 import { Dispatcher } from '@trunkline/dispatcher';
-import { Connection, type Log, type SessionLimits, silentLog } from '@trunkline/proto';
+import { Connection, type Log, type SessionLimits, silentLog } from '@trunkline/proto/internal';
 import { configure, noHandlers, RawPeer } from './memory-dispatcher.js';
 import { MemoryNetwork, MemoryRuntime } from './memory-link.js';
 

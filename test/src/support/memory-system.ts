@@ -1,4 +1,4 @@
-import type { Handlers } from '@trunkline/dispatcher';
+import type { Handlers } from '@trunkline/dispatcher/internal';
 import {
   Connection,
   headerFault,
@@ -10,7 +10,7 @@ import {
   type Transport,
   type TrunklineError,
   typeName,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { Provider } from '@trunkline/publisher/core';
 import { Client, type Subscription } from '@trunkline/subscriber/core';
 import { ADDRESS, MemoryDispatcher, NODE_SCHEME } from './memory-dispatcher.js';

@@ -4,7 +4,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ConfigurationInput } from '@trunkline/dispatcher';
-import { ZmtpTransport } from '@trunkline/proto/zmtp';
+import { ZmtpTransport } from '@trunkline/proto/internal/node';
 import { type Provider, connect as publish } from '@trunkline/publisher';
 import { type Client, connect } from '@trunkline/subscriber';
 import { Child, type ChildOptions } from './processes/child.js';

@@ -7,7 +7,7 @@ import {
   type SessionLimits,
   Timers,
   Turns,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { SeededRandom } from './memory-link.js';
 
 /** A violation of a protocol rule, detected by a checker. */

@@ -6,8 +6,8 @@ import {
   type Store,
   type StoreContents,
   StoreDamage,
-} from '@trunkline/dispatcher/stores';
-import { type Random, TrunklineError } from '@trunkline/proto';
+} from '@trunkline/dispatcher/internal/stores';
+import { type Random, TrunklineError } from '@trunkline/proto/internal';
 
 /** Latency and capacity of a simulated disk. Tests may change the values at any time. */
 export interface DiskBehaviour {

@@ -1,4 +1,4 @@
-import { Connection, silentLog } from '@trunkline/proto';
+import { Connection, silentLog } from '@trunkline/proto/internal';
 import { type Handler, Provider, type Subscription as Request } from '@trunkline/publisher/core';
 import { Client, type Subscription } from '@trunkline/subscriber/core';
 import { ClusterSimulation } from '../sim/cluster.js';

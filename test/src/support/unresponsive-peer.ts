@@ -1,4 +1,4 @@
-import { encodeParams, payload, singleMessage, Type } from '@trunkline/proto';
+import { encodeParams, payload, singleMessage, Type } from '@trunkline/proto/internal';
 import { Dealer } from 'zeromq';
 
 /**

@@ -1,4 +1,4 @@
-import { withTlsReasons } from '@trunkline/proto/connect';
+import { withTlsReasons } from '@trunkline/proto/internal/connect';
 import { createRemoteJWKSet, customFetch } from 'jose';
 import type { KeyProviderDefinition } from '../access.js';
 import { quoted } from '../authentication-error.js';

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { hasKey, z85 } from '@trunkline/proto/keys';
+import { hasKey, z85 } from '@trunkline/proto/internal/node';
 import type { AccessDefinition, Claims, CredentialTools, JwtDefinition, KeyWatcher, PresentedKey } from '../access.js';
 import { AuthenticationError } from '../authentication-error.js';
 import { PasswordChecker } from './password-checker.js';

@@ -1,5 +1,5 @@
 import type { KeyObject } from 'node:crypto';
-import { claimAt } from '@trunkline/proto';
+import { claimAt } from '@trunkline/proto/internal';
 import {
   base64url,
   compactVerify,

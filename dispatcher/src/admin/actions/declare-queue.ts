@@ -1,4 +1,4 @@
-import { isWellFormed, TrunklineError } from '@trunkline/proto';
+import { isWellFormed, TrunklineError } from '@trunkline/proto/internal';
 import type { Actor } from '../../access/role.js';
 import type { QueueDeclaration } from '../../queues/declaration.js';
 import { accessEffects } from '../../routing/plan/access-effects.js';

@@ -1,4 +1,12 @@
-import { type AttributeValue, DataMessage, markedJson, OFFSET, readU32, readU53, shown } from '@trunkline/proto';
+import {
+  type AttributeValue,
+  DataMessage,
+  markedJson,
+  OFFSET,
+  readU32,
+  readU53,
+  shown,
+} from '@trunkline/proto/internal';
 import type { VirtualHostRight } from '../../access/role.js';
 import { hex } from '../../core/hex.js';
 import { sleep } from '../../core/waiting.js';

@@ -1,4 +1,4 @@
-import { shown, TrunklineError } from '@trunkline/proto';
+import { shown, TrunklineError } from '@trunkline/proto/internal';
 import type { Actor } from '../../access/role.js';
 import type { QueueEntry, RedriveDestination } from '../../queues/index.js';
 import type { AdminContext } from '../context.js';

@@ -1,4 +1,4 @@
-import { shown, writeJson } from '@trunkline/proto';
+import { shown, writeJson } from '@trunkline/proto/internal';
 import { isObject } from '../../options/json.js';
 import { type Fields, type Inputs, invalid } from '../input.js';
 import { type Action, unfiltered, type View } from '../operation.js';

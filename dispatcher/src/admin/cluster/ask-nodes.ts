@@ -1,4 +1,4 @@
-import { Timer, TrunklineError } from '@trunkline/proto';
+import { Timer, TrunklineError } from '@trunkline/proto/internal';
 import type { AdminContext, OperatedCluster } from '../context.js';
 
 /** Time that a cluster-wide query waits for each other node, in milliseconds. */

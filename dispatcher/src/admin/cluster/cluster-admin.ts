@@ -1,4 +1,4 @@
-import { TrunklineError, writeJson } from '@trunkline/proto';
+import { TrunklineError, writeJson } from '@trunkline/proto/internal';
 import type { Actor } from '../../access/role.js';
 import type { NodeCalls } from '../../cluster/rpc/node-calls.js';
 import type { AdminContext, OperatedCluster } from '../context.js';

@@ -1,4 +1,4 @@
-import { decodeParams, Timer, TrunklineError, writeJson } from '@trunkline/proto';
+import { decodeParams, Timer, TrunklineError, writeJson } from '@trunkline/proto/internal';
 import { AccessRole, type RoleDefinition, UNRESTRICTED } from '../../access/role.js';
 import type { NodeCalls } from '../../cluster/rpc/node-calls.js';
 import { actions } from '../actions/index.js';

@@ -1,4 +1,4 @@
-import { Timer } from '@trunkline/proto';
+import { Timer } from '@trunkline/proto/internal';
 import type { Queue, QueueEntry } from '../../queues/index.js';
 import { errorPercentOf, latencyOf } from '../../streams/outcomes/last-minute.js';
 import type { Service } from '../../streams/services.js';

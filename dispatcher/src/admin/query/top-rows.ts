@@ -1,4 +1,4 @@
-import type { Random } from '@trunkline/proto';
+import type { Random } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 
 /** Compares two rows by index. Must never return 0 for different rows. */

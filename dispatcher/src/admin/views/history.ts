@@ -1,4 +1,4 @@
-import { writeJson } from '@trunkline/proto';
+import { writeJson } from '@trunkline/proto/internal';
 import { array, integer, text } from '../../core/columns.js';
 import type { TimelineEvent } from '../../core/timeline.js';
 import type { AdminContext } from '../context.js';

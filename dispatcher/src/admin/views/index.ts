@@ -1,4 +1,4 @@
-import { writeJson } from '@trunkline/proto';
+import { writeJson } from '@trunkline/proto/internal';
 import type { Right } from '../../access/role.js';
 import { rights } from '../../options/tables/access.js';
 import { definitions, route } from '../amqp/actions.js';

@@ -1,4 +1,4 @@
-import { writeJson } from '@trunkline/proto';
+import { writeJson } from '@trunkline/proto/internal';
 import type { Rule } from '../../params/rule.js';
 import { choicesOf, descriptionOf, fieldsOf, typesOf } from '../../params/shape.js';
 import { deadLetterQueues } from '../dead-letter-queues.js';

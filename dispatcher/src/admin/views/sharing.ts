@@ -1,4 +1,4 @@
-import { readJson, writeJson } from '@trunkline/proto';
+import { readJson, writeJson } from '@trunkline/proto/internal';
 import { paramsText } from '../../core/columns.js';
 import type { Core } from '../../core/core.js';
 import { isObject } from '../../options/json.js';

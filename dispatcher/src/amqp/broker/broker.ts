@@ -1,4 +1,4 @@
-import { type Log, type Random, TrunklineError } from '@trunkline/proto';
+import { type Log, type Random, TrunklineError } from '@trunkline/proto/internal';
 import type { Confirm, QueueEntry, QueueName, Queues } from '../../queues/index.js';
 import { AmqpError } from '../codec/reply.js';
 import { BrokerConnectionImpl } from './connection.js';

@@ -1,4 +1,4 @@
-import type { Log, Random } from '@trunkline/proto';
+import type { Log, Random } from '@trunkline/proto/internal';
 import type { Queues } from '../../queues/index.js';
 import type { AmqpQueue } from './queues/amqp-queue.js';
 import type { DeadLetters } from './queues/dead-letters.js';

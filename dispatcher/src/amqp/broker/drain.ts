@@ -4,7 +4,7 @@
 // - `jobs`: other work is still running, and such a queue works as usual.
 // - `backlog`: it delivers only what it already holds. Publishes that reach no surviving queue are no longer confirmed,
 //   so their senders repeat them after the reconnect.
-import { Timer } from '@trunkline/proto';
+import { Timer } from '@trunkline/proto/internal';
 import { AMQP_GROUP, type Member, type Queue, type Queues } from '../../queues/index.js';
 import type { AmqpQueue } from './queues/amqp-queue.js';
 

@@ -1,4 +1,4 @@
-import type { Random } from '@trunkline/proto';
+import type { Random } from '@trunkline/proto/internal';
 import { AmqpError } from '../codec/reply.js';
 import { canonicalText, fitsShortString, MAX_SHORT } from '../codec/text.js';
 import type { AmqpDrain } from './drain.js';

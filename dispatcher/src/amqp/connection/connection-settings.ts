@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { Log, SessionContext } from '@trunkline/proto';
+import type { Log, SessionContext } from '@trunkline/proto/internal';
 import type { Principal } from '../../access/access.js';
 import type { AuditTrail, Revocation } from '../../access/audit.js';
 import type { LivePrincipals } from '../../access/live-principals.js';

@@ -1,4 +1,4 @@
-import { Timer, type TimerOwner } from '@trunkline/proto';
+import { Timer, type TimerOwner } from '@trunkline/proto/internal';
 import type { Principal } from '../../access/access.js';
 import type { Revocation } from '../../access/audit.js';
 import type { LivePrincipal, PrincipalHolder } from '../../access/live-principals.js';

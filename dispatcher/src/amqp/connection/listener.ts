@@ -1,4 +1,4 @@
-import { collectYoung } from '@trunkline/proto/transport';
+import { collectYoung } from '@trunkline/proto/internal/node';
 import type { AmqpDefinition } from '../../routing/configuration.js';
 import type { AmqpDrain } from '../broker/drain.js';
 import { AmqpConnection } from './connection.js';

@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import type { Flushable, Flusher } from '@trunkline/proto';
+import type { Flushable, Flusher } from '@trunkline/proto/internal';
 import type { StoredContent } from '../broker/ports.js';
 import { writeU64BE } from '../codec/big-endian.js';
 import { BASIC_CLASS, CONTENT } from '../codec/content.js';

@@ -1,4 +1,4 @@
-import { type SessionContext, Timer } from '@trunkline/proto';
+import { type SessionContext, Timer } from '@trunkline/proto/internal';
 
 /**
  * Bounds of the time for decoding large reads in one event-loop iteration, in milliseconds. A consumer gets at most its

@@ -2,11 +2,14 @@ import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createSecureServer, type Server as SecureServer, type TLSSocket } from 'node:tls';
 import { type Log, TrunklineError } from '@trunkline/proto';
-import { withTlsReasons } from '@trunkline/proto/connect';
-import { acceptSlices } from '@trunkline/proto/internal/accept-slices';
-import { queueHandshakes } from '@trunkline/proto/internal/tls-queue';
-import { admit, connectionLimit } from '@trunkline/proto/transport';
-import { RateLimitedWarnings } from '@trunkline/proto/ws';
+import { withTlsReasons } from '@trunkline/proto/internal/connect';
+import {
+  acceptSlices,
+  admit,
+  connectionLimit,
+  queueHandshakes,
+  RateLimitedWarnings,
+} from '@trunkline/proto/internal/node';
 import type { AmqpDefinition, AmqpTlsDefinition } from '../../routing/configuration.js';
 
 /** Time that AMQP connections are given to close during shutdown, in milliseconds. */

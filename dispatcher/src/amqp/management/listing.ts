@@ -1,4 +1,4 @@
-import { writeJson } from '@trunkline/proto';
+import { writeJson } from '@trunkline/proto/internal';
 import type { Inputs } from '../../admin/input.js';
 import { ResultSet } from '../../admin/query/result-set.js';
 import type { Core } from '../../core/core.js';

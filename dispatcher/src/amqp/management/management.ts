@@ -1,4 +1,4 @@
-import { shown, TrunklineError, writeJson } from '@trunkline/proto';
+import { shown, TrunklineError, writeJson } from '@trunkline/proto/internal';
 import { actorOf, auditSubjectOf, authorize, callerAtQueue, checkUnfiltered } from '../../admin/caller.js';
 import { type Fields, type Inputs, readInputs } from '../../admin/input.js';
 import type { ApiRequest, ApiResponse, RemoteApi, RemoteLogin } from '../../http/management-api.js';

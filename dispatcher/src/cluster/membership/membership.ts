@@ -1,4 +1,4 @@
-import { type Log, type SessionContext, Timer, type TimerOwner, TrunklineError } from '@trunkline/proto';
+import { type Log, type SessionContext, Timer, type TimerOwner, TrunklineError } from '@trunkline/proto/internal';
 import type { ClusterOptions, Lease, LeaseEvents } from '../ports.js';
 import { Fence } from './fence.js';
 import { FormerNodes } from './former-nodes.js';

@@ -1,4 +1,4 @@
-import { Timer, type TimerOwner } from '@trunkline/proto';
+import { Timer, type TimerOwner } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import { rangesOf } from '../../protocol/provider-messages.js';
 import type { Lease } from '../ports.js';

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import type { ClusterDefinition } from '../../routing/configuration.js';
 import type { SavedRecord } from '../../sources/records.js';
 import type { Lease } from '../ports.js';

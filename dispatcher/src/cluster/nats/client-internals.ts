@@ -4,7 +4,7 @@
 import { once } from 'node:events';
 import { createConnection, type Socket } from 'node:net';
 import type { ConnectionOptions, NatsConnection as NatsClient } from '@nats-io/transport-node';
-import { withTlsReasons } from '@trunkline/proto/connect';
+import { withTlsReasons } from '@trunkline/proto/internal/connect';
 
 interface Server {
   readonly hostname: string;

@@ -1,4 +1,4 @@
-import { Fifo, joinBytes, type Link, type LinkEvents } from '@trunkline/proto';
+import { Fifo, joinBytes, type Link, type LinkEvents } from '@trunkline/proto/internal';
 import type { NatsPort } from './transport.js';
 
 /** The part of `NatsTransport` that a link uses. */

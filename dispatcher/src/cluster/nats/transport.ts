@@ -1,5 +1,5 @@
 import { type Link, type LinkEvents, type Listener, type Transport, TrunklineError } from '@trunkline/proto';
-import { SocketStep, settingsOf, type TransportOptions } from '@trunkline/proto/transport';
+import { SocketStep, settingsOf, type TransportOptions } from '@trunkline/proto/internal/node';
 import { NatsLink, type NatsLinkOwner } from './link.js';
 
 /** Scheme of addresses that name a cluster node, as in `nats:b`. */

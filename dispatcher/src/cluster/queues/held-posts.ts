@@ -1,4 +1,4 @@
-import { Timer, type TimerOwner } from '@trunkline/proto';
+import { Timer, type TimerOwner } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { LinkSenders } from '../rpc/link-senders.js';
 import type { QueuedRun } from '../rpc/send-queue.js';

@@ -8,7 +8,7 @@ import {
   type TrunklineError,
   Type,
   writeU32,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import type { Peer } from '../../peers/peer.js';
 import type { QueueMessages } from '../../protocol/queue-messages.js';
 import { type NodeNetwork, NodeSession, type NodeSessionEvents } from '../rpc/node-session.js';

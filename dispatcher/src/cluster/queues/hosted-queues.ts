@@ -1,4 +1,4 @@
-import { Timer, TrunklineError } from '@trunkline/proto';
+import { Timer, TrunklineError } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import { Consumer } from '../../protocol/consumer.js';

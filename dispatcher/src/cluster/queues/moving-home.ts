@@ -1,4 +1,4 @@
-import { Timer, type TimerOwner, TrunklineError } from '@trunkline/proto';
+import { Timer, type TimerOwner, TrunklineError } from '@trunkline/proto/internal';
 import type { QueueHomes } from '../../routing/queue-homes.js';
 import type { Membership } from '../membership/membership.js';
 import type { ClusterOptions } from '../ports.js';

@@ -10,7 +10,7 @@ import {
   Timer,
   type TrunklineError,
   Type,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import type { Peer } from '../../peers/peer.js';
 import { POST_RETURNED } from '../../protocol/queue-messages.js';
 import type { Cargo, Turn } from '../rpc/link-sender.js';

@@ -1,4 +1,4 @@
-import { Timer, type TimerOwner } from '@trunkline/proto';
+import { Timer, type TimerOwner } from '@trunkline/proto/internal';
 import type { NodeNetwork, NodeSession, NodeSessionEvents } from '../rpc/node-session.js';
 
 /** Time for which an unused session is kept, in ms. It is short, because the home counts it toward its limits. */

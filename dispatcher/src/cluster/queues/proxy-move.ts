@@ -1,4 +1,4 @@
-import { singleMessage, Timer, type TimerOwner, Type } from '@trunkline/proto';
+import { singleMessage, Timer, type TimerOwner, Type } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { NodeSession } from '../rpc/node-session.js';
 import type { RemoteConsumer } from './remote-consumer.js';

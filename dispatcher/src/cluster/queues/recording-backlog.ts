@@ -1,4 +1,4 @@
-import { Fifo } from '@trunkline/proto';
+import { Fifo } from '@trunkline/proto/internal';
 import type { RecordDefinition } from '../../routing/service.js';
 
 /** Heap size of a buffered response's objects, in bytes. */

@@ -1,4 +1,4 @@
-import { OFFSET, payload, readU32, singleMessage, Type, writeU32 } from '@trunkline/proto';
+import { OFFSET, payload, readU32, singleMessage, Type, writeU32 } from '@trunkline/proto/internal';
 import { ReaderFlow } from '../../peers/outbox/reader-flow.js';
 import type { Peer, QueueReader } from '../../peers/peer.js';
 import type { NodeSession } from '../rpc/node-session.js';

@@ -1,5 +1,4 @@
-import { OFFSET, payload, readU32, Type } from '@trunkline/proto';
-import { NO_SERVICE } from '@trunkline/proto/internal/header-values';
+import { NO_SERVICE, OFFSET, payload, readU32, Type } from '@trunkline/proto/internal';
 import type { Peer } from '../../peers/peer.js';
 import { describeNode } from '../../routing/queue-homes.js';
 import type { NodeSession } from '../rpc/node-session.js';

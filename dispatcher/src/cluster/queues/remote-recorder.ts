@@ -7,7 +7,7 @@ import {
   type TimerOwner,
   TrunklineError,
   writeU32,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { sleep } from '../../core/waiting.js';
 import type { RecordDefinition } from '../../routing/service.js';
 import type { Recording, RemoteRecording } from '../../streams/recorder.js';

@@ -1,4 +1,4 @@
-import { Fifo } from '@trunkline/proto';
+import { Fifo } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import { ServiceTurns } from '../../core/service-turns.js';
 import { LinkBacklog } from './link-backlog.js';

@@ -12,7 +12,7 @@ import {
   TrunklineError,
   Type,
   writeU53,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import type { LinkSender, Turn } from './link-sender.js';
 import { type NodeNetwork, NodeSession, type NodeSessionEvents, NodeType, unavailableError } from './node-session.js';
 

@@ -8,7 +8,7 @@ import {
   singleMessage,
   TrunklineError,
   Type,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import type { LinkSenders } from './link-senders.js';
 import { type BulkCall, checkLength, NodeCallClient, UnreceivedCallError } from './node-call-client.js';
 import { type NodeNetwork, NodeType } from './node-session.js';

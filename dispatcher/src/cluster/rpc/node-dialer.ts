@@ -1,4 +1,4 @@
-import { Connection, type SessionContext, silentLog, type Transport } from '@trunkline/proto';
+import { Connection, type SessionContext, silentLog, type Transport } from '@trunkline/proto/internal';
 import { type NodeRoute, ROUTE_TIMEOUT_MS } from '../ports.js';
 
 interface Attempt {

@@ -12,7 +12,7 @@ import {
   type Transport,
   TrunklineError,
   Type,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import { describeNode } from '../../routing/queue-homes.js';
 import type { NodeRoute } from '../ports.js';

@@ -1,4 +1,4 @@
-import { Fifo, type Session } from '@trunkline/proto';
+import { Fifo, type Session } from '@trunkline/proto/internal';
 
 /** Consecutive messages in one buffer that are waiting to be sent. */
 export interface QueuedRun {

@@ -1,4 +1,4 @@
-import { Fifo } from '@trunkline/proto';
+import { Fifo } from '@trunkline/proto/internal';
 
 /** Number of bytes that may always be in transit. */
 const MIN_WINDOW = 64 * 1024;

@@ -1,4 +1,4 @@
-import { bodyStart, HEADER_BYTES, OFFSET, type Session, singleMessage } from '@trunkline/proto';
+import { bodyStart, HEADER_BYTES, OFFSET, type Session, singleMessage } from '@trunkline/proto/internal';
 import { NodeType } from './node-session.js';
 import { SendQueue } from './send-queue.js';
 

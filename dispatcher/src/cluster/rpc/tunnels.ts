@@ -1,4 +1,4 @@
-import { bodyStart, OFFSET, readU32, type Session, singleMessage } from '@trunkline/proto';
+import { bodyStart, OFFSET, readU32, type Session, singleMessage } from '@trunkline/proto/internal';
 import { hex } from '../../core/hex.js';
 import { type NodeNetwork, NodeSession, NodeType } from './node-session.js';
 import { Tunnel } from './tunnel.js';

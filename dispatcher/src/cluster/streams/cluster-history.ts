@@ -1,4 +1,4 @@
-import { readU32, sameBytes, writeU32 } from '@trunkline/proto';
+import { readU32, sameBytes, writeU32 } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { SharedHistory } from '../../streams/placement.js';
 import type { Registry } from '../../streams/registry.js';

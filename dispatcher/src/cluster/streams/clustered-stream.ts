@@ -8,7 +8,7 @@ import {
   singleMessage,
   Type,
   writeU53,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import type { Ending, Upstream } from '../../providers/upstream.js';
 import { endOne } from '../../streams/delivery/announcements.js';
 import type { SpecialLane } from '../../streams/delivery/lane.js';

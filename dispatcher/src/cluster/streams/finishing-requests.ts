@@ -1,4 +1,4 @@
-import { Timer, type TimerOwner } from '@trunkline/proto';
+import { Timer, type TimerOwner } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { Upstream } from '../../providers/upstream.js';
 import { hasCall, isRunningCall, servesCalls } from '../../streams/answers/call-rules.js';

@@ -1,4 +1,4 @@
-import { payload, singleMessage, Type } from '@trunkline/proto';
+import { payload, singleMessage, Type } from '@trunkline/proto/internal';
 import type { Upstream } from '../../providers/upstream.js';
 import { type GroupShare, SpecialLane } from '../../streams/delivery/lane.js';
 import type { StreamMember } from '../../streams/delivery/member.js';

@@ -10,7 +10,7 @@ import {
   readU53,
   TrunklineError,
   writeU32,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import type { Registry } from '../../streams/registry.js';
 import { isTombstone } from '../../streams/retained/tombstones.js';
 import type { Stream } from '../../streams/stream.js';

@@ -1,4 +1,4 @@
-import { Connection, type SessionContext, silentLog, type Transport } from '@trunkline/proto';
+import { Connection, type SessionContext, silentLog, type Transport } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { ProviderMessages } from '../../protocol/provider-messages.js';
 import type { ProviderSessions } from '../../protocol/provider-sessions.js';

@@ -1,5 +1,4 @@
-import { Flag, OFFSET, payload, readU32, readU53, type Session, Type } from '@trunkline/proto';
-import { RoutesQuery } from '@trunkline/proto/internal/header-values';
+import { Flag, OFFSET, payload, RoutesQuery, readU32, readU53, type Session, Type } from '@trunkline/proto/internal';
 import { Relay } from '../../protocol/relay/relay.js';
 import { type Continuation, RelayRequest } from '../../protocol/relay/relay-request.js';
 import type { Upstream } from '../../providers/upstream.js';

@@ -1,4 +1,4 @@
-import { OFFSET, payload, readU32, readU53, TrunklineError } from '@trunkline/proto';
+import { OFFSET, payload, readU32, readU53, TrunklineError } from '@trunkline/proto/internal';
 import type { Peer } from '../../peers/peer.js';
 import { type Admission, unknownService } from '../../protocol/admission.js';
 import { PLAIN } from '../../streams/delivery/lane.js';

@@ -1,4 +1,13 @@
-import { joinBytes, keyBytes, knownCode, paramsKey, readU32, Timer, TrunklineError, writeU32 } from '@trunkline/proto';
+import {
+  joinBytes,
+  keyBytes,
+  knownCode,
+  paramsKey,
+  readU32,
+  Timer,
+  TrunklineError,
+  writeU32,
+} from '@trunkline/proto/internal';
 import { sleep, withDeadline } from '../../core/waiting.js';
 import {
   notPushed,

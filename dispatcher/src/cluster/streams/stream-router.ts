@@ -1,4 +1,4 @@
-import { type Flushable, Timer, type TimerOwner } from '@trunkline/proto';
+import { type Flushable, Timer, type TimerOwner } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { ProviderMessages } from '../../protocol/provider-messages.js';
 import type { ProviderSessions } from '../../protocol/provider-sessions.js';

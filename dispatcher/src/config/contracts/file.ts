@@ -1,4 +1,4 @@
-import { shown } from '@trunkline/proto';
+import { shown } from '@trunkline/proto/internal';
 import { asDictionary, isObject, own, type Path } from '../../options/json.js';
 import { compileSchema } from '../../params/compile.js';
 import { checkSchema } from '../check-schema.js';

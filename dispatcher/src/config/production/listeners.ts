@@ -1,5 +1,5 @@
 // The findings about how clients connect and authenticate.
-import { parseAddress } from '@trunkline/proto/address';
+import { parseAddress } from '@trunkline/proto/internal';
 import type { Path } from '../../options/json.js';
 import type { Configuration } from '../../routing/configuration.js';
 import { isOpen } from '../../routing/plan/clients.js';

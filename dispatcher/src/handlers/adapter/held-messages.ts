@@ -1,4 +1,4 @@
-import { MAX_DELAY, messageKey, Timer } from '@trunkline/proto';
+import { MAX_DELAY, messageKey, Timer } from '@trunkline/proto/internal';
 import type { LaneMember } from '../handlers.js';
 import type { HostLane } from './host.js';
 import type { LazyMessage } from './lane-message.js';

@@ -1,5 +1,5 @@
 // What the adapter and the dispatcher need from each other beyond the public interface of return handlers.
-import type { Timers } from '@trunkline/proto';
+import type { Timers } from '@trunkline/proto/internal';
 import type { MemoryAccount } from '../../memory/accounts.js';
 import type { LaneDelivery, LaneMember, LaneView } from '../handlers.js';
 

@@ -1,4 +1,4 @@
-import { type Attributes, DataMessage, Flag, OFFSET } from '@trunkline/proto';
+import { type Attributes, DataMessage, Flag, OFFSET } from '@trunkline/proto/internal';
 
 /** A read-only response, as `returnHandler` presents it. */
 export interface LaneMessage {

@@ -1,4 +1,4 @@
-import { Flag, OFFSET, readU32, TrunklineError } from '@trunkline/proto';
+import { Flag, OFFSET, readU32, TrunklineError } from '@trunkline/proto/internal';
 import type { LaneMember, ReturnHandler, ReturnOptions } from '../handlers.js';
 import { HeldMessages, type Recipients } from './held-messages.js';
 import { ADAPTED, type HostedDelivery, type HostLane, LIFECYCLE } from './host.js';

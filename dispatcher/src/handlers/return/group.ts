@@ -1,4 +1,4 @@
-import { readU32 } from '@trunkline/proto';
+import { readU32 } from '@trunkline/proto/internal';
 import type { LaneMember, ReturnHandler } from '../handlers.js';
 
 /**

@@ -1,4 +1,4 @@
-import { messageKey, OFFSET, readU32, readU53 } from '@trunkline/proto';
+import { messageKey, OFFSET, readU32, readU53 } from '@trunkline/proto/internal';
 import type { LaneDelivery, LaneView, ReturnHandler } from '../handlers.js';
 
 /**

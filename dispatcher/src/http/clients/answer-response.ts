@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { Flag, OFFSET } from '@trunkline/proto';
+import { Flag, OFFSET } from '@trunkline/proto/internal';
 import type { Found } from '../../protocol/direct-reads.js';
 import { isNotModified } from '../etags.js';
 import { messageJson } from '../json-lines/index.js';

@@ -1,4 +1,4 @@
-import { OUTCOME_UNKNOWN, TrunklineError } from '@trunkline/proto';
+import { OUTCOME_UNKNOWN, TrunklineError } from '@trunkline/proto/internal';
 import { unknownOutcome } from '../../streams/commands/command.js';
 import { CommandError, SessionError } from './errors.js';
 import { RequestAnswer } from './request-answer.js';

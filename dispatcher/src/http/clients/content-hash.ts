@@ -1,6 +1,6 @@
 // Computes the fingerprints of posts. They are stored and compared across releases, so the hashed bytes must not change.
 import { createHash, type Hash } from 'node:crypto';
-import { encodeMeta, type Meta } from '@trunkline/proto';
+import { encodeMeta, type Meta } from '@trunkline/proto/internal';
 import { type Fingerprint, fingerprintOf } from '../../queues/publish/fingerprint.js';
 import { eachField } from '../json-lines/message-json.js';
 

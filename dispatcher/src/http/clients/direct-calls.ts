@@ -1,4 +1,4 @@
-import { paramsKey, TrunklineError } from '@trunkline/proto';
+import { paramsKey, TrunklineError } from '@trunkline/proto/internal';
 import type { AdminContext } from '../../admin/context.js';
 import { HTTP_LINGER } from '../../options/tables/http.js';
 import { clientParamsOf } from '../../protocol/admission.js';

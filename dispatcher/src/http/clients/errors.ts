@@ -1,4 +1,11 @@
-import { type ErrorCode, errorCodes, knownCode, OUTCOME_UNKNOWN, payload, TrunklineError } from '@trunkline/proto';
+import {
+  type ErrorCode,
+  errorCodes,
+  knownCode,
+  OUTCOME_UNKNOWN,
+  payload,
+  TrunklineError,
+} from '@trunkline/proto/internal';
 import { isOversizedParams } from '../../protocol/admission.js';
 import { statusOf } from '../responses.js';
 

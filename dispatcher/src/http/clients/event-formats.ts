@@ -1,4 +1,4 @@
-import { DataMessage, Flag, OFFSET, readU32, readU53, TrunklineError } from '@trunkline/proto';
+import { DataMessage, Flag, OFFSET, readU32, readU53, TrunklineError } from '@trunkline/proto/internal';
 import { messageJson, toJson } from '../json-lines/index.js';
 import { chunkOf } from './event-socket.js';
 

@@ -1,7 +1,7 @@
 // The Idempotency-Key of a call or command.
 import { createHash, randomUUID } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
-import { OUTCOME_UNKNOWN, TrunklineError } from '@trunkline/proto';
+import { OUTCOME_UNKNOWN, TrunklineError } from '@trunkline/proto/internal';
 import type { AdminContext } from '../../admin/context.js';
 import { unknownOutcome } from '../../streams/commands/command.js';
 import { CommandError } from './errors.js';

@@ -1,5 +1,5 @@
-import { type FaultListener, Fifo, type Flushable, reportFault } from '@trunkline/proto';
-import { acceptSlices } from '@trunkline/proto/internal/accept-slices';
+import { type FaultListener, Fifo, type Flushable, reportFault } from '@trunkline/proto/internal';
+import { acceptSlices } from '@trunkline/proto/internal/node';
 
 /** Time for which items are flushed before the event loop gets a turn, in ms. */
 const SLICE_MS = 5;

@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { type Meta, paramsKey, payload, TrunklineError, Type } from '@trunkline/proto';
+import { type Meta, paramsKey, payload, TrunklineError, Type } from '@trunkline/proto/internal';
 import type { Principal } from '../../access/access.js';
 import type { AdminContext } from '../../admin/context.js';
 import type { MemoryAccount } from '../../memory/accounts.js';

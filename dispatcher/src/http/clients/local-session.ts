@@ -11,7 +11,7 @@ import {
   singleMessage,
   TrunklineError,
   Type,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import type { AdminContext } from '../../admin/context.js';
 import type { Peer } from '../../peers/peer.js';
 import type { FlushQueue } from './flush-queue.js';

@@ -1,4 +1,4 @@
-import { payload } from '@trunkline/proto';
+import { payload } from '@trunkline/proto/internal';
 import type { AccessRole } from '../../access/role.js';
 import type { EmbeddedSchema } from '../../params/embedded-schema.js';
 import type { Configuration } from '../../routing/configuration.js';

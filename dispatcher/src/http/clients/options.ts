@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { encodeParams, MAX_DELAY, TrunklineError } from '@trunkline/proto';
+import { encodeParams, MAX_DELAY, TrunklineError } from '@trunkline/proto/internal';
 import { parseDuration } from '../../options/units.js';
 import { QueryFields } from '../../params/query-fields.js';
 import { type Rule, shortened } from '../../params/rule.js';

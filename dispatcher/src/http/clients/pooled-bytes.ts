@@ -1,4 +1,4 @@
-import { HEADER_BYTES, type Header, MessageEncoder, type Meta, writeHeader } from '@trunkline/proto';
+import { HEADER_BYTES, type Header, MessageEncoder, type Meta, writeHeader } from '@trunkline/proto/internal';
 
 const encoder = new MessageEncoder();
 

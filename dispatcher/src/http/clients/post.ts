@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { Flag, type Meta, paramsKey, TrunklineError, Type } from '@trunkline/proto';
+import { Flag, type Meta, paramsKey, TrunklineError, Type } from '@trunkline/proto/internal';
 import type { AdminContext } from '../../admin/context.js';
 import { keyOf } from '../../params/rule.js';
 import { PushTarget, sliceLength } from '../../protocol/push-target.js';

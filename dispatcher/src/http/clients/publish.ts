@@ -11,7 +11,7 @@ import {
   singleMessage,
   TrunklineError,
   Type,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { UNTRACKED_PUBLISHER } from '../../protocol/queue-messages.js';
 import { EXTENSION_BYTES, exactOf, type Fingerprint, withFingerprint } from '../../queues/publish/fingerprint.js';
 import { type PublishedLine, publishedLine } from '../json-lines/index.js';

@@ -1,4 +1,4 @@
-import { Flag, hiddenResult, TrunklineError } from '@trunkline/proto';
+import { Flag, hiddenResult, TrunklineError } from '@trunkline/proto/internal';
 import type { StreamMessage } from './event-formats.js';
 import { SingleAnswer } from './single-answer.js';
 

@@ -1,4 +1,4 @@
-import { incompleteAnswer, payload, readU32, singleMessage, TrunklineError, Type } from '@trunkline/proto';
+import { incompleteAnswer, payload, readU32, singleMessage, TrunklineError, Type } from '@trunkline/proto/internal';
 import { isSuccess } from '../../providers/upstream.js';
 import type { StreamMember } from '../../streams/delivery/member.js';
 import { endingOf, refusalOf, SessionError } from './errors.js';

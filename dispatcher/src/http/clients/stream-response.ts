@@ -11,7 +11,7 @@ import {
   readU53,
   TrunklineError,
   Type,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { isSuccess } from '../../providers/upstream.js';
 import { ResumePosition } from '../../streams/delivery/resume-position.js';
 import { LOADING_REASON } from '../../streams/retained/load.js';

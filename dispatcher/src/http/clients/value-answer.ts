@@ -1,4 +1,4 @@
-import { Flag, hiddenResult, LoadPhase, messageKey, OFFSET, payload, readU53, Type } from '@trunkline/proto';
+import { Flag, hiddenResult, LoadPhase, messageKey, OFFSET, payload, readU53, Type } from '@trunkline/proto/internal';
 import { LOAD_WAIT } from '../../options/tables/streams.js';
 import { selectsOneKey } from '../../protocol/direct-reads.js';
 import { LOADING_REASON } from '../../streams/retained/load.js';

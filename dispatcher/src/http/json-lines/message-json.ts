@@ -1,4 +1,4 @@
-import { type DataMessage, markedJson, writeJson } from '@trunkline/proto';
+import { type DataMessage, markedJson, writeJson } from '@trunkline/proto/internal';
 
 /**
  * Serializes a value as JSON, preserving integers above 2^53.

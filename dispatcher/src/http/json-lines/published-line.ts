@@ -1,5 +1,4 @@
-import { type Meta, readJson } from '@trunkline/proto';
-import { checkPrecision } from '@trunkline/proto/internal/json';
+import { checkPrecision, type Meta, readJson } from '@trunkline/proto/internal';
 import { isObject } from '../../options/json.js';
 import { fieldText, isMarked } from './message-json.js';
 

@@ -1,4 +1,4 @@
-import type { Session } from '@trunkline/proto';
+import type { Session } from '@trunkline/proto/internal';
 
 /** The session to which credit is returned. */
 export type CreditTaker = Pick<Session, 'consume'>;

@@ -1,4 +1,5 @@
 import {
+  ALL_SLOTS,
   BASE_OVERHEAD,
   bodyStart,
   DeltaStep,
@@ -12,8 +13,7 @@ import {
   Type,
   writeHeader,
   writeU32,
-} from '@trunkline/proto';
-import { ALL_SLOTS } from '@trunkline/proto/internal/header-values';
+} from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { Base } from '../../core/delta-store.js';
 import { MIB } from '../../options/units.js';

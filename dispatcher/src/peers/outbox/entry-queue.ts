@@ -1,4 +1,4 @@
-import type { Flushable } from '@trunkline/proto';
+import type { Flushable } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { Slabs } from '../../core/slabs.js';
 import { compactEntries, type OutboxEntry } from './outbox-entry.js';

@@ -1,4 +1,4 @@
-import type { Session } from '@trunkline/proto';
+import type { Session } from '@trunkline/proto/internal';
 import { NODE, type Principal } from '../../access/access.js';
 import { Throttle } from '../../access/throttle.js';
 import type { Core } from '../../core/core.js';

@@ -1,4 +1,4 @@
-import { type Session, Type } from '@trunkline/proto';
+import { type Session, Type } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import { PROBE } from './overload-probe.js';
 

@@ -1,4 +1,4 @@
-import { Flag, OFFSET, readU32, readU53, Type } from '@trunkline/proto';
+import { Flag, OFFSET, readU32, readU53, Type } from '@trunkline/proto/internal';
 import type { LineTable } from '../../core/lines.js';
 import type { Allocator, Slab, Slabs } from '../../core/slabs.js';
 import type { CreditHold } from './credit-hold.js';

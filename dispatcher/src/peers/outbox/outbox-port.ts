@@ -1,4 +1,4 @@
-import type { Header, payload, Session } from '@trunkline/proto';
+import type { Header, payload, Session } from '@trunkline/proto/internal';
 
 /** The destination of a send buffer. This is either a session or a throttled view of a session. */
 export type OutboxPort = Pick<

@@ -1,4 +1,13 @@
-import { Flag, type Header, messageKey, OFFSET, type payload, readU32, readU53, singleMessage } from '@trunkline/proto';
+import {
+  Flag,
+  type Header,
+  messageKey,
+  OFFSET,
+  type payload,
+  readU32,
+  readU53,
+  singleMessage,
+} from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import { Slabs } from '../../core/slabs.js';
 import type { CreditHold } from './credit-hold.js';

@@ -1,4 +1,4 @@
-import { CAUGHT_UP, type Session, Type } from '@trunkline/proto';
+import { CAUGHT_UP, type Session, Type } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import { AnswerSizes } from './answer-sizes.js';
 

@@ -1,4 +1,12 @@
-import { BEHIND, CAUGHT_UP, type Flushable, type Session, Timer, type TimerOwner, Type } from '@trunkline/proto';
+import {
+  BEHIND,
+  CAUGHT_UP,
+  type Flushable,
+  type Session,
+  Timer,
+  type TimerOwner,
+  Type,
+} from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import { MIB } from '../../options/units.js';
 import { SessionPort } from './outbox-port.js';

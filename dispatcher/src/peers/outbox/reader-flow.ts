@@ -1,4 +1,4 @@
-import type { payload } from '@trunkline/proto';
+import type { payload } from '@trunkline/proto/internal';
 
 /** Flow control for one queue consumer. Unlimited until the client reports with FLOW that its handlers are slow. */
 export class ReaderFlow {

@@ -1,4 +1,4 @@
-import type { payload } from '@trunkline/proto';
+import type { payload } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { CreditHold } from './credit-hold.js';
 import { Outbox, type OutboxLimit } from './outbox.js';

@@ -1,4 +1,4 @@
-import { Fifo, type Resumable } from '@trunkline/proto';
+import { Fifo, type Resumable } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import { Scan } from '../../core/scan-scheduler.js';
 import { NOTHING, OutboxEntry } from './outbox-entry.js';

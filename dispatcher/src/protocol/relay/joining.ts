@@ -1,5 +1,5 @@
 // What an upstream dispatcher's ACCEPTED means for the answer and the retained state of the local stream.
-import type { payload } from '@trunkline/proto';
+import type { payload } from '@trunkline/proto/internal';
 import { beginRun, reportLoss, reportUnknownGap, stopRepeating } from '../../streams/status/continuity.js';
 import { expectFirstEvent } from '../../streams/status/event-runs.js';
 import type { Stream } from '../../streams/stream.js';

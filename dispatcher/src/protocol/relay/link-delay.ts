@@ -1,4 +1,4 @@
-import { BEHIND, CAUGHT_UP, type Session, Timer, type Timers, Type } from '@trunkline/proto';
+import { BEHIND, CAUGHT_UP, type Session, Timer, type Timers, Type } from '@trunkline/proto/internal';
 
 /** Minimum interval between two measurements, in ms. */
 const INTERVAL = 1000;

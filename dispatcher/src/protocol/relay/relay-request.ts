@@ -1,4 +1,4 @@
-import { BEHIND, keyBytes, payload } from '@trunkline/proto';
+import { BEHIND, keyBytes, payload } from '@trunkline/proto/internal';
 import type { Missing, Upstream } from '../../providers/upstream.js';
 import { NEW_RUN } from '../../streams/delivery/announcements.js';
 import { ResumePosition } from '../../streams/delivery/resume-position.js';

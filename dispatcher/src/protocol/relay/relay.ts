@@ -5,13 +5,15 @@ import {
   knownCode,
   OFFSET,
   payload,
+  RelayCancel,
+  RoutesQuery,
   readU32,
   readU53,
   type Session,
+  StreamUse,
   Type,
   writeU32,
-} from '@trunkline/proto';
-import { RelayCancel, RoutesQuery, StreamUse } from '@trunkline/proto/internal/header-values';
+} from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import type { RelayPort } from '../../providers/provider.js';

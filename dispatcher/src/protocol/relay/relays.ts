@@ -1,4 +1,4 @@
-import { HEADER_BYTES, keyBytes, type Log, paramsKey, payload, Type } from '@trunkline/proto';
+import { HEADER_BYTES, keyBytes, type Log, paramsKey, payload, Type } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import type { Provider } from '../../providers/provider.js';

@@ -9,7 +9,7 @@ import {
   Timer,
   type TimerOwner,
   writeU32,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { History } from '../../streams/retained/history.js';
 import { deleteKeys, inject, reportEvictedKeys } from '../../streams/retained/outdated-keys.js';

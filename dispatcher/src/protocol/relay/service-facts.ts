@@ -1,5 +1,5 @@
 // What a dispatcher tells its edges about its services (PROTOCOL.md §48).
-import type { payload } from '@trunkline/proto';
+import type { payload } from '@trunkline/proto/internal';
 import type { AccessRole } from '../../access/role.js';
 import type { Keep, ServiceDefinition } from '../../routing/service.js';
 import { type CodeRange, MAX_ROUTES, type Piece, within } from './relay-routes.js';

@@ -1,5 +1,4 @@
-import { payload, Type } from '@trunkline/proto';
-import { NO_SERVICE } from '@trunkline/proto/internal/header-values';
+import { NO_SERVICE, payload, Type } from '@trunkline/proto/internal';
 import type { Peer } from '../../peers/peer.js';
 import { type Claim, Rank, UNUSED } from '../../sources/election.js';
 

@@ -1,4 +1,4 @@
-import { type payload, Timer } from '@trunkline/proto';
+import { type payload, Timer } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import {
   isRecord,

@@ -1,5 +1,4 @@
-import { payload, Timer, type TimerOwner, Type } from '@trunkline/proto';
-import { NO_LINE } from '@trunkline/proto/internal/header-values';
+import { NO_LINE, payload, Timer, type TimerOwner, Type } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import type { Provider } from '../../providers/provider.js';

@@ -1,4 +1,4 @@
-import { OFFSET, payload, readU32, Timer, type TimerOwner, Type } from '@trunkline/proto';
+import { OFFSET, payload, readU32, Timer, type TimerOwner, Type } from '@trunkline/proto/internal';
 import { NODE } from '../../access/access.js';
 import type { Core } from '../../core/core.js';
 import { hashOf } from '../../core/hash.js';

@@ -1,4 +1,4 @@
-import { Timer } from '@trunkline/proto';
+import { Timer } from '@trunkline/proto/internal';
 import type { Queue } from '../queue.js';
 import { damageOf } from '../storage/chunk-source.js';
 

@@ -1,4 +1,4 @@
-import { readU32, Timer } from '@trunkline/proto';
+import { readU32, Timer } from '@trunkline/proto/internal';
 import type { Destination } from '../../memory/budget.js';
 import type { Confirm, PublishRefusal } from '../publish/publisher.js';
 import type { CachedChunk } from '../storage/cached-chunk.js';

@@ -1,4 +1,4 @@
-import { readU32, Timer } from '@trunkline/proto';
+import { readU32, Timer } from '@trunkline/proto/internal';
 import type { Range } from '../ranges.js';
 import type { CachedChunk } from '../storage/cached-chunk.js';
 import { isConditional, isTimed } from '../storage/stored-message.js';

@@ -1,4 +1,4 @@
-import { MAX_DELAY, Timer } from '@trunkline/proto';
+import { MAX_DELAY, Timer } from '@trunkline/proto/internal';
 import type { Rate } from '../../options/values.js';
 import type { Queue } from '../queue.js';
 

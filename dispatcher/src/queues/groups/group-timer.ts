@@ -1,4 +1,4 @@
-import { MAX_DELAY, Timer } from '@trunkline/proto';
+import { MAX_DELAY, Timer } from '@trunkline/proto/internal';
 import type { Group } from './group.js';
 import type { Member } from './member.js';
 import { StallGrace } from './stall-grace.js';

@@ -1,4 +1,4 @@
-import type { TimerOwner } from '@trunkline/proto';
+import type { TimerOwner } from '@trunkline/proto/internal';
 import type { MessageFilter, QueueScheduling } from '../../options/tables/queues.js';
 import type { Queue } from '../queue.js';
 import type { Range } from '../ranges.js';

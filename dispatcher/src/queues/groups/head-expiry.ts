@@ -1,4 +1,4 @@
-import { MAX_DELAY, Timer } from '@trunkline/proto';
+import { MAX_DELAY, Timer } from '@trunkline/proto/internal';
 import { SharedChunk } from '../storage/shared-chunk.js';
 import type { DueCheck } from './due-check.js';
 import type { Group } from './group.js';

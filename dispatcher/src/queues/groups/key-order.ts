@@ -9,7 +9,7 @@
 //
 // The lists are not stored. After a restart or reload, the group lists its unfinished messages before it delivers any.
 
-import { Fifo } from '@trunkline/proto';
+import { Fifo } from '@trunkline/proto/internal';
 import { hashOf } from '../../core/hash.js';
 import { exactText } from '../../core/words.js';
 import { Ranges } from '../ranges.js';

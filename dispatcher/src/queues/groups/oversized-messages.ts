@@ -1,4 +1,4 @@
-import { readU32 } from '@trunkline/proto';
+import { readU32 } from '@trunkline/proto/internal';
 import type { Group } from './group.js';
 import type { Member } from './member.js';
 import type { ReadyRun } from './message-states.js';

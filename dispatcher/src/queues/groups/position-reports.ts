@@ -1,4 +1,4 @@
-import { Fifo } from '@trunkline/proto';
+import { Fifo } from '@trunkline/proto/internal';
 import type { Range } from '../ranges.js';
 import type { Group } from './group.js';
 import { State } from './message-page.js';

@@ -1,4 +1,4 @@
-import { Fifo } from '@trunkline/proto';
+import { Fifo } from '@trunkline/proto/internal';
 
 /** Minimum time between a delivery and its recall, in ms. A fast consumer has started the messages by then. */
 const PATIENCE = 100;

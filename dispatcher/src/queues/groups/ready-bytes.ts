@@ -1,4 +1,4 @@
-import { readU32 } from '@trunkline/proto';
+import { readU32 } from '@trunkline/proto/internal';
 import type { CachedChunk } from '../storage/cached-chunk.js';
 import { ChunkLoader } from './chunk-loader.js';
 import type { Group } from './group.js';

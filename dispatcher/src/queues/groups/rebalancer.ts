@@ -1,4 +1,4 @@
-import { Timer } from '@trunkline/proto';
+import { Timer } from '@trunkline/proto/internal';
 import type { Group } from './group.js';
 import type { Member } from './member.js';
 import { restEnd } from './member-choice.js';

@@ -1,4 +1,4 @@
-import { Timer } from '@trunkline/proto';
+import { Timer } from '@trunkline/proto/internal';
 import type { CacheHolder } from '../../memory/read-cache.js';
 import { CachedChunk } from '../storage/cached-chunk.js';
 import { MAX_READ_RANGES } from '../storage/chunk-source.js';

@@ -1,4 +1,4 @@
-import { Timer } from '@trunkline/proto';
+import { Timer } from '@trunkline/proto/internal';
 import type { Queue } from '../queue.js';
 
 /** The timer that renews the budget starts only after this many messages, which spares a light load its cost. */

@@ -1,5 +1,5 @@
 // The fingerprints by which a queue distinguishes a retry from a reused ID (PROTOCOL.md §24.2).
-import { HEADER_BYTES, metaStart, OFFSET, readU32, writeU32 } from '@trunkline/proto';
+import { HEADER_BYTES, metaStart, OFFSET, readU32, writeU32 } from '@trunkline/proto/internal';
 
 /** Size of the header extension that holds the second hash. */
 export const EXTENSION_BYTES = 4;

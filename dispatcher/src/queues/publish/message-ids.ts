@@ -1,4 +1,4 @@
-import { Fifo, MAX_DELAY, MAX_MESSAGE_ID, readU32, Timer } from '@trunkline/proto';
+import { Fifo, MAX_DELAY, MAX_MESSAGE_ID, readU32, Timer } from '@trunkline/proto/internal';
 import type { Queue } from '../queue.js';
 import { RecordReader, RecordWriter } from '../storage/record-bytes.js';
 import { metaOf } from '../storage/stored-message.js';

@@ -1,4 +1,4 @@
-import { Fifo, readU32 } from '@trunkline/proto';
+import { Fifo, readU32 } from '@trunkline/proto/internal';
 import { LazyMap } from '../lazy-collections.js';
 import type { Queue } from '../queue.js';
 import { CachedChunk } from '../storage/cached-chunk.js';

@@ -1,6 +1,6 @@
 // The attributes that record where a dead letter came from. When a dead letter fails again in its dead letter queue,
 // its earlier attributes move into `deadHistory`, from which a redrive restores them.
-import { type Attributes, OFFSET } from '@trunkline/proto';
+import { type Attributes, OFFSET } from '@trunkline/proto/internal';
 import { isAmqpForm, metaOf, type NativeReader, REDRIVEN, withAttributes } from '../storage/stored-message.js';
 
 /** Maximum number of earlier failures in `deadHistory`. */

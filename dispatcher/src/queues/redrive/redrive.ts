@@ -1,4 +1,4 @@
-import { readU32, TrunklineError } from '@trunkline/proto';
+import { readU32, TrunklineError } from '@trunkline/proto/internal';
 import { sleep } from '../../core/waiting.js';
 import { AMQP_GROUP, type MessageFilter } from '../../options/tables/queues.js';
 import { MIB } from '../../options/units.js';

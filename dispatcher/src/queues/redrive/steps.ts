@@ -1,4 +1,4 @@
-import type { Random } from '@trunkline/proto';
+import type { Random } from '@trunkline/proto/internal';
 import { hex } from '../../core/hex.js';
 
 /** Maximum number of remembered steps. Above the limit, the oldest is forgotten. */

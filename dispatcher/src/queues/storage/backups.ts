@@ -1,4 +1,4 @@
-import { type Clock, type Log, Timer, type Timers, TrunklineError } from '@trunkline/proto';
+import { type Clock, type Log, Timer, type Timers, TrunklineError } from '@trunkline/proto/internal';
 import type { Committer } from './committer.js';
 import type { Store, StoreSnapshot } from './store.js';
 

@@ -1,4 +1,4 @@
-import { OFFSET, readU32, readU53 } from '@trunkline/proto';
+import { OFFSET, readU32, readU53 } from '@trunkline/proto/internal';
 import type { Chunk } from './store.js';
 
 /** A chunk of messages in memory, with a lazily built index from sequence number to offset. */

@@ -1,4 +1,4 @@
-import { Fifo } from '@trunkline/proto';
+import { Fifo } from '@trunkline/proto/internal';
 import type { Range } from '../ranges.js';
 
 /** In-memory list of one queue's chunks, in sequence order. */

@@ -1,4 +1,4 @@
-import { Fifo } from '@trunkline/proto';
+import { Fifo } from '@trunkline/proto/internal';
 import type { Queue } from '../queue.js';
 
 /**

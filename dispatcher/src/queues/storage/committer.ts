@@ -6,7 +6,7 @@ import {
   Timer,
   type Timers,
   TrunklineError,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { MIB } from '../../options/units.js';
 import type { Group } from '../groups/group.js';
 import type { GroupCommit } from '../groups/group-storage.js';

@@ -1,4 +1,4 @@
-import { Timer } from '@trunkline/proto';
+import { Timer } from '@trunkline/proto/internal';
 import { MIB } from '../../options/units.js';
 import { LargeRanges } from '../large-ranges.js';
 import type { Queue } from '../queue.js';

@@ -1,4 +1,4 @@
-import { type Clock, Timer, type Timers } from '@trunkline/proto';
+import { type Clock, Timer, type Timers } from '@trunkline/proto/internal';
 import { MIB } from '../../options/units.js';
 import type { Queue } from '../queue.js';
 

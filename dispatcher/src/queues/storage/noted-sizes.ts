@@ -1,4 +1,4 @@
-import { Timer } from '@trunkline/proto';
+import { Timer } from '@trunkline/proto/internal';
 import type { CacheHolder } from '../../memory/read-cache.js';
 import type { QueueHost } from '../queue-host.js';
 

@@ -1,4 +1,4 @@
-import { Timer } from '@trunkline/proto';
+import { Timer } from '@trunkline/proto/internal';
 import type { CacheHolder } from '../../memory/read-cache.js';
 import type { Queue } from '../queue.js';
 import type { CachedChunk } from './cached-chunk.js';

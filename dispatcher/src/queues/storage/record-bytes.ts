@@ -1,4 +1,4 @@
-import { FieldReader, TrunklineError } from '@trunkline/proto';
+import { FieldReader, TrunklineError } from '@trunkline/proto/internal';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true });

@@ -1,4 +1,4 @@
-import { readU32 } from '@trunkline/proto';
+import { readU32 } from '@trunkline/proto/internal';
 import type { MemoryBudget } from '../../memory/budget.js';
 import type { CacheHolder, ReadCache } from '../../memory/read-cache.js';
 import { MIB } from '../../options/units.js';

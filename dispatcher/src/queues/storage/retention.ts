@@ -1,4 +1,4 @@
-import { Timer } from '@trunkline/proto';
+import { Timer } from '@trunkline/proto/internal';
 import { sleep } from '../../core/waiting.js';
 import type { QueueOptions } from '../../options/tables/queues.js';
 import type { Queue } from '../queue.js';

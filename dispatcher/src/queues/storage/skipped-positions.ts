@@ -1,4 +1,4 @@
-import { type Clock, Timer, type Timers } from '@trunkline/proto';
+import { type Clock, Timer, type Timers } from '@trunkline/proto/internal';
 import type { Group } from '../groups/group.js';
 
 /** Time by which each waiting group delays the write of all, in ms. It bounds the writes to 40 groups per second. */

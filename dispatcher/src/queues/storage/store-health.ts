@@ -1,4 +1,4 @@
-import { type Clock, Timer, type Timers, TrunklineError } from '@trunkline/proto';
+import { type Clock, Timer, type Timers, TrunklineError } from '@trunkline/proto/internal';
 import type { Store } from './store.js';
 
 /** Minimum time for which a failed commit is reported, in ms. It spans several retries, so that the state is steady. */

@@ -14,7 +14,7 @@ import {
   writeHeader,
   writeU32,
   writeU53,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import type { Allocator } from '../../core/slabs.js';
 
 /*

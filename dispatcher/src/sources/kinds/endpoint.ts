@@ -1,6 +1,6 @@
 // What HTTP and WebSocket sources have in common: a URL, headers, a query and limits.
 
-import { writeJson } from '@trunkline/proto';
+import { writeJson } from '@trunkline/proto/internal';
 import { hashOf } from '../../core/hash.js';
 import { either, section } from '../../options/containers.js';
 import { asDictionary, asList, type Dictionary, type Path } from '../../options/json.js';

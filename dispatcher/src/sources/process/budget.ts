@@ -1,4 +1,4 @@
-import type { Clock, payload } from '@trunkline/proto';
+import type { Clock, payload } from '@trunkline/proto/internal';
 import { exponentialDelay } from '../../core/backoff.js';
 import type { HttpSourceDefinition } from '../kinds/http.js';
 import { MAX_PAUSE } from '../ledger.js';

@@ -1,5 +1,5 @@
 import type { Log } from '@trunkline/proto';
-import { createNodeTimers, systemClock } from '@trunkline/proto/node';
+import { createNodeTimers, systemClock } from '@trunkline/proto/internal/node';
 import { MIN_SECRET, withoutSecrets } from '../definitions.js';
 import type { SourceContext } from './source.js';
 

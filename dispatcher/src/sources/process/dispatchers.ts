@@ -1,6 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { OFFSET, payload, readU32, type Session, Type } from '@trunkline/proto';
-import { NO_LINE, NO_SERVICE } from '@trunkline/proto/internal/header-values';
+import { NO_LINE, NO_SERVICE, OFFSET, payload, readU32, type Session, Type } from '@trunkline/proto/internal';
 import type { Subscription } from '@trunkline/publisher';
 import type { Grants } from './permit.js';
 import type { ResultRecord } from './result-record.js';

@@ -1,5 +1,4 @@
-import { readJson } from '@trunkline/proto';
-import { JsonReader } from '@trunkline/proto/internal/json';
+import { JsonReader, readJson } from '@trunkline/proto/internal';
 import { isObject } from '../../options/json.js';
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });

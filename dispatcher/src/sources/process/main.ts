@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Log } from '@trunkline/proto';
-import { collectAll } from '@trunkline/proto/transport';
+import { collectAll } from '@trunkline/proto/internal/node';
 import { bind, collectGarbageEarly } from '@trunkline/publisher';
 import { MIB } from '../../options/units.js';
 import type { FromSourcesProcess, ToSourcesProcess } from '../supervisor.js';

@@ -1,5 +1,5 @@
 import { getHeapStatistics } from 'node:v8';
-import { collectAll } from '@trunkline/proto/transport';
+import { collectAll } from '@trunkline/proto/internal/node';
 import type { ProcessUsage } from '../../memory/budget.js';
 import { MIB } from '../../options/units.js';
 

@@ -1,4 +1,4 @@
-import { type payload, TrunklineError } from '@trunkline/proto';
+import { type payload, TrunklineError } from '@trunkline/proto/internal';
 import type { EndOptions, Subscription } from '@trunkline/publisher';
 import type { SourceServiceDefinition } from '../definitions.js';
 import { LoadReporter } from './load-reporter.js';

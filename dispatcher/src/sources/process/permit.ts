@@ -1,4 +1,4 @@
-import type { Clock, payload } from '@trunkline/proto';
+import type { Clock, payload } from '@trunkline/proto/internal';
 
 /** Interval at which work that waits for a permit checks it again, in ms. */
 export const PERMIT_POLL = 20;

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
-import { decodeParams, type Log, payload, TrunklineError } from '@trunkline/proto';
+import { decodeParams, type Log, payload, TrunklineError } from '@trunkline/proto/internal';
 import type { Provided, Provider, Subscription } from '@trunkline/publisher';
-import { askForDeclaration, declarationOf } from '@trunkline/publisher/internal/declared';
+import { askForDeclaration, declarationOf } from '@trunkline/publisher/internal';
 import { changesValues } from '../changed-values.js';
 import type { SourceDefinition, SourceServiceDefinition, SourcesDefinition } from '../definitions.js';
 import { createContext } from './context.js';

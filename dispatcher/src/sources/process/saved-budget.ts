@@ -1,4 +1,4 @@
-import type { Clock } from '@trunkline/proto';
+import type { Clock } from '@trunkline/proto/internal';
 import { type Keepers, SavedQuota } from './saved-quota.js';
 import type { SealedRecord } from './sealed-record.js';
 

@@ -1,4 +1,4 @@
-import type { Clock } from '@trunkline/proto';
+import type { Clock } from '@trunkline/proto/internal';
 import { PERMIT_POLL } from './permit.js';
 import type { SealedRecord } from './sealed-record.js';
 

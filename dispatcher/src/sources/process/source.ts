@@ -1,4 +1,4 @@
-import { type Clock, type Log, MAX_DELAY, type payload, Timer, type Timers } from '@trunkline/proto';
+import { type Clock, type Log, MAX_DELAY, type payload, Timer, type Timers } from '@trunkline/proto/internal';
 import { Throttle } from '../../access/throttle.js';
 import { exponentialDelay } from '../../core/backoff.js';
 import type { SourceIo } from './io.js';

@@ -1,5 +1,5 @@
 // Templates in which params remain data. A template is filled in one pass, so a value is never read as a template.
-import { isWellFormed, TrunklineError, writeJson } from '@trunkline/proto';
+import { isWellFormed, TrunklineError, writeJson } from '@trunkline/proto/internal';
 import { isObject } from '../../options/json.js';
 import { TEMPLATE_FIELD, type TimeField, timeFieldOf, WHOLE_FIELD } from '../template-fields.js';
 

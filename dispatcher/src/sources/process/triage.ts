@@ -1,4 +1,4 @@
-import type { Clock } from '@trunkline/proto';
+import type { Clock } from '@trunkline/proto/internal';
 import { median, OverloadDetector, type Tolerances } from '../../core/overload-detector.js';
 import { drawTicket } from './line.js';
 import type { Outlet } from './outlet.js';

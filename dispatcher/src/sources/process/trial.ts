@@ -1,4 +1,4 @@
-import { decodeParams, encodeParams, keyBytes, silentLog, TrunklineError } from '@trunkline/proto';
+import { decodeParams, encodeParams, keyBytes, silentLog, TrunklineError } from '@trunkline/proto/internal';
 import type { EndOptions, RespondOptions, Subscription } from '@trunkline/publisher';
 import { ParamsSchema } from '../../params/params-schema.js';
 import { normalizeWithUser } from '../../params/per-user.js';

@@ -1,4 +1,4 @@
-import { Timer, type TimerOwner } from '@trunkline/proto';
+import { Timer, type TimerOwner } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import { TextMap } from '../../core/text-map.js';
 import { type Ending, isSuccess } from '../../providers/upstream.js';

@@ -1,4 +1,4 @@
-import { OFFSET, readU32, readU53 } from '@trunkline/proto';
+import { OFFSET, readU32, readU53 } from '@trunkline/proto/internal';
 import type { AnswerHolder, ReadCache } from '../../memory/read-cache.js';
 import { MAX_SKIPPED, type ResponseReader, type ResponseSource } from '../retained/response-source.js';
 

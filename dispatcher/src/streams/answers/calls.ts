@@ -1,4 +1,4 @@
-import { payload } from '@trunkline/proto';
+import { payload } from '@trunkline/proto/internal';
 import { NODE } from '../../access/access.js';
 import type { Peer } from '../../peers/peer.js';
 import type { Provider } from '../../providers/provider.js';

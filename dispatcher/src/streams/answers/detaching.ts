@@ -1,7 +1,7 @@
 // A call that has outlasted a caller may hang, and one that began before an invalidation may be outdated. Its stream is
 // then detached: it continues for its current callers, and later callers start a new call (PROTOCOL.md §32).
 
-import { Type } from '@trunkline/proto';
+import { Type } from '@trunkline/proto/internal';
 import type { Peer } from '../../peers/peer.js';
 import type { Upstream } from '../../providers/upstream.js';
 import { StreamMember } from '../delivery/member.js';

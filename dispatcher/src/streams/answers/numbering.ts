@@ -1,6 +1,6 @@
 // A run keeps its epoch and sequence numbers when a later stream repeats it, so that a position in an answer outlasts
 // the stream. A resuming subscriber is then ahead of the new stream, and discards what it has (PROTOCOL.md §28.1).
-import { paramsKey } from '@trunkline/proto';
+import { paramsKey } from '@trunkline/proto/internal';
 import { hashOf } from '../../core/hash.js';
 import type { Stream } from '../stream.js';
 import type { AnswerLog } from './answer-log.js';

@@ -1,6 +1,6 @@
 // The result of a call is the last response of its stream. A caller whose filter withholds that response must not take
 // an earlier one for it (PROTOCOL.md §28.1).
-import { bodyStart, Flag, OFFSET, readU32 } from '@trunkline/proto';
+import { bodyStart, Flag, OFFSET, readU32 } from '@trunkline/proto/internal';
 import type { Lane } from '../delivery/lane.js';
 import { passes } from '../delivery/visible-keys.js';
 

@@ -1,5 +1,5 @@
 // One command, from its arrival to its outcome (PROTOCOL.md §43).
-import { Flag, OFFSET, OUTCOME_UNKNOWN, Timer, type TimerOwner } from '@trunkline/proto';
+import { Flag, OFFSET, OUTCOME_UNKNOWN, Timer, type TimerOwner } from '@trunkline/proto/internal';
 import { MAX_WAIT } from '../../options/tables/streams.js';
 import { type Ending, isSuccess, type UpstreamCommand } from '../../providers/upstream.js';
 import { findResult } from '../answers/results.js';

@@ -1,5 +1,5 @@
 // Decides whether a request starts a command, joins one, or gets a kept outcome (PROTOCOL.md §43).
-import { decodeParams, keyBytes, OUTCOME_UNKNOWN, payload, TrunklineError } from '@trunkline/proto';
+import { decodeParams, keyBytes, OUTCOME_UNKNOWN, payload, TrunklineError } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import { addUser } from '../../params/per-user.js';
 import type { Peer, Refusal } from '../../peers/peer.js';

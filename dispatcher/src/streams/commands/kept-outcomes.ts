@@ -1,5 +1,5 @@
 // The outcomes of commands and keyed calls. Unlike cached answers, they include errors and outlast a reload.
-import { Timer, type TimerOwner } from '@trunkline/proto';
+import { Timer, type TimerOwner } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { AnswerHolder } from '../../memory/read-cache.js';
 import type { Service } from '../services.js';

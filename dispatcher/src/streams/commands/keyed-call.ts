@@ -1,6 +1,6 @@
 // Keeps the outcome of a declared call with an execution key, for the resends of its callers (PROTOCOL.md §43.2). It
 // belongs to their requests and not to the key, which a program may use again in order to get a new run.
-import { keyOf, OFFSET, type payload, readU32, readU53 } from '@trunkline/proto';
+import { keyOf, OFFSET, type payload, readU32, readU53 } from '@trunkline/proto/internal';
 import type { Peer } from '../../peers/peer.js';
 import { type Ending, isSuccess } from '../../providers/upstream.js';
 import { findResult } from '../answers/results.js';

@@ -1,6 +1,6 @@
 // Proves that a resent command has not started (PROTOCOL.md §43.2). Only the dispatcher that held the command's first
 // session can start it, and there a started command is running, has a kept outcome, or counts as forgotten.
-import { Fifo, keyOf, paramsKey } from '@trunkline/proto';
+import { Fifo, keyOf, paramsKey } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import { OUTCOME_LIFETIME } from './kept-outcomes.js';

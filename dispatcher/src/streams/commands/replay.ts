@@ -1,4 +1,4 @@
-import { Flag, OFFSET, singleMessage, Type, writeU32, writeU53 } from '@trunkline/proto';
+import { Flag, OFFSET, singleMessage, Type, writeU32, writeU53 } from '@trunkline/proto/internal';
 import { isSuccess } from '../../providers/upstream.js';
 import { CACHED, updateStatus } from '../status/stream-status.js';
 import type { Stream } from '../stream.js';

@@ -1,6 +1,6 @@
 // The control messages that a stream sends to its subscribers: GAP and END. Each lane first delivers its delayed
 // responses, so that the message arrives in order.
-import { type Header, payload, singleMessage, Type } from '@trunkline/proto';
+import { type Header, payload, singleMessage, Type } from '@trunkline/proto/internal';
 import { type Ending, isSuccess } from '../../providers/upstream.js';
 import { hidesResult } from '../answers/results.js';
 import type { Stream } from '../stream.js';

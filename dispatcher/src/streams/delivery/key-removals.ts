@@ -1,4 +1,4 @@
-import { readU32 } from '@trunkline/proto';
+import { readU32 } from '@trunkline/proto/internal';
 import { FilterIndex } from '../../filters/index.js';
 import { MessageInput } from '../../filters/message-input.js';
 import type { Replaced } from '../retained/history.js';

@@ -9,7 +9,7 @@ import {
   type Timers,
   TrunklineError,
   writeU32,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { guarded } from '../../core/guarded.js';
 import type { Filter } from '../../filters/index.js';
 import { type HostedDelivery, type HostLane, LIFECYCLE } from '../../handlers/adapter/host.js';

@@ -1,4 +1,4 @@
-import { BEHIND, BEHIND_LATE, BEHIND_ROUND, CAUGHT_UP, Type } from '@trunkline/proto';
+import { BEHIND, BEHIND_LATE, BEHIND_ROUND, CAUGHT_UP, Type } from '@trunkline/proto/internal';
 import type { StreamMember } from './member.js';
 
 /** The flags of the last BEHIND that each subscriber has been sent. */

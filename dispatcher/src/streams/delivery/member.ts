@@ -1,4 +1,4 @@
-import { type Header, OFFSET, payload, readU32, readU53, Type } from '@trunkline/proto';
+import { type Header, OFFSET, payload, readU32, readU53, Type } from '@trunkline/proto/internal';
 import type { LaneMember } from '../../handlers/handlers.js';
 import type { CreditHold } from '../../peers/outbox/credit-hold.js';
 import type { OutboxEntry } from '../../peers/outbox/outbox-entry.js';

@@ -1,6 +1,6 @@
 // Decides whether a response adds a key to a page's table. If it is deleted before it is sent, its tombstone is not
 // sent either, because tombstones for keys that the page never had could otherwise fill a slow link.
-import { OFFSET, payload, readU32, readU53 } from '@trunkline/proto';
+import { OFFSET, payload, readU32, readU53 } from '@trunkline/proto/internal';
 import type { History, Replaced } from '../retained/history.js';
 import { isTombstone } from '../retained/tombstones.js';
 import type { StreamMember } from './member.js';

@@ -1,4 +1,4 @@
-import { Timer, type TimerOwner, Type } from '@trunkline/proto';
+import { Timer, type TimerOwner, Type } from '@trunkline/proto/internal';
 import type { SpecialLanes } from './special-lanes.js';
 
 /**

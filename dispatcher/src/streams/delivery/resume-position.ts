@@ -1,4 +1,4 @@
-import type { payload } from '@trunkline/proto';
+import type { payload } from '@trunkline/proto/internal';
 
 /** Where an HTTP client or a relay resumes the stream that it receives (PROTOCOL.md §18.4). */
 export class ResumePosition {

@@ -1,5 +1,5 @@
 // The only place that decides how a request continues from its start position (PROTOCOL.md §7.5, §18.4 and §37).
-import { payload, sameBytes } from '@trunkline/proto';
+import { payload, sameBytes } from '@trunkline/proto/internal';
 
 const { KEPT, LIVE, AFTER } = payload.StartFrom;
 

@@ -1,4 +1,4 @@
-import { LoadPhase, messageKey, OFFSET, payload, readU53, Type, writeU32 } from '@trunkline/proto';
+import { LoadPhase, messageKey, OFFSET, payload, readU53, Type, writeU32 } from '@trunkline/proto/internal';
 import { hashOf } from '../../core/hash.js';
 import { isReadAsCall } from '../answers/call-rules.js';
 import { lacksRemovals } from '../retained/outdated-keys.js';

@@ -1,4 +1,4 @@
-import { readU32 } from '@trunkline/proto';
+import { readU32 } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import { FilterIndex } from '../../filters/index.js';
 import { MessageInput } from '../../filters/message-input.js';

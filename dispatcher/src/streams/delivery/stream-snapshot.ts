@@ -1,4 +1,14 @@
-import { Flag, messageKey, OFFSET, payload, readU53, singleMessage, Type, writeU32, writeU53 } from '@trunkline/proto';
+import {
+  Flag,
+  messageKey,
+  OFFSET,
+  payload,
+  readU53,
+  singleMessage,
+  Type,
+  writeU32,
+  writeU53,
+} from '@trunkline/proto/internal';
 import type { Missed } from '../../peers/outbox/recipient.js';
 import { type Snapshot, STEP_ROWS } from '../../peers/outbox/snapshot-source.js';
 import type { AnswerLog } from '../answers/answer-log.js';

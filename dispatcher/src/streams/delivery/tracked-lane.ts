@@ -1,6 +1,6 @@
 // A custom return handler can fail after it has delivered everything, and a gap would then fail a complete call. These
 // subclasses track what such a handler still owes each subscriber, at no cost to other lanes.
-import { OFFSET, readU32, readU53 } from '@trunkline/proto';
+import { OFFSET, readU32, readU53 } from '@trunkline/proto/internal';
 import { ADAPTED } from '../../handlers/adapter/host.js';
 import type { ReturnHandler } from '../../handlers/handlers.js';
 import { returnHandlers } from '../../handlers/return/index.js';

@@ -1,4 +1,4 @@
-import { readU32 } from '@trunkline/proto';
+import { readU32 } from '@trunkline/proto/internal';
 import type { Filter } from '../../filters/index.js';
 import { readInput } from '../../filters/message-input.js';
 import { tombstoneFor } from '../retained/tombstones.js';

@@ -1,5 +1,5 @@
 // Follows a client's request to its one outcome. Each function handles an event of the request.
-import { payload } from '@trunkline/proto';
+import { payload } from '@trunkline/proto/internal';
 import type { Peer } from '../../peers/peer.js';
 import { type Ending, isSuccess } from '../../providers/upstream.js';
 import { hasNoProvider } from '../status/notices.js';

@@ -1,4 +1,4 @@
-import { LoadPhase } from '@trunkline/proto';
+import { LoadPhase } from '@trunkline/proto/internal';
 import { exponentialDelay } from '../../core/backoff.js';
 import type { Upstream } from '../../providers/upstream.js';
 import { announceLoad, relaysOf } from '../delivery/announcements.js';

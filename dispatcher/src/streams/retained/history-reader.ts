@@ -1,4 +1,4 @@
-import { Fifo } from '@trunkline/proto';
+import { Fifo } from '@trunkline/proto/internal';
 import type { History } from './history.js';
 import { MAX_SKIPPED, type ResponseReader } from './response-source.js';
 import type { RetainedResponse } from './retained-response.js';

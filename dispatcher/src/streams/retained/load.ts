@@ -1,4 +1,4 @@
-import { Timer, type TimerOwner, TrunklineError } from '@trunkline/proto';
+import { Timer, type TimerOwner, TrunklineError } from '@trunkline/proto/internal';
 import type { Upstream } from '../../providers/upstream.js';
 import type { Stream } from '../stream.js';
 

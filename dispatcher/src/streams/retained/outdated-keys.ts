@@ -1,4 +1,4 @@
-import { Flag, joinBytes, Timer, type TimerOwner, Type } from '@trunkline/proto';
+import { Flag, joinBytes, Timer, type TimerOwner, Type } from '@trunkline/proto/internal';
 import { relaysOf, sendToRelay } from '../delivery/announcements.js';
 import { reportUnknownGap } from '../status/continuity.js';
 import type { Stream } from '../stream.js';

@@ -1,4 +1,4 @@
-import { Flag, OFFSET, readU32, readU53 } from '@trunkline/proto';
+import { Flag, OFFSET, readU32, readU53 } from '@trunkline/proto/internal';
 
 /** A response that is retained for late subscribers. Retained responses form a linked list in sequence order. */
 export class RetainedResponse {

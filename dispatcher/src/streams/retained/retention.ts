@@ -1,5 +1,5 @@
 // The implementations of the service option `keep`.
-import { Fifo, Flag, messageKey, OFFSET, readU32 } from '@trunkline/proto';
+import { Fifo, Flag, messageKey, OFFSET, readU32 } from '@trunkline/proto/internal';
 import type { Filter } from '../../filters/index.js';
 import type { RetainedAccount } from '../../memory/accounts.js';
 import type { Keep } from '../../routing/service.js';

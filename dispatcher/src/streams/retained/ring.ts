@@ -1,4 +1,4 @@
-import { readU32 } from '@trunkline/proto';
+import { readU32 } from '@trunkline/proto/internal';
 import type { RetainedAccount } from '../../memory/accounts.js';
 import type { Ring, RingHeap } from '../../memory/ring-heap.js';
 import type { Keep } from '../../routing/service.js';

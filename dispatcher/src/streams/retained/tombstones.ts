@@ -1,4 +1,4 @@
-import { encodeMessage, Flag, messageKey, OFFSET, readU32, readU53, Type } from '@trunkline/proto';
+import { encodeMessage, Flag, messageKey, OFFSET, readU32, readU53, Type } from '@trunkline/proto/internal';
 
 /** Whether the response at offset `at` deletes its key. */
 export const isTombstone = (buffer: Uint8Array, at = 0): boolean => (buffer[at + OFFSET.flags]! & Flag.REMOVED) !== 0;

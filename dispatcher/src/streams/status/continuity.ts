@@ -1,5 +1,5 @@
 // Events that interrupt a stream's responses: losses before they reach this dispatcher, and new runs of the handler.
-import type { payload } from '@trunkline/proto';
+import type { payload } from '@trunkline/proto/internal';
 import { announceGap, NEW_RUN, NOWHERE } from '../delivery/announcements.js';
 import type { Stream } from '../stream.js';
 

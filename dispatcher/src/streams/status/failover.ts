@@ -12,7 +12,7 @@
 //
 // With the service option `failoverAfter`, `outage.ts` applies these rules to a provider whose source is unavailable.
 
-import { Timer, type TimerOwner } from '@trunkline/proto';
+import { Timer, type TimerOwner } from '@trunkline/proto/internal';
 import { builtInSendHandlers } from '../../options/tables/handlers.js';
 import type { Provider } from '../../providers/provider.js';
 import { type Ending, isSuccess, requestBackoff, type Upstream } from '../../providers/upstream.js';

@@ -1,4 +1,4 @@
-import { type ErrorCode, Fifo, payload, type Session, Timer, type TimerOwner, Type } from '@trunkline/proto';
+import { type ErrorCode, Fifo, payload, type Session, Timer, type TimerOwner, Type } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { Missing, Upstream } from '../../providers/upstream.js';
 import { NOT_FORWARDED } from '../commands/command.js';

@@ -1,6 +1,6 @@
 // The service option `failoverAfter`: how long a stream stays with a responsive provider that does not serve it.
 // `failover.ts` decides where the stream goes, and applies the backoff.
-import { MAX_DELAY, Timer, type TimerOwner } from '@trunkline/proto';
+import { MAX_DELAY, Timer, type TimerOwner } from '@trunkline/proto/internal';
 import { exponentialDelay } from '../../core/backoff.js';
 import type { Provider } from '../../providers/provider.js';
 import type { Upstream } from '../../providers/upstream.js';

@@ -1,5 +1,5 @@
 // After a move by `failoverAfter`, the start of a handler does not show that the outage is over (PROTOCOL.md §40).
-import type { Session } from '@trunkline/proto';
+import type { Session } from '@trunkline/proto/internal';
 import type { Provider } from '../../providers/provider.js';
 import type { Upstream } from '../../providers/upstream.js';
 import type { Stream } from '../stream.js';

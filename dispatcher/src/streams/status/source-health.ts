@@ -1,4 +1,4 @@
-import { Timer, type TimerOwner } from '@trunkline/proto';
+import { Timer, type TimerOwner } from '@trunkline/proto/internal';
 import { retryBackoff } from '../../options/tables/streams.js';
 import type { Provider } from '../../providers/provider.js';
 import { type Ending, isSuccess, type Upstream } from '../../providers/upstream.js';

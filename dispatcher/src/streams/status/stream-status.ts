@@ -1,7 +1,7 @@
 // The only place that decides a stream's status and reports it to subscribers (protocol rule 7). An event first records
 // its facts in the upstream subscriptions or in `SourceHealth`, and then calls `updateStatus`.
 
-import { payload, singleMessage, Type } from '@trunkline/proto';
+import { payload, singleMessage, Type } from '@trunkline/proto/internal';
 import { relaysOf, sendToRelay } from '../delivery/announcements.js';
 import type { StreamMember } from '../delivery/member.js';
 import type { Stream } from '../stream.js';

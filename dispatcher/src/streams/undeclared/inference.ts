@@ -1,7 +1,7 @@
 // Infers when the state is complete for providers that need not report it: handlers registered with `provide`, and
 // upstream dispatchers that are older or retain no keys (PROTOCOL.md §31.2). Released providers depend on these rules.
 // Add none: a provider that they do not suit should use `provideTable`.
-import { Timer } from '@trunkline/proto';
+import { Timer } from '@trunkline/proto/internal';
 import { LOAD_WAIT } from '../../options/tables/streams.js';
 import type { Upstream } from '../../providers/upstream.js';
 import { Load, type LoadEvents } from '../retained/load.js';

@@ -2,7 +2,7 @@
 // new call while the old one continues, and a call that succeeds also answers the later ones (PROTOCOL.md §32).
 // Released services depend on these rules. Add none: a service that they do not suit should declare `serves`.
 
-import { OFFSET, readU32, readU53, Timer, type TimerOwner } from '@trunkline/proto';
+import { OFFSET, readU32, readU53, Timer, type TimerOwner } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import { type Ending, isSuccess } from '../../providers/upstream.js';
 import { replayAnswer } from '../answers/answer-cache.js';

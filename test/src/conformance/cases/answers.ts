@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { encodeMessage, Flag, payload, singleMessage, Type } from 'trunkline/proto';
+import { encodeMessage, Flag, payload, singleMessage, Type } from 'trunkline/proto/internal';
 import { CACHED, type Case, PLAIN, type Scene } from '../scene.js';
 import { respond, subscribed } from './steps.js';
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { encodeMessage, payload, singleMessage, Type } from 'trunkline/proto';
+import { encodeMessage, payload, singleMessage, Type } from 'trunkline/proto/internal';
 import type { Call } from '../driver-process.js';
 import { type Case, PLAIN, QUEUE, type Scene, UNKNOWN } from '../scene.js';
 import type { WireMessage } from '../wire.js';

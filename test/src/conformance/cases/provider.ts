@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { payload, singleMessage, Type } from 'trunkline/proto';
+import { payload, singleMessage, Type } from 'trunkline/proto/internal';
 import { type Case, OTHER, PLAIN, type Scene, WINDOW } from '../scene.js';
 import { filling, rich, textOf } from './steps.js';
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { singleMessage, Type } from 'trunkline/proto';
+import { singleMessage, Type } from 'trunkline/proto/internal';
 import type { Call } from '../driver-process.js';
 import { forwardAll } from '../proxy.js';
 import { type Case, QUEUE, type Scene, SMALL_QUEUE, UNKNOWN, WINDOW } from '../scene.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Type } from 'trunkline/proto';
+import { Type } from 'trunkline/proto/internal';
 import { type Case, PLAIN, PUSHED, type Scene } from '../scene.js';
 import { rich } from './steps.js';
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Flag, payload, singleMessage, Type } from 'trunkline/proto';
+import { Flag, payload, singleMessage, Type } from 'trunkline/proto/internal';
 import { type Case, OTHER, PLAIN, RETAINED, type Scene } from '../scene.js';
 import { processed, respond, subscribed, withAccepted } from './steps.js';
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { OFFSET, payload, singleMessage, Type } from 'trunkline/proto';
+import { OFFSET, payload, singleMessage, Type } from 'trunkline/proto/internal';
 import { forwardAll } from '../proxy.js';
 import { type Case, type Scene, START_MS, WINDOW } from '../scene.js';
 import { nonceOf } from '../wire.js';

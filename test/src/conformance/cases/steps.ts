@@ -1,4 +1,4 @@
-import { HEADER_BYTES, payload, singleMessage, Type } from 'trunkline/proto';
+import { HEADER_BYTES, payload, singleMessage, Type } from 'trunkline/proto/internal';
 import type { Subscription as Upstream } from 'trunkline/publisher';
 import type { Rewrite } from '../proxy.js';
 import { type Scene, type Seen, WINDOW } from '../scene.js';

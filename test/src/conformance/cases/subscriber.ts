@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { encodeMessage, Flag, HEADER_BYTES, OFFSET, payload, singleMessage, Type } from 'trunkline/proto';
+import { encodeMessage, Flag, HEADER_BYTES, OFFSET, payload, singleMessage, Type } from 'trunkline/proto/internal';
 import { type Case, OTHER, PLAIN, RETAINED, START_MS, UNKNOWN, WINDOW } from '../scene.js';
 import { bytesOf, type WireMessage } from '../wire.js';
 import { filling, processed, respond, rich, subscribed, textOf } from './steps.js';

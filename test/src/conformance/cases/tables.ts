@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
-import { Flag, payload, singleMessage, Type } from 'trunkline/proto';
+import { Flag, payload, singleMessage, Type } from 'trunkline/proto/internal';
 import type { Call } from '../driver-process.js';
 import { type Case, KEYED, RETAINED, type Scene } from '../scene.js';
 import { bytesOf } from '../wire.js';

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import { OFFSET, payload, singleMessage, type Transport, Type } from 'trunkline/proto';
-import { openTransport } from 'trunkline/proto/transport';
+import { OFFSET, payload, singleMessage, type Transport, Type } from 'trunkline/proto/internal';
+import { openTransport } from 'trunkline/proto/internal/node';
 import type { ConnectOptions, QueueMessage } from 'trunkline/subscriber';
 import { bytesOf, messagesOf, type WireMessage } from '../wire.js';
 import { type Command, Driver } from './driver.js';

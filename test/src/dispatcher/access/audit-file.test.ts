@@ -11,7 +11,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import type { Overview } from '@trunkline/dispatcher';
+import type { Overview } from '@trunkline/dispatcher/internal';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { InProcessDaemon } from '../../support/in-process-daemon.js';
 import { requires } from '../../support/requirements.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Handlers } from '@trunkline/dispatcher';
+import type { Handlers } from '@trunkline/dispatcher/internal';
 import { RoleTable } from '../../../../dispatcher/dist/access/role-table.js';
 import { group } from '../../../../dispatcher/dist/handlers/return/group.js';
 import { configure, MemoryDispatcher, noHandlers, type RawPeer } from '../../support/memory-dispatcher.js';

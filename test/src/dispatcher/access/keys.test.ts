@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { type Link, payload, singleMessage, type TrunklineError, Type } from '@trunkline/proto';
-import { curveKeyBytes, hasKey, proveKey } from '@trunkline/proto/keys';
-import { curveKeyPair } from '@trunkline/proto/zmq';
+import { type Link, payload, singleMessage, type TrunklineError, Type } from '@trunkline/proto/internal';
+import { curveKeyBytes, curveKeyPair, hasKey, proveKey } from '@trunkline/proto/internal/node';
 import { connect } from '@trunkline/subscriber';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { hashPassword } from '@trunkline/dispatcher';
+import { hashPassword } from '@trunkline/dispatcher/internal';
 import { connect } from '@trunkline/subscriber';
 import amqp from 'amqplib';
 import { PasswordChecker } from '../../../../dispatcher/dist/access/credentials/password-checker.js';

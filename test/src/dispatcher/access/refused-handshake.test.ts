@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ZmqTransport } from '@trunkline/proto/zmq';
+import { ZmqTransport } from '@trunkline/proto/internal/node';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { type ConnectOptions, connect } from '@trunkline/subscriber';
 import { temporaryFolder } from '../../support/cli-daemon.js';

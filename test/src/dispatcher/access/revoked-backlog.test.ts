@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { payload } from '@trunkline/proto';
+import { payload } from '@trunkline/proto/internal';
 import { configure, MemoryDispatcher, nothing, type RawPeer } from '../../support/memory-dispatcher.js';
 import { namedToken } from './secured-daemon.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Dispatcher } from '@trunkline/dispatcher';
-import { Connection, type ConnectionOptions, silentLog, Type } from '@trunkline/proto';
+import { Connection, type ConnectionOptions, silentLog, Type } from '@trunkline/proto/internal';
 import { Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import { simCredentials } from '../../sim/access.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { openConnection } from '@trunkline/proto/connect';
+import { openConnection } from '@trunkline/proto/internal/connect';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { Client } from '@trunkline/subscriber/core';
 import { RoleTable } from '../../../../dispatcher/dist/access/role-table.js';

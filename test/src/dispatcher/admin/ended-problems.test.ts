@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Overview } from '@trunkline/dispatcher';
+import type { Overview } from '@trunkline/dispatcher/internal';
 import { History } from '../../../../dispatcher/dist/admin/history/history.js';
 import { trunklineInProcess } from '../../support/in-process-command.js';
 import { InProcessDaemon } from '../../support/in-process-daemon.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Overview } from '@trunkline/dispatcher';
+import type { Overview } from '@trunkline/dispatcher/internal';
 import { TrunklineError } from '@trunkline/proto';
 import type { Handler } from '@trunkline/publisher/core';
 import { CODE, standalone, type Topology, topologies } from '../../support/topologies.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Overview } from '@trunkline/dispatcher';
-import { payload, Type } from '@trunkline/proto';
+import type { Overview } from '@trunkline/dispatcher/internal';
+import { payload, Type } from '@trunkline/proto/internal';
 import { mergeProblems } from '../../../../dispatcher/dist/admin/views/merged-problems.js';
 import { int, MemoryAmqpBroker, table, text } from '../../support/memory-amqp-broker.js';
 import { MemoryCluster } from '../../support/memory-cluster.js';

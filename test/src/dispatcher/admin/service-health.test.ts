@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Overview } from '@trunkline/dispatcher';
-import { LoadPhase, TrunklineError } from '@trunkline/proto';
+import type { Overview } from '@trunkline/dispatcher/internal';
+import { LoadPhase, TrunklineError } from '@trunkline/proto/internal';
 import type { Handler } from '@trunkline/publisher/core';
 import { fieldColumn } from '../../../../cli/dist/columns.js';
 import { summedServices } from '../../../../dispatcher/dist/admin/views/services.js';

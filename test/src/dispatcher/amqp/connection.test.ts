@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { nodeContext } from '@trunkline/proto/connect';
+import { nodeContext } from '@trunkline/proto/internal/connect';
 import { ANYBODY } from '../../../../dispatcher/dist/access/access.js';
 import type { MethodArguments } from '../../../../dispatcher/dist/amqp/codec/methods.js';
 import type { AmqpSettings } from '../../../../dispatcher/dist/amqp/connection/connection-settings.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { Timers } from '@trunkline/proto';
+import { Timers } from '@trunkline/proto/internal';
 import { askNodes } from '../../../../dispatcher/dist/admin/cluster/ask-nodes.js';
 
 for (const [allowance, limit] of [

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Timers } from '@trunkline/proto';
+import { Timers } from '@trunkline/proto/internal';
 import { RemotePushes } from '../../../../dispatcher/dist/cluster/streams/remote-pushes.js';
 import { sleep } from '../../../../dispatcher/dist/core/waiting.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { Membership } from '../../../../dispatcher/dist/cluster/membership/membership.js';
 import { LeaseLog } from '../../sim/lease-log.js';
 import { SimProcess, SimulatedRuntime } from '../../support/simulated-runtime.js';

@@ -1,4 +1,4 @@
-import { Timer, type TrunklineError } from '@trunkline/proto';
+import { Timer, type TrunklineError } from '@trunkline/proto/internal';
 import { type ProvidedCall, Provider } from '@trunkline/publisher/core';
 import { Client, type CommandOptions, command, type Message } from '@trunkline/subscriber/core';
 import type { MemoryLink } from '../../support/memory-link.js';

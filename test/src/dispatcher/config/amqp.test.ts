@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { ConfigurationError, parseConfiguration } from '@trunkline/dispatcher';
+import { ConfigurationError, parseConfiguration } from '@trunkline/dispatcher/internal';
 
 const fixtures = fileURLToPath(new URL('../../../fixtures/tls', import.meta.url));
 

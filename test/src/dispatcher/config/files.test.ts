@@ -12,7 +12,7 @@ import {
   readConfiguration,
   serviceDefaults,
   sessionDefaults,
-} from '@trunkline/dispatcher';
+} from '@trunkline/dispatcher/internal';
 import { Ajv } from 'ajv';
 import { fuzzConfiguration } from '../../fuzz/configuration.js';
 import { temporaryFolder } from '../../support/cli-daemon.js';

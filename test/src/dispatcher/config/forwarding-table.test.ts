@@ -7,7 +7,7 @@ import {
   ForwardingTable,
   parseConfiguration,
   type ServiceDefinition,
-} from '@trunkline/dispatcher';
+} from '@trunkline/dispatcher/internal';
 import { TrunklineError } from '@trunkline/proto';
 import fc from '../../support/fast-check.js';
 import { minimal, parse, parseText } from './helpers.js';

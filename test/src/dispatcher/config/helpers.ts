@@ -5,7 +5,7 @@ import {
   ConfigurationError,
   type ConfigurationProblem,
   parseConfiguration,
-} from '@trunkline/dispatcher';
+} from '@trunkline/dispatcher/internal';
 
 export const configFolder = new URL('../../../../config/', import.meta.url);
 

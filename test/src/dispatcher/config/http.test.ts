@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ConfigurationError, parseConfiguration } from '@trunkline/dispatcher';
+import { ConfigurationError, parseConfiguration } from '@trunkline/dispatcher/internal';
 
 const parse = (more: object) =>
   parseConfiguration(

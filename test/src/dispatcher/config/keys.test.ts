@@ -9,7 +9,7 @@ import {
   keptCurve,
   parseConfiguration,
   readConfiguration,
-} from '@trunkline/dispatcher';
+} from '@trunkline/dispatcher/internal';
 import { curveKeyPair } from '@trunkline/proto/zmq';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { writeKeys } from '../../support/keys.js';

@@ -3,7 +3,7 @@ import { createRequire } from 'node:module';
 import { basename, join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { diffConfigurations, type QueueOptionsInput, readQueueOptions } from '@trunkline/dispatcher';
+import { diffConfigurations, type QueueOptionsInput, readQueueOptions } from '@trunkline/dispatcher/internal';
 import type { QueueOptions } from '@trunkline/subscriber';
 import { fingerprintsOf } from '../../../../dispatcher/dist/cluster/fingerprints.js';
 import { withRestartSettings } from '../../../../dispatcher/dist/routing/configuration-diff.js';

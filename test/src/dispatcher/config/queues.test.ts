@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ConfigurationError, parseConfiguration } from '@trunkline/dispatcher';
+import { ConfigurationError, parseConfiguration } from '@trunkline/dispatcher/internal';
 import { readQueueOptions } from '../../../../dispatcher/dist/config/index.js';
 
 function parse(services: object[], more: object = { dataDirectory: 'data' }) {

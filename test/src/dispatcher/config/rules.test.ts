@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseConfiguration } from '@trunkline/dispatcher';
+import { parseConfiguration } from '@trunkline/dispatcher/internal';
 import { expectLines, linesOf, linesOfServices, minimal, parse } from './helpers.js';
 
 test('reports five different mistakes at once, each with its path', () => {

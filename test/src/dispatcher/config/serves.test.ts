@@ -1,5 +1,5 @@
 import { test } from 'node:test';
-import { parseConfiguration } from '@trunkline/dispatcher';
+import { parseConfiguration } from '@trunkline/dispatcher/internal';
 import { relayTo } from '../../support/memory-relays.js';
 import { expectLines, linesOf, linesOfServices, minimal } from './helpers.js';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { checkFiles, diffConfigurations, formatChecks, readConfiguration } from '@trunkline/dispatcher';
+import { checkFiles, diffConfigurations, formatChecks, readConfiguration } from '@trunkline/dispatcher/internal';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { expectLines, linesOf, minimal, parse } from './helpers.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { payload, singleMessage, Type } from '@trunkline/proto';
+import { payload, singleMessage, Type } from '@trunkline/proto/internal';
 import { bind } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { quiet } from '../../support/in-process-daemon.js';

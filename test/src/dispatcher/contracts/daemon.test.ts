@@ -10,8 +10,8 @@ import {
   Daemon,
   formatChecks,
   SourcesFile,
-} from '@trunkline/dispatcher';
-import { silentLog } from '@trunkline/proto';
+} from '@trunkline/dispatcher/internal';
+import { silentLog } from '@trunkline/proto/internal';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { z } from 'zod';

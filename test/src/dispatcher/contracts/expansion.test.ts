@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { configurationSchema } from '@trunkline/dispatcher';
+import { configurationSchema } from '@trunkline/dispatcher/internal';
 import { Ajv } from 'ajv';
 import { expectLines } from '../config/helpers.js';
 import { contractText, errorsOf, load, shop } from './helpers.js';

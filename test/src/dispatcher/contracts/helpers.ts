@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { basename } from 'node:path';
-import { ConfigurationError, formatProblem, parseConfiguration } from '@trunkline/dispatcher';
+import { ConfigurationError, formatProblem, parseConfiguration } from '@trunkline/dispatcher/internal';
 
 /** Services of every kind, as a contract file has them. */
 export const shop = {

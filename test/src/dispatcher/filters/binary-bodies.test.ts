@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FilterCompiler } from '@trunkline/dispatcher';
+import { FilterCompiler } from '@trunkline/dispatcher/internal';
 import { CODE, standalone } from '../../support/topologies.js';
 
 const bytes = Uint8Array.of(8, 150, 1);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Filter, FilterCompiler, FilterIndex, type FilterInput } from '@trunkline/dispatcher';
+import { type Filter, FilterCompiler, FilterIndex, type FilterInput } from '@trunkline/dispatcher/internal';
 import { TrunklineError } from '@trunkline/proto';
 import { randomFilter, randomInput, seededRandom } from '../../fuzz/filter.js';
 import fc from '../../support/fast-check.js';

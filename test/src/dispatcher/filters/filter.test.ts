@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FilterCompiler, type FilterInput, parseJsonBody } from '@trunkline/dispatcher';
-import { type AttributeValue, decodeMeta, encodeMeta, TrunklineError } from '@trunkline/proto';
+import { FilterCompiler, type FilterInput, parseJsonBody } from '@trunkline/dispatcher/internal';
+import { type AttributeValue, decodeMeta, encodeMeta, TrunklineError } from '@trunkline/proto/internal';
 import { fuzzFilter, seededRandom } from '../../fuzz/filter.js';
 import fc from '../../support/fast-check.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FilterCompiler } from '@trunkline/dispatcher';
+import { FilterCompiler } from '@trunkline/dispatcher/internal';
 import fc from '../../support/fast-check.js';
 
 function finds(pattern: string, text: string): boolean {

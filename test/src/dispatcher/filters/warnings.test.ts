@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FilterCompiler } from '@trunkline/dispatcher';
+import { FilterCompiler } from '@trunkline/dispatcher/internal';
 import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
 
 const body = { id: '17', price: 110, close: 100, half: 0.5, text: '110.5', big: 2n ** 60n };

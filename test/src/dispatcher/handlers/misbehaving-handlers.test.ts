@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Handlers, LaneDelivery, LaneView, ReturnHandler, SendHandler } from '@trunkline/dispatcher';
-import { encodeMessage, payload, type TrunklineError, Type } from '@trunkline/proto';
+import type { Handlers, LaneDelivery, LaneView, ReturnHandler, SendHandler } from '@trunkline/dispatcher/internal';
+import { encodeMessage, payload, type TrunklineError, Type } from '@trunkline/proto/internal';
 import { MemoryDispatcher, noHandlers, nothing } from '../../support/memory-dispatcher.js';
 
 const modules = (kind: string, name: string) => ({ modules: { [kind]: { [name]: { path: './x.mjs' } } } });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Handlers } from '@trunkline/dispatcher';
-import { encodeMessage } from '@trunkline/proto';
+import type { Handlers } from '@trunkline/dispatcher/internal';
+import { encodeMessage } from '@trunkline/proto/internal';
 import { MemoryDispatcher, noHandlers } from '../../support/memory-dispatcher.js';
 
 const service = { code: 100, name: 'test', providers: 'dynamic' };

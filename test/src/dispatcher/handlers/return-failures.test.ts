@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type LaneDelivery, type LaneView, type ReturnHandler, returnHandler } from '@trunkline/dispatcher';
-import { readU32 } from '@trunkline/proto';
+import { readU32 } from '@trunkline/proto/internal';
 import { Client } from '@trunkline/subscriber/core';
 import { withHandler } from './return-helpers.js';
 

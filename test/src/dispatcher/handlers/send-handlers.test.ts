@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { payload, type Type } from '@trunkline/proto';
+import { payload, type Type } from '@trunkline/proto/internal';
 import {
   MemoryDispatcher,
   noHandlers,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { type TestContext, test } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { actions, views } from '../../../../dispatcher/dist/admin/index.js';
 import { HttpServer } from '../../../../dispatcher/dist/http/index.js';
 import { MemoryHttpDispatcher } from '../../support/memory-http-dispatcher.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { IncomingMessage } from 'node:http';
 import { test } from 'node:test';
-import { TrustedProxies } from '@trunkline/proto/ws';
+import { TrustedProxies } from '@trunkline/proto/internal/node';
 import { InProcessDaemon } from '../../support/in-process-daemon.js';
 import { MemoryHttpDispatcher } from '../../support/memory-http-dispatcher.js';
 import { requestText, statusOf, WEB_SOCKET_HEADERS } from '../../support/raw-http.js';

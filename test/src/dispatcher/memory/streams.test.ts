@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog, Timers } from '@trunkline/proto';
+import { silentLog, Timers } from '@trunkline/proto/internal';
 import { MemoryBudget } from '../../../../dispatcher/dist/memory/budget.js';
 import { member, QUEUE, startQueueSystem } from '../../support/queue-clients.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { formatProblem, parseConfiguration } from '@trunkline/dispatcher';
+import { formatProblem, parseConfiguration } from '@trunkline/dispatcher/internal';
 import { ParamsSchema } from '../../../../dispatcher/dist/params/params-schema.js';
 import { configure } from '../../support/memory-dispatcher.js';
 import { generated } from './samples.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { OFFSET, Type } from '@trunkline/proto';
+import { OFFSET, Type } from '@trunkline/proto/internal';
 import type { Message } from '@trunkline/subscriber/core';
 import { configure } from '../../support/memory-dispatcher.js';
 import { FRONT } from '../../support/memory-system.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HEADER_BYTES, OFFSET, readU32, readU53, Type, writeHeader } from '@trunkline/proto';
+import { HEADER_BYTES, OFFSET, readU32, readU53, Type, writeHeader } from '@trunkline/proto/internal';
 import { Outbox } from '../../../../dispatcher/dist/peers/outbox/outbox.js';
 import { compactEntries, OutboxEntry } from '../../../../dispatcher/dist/peers/outbox/outbox-entry.js';
 import type { Overflow } from '../../../../dispatcher/dist/routing/service.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { payload, Type } from '@trunkline/proto';
+import { payload, Type } from '@trunkline/proto/internal';
 import { configure, MemoryDispatcher, noHandlers } from '../../support/memory-dispatcher.js';
 import { MemoryRelays, relayTo } from '../../support/memory-relays.js';
 import { CENTRE, EDGE } from '../../support/topologies.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { payload, Type } from '@trunkline/proto';
+import { payload, Type } from '@trunkline/proto/internal';
 import { configure, MemoryDispatcher } from '../../support/memory-dispatcher.js';
 import { record } from '../../support/memory-system.js';
 import { until } from '../../support/wait.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeMessage, Flag, payload, type SessionLimits, singleMessage, Type } from '@trunkline/proto';
+import { encodeMessage, Flag, payload, type SessionLimits, singleMessage, Type } from '@trunkline/proto/internal';
 import { MemoryDispatcher, nothing, type RawPeer, type Received } from '../../support/memory-dispatcher.js';
 import { SeededRandom } from '../../support/memory-link.js';
 

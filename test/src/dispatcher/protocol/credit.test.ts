@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ApplicationHandler, Handlers } from '@trunkline/dispatcher';
-import { encodeMessage, readU32, Type } from '@trunkline/proto';
+import type { ApplicationHandler, Handlers } from '@trunkline/dispatcher/internal';
+import { encodeMessage, readU32, Type } from '@trunkline/proto/internal';
 import type { RawPeer } from '../../support/memory-dispatcher.js';
 import { MemoryDispatcher, noHandlers, nothing } from '../../support/memory-dispatcher.js';
 

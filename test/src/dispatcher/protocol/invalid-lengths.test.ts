@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HEADER_BYTES, OFFSET, Type, writeHeader, writeU32 } from '@trunkline/proto';
+import { HEADER_BYTES, OFFSET, Type, writeHeader, writeU32 } from '@trunkline/proto/internal';
 import type { RawPeer } from '../../support/memory-dispatcher.js';
 import type { MemoryLink } from '../../support/memory-link.js';
 import { FRONT, MemorySystem } from '../../support/memory-system.js';

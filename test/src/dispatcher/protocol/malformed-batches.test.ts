@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HEADER_BYTES, writeHeader } from '@trunkline/proto';
+import { HEADER_BYTES, writeHeader } from '@trunkline/proto/internal';
 import { ADDRESS, MemoryDispatcher } from '../../support/memory-dispatcher.js';
 
 const service = (code: number | string, more: object = {}) => ({

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { singleMessage, Type } from '@trunkline/proto';
+import { singleMessage, Type } from '@trunkline/proto/internal';
 import { connect as connectProvider, type Subscription } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { Dealer, Request, Subscriber } from 'zeromq';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Flag, payload, Type } from '@trunkline/proto';
+import { Flag, payload, Type } from '@trunkline/proto/internal';
 import { acceptance, MemoryDispatcher, nothing, ordinal } from '../../support/memory-dispatcher.js';
 
 const service = (code: number | string, more: object = {}) => ({

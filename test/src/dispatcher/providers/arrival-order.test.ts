@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseConfiguration } from '@trunkline/dispatcher';
+import { parseConfiguration } from '@trunkline/dispatcher/internal';
 import { CENTRE, CODE, standalone, topologies } from '../../support/topologies.js';
 import { SlowService } from './slow-service.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { payload, SessionHost, TrunklineError, Type } from '@trunkline/proto';
+import { payload, SessionHost, TrunklineError, Type } from '@trunkline/proto/internal';
 import { configure, MemoryDispatcher, type RawPeer } from '../../support/memory-dispatcher.js';
 
 const service = { code: 100, name: 'test', providers: 'dynamic' };

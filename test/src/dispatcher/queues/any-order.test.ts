@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { readU32 } from '@trunkline/proto';
+import { readU32 } from '@trunkline/proto/internal';
 import fc from '../../support/fast-check.js';
 import { Confirms, type Got, MemoryQueueEngine, type TestConsumer } from '../../support/memory-queue-engine.js';
 

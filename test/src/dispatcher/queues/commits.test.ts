@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Damage, Store, StoreContents } from '@trunkline/dispatcher/stores';
-import { encodeMessage, Type } from '@trunkline/proto';
+import type { Damage, Store, StoreContents } from '@trunkline/dispatcher/internal/stores';
+import { encodeMessage, Type } from '@trunkline/proto/internal';
 import { decodeGroup, encodeGroup } from '../../../../dispatcher/dist/queues/groups/group-record.js';
 import { MessageStates } from '../../../../dispatcher/dist/queues/groups/message-states.js';
 import { PublishedRanges } from '../../../../dispatcher/dist/queues/publish/published-ranges.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { MemberTerms, QueueOptions } from '@trunkline/dispatcher';
+import type { MemberTerms, QueueOptions } from '@trunkline/dispatcher/internal';
 import type { Meta } from '@trunkline/proto';
 import { Confirms, type Got, MemoryQueueEngine, type TestConsumer } from '../../support/memory-queue-engine.js';
 

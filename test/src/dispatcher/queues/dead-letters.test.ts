@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { QueueOptions } from '@trunkline/dispatcher';
-import { DataMessage, OFFSET, readU32, readU53 } from '@trunkline/proto';
+import type { QueueOptions } from '@trunkline/dispatcher/internal';
+import { DataMessage, OFFSET, readU32, readU53 } from '@trunkline/proto/internal';
 import { Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.js';
 
 const DEAD = 4002;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type DeadLetter, type Queue, SharedConfirm } from '@trunkline/dispatcher';
-import { readU32 } from '@trunkline/proto';
+import { type DeadLetter, type Queue, SharedConfirm } from '@trunkline/dispatcher/internal';
+import { readU32 } from '@trunkline/proto/internal';
 import { Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.js';
 
 const bodies = (count: number) => Array.from({ length: count }, (_, index) => `m${index + 1}`);

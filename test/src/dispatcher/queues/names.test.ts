@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AMQP_FORM, type QueueOptions, queueDefaults, SharedConfirm } from '@trunkline/dispatcher';
-import { encodeMessage, OFFSET, Type } from '@trunkline/proto';
+import { AMQP_FORM, type QueueOptions, queueDefaults, SharedConfirm } from '@trunkline/dispatcher/internal';
+import { encodeMessage, OFFSET, Type } from '@trunkline/proto/internal';
 import { CODE, Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.js';
 
 const DISK: QueueOptions = { ...queueDefaults, ackTimeout: 0, maxBytes: 0 };

@@ -1,7 +1,7 @@
 // Counts the rows and bytes that each way of leaving a queue, or of returning to it, reads from the store.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { QueueOptions } from '@trunkline/dispatcher';
+import type { QueueOptions } from '@trunkline/dispatcher/internal';
 import { redrive } from '../../../../dispatcher/dist/queues/redrive/redrive.js';
 import type { Got, TestConsumer } from '../../support/memory-queue-engine.js';
 import { BODY_BYTES, CountedBacklog, scatter } from './counted-backlog.js';

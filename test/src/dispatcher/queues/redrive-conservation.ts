@@ -1,8 +1,14 @@
 // A model of a queue and its chain of dead letter queues. Whatever workers and operators do, each message is either in
 // exactly one queue or has been acknowledged exactly once.
 import assert from 'node:assert/strict';
-import { deliveryCopy, type Group, type MemberPort, type QueueOptions, queueDefaults } from '@trunkline/dispatcher';
-import { DataMessage, encodeMessage, type TrunklineError, Type } from '@trunkline/proto';
+import {
+  deliveryCopy,
+  type Group,
+  type MemberPort,
+  type QueueOptions,
+  queueDefaults,
+} from '@trunkline/dispatcher/internal';
+import { DataMessage, encodeMessage, type TrunklineError, Type } from '@trunkline/proto/internal';
 import { amqpRoute } from '../../../../dispatcher/dist/amqp/broker/queues/redrive-route.js';
 import { type RedriveTerms, redrive } from '../../../../dispatcher/dist/queues/redrive/redrive.js';
 import fc from '../../support/fast-check.js';

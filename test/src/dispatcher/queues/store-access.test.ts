@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Store, StoreContents } from '@trunkline/dispatcher/stores';
+import type { Store, StoreContents } from '@trunkline/dispatcher/internal/stores';
 import { MemoryQueueEngine } from '../../support/memory-queue-engine.js';
 
 const bodies = (count: number, from = 1) => Array.from({ length: count }, (_, index) => `m${from + index}`);

@@ -1,7 +1,7 @@
 // Tests message expiry and delays when the system date is wrong or changes, or the machine reboots or is suspended.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { QueueTime } from '../../../../dispatcher/dist/queues/queue-time.js';
 import { Confirms, MemoryQueueEngine } from '../../support/memory-queue-engine.js';
 

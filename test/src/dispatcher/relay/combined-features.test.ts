@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Connection, type SessionLimits, silentLog } from '@trunkline/proto';
+import { Connection, type SessionLimits, silentLog } from '@trunkline/proto/internal';
 import { Provider, type Subscription as Run } from '@trunkline/publisher/core';
 import { Client, type SubscribeOptions } from '@trunkline/subscriber/core';
 import { MemoryRelays, relayTo } from '../../support/memory-relays.js';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { SendHandler } from '@trunkline/dispatcher';
-import { payload, Type } from '@trunkline/proto';
+import { payload, Type } from '@trunkline/proto/internal';
 import type { Subscription } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import fc from '../../support/fast-check.js';

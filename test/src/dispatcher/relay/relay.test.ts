@@ -1,7 +1,7 @@
 // Tests a dispatcher acting as the provider of another dispatcher (docs/relay.md).
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Flag, payload } from '@trunkline/proto';
+import { Flag, payload } from '@trunkline/proto/internal';
 import type { RawPeer, Received } from '../../support/memory-dispatcher.js';
 import { configure } from '../../support/memory-dispatcher.js';
 import { MemoryRelays, relayTo } from '../../support/memory-relays.js';

@@ -1,7 +1,7 @@
 // An edge moves a call only after its central dispatcher has given it back (PROTOCOL.md §18.1).
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { payload, Type } from '@trunkline/proto';
+import { payload, Type } from '@trunkline/proto/internal';
 import { MemoryRelays } from '../../support/memory-relays.js';
 import { A, B, start } from './three-entries.js';
 

@@ -1,7 +1,7 @@
 // What a dispatcher reports about its services, and the warnings of its edges (PROTOCOL.md §48).
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { payload, Type } from '@trunkline/proto';
+import { payload, Type } from '@trunkline/proto/internal';
 import { MemoryRelays, relayTo } from '../../support/memory-relays.js';
 import { CENTRE, EDGE } from '../../support/topologies.js';
 

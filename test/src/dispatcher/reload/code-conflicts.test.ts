@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { payload } from '@trunkline/proto';
+import { payload } from '@trunkline/proto/internal';
 import { configure, MemoryDispatcher, type RawPeer } from '../../support/memory-dispatcher.js';
 
 const LIVE = 1001;

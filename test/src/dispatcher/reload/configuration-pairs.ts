@@ -6,7 +6,7 @@ import {
   configurationSchema,
   parseConfiguration,
   queueOptionDefaults,
-} from '@trunkline/dispatcher';
+} from '@trunkline/dispatcher/internal';
 import type { Dice } from '../../support/simulated-runtime.js';
 
 interface Schema {

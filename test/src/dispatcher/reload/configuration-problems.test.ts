@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { checkFiles } from '@trunkline/dispatcher';
+import { checkFiles } from '@trunkline/dispatcher/internal';
 import { connect } from '@trunkline/publisher';
 import type { Overview } from '../../../../dispatcher/dist/admin/views/overview.js';
 import { expiryText } from '../../../../dispatcher/dist/routing/certificate-expiry.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { parseConfiguration } from '@trunkline/dispatcher';
+import { parseConfiguration } from '@trunkline/dispatcher/internal';
 import { checkProtection } from '../../../../dispatcher/dist/daemon/protection.js';
 import { accessEffects } from '../../../../dispatcher/dist/routing/plan/access-effects.js';
 import { configure, noHandlers } from '../../support/memory-dispatcher.js';

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { parseConfiguration } from '@trunkline/dispatcher';
+import { parseConfiguration } from '@trunkline/dispatcher/internal';
 import { accessEffects } from '../../../../dispatcher/dist/routing/plan/access-effects.js';
 import { referenceEffects } from '../../../../dispatcher/dist/routing/plan/reference-effects.js';
 import { restartEffects } from '../../../../dispatcher/dist/routing/plan/restart-effects.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { payload } from '@trunkline/proto';
+import { payload } from '@trunkline/proto/internal';
 import { acceptance, configure, MemoryDispatcher } from '../../support/memory-dispatcher.js';
 
 const { AFTER } = payload.StartFrom;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { checkFiles, parseConfiguration } from '@trunkline/dispatcher';
+import { checkFiles, parseConfiguration } from '@trunkline/dispatcher/internal';
 import { connect } from '@trunkline/publisher';
 import { checkProtection } from '../../../../dispatcher/dist/daemon/protection.js';
 import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';

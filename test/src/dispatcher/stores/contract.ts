@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { type Commit, MemoryImage, type Store, type StoreContents } from '@trunkline/dispatcher/stores';
+import { type Commit, MemoryImage, type Store, type StoreContents } from '@trunkline/dispatcher/internal/stores';
 import { SPLIT_BYTES } from '../../../../dispatcher/dist/queues/storage/store.js';
 import fc from '../../support/fast-check.js';
 import { until } from '../../support/wait.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { type StoreContents, StoreDamage } from '@trunkline/dispatcher/stores';
+import { type StoreContents, StoreDamage } from '@trunkline/dispatcher/internal/stores';
 import { TrunklineError } from '@trunkline/proto';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import {

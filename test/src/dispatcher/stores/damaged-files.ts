@@ -9,7 +9,7 @@ import {
   type Store,
   type StoreContents,
   StoreDamage,
-} from '@trunkline/dispatcher/stores';
+} from '@trunkline/dispatcher/internal/stores';
 import { TrunklineError } from '@trunkline/proto';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { assertChunks, chunk, commit, put, record } from './helpers.js';

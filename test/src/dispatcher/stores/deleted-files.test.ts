@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { renameSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { SqliteStore } from '@trunkline/dispatcher/stores';
+import { SqliteStore } from '@trunkline/dispatcher/internal/stores';
 import { OpenFiles } from '../../../../dispatcher/dist/stores/sqlite/open-files.js';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { until } from '../../support/wait.js';

@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { SqliteStore } from '@trunkline/dispatcher/stores';
+import { SqliteStore } from '@trunkline/dispatcher/internal/stores';
 import { unpackRecords } from '../../../../dispatcher/dist/stores/sqlite/record-batches.js';
 
 test('a record with an empty value survives a restart', async (t) => {

@@ -2,7 +2,7 @@
 // file-limit-scenario.js DIRECTORY`.
 import assert from 'node:assert/strict';
 import { writeSync } from 'node:fs';
-import { SqliteStore } from '@trunkline/dispatcher/stores';
+import { SqliteStore } from '@trunkline/dispatcher/internal/stores';
 import { chunk, commit, put, readAll, rejects } from './helpers.js';
 
 const [directory = ''] = process.argv.slice(2);

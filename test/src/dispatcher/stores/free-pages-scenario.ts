@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { SqliteStore } from '@trunkline/dispatcher/stores';
+import { SqliteStore } from '@trunkline/dispatcher/internal/stores';
 import { until } from '../../support/wait.js';
 import { chunk, commit, put, ranges, readAll, rejects } from './helpers.js';
 import { fill } from './small-disk.js';

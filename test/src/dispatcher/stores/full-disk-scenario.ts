@@ -2,7 +2,7 @@
 // final step. Usage: `node full-disk-scenario.js DIRECTORY BYTES-TO-OFFER FILLER-FILE`.
 import assert from 'node:assert/strict';
 import { rmSync, statfsSync, writeSync } from 'node:fs';
-import { SqliteStore } from '@trunkline/dispatcher/stores';
+import { SqliteStore } from '@trunkline/dispatcher/internal/stores';
 import { TrunklineError } from '@trunkline/proto';
 import { chunk, commit, put, readAll, record } from './helpers.js';
 import { fill } from './small-disk.js';

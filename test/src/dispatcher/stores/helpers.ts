@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { Chunk, Commit, Store } from '@trunkline/dispatcher/stores';
+import type { Chunk, Commit, Store } from '@trunkline/dispatcher/internal/stores';
 import { type ErrorCode, TrunklineError } from '@trunkline/proto';
 
 const text = new TextEncoder();

@@ -1,6 +1,6 @@
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
-import { MemoryStore, SqliteStore } from '@trunkline/dispatcher/stores';
+import { MemoryStore, SqliteStore } from '@trunkline/dispatcher/internal/stores';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { SeededRandom } from '../../support/memory-link.js';
 import { SimulatedDisk } from '../../support/simulated-store.js';

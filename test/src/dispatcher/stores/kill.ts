@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { SqliteStore } from '@trunkline/dispatcher/stores';
+import { SqliteStore } from '@trunkline/dispatcher/internal/stores';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { runScript } from '../../support/command.js';
 import { SeededRandom } from '../../support/memory-link.js';

@@ -5,7 +5,7 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { type Chunk, SqliteStore, type Store, type StoreContents } from '@trunkline/dispatcher/stores';
+import { type Chunk, SqliteStore, type Store, type StoreContents } from '@trunkline/dispatcher/internal/stores';
 import { StoreDatabase } from '../../../../dispatcher/dist/stores/sqlite/database.js';
 import { until } from '../../support/wait.js';
 import { databaseOf, logOf } from './damaged-files.js';

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { rmSync, statfsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { SqliteStore } from '@trunkline/dispatcher/stores';
+import { SqliteStore } from '@trunkline/dispatcher/internal/stores';
 import { databaseOf } from './damaged-files.js';
 import { chunk, commit, put, record, rejects } from './helpers.js';
 import {

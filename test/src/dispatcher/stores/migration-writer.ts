@@ -1,7 +1,7 @@
 // Appends to the queues of a migrating store in an endless loop, and prints each confirmed queue and sequence number.
 // Usage: `node migration-writer.js DIRECTORY QUEUES`.
 import { writeSync } from 'node:fs';
-import { SqliteStore } from '@trunkline/dispatcher/stores';
+import { SqliteStore } from '@trunkline/dispatcher/internal/stores';
 import { chunk, commit } from './helpers.js';
 
 const [directory = '', count = ''] = process.argv.slice(2);

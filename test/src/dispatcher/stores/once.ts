@@ -1,5 +1,5 @@
 // Writes one record to the store in the given directory, and prints the shared libraries that the process has loaded.
-import { SqliteStore } from '@trunkline/dispatcher/stores';
+import { SqliteStore } from '@trunkline/dispatcher/internal/stores';
 import { commit, put } from './helpers.js';
 
 const store = new SqliteStore({ directory: process.argv[2]! });

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { SqliteStore } from '@trunkline/dispatcher/stores';
+import { SqliteStore } from '@trunkline/dispatcher/internal/stores';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { runScript } from '../../support/command.js';
 import { opened } from './damaged-files.js';
@@ -38,7 +38,7 @@ test('a second store in the same process gets STORE_LOCKED, and the first keeps 
 });
 
 test('opens a store from a program run with --eval', async (context) => {
-  const program = `import { SqliteStore } from ${JSON.stringify(import.meta.resolve('@trunkline/dispatcher/stores'))};
+  const program = `import { SqliteStore } from ${JSON.stringify(import.meta.resolve('@trunkline/dispatcher/internal/stores'))};
     const store = new SqliteStore({ directory: ${JSON.stringify(temporaryFolder(context))} });
     console.log((await store.open()).damages.length);
     await store.close();`;

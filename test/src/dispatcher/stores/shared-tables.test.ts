@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync, statSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
-import { type Commit, MemoryImage } from '@trunkline/dispatcher/stores';
+import { type Commit, MemoryImage } from '@trunkline/dispatcher/internal/stores';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { SeededRandom } from '../../support/memory-link.js';
 import { until } from '../../support/wait.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StoreDamage } from '@trunkline/dispatcher/stores';
+import { StoreDamage } from '@trunkline/dispatcher/internal/stores';
 import { SeededRandom } from '../../support/memory-link.js';
 import { SimulatedDisk } from '../../support/simulated-store.js';
 import { chunk, commit, put, ranges, record, rejects } from './helpers.js';

@@ -1,6 +1,6 @@
 // Commits to a store in an endless loop and prints each confirmed commit. Usage: `node writer.js DIRECTORY`.
 import { writeSync } from 'node:fs';
-import { SqliteStore } from '@trunkline/dispatcher/stores';
+import { SqliteStore } from '@trunkline/dispatcher/internal/stores';
 import { chunk, commit, put } from './helpers.js';
 
 /** Number of messages that each queue retains. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { Provider, type Subscription } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import { relayTo } from '../../support/memory-relays.js';

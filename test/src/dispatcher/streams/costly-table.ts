@@ -1,5 +1,5 @@
 import type { TestContext } from 'node:test';
-import { Connection, type SessionLimits, silentLog } from '@trunkline/proto';
+import { Connection, type SessionLimits, silentLog } from '@trunkline/proto/internal';
 import { Client } from '@trunkline/subscriber/core';
 import { Filter } from '../../../../dispatcher/dist/filters/filter.js';
 import { CENTRE, CODE, standalone } from '../../support/topologies.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import type { Handler } from '@trunkline/publisher/core';
 import { MemorySystem } from '../../support/memory-system.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ReturnHandler } from '@trunkline/dispatcher';
-import { Flag } from '@trunkline/proto';
+import { Flag } from '@trunkline/proto/internal';
 import type { Client } from '@trunkline/subscriber/core';
 import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
 import type { MemoryLink } from '../../support/memory-link.js';

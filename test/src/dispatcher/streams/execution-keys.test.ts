@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { payload, Type } from '@trunkline/proto';
+import { payload, Type } from '@trunkline/proto/internal';
 import { CODE, topologies } from '../../support/topologies.js';
 
 for (const [where, start] of topologies) {

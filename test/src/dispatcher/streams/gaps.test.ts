@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { OFFSET, payload, readU32, Type } from '@trunkline/proto';
+import { OFFSET, payload, readU32, Type } from '@trunkline/proto/internal';
 import { acceptance, MemoryDispatcher } from '../../support/memory-dispatcher.js';
 import type { MemoryLink } from '../../support/memory-link.js';
 import { MemorySystem } from '../../support/memory-system.js';

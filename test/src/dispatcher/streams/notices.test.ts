@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { WaitingEvent } from '@trunkline/proto';
-import { OFFSET, payload, readU32, Type } from '@trunkline/proto';
+import { OFFSET, payload, readU32, Type, type WaitingEvent } from '@trunkline/proto/internal';
 import { configure, MemoryDispatcher } from '../../support/memory-dispatcher.js';
 import { BACK, MemorySystem } from '../../support/memory-system.js';
 

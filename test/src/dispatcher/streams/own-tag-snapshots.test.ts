@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeMeta, Flag, HEADER_BYTES, OFFSET, readU53, singleMessage, Type } from '@trunkline/proto';
+import { encodeMeta, Flag, HEADER_BYTES, OFFSET, readU53, singleMessage, Type } from '@trunkline/proto/internal';
 import type { Handler } from '@trunkline/publisher/core';
 import { ClaimsTemplate } from '../../../../dispatcher/dist/filters/claims-template.js';
 import { FilterCompiler } from '../../../../dispatcher/dist/filters/filter.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { payload } from '@trunkline/proto';
+import { payload } from '@trunkline/proto/internal';
 import type { Subscription } from '@trunkline/subscriber/core';
 import { decideResumption, type ResumeFacts } from '../../../../dispatcher/dist/streams/delivery/resumption.js';
 import { MemorySystem } from '../../support/memory-system.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Flag } from '@trunkline/proto';
+import { Flag } from '@trunkline/proto/internal';
 import { acceptance, configure, MemoryDispatcher } from '../../support/memory-dispatcher.js';
 
 const service = (more: object) => ({ code: 100, name: 'test', providers: 'dynamic', ...more });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Timer } from '@trunkline/proto';
+import { Timer } from '@trunkline/proto/internal';
 import { StreamSnapshot } from '../../../../dispatcher/dist/streams/delivery/stream-snapshot.js';
 import type { MemoryRuntime } from '../../support/memory-link.js';
 import { CODE } from '../../support/topologies.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Flag } from '@trunkline/proto';
+import { Flag } from '@trunkline/proto/internal';
 import { MemoryDispatcher, ordinal, type RawPeer, type Received } from '../../support/memory-dispatcher.js';
 
 const KIB = 1024;

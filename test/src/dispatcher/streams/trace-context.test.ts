@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Connection, payload, Session, silentLog, Type } from '@trunkline/proto';
+import { Connection, payload, Session, silentLog, Type } from '@trunkline/proto/internal';
 import { Provider } from '@trunkline/publisher/core';
 import type { RequestOptions } from '@trunkline/subscriber/core';
 import { CENTRE, CODE, standalone, topologies } from '../../support/topologies.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { payload } from '@trunkline/proto';
+import { payload } from '@trunkline/proto/internal';
 import { ANYBODY, NODE } from '../../../../dispatcher/dist/access/access.js';
 import { noteCall } from '../../../../dispatcher/dist/streams/answers/calls.js';
 

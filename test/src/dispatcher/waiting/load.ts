@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { Timer } from '@trunkline/proto';
+import { Timer } from '@trunkline/proto/internal';
 import type { MemoryRuntime } from '../../support/memory-link.js';
 
 /** Answers are counted during this last part of each phase, in ms. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import { type TestContext, test } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import amqp from 'amqplib';
 import { PasswordChecker } from '../../../../dispatcher/dist/access/credentials/password-checker.js';
 import { ProviderKeys } from '../../../../dispatcher/dist/access/credentials/provider-keys.js';

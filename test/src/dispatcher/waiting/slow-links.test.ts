@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { payload, Session, Type } from '@trunkline/proto';
+import { payload, Session, Type } from '@trunkline/proto/internal';
 import { Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import type { MemoryCluster } from '../../support/memory-cluster.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect as connectPublisher } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
-import { redriveInSteps } from '@trunkline/subscriber/core';
+import { redriveInSteps } from '@trunkline/subscriber/internal';
 import amqplib from 'amqplib';
 import { startAmqp } from '../../support/amqp-daemon.js';
 import { trunklineInProcess } from '../../support/in-process-command.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { connect as connectPublisher } from '@trunkline/publisher';
 import { connect as connectSubscriber } from '@trunkline/subscriber';
 import amqplib from 'amqplib';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import type { TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { connect as connectPublisher } from '@trunkline/publisher';
 import { connect as connectSubscriber } from '@trunkline/subscriber';
 import amqplib from 'amqplib';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AcceptSlices } from '@trunkline/proto/internal/accept-slices';
+import { AcceptSlices } from '@trunkline/proto/internal/node';
 
 const ACCEPT_MS = 0.25;
 

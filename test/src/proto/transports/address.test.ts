@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Address, formatAddress, parseAddress, TrunklineError } from '@trunkline/proto';
+import { type Address, formatAddress, parseAddress, TrunklineError } from '@trunkline/proto/internal';
 import fc from '../../support/fast-check.js';
 
 const tcp = (host: string, port: number): Address => ({ scheme: 'tcp', host, port });

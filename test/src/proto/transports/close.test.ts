@@ -116,7 +116,7 @@ testKinds('releases the address when its listener is closed', async (t, kind) =>
 });
 
 const script = (kind: Kind, body: string) => `
-  import { ${classNames[kind]} as Transport } from '@trunkline/proto/${kind}';
+  import { ${classNames[kind]} as Transport } from '@trunkline/proto/internal/node';
   const [address] = process.argv.slice(1);
   const [anyPort, nobody] = ['${anyPort(kind)}', '${unusedAddress(kind)}'];
   const events = { onBatch() {}, onUp() { up(); } };
@@ -194,7 +194,7 @@ testKinds('the process survives terminating a worker that has a link and a liste
   for (let round = 0; round < 3; round++) {
     const worker = new Worker(
       `const { parentPort, workerData } = require('node:worker_threads');
-       import('@trunkline/proto/${kind}').then(async ({ ${classNames[kind]}: Transport }) => {
+       import('@trunkline/proto/internal/node').then(async ({ ${classNames[kind]}: Transport }) => {
          const transport = new Transport();
          // ZeroMQ's addon aborts if the end comes in the midst of a call to it (docs/security.md), so it comes between two
          const rest = () => {
@@ -229,7 +229,7 @@ testKinds('a link in a worker thread connects, disconnects, reconnects and close
   const address = await freeAddress(t, kind);
   const worker = new Worker(
     `const { parentPort, workerData } = require('node:worker_threads');
-     import('@trunkline/proto/${kind}').then(({ ${classNames[kind]}: Transport }) => {
+     import('@trunkline/proto/internal/node').then(({ ${classNames[kind]}: Transport }) => {
        const transport = new Transport({ reconnectMs: 5, reconnectMaxMs: 20 });
        const say = (text) => parentPort.postMessage(text);
        const link = transport.dial(workerData, {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createServer } from 'node:net';
 import { test } from 'node:test';
-import { curveKeyPair, z85 } from '@trunkline/proto/zmq';
+import { curveKeyPair, z85 } from '@trunkline/proto/internal/node';
 import { Context, Router } from 'zeromq';
 import { serverSecurity } from '../../../../proto/dist/transports/zmq/curve.js';
 import { until } from '../../support/wait.js';

@@ -12,7 +12,7 @@ import { classNames, echo, type Kind, numbered, Record, testZmqEnds, testZmqKind
 
 const child = (t: TestContext, kind: Kind, path: string) => {
   const code = `
-    import { ${classNames[kind]} as Transport } from '@trunkline/proto/${kind}';
+    import { ${classNames[kind]} as Transport } from '@trunkline/proto/internal/node';
     const transport = new Transport();
     try {
       await transport.listen(process.argv[1], { onBatch() {} });

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { curveKeyBytes, parseKey, parseKeys, publicKeyOf } from '@trunkline/proto/keys';
-import { curveKeyPair, z85 } from '@trunkline/proto/zmq';
+import { curveKeyBytes, curveKeyPair, parseKey, parseKeys, publicKeyOf, z85 } from '@trunkline/proto/internal/node';
 import fc from '../../support/fast-check.js';
 
 test('decodes any Z85 key and rejects other values', () => {

@@ -1,8 +1,13 @@
 import { type TestContext, test } from 'node:test';
 import type { Link, LinkEvents, Listener } from '@trunkline/proto';
-import { WsTransport, type WsTransportOptions } from '@trunkline/proto/ws';
-import { ZmqTransport, type ZmqTransportOptions } from '@trunkline/proto/zmq';
-import { type TransportOptions, ZmtpTransport } from '@trunkline/proto/zmtp';
+import {
+  type TransportOptions,
+  WsTransport,
+  type WsTransportOptions,
+  ZmqTransport,
+  type ZmqTransportOptions,
+  ZmtpTransport,
+} from '@trunkline/proto/internal/node';
 import { until } from '../../support/wait.js';
 
 interface Kinds {

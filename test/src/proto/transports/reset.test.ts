@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { openTransport } from '@trunkline/proto/transport';
+import { openTransport } from '@trunkline/proto/internal/node';
 import { FaultyProxy } from '../../support/faulty-proxy.js';
 import { until } from '../../support/wait.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { LONGEST_TURN } from '@trunkline/proto';
+import { LONGEST_TURN } from '@trunkline/proto/internal';
 import { settingsOf, type TransportOptions } from '../../../../proto/dist/transports/settings.js';
 import { SocketStep } from '../../../../proto/dist/transports/step.js';
 

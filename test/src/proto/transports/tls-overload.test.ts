@@ -3,7 +3,7 @@ import { EventEmitter } from 'node:events';
 import { PassThrough } from 'node:stream';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { queueHandshakes } from '@trunkline/proto/internal/tls-queue';
+import { queueHandshakes } from '@trunkline/proto/internal/node';
 
 const CAPACITY = 100;
 const TIMEOUT_MS = 2000;

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
-import { Queues } from '@trunkline/dispatcher';
-import { type Log, silentLog } from '@trunkline/proto';
+import { Queues } from '@trunkline/dispatcher/internal';
+import { type Log, silentLog } from '@trunkline/proto/internal';
 import { Broker } from '../../../../dispatcher/dist/amqp/broker/broker.js';
 import { toNative } from '../../../../dispatcher/dist/amqp/broker/format/native-form.js';
 import { AmqpConnection } from '../../../../dispatcher/dist/amqp/connection/connection.js';

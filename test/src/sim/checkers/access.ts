@@ -1,4 +1,4 @@
-import { bodyStart, payload, readU32, Type } from '@trunkline/proto';
+import { bodyStart, payload, readU32, Type } from '@trunkline/proto/internal';
 import { SimAccess } from '../access.js';
 import type { Handle, SeenMessage, Segment } from '../handle.js';
 import type { Wire } from '../network.js';

@@ -1,5 +1,5 @@
 import type { Dispatcher } from '@trunkline/dispatcher';
-import type { Session } from '@trunkline/proto';
+import type { Session } from '@trunkline/proto/internal';
 import type { Outbox } from '../../../../dispatcher/dist/peers/outbox/outbox.js';
 import type { SlowSubscribers } from '../../../../dispatcher/dist/peers/outbox/slow-subscribers.js';
 import type { Lane } from '../../../../dispatcher/dist/streams/delivery/lane.js';

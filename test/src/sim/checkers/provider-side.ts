@@ -1,5 +1,5 @@
 import type { Dispatcher } from '@trunkline/dispatcher';
-import { isNewerGeneration, payload, Type } from '@trunkline/proto';
+import { isNewerGeneration, payload, Type } from '@trunkline/proto/internal';
 import type { Stream } from '../../../../dispatcher/dist/streams/stream.js';
 import type { Entry, StreamLedger } from '../ledger.js';
 import type { Wire } from '../network.js';

@@ -1,4 +1,4 @@
-import { isNewerGeneration } from '@trunkline/proto';
+import { isNewerGeneration } from '@trunkline/proto/internal';
 import type { EndEvent, GapEvent, StatusEvent } from '@trunkline/subscriber/core';
 import type { Ending } from '../../../../dispatcher/dist/providers/upstream.js';
 import type { Handle, SeenMessage, Segment } from '../handle.js';

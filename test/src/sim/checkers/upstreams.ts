@@ -1,5 +1,5 @@
 import type { Dispatcher } from '@trunkline/dispatcher';
-import { Type } from '@trunkline/proto';
+import { Type } from '@trunkline/proto/internal';
 import type { Provider } from '../../../../dispatcher/dist/providers/provider.js';
 import type { Upstream } from '../../../../dispatcher/dist/providers/upstream.js';
 import type { Stream } from '../../../../dispatcher/dist/streams/stream.js';

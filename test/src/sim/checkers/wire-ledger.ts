@@ -1,4 +1,4 @@
-import { OFFSET, payload, readU32, Type } from '@trunkline/proto';
+import { OFFSET, payload, readU32, Type } from '@trunkline/proto/internal';
 import type { Wire } from '../network.js';
 import type { WireMessage } from './checker.js';
 

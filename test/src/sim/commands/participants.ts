@@ -1,4 +1,4 @@
-import { Connection, silentLog, TrunklineError } from '@trunkline/proto';
+import { Connection, silentLog, TrunklineError } from '@trunkline/proto/internal';
 import { type Provided, type ProvidedCall, Provider } from '@trunkline/publisher/core';
 import { Client, command } from '@trunkline/subscriber/core';
 import { SimProcess } from '../../support/simulated-runtime.js';

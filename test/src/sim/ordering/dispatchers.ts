@@ -1,5 +1,5 @@
 import { Dispatcher } from '@trunkline/dispatcher';
-import { type Log, silentLog } from '@trunkline/proto';
+import { type Log, silentLog } from '@trunkline/proto/internal';
 import type { CredentialTools } from '../../../../dispatcher/dist/access/access.js';
 import { joinCluster } from '../../../../dispatcher/dist/join-cluster.js';
 import { Replica } from '../../../../dispatcher/dist/replication/replica.js';

@@ -1,4 +1,4 @@
-import { Connection, silentLog, type TrunklineError } from '@trunkline/proto';
+import { Connection, silentLog, type TrunklineError } from '@trunkline/proto/internal';
 import { Provider } from '@trunkline/publisher/core';
 import { Client, type Consumer, type PeekedMessage, type QueueMessage } from '@trunkline/subscriber/core';
 import { SimProcess } from '../../support/simulated-runtime.js';

@@ -1,5 +1,5 @@
-import type { Dispatcher, Queue } from '@trunkline/dispatcher';
-import { bodyStart, Flag, isData, OFFSET, payload, readU32, readU53, Type } from '@trunkline/proto';
+import type { Dispatcher, Queue } from '@trunkline/dispatcher/internal';
+import { bodyStart, Flag, isData, OFFSET, payload, readU32, readU53, Type } from '@trunkline/proto/internal';
 import type { QueueMessage } from '@trunkline/subscriber/core';
 import { Consumer } from '../../../../dispatcher/dist/protocol/consumer.js';
 import { type MessagePage, PAGE_MESSAGES } from '../../../../dispatcher/dist/queues/groups/message-page.js';

@@ -1,4 +1,4 @@
-import { type QueueOptions, queueDefaults } from '@trunkline/dispatcher';
+import { type QueueOptions, queueDefaults } from '@trunkline/dispatcher/internal';
 import { Dice } from '../../support/simulated-runtime.js';
 import { ADDRESS, type Fault, type Scenario } from '../scenario.js';
 

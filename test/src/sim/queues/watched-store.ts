@@ -1,4 +1,4 @@
-import type { Chunk, Commit, Store, StoreContents } from '@trunkline/dispatcher/stores';
+import type { Chunk, Commit, Store, StoreContents } from '@trunkline/dispatcher/internal/stores';
 import { decodeGroup } from '../../../../dispatcher/dist/queues/groups/group-record.js';
 import { MessagePage } from '../../../../dispatcher/dist/queues/groups/message-page.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { type Commit, MemoryImage } from '@trunkline/dispatcher/stores';
-import type { Random } from '@trunkline/proto';
+import { type Commit, MemoryImage } from '@trunkline/dispatcher/internal/stores';
+import type { Random } from '@trunkline/proto/internal';
 import { dump } from './memory-copy.js';
 
 const QUEUES = 3;

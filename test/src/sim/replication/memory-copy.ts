@@ -1,4 +1,4 @@
-import { type Commit, MemoryImage } from '@trunkline/dispatcher/stores';
+import { type Commit, MemoryImage } from '@trunkline/dispatcher/internal/stores';
 import { TrunklineError } from '@trunkline/proto';
 import type { CopyLocation, CopyStore } from '../../../../dispatcher/dist/replication/copy.js';
 

@@ -1,4 +1,4 @@
-import type { Random } from '@trunkline/proto';
+import type { Random } from '@trunkline/proto/internal';
 import {
   LogRejection,
   type LogState,

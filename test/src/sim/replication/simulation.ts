@@ -1,7 +1,7 @@
 // Three replicas on a faulty log. Any node may claim the log at any time, which is worse than what membership allows.
 
 import assert from 'node:assert/strict';
-import { silentLog, type TrunklineError } from '@trunkline/proto';
+import { silentLog, type TrunklineError } from '@trunkline/proto/internal';
 import type { HomeStore } from '../../../../dispatcher/dist/cluster/queues/replica.js';
 import { Kind } from '../../../../dispatcher/dist/replication/entry.js';
 import { Replica } from '../../../../dispatcher/dist/replication/replica.js';

@@ -1,4 +1,4 @@
-import { LoadPhase, OFFSET, payload, Timers, Type } from '@trunkline/proto';
+import { LoadPhase, OFFSET, payload, Timers, Type } from '@trunkline/proto/internal';
 import { AccessRole } from '../../../../dispatcher/dist/access/role.js';
 import { Relay } from '../../../../dispatcher/dist/protocol/relay/relay.js';
 import { AnswerLog } from '../../../../dispatcher/dist/streams/answers/answer-log.js';

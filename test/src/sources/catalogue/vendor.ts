@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import { checkFiles, formatChecks } from '@trunkline/dispatcher';
+import { checkFiles, formatChecks } from '@trunkline/dispatcher/internal';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { answer500, type Outage, pollingOften, withOutage } from '../../docs/failing-system.js';
 import { temporaryFolder } from '../../support/cli-daemon.js';

@@ -1,6 +1,6 @@
-import { type Configuration, Dispatcher, type SourcesDefinition } from '@trunkline/dispatcher';
+import { type Configuration, Dispatcher, type SourcesDefinition } from '@trunkline/dispatcher/internal';
 import { SourceRunner } from '@trunkline/dispatcher/internal/sources';
-import { Connection, type Log, silentLog } from '@trunkline/proto';
+import { Connection, type Log, silentLog } from '@trunkline/proto/internal';
 import { Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import { DATE } from '../../sim/access.js';

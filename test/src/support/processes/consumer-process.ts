@@ -1,5 +1,5 @@
 // A queue consumer that the test controls. It acknowledges messages either automatically or when the test calls `ack`.
-import { ZmtpTransport } from 'trunkline/proto/zmtp';
+import { ZmtpTransport } from 'trunkline/proto/internal/node';
 import { type Client, connect, type QueueMessage, TrunklineError } from 'trunkline/subscriber';
 import { serve } from './serve.js';
 

@@ -1,7 +1,7 @@
 // A queue consumer that synchronously logs each delivery and confirmed acknowledgement to a file, so that the log
 // survives kill -9.
 import { openSync, writeSync } from 'node:fs';
-import { ZmtpTransport } from 'trunkline/proto/zmtp';
+import { ZmtpTransport } from 'trunkline/proto/internal/node';
 import { connect } from 'trunkline/subscriber';
 import { serve } from './serve.js';
 

@@ -2,7 +2,7 @@
 // the log survives kill -9.
 import { openSync, writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ZmtpTransport } from 'trunkline/proto/zmtp';
+import { ZmtpTransport } from 'trunkline/proto/internal/node';
 import { connect } from 'trunkline/subscriber';
 import { serve } from './serve.js';
 

@@ -1,5 +1,5 @@
 // A publisher that the test controls. It counts the outcomes of its publishes.
-import { ZmtpTransport } from 'trunkline/proto/zmtp';
+import { ZmtpTransport } from 'trunkline/proto/internal/node';
 import { connect, type Provider } from 'trunkline/publisher';
 import { serve } from './serve.js';
 

@@ -1,6 +1,6 @@
 // A subscriber that the test controls.
 import type { SessionLimits } from 'trunkline/proto';
-import { ZmtpTransport } from 'trunkline/proto/zmtp';
+import { ZmtpTransport } from 'trunkline/proto/internal/node';
 import { type Client, connect, type SubscribeOptions, type Subscription } from 'trunkline/subscriber';
 import { type Seen, watch } from '../watch.js';
 import { serve } from './serve.js';

@@ -1,4 +1,4 @@
-import { writeJson } from '@trunkline/proto';
+import { writeJson } from '@trunkline/proto/internal';
 import type { Broker } from '../broker.js';
 import { plainTable } from '../format/plain-table.js';
 import type { VirtualHost } from '../virtual-host.js';

@@ -1,4 +1,4 @@
-import { writeJson } from '@trunkline/proto';
+import { writeJson } from '@trunkline/proto/internal';
 import { isObject } from '../../../options/json.js';
 import { AmqpError } from '../../codec/reply.js';
 import type { FieldTable } from '../../codec/table.js';

@@ -1,4 +1,4 @@
-import { readJson } from '@trunkline/proto';
+import { readJson } from '@trunkline/proto/internal';
 import { AmqpError } from '../../codec/reply.js';
 
 /** Runs an iterator to completion, optionally yielding to the event loop between items. */

@@ -12,7 +12,7 @@ import {
   readU32,
   TrunklineError,
   writeHeader,
-} from '@trunkline/proto';
+} from '@trunkline/proto/internal';
 import { AMQP_FORM } from '../../../queues/index.js';
 import { type ContentProperties, decodeProperties, encodeHeader } from '../../codec/content.js';
 import { AmqpError } from '../../codec/reply.js';

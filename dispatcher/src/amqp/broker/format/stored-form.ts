@@ -1,4 +1,4 @@
-import { bodyStart, Flag, HEADER_BYTES, OFFSET, readU32, Type, writeHeader } from '@trunkline/proto';
+import { bodyStart, Flag, HEADER_BYTES, OFFSET, readU32, Type, writeHeader } from '@trunkline/proto/internal';
 import { AMQP_FORM } from '../../../queues/index.js';
 import { readU64BE } from '../../codec/big-endian.js';
 import { ByteWriter } from '../../codec/byte-writer.js';

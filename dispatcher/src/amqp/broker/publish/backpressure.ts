@@ -1,4 +1,4 @@
-import { Timer, TrunklineError } from '@trunkline/proto';
+import { Timer, TrunklineError } from '@trunkline/proto/internal';
 import type { MemoryBudget } from '../../../memory/budget.js';
 import type { PublishRefusal, Queues } from '../../../queues/index.js';
 import { RECORDS } from '../definitions/records.js';

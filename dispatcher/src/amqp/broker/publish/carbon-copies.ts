@@ -1,4 +1,4 @@
-import { encodeMeta, MAX_META } from '@trunkline/proto';
+import { encodeMeta, MAX_META } from '@trunkline/proto/internal';
 import { ByteReader } from '../../codec/byte-reader.js';
 import { ByteWriter } from '../../codec/byte-writer.js';
 import type { ContentProperties } from '../../codec/content.js';

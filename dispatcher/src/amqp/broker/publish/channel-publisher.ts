@@ -1,4 +1,4 @@
-import { encodeMeta, readU32 } from '@trunkline/proto';
+import { encodeMeta, readU32 } from '@trunkline/proto/internal';
 import type { Allocator } from '../../../core/slabs.js';
 import { MIB } from '../../../options/units.js';
 import { readU16BE } from '../../codec/big-endian.js';

@@ -1,4 +1,4 @@
-import { Timer, type Timers } from '@trunkline/proto';
+import { Timer, type Timers } from '@trunkline/proto/internal';
 import type { MemoryBudget } from '../../../memory/budget.js';
 
 /** Fraction of the memory limit up to which all connections may receive large messages at the same time. */

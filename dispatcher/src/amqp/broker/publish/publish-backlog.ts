@@ -1,4 +1,4 @@
-import { Fifo } from '@trunkline/proto';
+import { Fifo } from '@trunkline/proto/internal';
 import { lackMemory } from '../../../memory/budget.js';
 import type { Confirm } from '../../../queues/index.js';
 import type { AmqpQueue, PublishedMessages } from '../queues/amqp-queue.js';

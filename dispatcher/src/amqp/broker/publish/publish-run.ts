@@ -1,4 +1,4 @@
-import { Flag, HEADER_BYTES, Type, writeResponseHeader } from '@trunkline/proto';
+import { Flag, HEADER_BYTES, Type, writeResponseHeader } from '@trunkline/proto/internal';
 import type { Allocator } from '../../../core/slabs.js';
 import { AMQP_FORM } from '../../../queues/index.js';
 import { CONTENT } from '../../codec/content.js';

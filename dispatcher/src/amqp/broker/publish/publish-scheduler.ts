@@ -1,4 +1,4 @@
-import { type Clock, Timer, type Timers } from '@trunkline/proto';
+import { type Clock, Timer, type Timers } from '@trunkline/proto/internal';
 import { lackMemory, type MemoryBudget } from '../../../memory/budget.js';
 import { MIB } from '../../../options/units.js';
 import { type Confirm, SharedConfirm } from '../../../queues/index.js';

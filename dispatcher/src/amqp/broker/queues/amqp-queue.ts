@@ -1,4 +1,4 @@
-import { MAX_DELAY, Timer } from '@trunkline/proto';
+import { MAX_DELAY, Timer } from '@trunkline/proto/internal';
 import { MIB } from '../../../options/units.js';
 import {
   type Confirm,

@@ -1,4 +1,4 @@
-import { encodeMeta, type Log, readU32 } from '@trunkline/proto';
+import { encodeMeta, type Log, readU32 } from '@trunkline/proto/internal';
 import {
   type Confirm,
   type DeadLetter,

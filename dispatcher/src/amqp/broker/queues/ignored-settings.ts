@@ -1,4 +1,4 @@
-import { printable } from '@trunkline/proto';
+import { printable } from '@trunkline/proto/internal';
 import { shortened } from '../../../params/rule.js';
 import type { FieldTable } from '../../codec/table.js';
 import { ALTERNATE } from '../routing/exchange.js';

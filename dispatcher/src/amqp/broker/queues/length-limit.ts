@@ -1,4 +1,4 @@
-import { readU32 } from '@trunkline/proto';
+import { readU32 } from '@trunkline/proto/internal';
 import type { Confirm, PublishRefusal } from '../../../queues/index.js';
 import type { AmqpQueue, PublishedMessages } from './amqp-queue.js';
 import { BufferedSizes } from './buffered-sizes.js';

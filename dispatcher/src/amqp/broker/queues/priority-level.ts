@@ -1,4 +1,4 @@
-import { bodyStart, readU32 } from '@trunkline/proto';
+import { bodyStart, readU32 } from '@trunkline/proto/internal';
 import {
   AMQP_GROUP,
   type Confirm,

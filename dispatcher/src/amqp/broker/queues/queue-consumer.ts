@@ -1,4 +1,4 @@
-import { OFFSET, readU53 } from '@trunkline/proto';
+import { OFFSET, readU53 } from '@trunkline/proto/internal';
 import type { Contender, DeliveryTerms, FairShare, Member, MemberPort, Range } from '../../../queues/index.js';
 import type { AmqpDrain } from '../drain.js';
 import { StoredMessages } from '../format/stored-content.js';

@@ -1,4 +1,4 @@
-import { OFFSET, readU53 } from '@trunkline/proto';
+import { OFFSET, readU53 } from '@trunkline/proto/internal';
 import type { DeliveryTerms, Member, MemberPort, Range } from '../../../queues/index.js';
 import { StoredMessages } from '../format/stored-content.js';
 import type { DeliveredMessages, DeliveryOrigin, GotMessage } from '../ports.js';

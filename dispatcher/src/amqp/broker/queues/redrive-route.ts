@@ -1,4 +1,4 @@
-import { encodeMeta, OFFSET, readU32 } from '@trunkline/proto';
+import { encodeMeta, OFFSET, readU32 } from '@trunkline/proto/internal';
 import {
   AMQP_GROUP,
   type Confirm,

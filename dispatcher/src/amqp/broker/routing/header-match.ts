@@ -1,4 +1,4 @@
-import { sameBytes } from '@trunkline/proto';
+import { sameBytes } from '@trunkline/proto/internal';
 import { AmqpError } from '../../codec/reply.js';
 import { type FieldTable, type FieldValue, textOf } from '../../codec/table.js';
 

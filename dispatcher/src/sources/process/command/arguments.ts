@@ -1,4 +1,4 @@
-import { TrunklineError, writeJson } from '@trunkline/proto';
+import { TrunklineError, writeJson } from '@trunkline/proto/internal';
 import { TEMPLATE_FIELD, timeFieldOf } from '../../template-fields.js';
 import { type Fields, timeOf } from '../templates.js';
 

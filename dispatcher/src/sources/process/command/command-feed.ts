@@ -1,4 +1,4 @@
-import { defaultSessionLimits, TrunklineError } from '@trunkline/proto';
+import { defaultSessionLimits, TrunklineError } from '@trunkline/proto/internal';
 import { retryBackoff } from '../../../options/tables/streams.js';
 import { backoffDelay } from '../../../queues/groups/backoff.js';
 import { type CommandServiceDefinition, selectsItems } from '../../kinds/command.js';

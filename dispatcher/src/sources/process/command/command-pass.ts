@@ -1,4 +1,4 @@
-import { defaultSessionLimits } from '@trunkline/proto';
+import { defaultSessionLimits } from '@trunkline/proto/internal';
 import type { CommandServiceDefinition } from '../../kinds/command.js';
 import { type Document, parseDocument, textOf } from '../document.js';
 import type { Verdict } from '../error-rules.js';

@@ -1,4 +1,4 @@
-import { defaultSessionLimits, TrunklineError } from '@trunkline/proto';
+import { defaultSessionLimits, TrunklineError } from '@trunkline/proto/internal';
 import type { Subscription } from '@trunkline/publisher';
 import type { RunningCommand } from '../io.js';
 import { fillArguments } from './arguments.js';

@@ -1,4 +1,4 @@
-import { type payload, TrunklineError } from '@trunkline/proto';
+import { type payload, TrunklineError } from '@trunkline/proto/internal';
 import { parseDuration } from '../../../options/units.js';
 import { keepsResults } from '../../changed-values.js';
 import { COMMAND_TIMEOUT, type CommandServiceDefinition } from '../../kinds/command.js';

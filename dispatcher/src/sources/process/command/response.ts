@@ -1,4 +1,4 @@
-import { type AttributeValue, readJson, TrunklineError } from '@trunkline/proto';
+import { type AttributeValue, readJson, TrunklineError } from '@trunkline/proto/internal';
 import type { RespondOptions, Subscription } from '@trunkline/publisher';
 
 const OPENING_BRACE = 0x7b;

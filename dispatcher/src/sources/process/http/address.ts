@@ -1,5 +1,5 @@
 // The URL and body of an HTTP request, and the addresses that its response leads to.
-import { writeJson } from '@trunkline/proto';
+import { writeJson } from '@trunkline/proto/internal';
 import { bodyFormatOf } from '../../kinds/body-format.js';
 import type { HttpServiceDefinition, HttpSourceDefinition } from '../../kinds/http.js';
 import { textOf } from '../document.js';

@@ -1,4 +1,4 @@
-import { writeJson } from '@trunkline/proto';
+import { writeJson } from '@trunkline/proto/internal';
 import type { HttpServiceDefinition, HttpSourceDefinition } from '../../kinds/http.js';
 import { declaresTable } from '../../kinds/selection.js';
 import { type Document, parseDocument, textOf } from '../document.js';

@@ -1,4 +1,4 @@
-import { writeJson } from '@trunkline/proto';
+import { writeJson } from '@trunkline/proto/internal';
 import type { HttpServiceDefinition, HttpSourceDefinition } from '../../kinds/http.js';
 import type { Hooks } from '../hooks.js';
 import type { Client } from '../network/client.js';

@@ -1,4 +1,4 @@
-import { type payload, TrunklineError, writeJson } from '@trunkline/proto';
+import { type payload, TrunklineError, writeJson } from '@trunkline/proto/internal';
 import type { HttpServiceDefinition, HttpSourceDefinition } from '../../kinds/http.js';
 import { declaresTable } from '../../kinds/selection.js';
 import { Budget } from '../budget.js';

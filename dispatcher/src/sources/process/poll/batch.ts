@@ -1,4 +1,4 @@
-import type { Clock } from '@trunkline/proto';
+import type { Clock } from '@trunkline/proto/internal';
 import type { Verdict } from '../error-rules.js';
 import { Line } from '../line.js';
 import { ListCheck } from './list-check.js';

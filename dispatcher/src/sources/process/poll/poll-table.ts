@@ -1,4 +1,4 @@
-import { TrunklineError, writeJson } from '@trunkline/proto';
+import { TrunklineError, writeJson } from '@trunkline/proto/internal';
 import { POLL_LIMITS } from '../../changed-values.js';
 import { MAX_RETAINED_BYTES, Timeout } from '../source.js';
 import { fillText } from '../templates.js';

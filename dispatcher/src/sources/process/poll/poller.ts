@@ -1,4 +1,4 @@
-import type { payload } from '@trunkline/proto';
+import type { payload } from '@trunkline/proto/internal';
 import type { Spender } from '../budget-queue.js';
 import type { Verdict } from '../error-rules.js';
 import { reactionTo } from '../failures.js';

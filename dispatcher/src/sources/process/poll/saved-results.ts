@@ -1,4 +1,4 @@
-import { writeJson } from '@trunkline/proto';
+import { writeJson } from '@trunkline/proto/internal';
 import type { SourceSetting } from '../source.js';
 import { type Fetcher, isProvisional, type Page, type PolledService } from './fetcher.js';
 import type { Origin, Poll, Result } from './poll.js';

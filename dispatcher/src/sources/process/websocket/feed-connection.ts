@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http';
-import { writeJson } from '@trunkline/proto';
+import { writeJson } from '@trunkline/proto/internal';
 import WebSocket from 'ws';
 import type { WebSocketSourceDefinition } from '../../kinds/websocket.js';
 import { MAX_PAUSE } from '../../ledger.js';

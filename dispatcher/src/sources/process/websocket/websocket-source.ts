@@ -1,4 +1,4 @@
-import { type payload, TrunklineError, writeJson } from '@trunkline/proto';
+import { type payload, TrunklineError, writeJson } from '@trunkline/proto/internal';
 import { exponentialDelay } from '../../../core/backoff.js';
 import type { WebSocketServiceDefinition, WebSocketSourceDefinition } from '../../kinds/websocket.js';
 import { Budget } from '../budget.js';

@@ -1,7 +1,7 @@
 // HTTP posts and SDK publishes are stored beyond a reject-publish limit, with a warning.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeMessage, Type } from '@trunkline/proto';
+import { encodeMessage, Type } from '@trunkline/proto/internal';
 import { BrokerOperator } from '../../../../../dispatcher/dist/amqp/broker/operator.js';
 import type { FieldValue } from '../../../../../dispatcher/dist/amqp/codec/table.js';
 import { int, MemoryAmqpBroker, table, text } from '../../../support/memory-amqp-broker.js';

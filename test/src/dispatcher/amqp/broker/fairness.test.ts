@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Timers } from '@trunkline/proto';
+import { Timers } from '@trunkline/proto/internal';
 import type { DeliveredMessages, DeliveryOrigin } from '../../../../../dispatcher/dist/amqp/broker/ports.js';
 import { PublishBuffer } from '../../../../../dispatcher/dist/queues/publish/publish-buffer.js';
 import { Queue } from '../../../../../dispatcher/dist/queues/queue.js';

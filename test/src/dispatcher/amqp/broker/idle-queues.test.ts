@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
-import { collectAll } from '@trunkline/proto/transport';
+import { collectAll } from '@trunkline/proto/internal/node';
 import { MemoryAmqpBroker, table, text } from '../../../support/memory-amqp-broker.js';
 
 async function liveHeap(): Promise<number> {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { deliveryCopy, type MemberPort, queueDefaults } from '@trunkline/dispatcher';
-import { DataMessage, encodeMessage, type Meta, readU32, Type } from '@trunkline/proto';
+import { deliveryCopy, type MemberPort, queueDefaults } from '@trunkline/dispatcher/internal';
+import { DataMessage, encodeMessage, type Meta, readU32, Type } from '@trunkline/proto/internal';
 import { int, MemoryAmqpBroker, table, text } from '../../../support/memory-amqp-broker.js';
 
 const CODE = 500;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { queueDefaults } from '@trunkline/dispatcher';
+import { queueDefaults } from '@trunkline/dispatcher/internal';
 import { MemoryAmqpBroker } from '../../../support/memory-amqp-broker.js';
 
 const orders = { code: 500, name: 'orders', options: queueDefaults, amqp: { vhost: '/', name: 'orders' } };

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type MemberPort, queueDefaults } from '@trunkline/dispatcher';
+import { type MemberPort, queueDefaults } from '@trunkline/dispatcher/internal';
 import { ack, MemoryAmqpBroker } from '../../../support/memory-amqp-broker.js';
 
 /** Starts a broker with five jobs in a configured queue, which drops a job after one failed attempt. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type MemberPort, queueDefaults } from '@trunkline/dispatcher';
+import { type MemberPort, queueDefaults } from '@trunkline/dispatcher/internal';
 import { MemoryAmqpBroker, nack } from '../../../support/memory-amqp-broker.js';
 
 const port: MemberPort = { room: 0, maxMessage: 2 ** 30, deliver() {}, recall() {}, lost() {}, ended() {} };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { queueDefaults } from '@trunkline/dispatcher';
-import { encodeMessage, Type } from '@trunkline/proto';
+import { queueDefaults } from '@trunkline/dispatcher/internal';
+import { encodeMessage, Type } from '@trunkline/proto/internal';
 import { DefinitionsImport } from '../../../../../dispatcher/dist/amqp/broker/definitions/import.js';
 import { MemoryAmqpBroker } from '../../../support/memory-amqp-broker.js';
 import { CODE, MemoryQueueEngine } from '../../../support/memory-queue-engine.js';

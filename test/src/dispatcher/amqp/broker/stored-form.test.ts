@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HEADER_BYTES, Type, writeHeader } from '@trunkline/proto';
+import { HEADER_BYTES, Type, writeHeader } from '@trunkline/proto/internal';
 import { StoredMessages } from '../../../../../dispatcher/dist/amqp/broker/format/stored-content.js';
 import { encodeNames, encodeStored } from '../../../../../dispatcher/dist/amqp/broker/format/stored-form.js';
 import { decodeProperties, encodeHeader } from '../../../../../dispatcher/dist/amqp/codec/content.js';

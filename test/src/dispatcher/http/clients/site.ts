@@ -1,5 +1,5 @@
 import type { TestContext } from 'node:test';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { connect as connectPublisher, type Provider, type Subscription } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { type HttpLimits, HttpServer, httpLimits } from '../../../../../dispatcher/dist/http/index.js';

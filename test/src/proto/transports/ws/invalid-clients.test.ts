@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { request } from 'node:http';
 import { connect } from 'node:net';
 import { type TestContext, test } from 'node:test';
-import type { WsTransportOptions } from '@trunkline/proto/ws';
+import type { WsTransportOptions } from '@trunkline/proto/internal/node';
 import { WebSocket } from 'ws';
 import { until } from '../../../support/wait.js';
 import { echo, numbered, Record, transport } from '../record.js';

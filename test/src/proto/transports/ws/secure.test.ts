@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
 import { fileURLToPath } from 'node:url';
-import { silentLog } from '@trunkline/proto';
+import { silentLog } from '@trunkline/proto/internal';
 import { connect } from '@trunkline/subscriber';
 import { until } from '../../../support/wait.js';
 import { Record, transport } from '../record.js';
@@ -31,7 +31,7 @@ function dialsTrusting(t: TestContext, name: string, address: string) {
     [
       '--input-type=module',
       '-e',
-      `import { WsTransport } from '@trunkline/proto/ws';
+      `import { WsTransport } from '@trunkline/proto/internal/node';
        const transport = new WsTransport({ reconnectMs: 5 });
        process.stdin.once('data', () => transport.close());
        const link = transport.dial('${address}', {

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { TransportOptions } from '@trunkline/proto/zmtp';
+import type { TransportOptions } from '@trunkline/proto/internal/node';
 import { temporaryFolder } from '../../../support/cli-daemon.js';
 import { until } from '../../../support/wait.js';
 import { echo, numbered, Record, transport } from '../record.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { Worker } from 'node:worker_threads';
-import type { TransportOptions } from '@trunkline/proto/zmtp';
+import type { TransportOptions } from '@trunkline/proto/internal/node';
 import { until } from '../../../support/wait.js';
 import { echo, numbered, Record, transport } from '../record.js';
 import { COMMAND, command, frame, greeting, longHeader, MORE, ping, type Raw, rawServer, ready } from './raw.js';

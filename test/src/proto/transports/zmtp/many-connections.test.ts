@@ -9,7 +9,7 @@ import { connectRaw, dealer, frame } from './raw.js';
 
 test('rejects connections beyond the open-file limit and keeps serving existing ones', requires('sh'), async (t) => {
   const code = `
-    import { ZmtpTransport } from '@trunkline/proto/zmtp';
+    import { ZmtpTransport } from '@trunkline/proto/internal/node';
     const log = { debug() {}, info() {}, error() {}, warn(fields, message) { console.log(message + ': ' + fields.error); } };
     const transport = new ZmtpTransport({ log });
     const listener = await transport.listen('tcp://127.0.0.1:0', { onBatch(link, batch) { link.send(batch); } });

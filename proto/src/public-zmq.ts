@@ -1,0 +1,2 @@
+// The entry point `proto/zmq`.
+export { curveKeyPair } from './transports/zmq/transport.js';

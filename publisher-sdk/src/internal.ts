@@ -1,0 +1,7 @@
+// The parts of the SDK that contracts and the built-in sources use. Nothing here depends on Node.js.
+
+export { askForDeclaration, declarationOf } from './declared.js';
+export { reportError } from './provider.js';
+export { retryUnlessRefused } from './retried-failure.js';
+export { valuesOf } from './returned-values.js';
+export { withStopPolicy } from './stopping.js';
