@@ -40,7 +40,9 @@ export function fingerprintsOf(
   const ofService = withoutLaterDefaults(serviceOptions, RELEASED_SERVICE_OPTIONS);
   const ofLimits = withoutLaterDefaults(serviceOptions.limits.traits.fields!, RELEASED_LIMITS);
   const ofQueue = withoutLaterDefaults(queueOptions, RELEASED_QUEUE_OPTIONS);
-  const hashedServices = services.map((service) => ofService({ ...service, limits: ofLimits(service.limits) }));
+  const hashedServices = services.map(({ kind: _, ...service }) =>
+    ofService({ ...service, limits: ofLimits(service.limits) }),
+  );
   const hashedQueues = queues.map((queue) => ({ ...queue, options: ofQueue(queue.options) }));
   const hash = (text: string) => hashOf(text).toString(16);
   return {

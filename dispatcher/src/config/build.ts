@@ -10,6 +10,7 @@ import { keepOfSource } from '../sources/build.js';
 import { sourceProviders } from '../sources/definitions.js';
 import { buildAccess } from './access.js';
 import { type ConfigurationInput, liveEntry, queueEntry, type ServiceInput } from './schema.js';
+import { kindOf } from './service-kind.js';
 import type { ServiceNames } from './service-names.js';
 
 const settingsSection = section('', settings).required();
@@ -53,8 +54,8 @@ function defaultsOf(service: ServiceInput, input: ConfigurationInput): ServiceOp
   return { retry: true, ...defaults, keep: keepOfSource(service.source), providers };
 }
 
-function buildService(service: ServiceInput, defaults: ServiceOptionsInput): ServiceDefinition {
-  const inherited = { ...defaults, ...service, limits: { ...defaults.limits, ...service.limits } };
+function buildService(input: ServiceInput, defaults: ServiceOptionsInput): ServiceDefinition {
+  const inherited = { ...defaults, ...input, limits: { ...defaults.limits, ...input.limits } };
   const {
     code,
     name,
@@ -70,9 +71,9 @@ function buildService(service: ServiceInput, defaults: ServiceOptionsInput): Ser
     maxWait,
     ...options
   } = liveEntry.read(inherited as In<typeof liveEntry>);
-  return {
+  const service: Omit<ServiceDefinition, 'kind'> = {
     ...code,
-    name: name ?? String(service.code),
+    name: name ?? String(input.code),
     providers:
       providers === 'dynamic'
         ? providers
@@ -86,6 +87,7 @@ function buildService(service: ServiceInput, defaults: ServiceOptionsInput): Ser
     ...(order && { order }),
     ...(record && { record: buildRecord(record, options.params) }),
   };
+  return { ...service, kind: kindOf(service) };
 }
 
 function buildRecord(

@@ -112,7 +112,7 @@ export class Metrics {
       const own = index < MAX_LABELS ? labelOf(service.definition.name, key) : OTHERS;
       labels.set(key, own);
       this.services.add(own, service, service, this.moment());
-      if (service.definition.serves === 'commands') this.commands.add(own, service, service, this.moment());
+      if (service.definition.kind === 'command') this.commands.add(own, service, service, this.moment());
       return undefined;
     });
     this.services.write(text);

@@ -32,7 +32,7 @@ export class SessionAccess implements PrincipalHolder {
   permissionsChanged({ role: before }: Principal): void {
     const { peer } = this;
     const { role } = peer.principal;
-    const { forbidden, closes } = judgeRole(peer, before, role, ({ lane }) => lane.stream.hasOlderParams);
+    const { forbidden, closes } = judgeRole(peer, before, role, ({ lane }) => lane.stream.state.hasOlderParams);
     if (closes) {
       this.accessRevoked({ reason: 'the role has changed' });
       return;

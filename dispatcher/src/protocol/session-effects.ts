@@ -106,7 +106,9 @@ class Losses {
   }
 
   private hasOlderParams({ lane: { stream } }: StreamMember): boolean {
-    return stream.hasOlderParams || !sameValue(stream.service.definition.params, this.table.find(stream.code)?.params);
+    return (
+      stream.state.hasOlderParams || !sameValue(stream.service.definition.params, this.table.find(stream.code)?.params)
+    );
   }
 
   private atService(code: number, loss: Loss, count: number): void {

@@ -19,7 +19,7 @@ import { noteCall } from '../streams/answers/calls.js';
 import { callerLeaves, callOutlasted, confirmCallers } from '../streams/answers/detaching.js';
 import { type Attempt, Command } from '../streams/commands/command.js';
 import { checkKind } from '../streams/commands/commands.js';
-import { KeyedCall, keyedCallId } from '../streams/commands/keyed-call.js';
+import { keepOutcome, keyedCallId } from '../streams/commands/keyed-call.js';
 import { replayOutcome } from '../streams/commands/replay.js';
 import { groupOf, type Lane, type LaneOptions } from '../streams/delivery/lane.js';
 import { StreamMember } from '../streams/delivery/member.js';
@@ -232,10 +232,7 @@ export class Subscriptions {
     const waits = stream.status === 'pending';
     countRequest(stream, service);
     const member = this.enter(incoming, stream, overflow, options);
-    if (id) {
-      stream.keyedCall ??= new KeyedCall();
-      stream.keyedCall.add(id);
-    }
+    if (id) keepOutcome(stream, id);
     if (stream.members === 1 && !stream.served) stream.assign();
     this.reply(member, fields, waits);
   }
@@ -397,7 +394,8 @@ export class Subscriptions {
     const stream = fields.command
       ? this.registry.openDetached(service, code, fields.key)
       : this.registry.open(service, code, fields.key, executionOf(service, fields));
-    if (fields.traceparent !== undefined) stream.trace = validTrace(fields.traceparent, fields.tracestate);
+    if (fields.traceparent !== undefined)
+      stream.ensureState().trace = validTrace(fields.traceparent, fields.tracestate);
     return stream;
   }
 

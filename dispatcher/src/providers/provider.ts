@@ -40,7 +40,7 @@ export interface RelayPort {
   /** @internal The message of that notice. */
   noticeTextOf(upstream: Upstream): string;
   /** @internal Returns what the upstream dispatcher declares for a code: `calls`, `events`, or an empty string. */
-  servesOf(code: number): string;
+  kindOf(code: number): 'events' | 'call' | undefined;
   /** @internal Returns the time up to which the subscription's snapshot counts as making progress, in ms. */
   snapshotProgressAt(upstream: Upstream): number;
 }

@@ -56,12 +56,12 @@ export function diffTables(
 }
 
 /**
- * Returns the names of the fields whose values differ between two service definitions.
+ * Returns the names of the options whose values differ between two service definitions.
  * @internal
  */
 export function changedFields(a: ServiceDefinition, b: ServiceDefinition): string[] {
   const names = new Set([...Object.keys(a), ...Object.keys(b)]) as Set<keyof ServiceDefinition>;
-  return [...names].filter((name) => !sameValue(a[name], b[name]));
+  return [...names].filter((name) => name !== 'kind' && !sameValue(a[name], b[name]));
 }
 
 /** @internal */

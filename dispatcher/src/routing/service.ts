@@ -6,6 +6,9 @@ export { type Keep, type Overflow, overflows } from '../options/tables/streams.j
 
 type Options = Requiring<ValueOf<typeof serviceOptions>, ReleasedServiceOption | 'limits'>;
 
+/** What the streams of a service are. A `plain` service declares nothing, and retains no state. */
+export type Kind = 'value' | 'events' | 'table' | 'call' | 'command' | 'push' | 'plain';
+
 /**
  * One entry of the forwarding table: a service code or code range, with the options for its streams. Durations are in
  * ms. Definitions are plain data and are compared by deep equality. Programs can construct them, so an option that
@@ -17,6 +20,8 @@ export interface ServiceDefinition extends Omit<Options, 'providers'> {
   readonly from: number;
   readonly to: number;
   readonly name: string;
+  /** Derived from `serves`, `push` and `keep`. */
+  readonly kind: Kind;
   /**
    * Either `dynamic`, for providers that connect and offer the code, or the addresses of static providers in order of
    * preference. Upstream dispatchers are listed in the form that `relayName` returns.
@@ -41,17 +46,13 @@ export interface ServiceDefinition extends Omit<Options, 'providers'> {
 }
 
 /** Whether each request has one run, which continues without callers. A command is a declared call with further rules. */
-export const declaresRuns = ({ serves }: ServiceDefinition): boolean => serves === 'calls' || serves === 'commands';
-
-function kindOf({ push, serves, keep }: ServiceDefinition): string {
-  if (push) return 'push';
-  if (serves !== undefined) return { calls: 'call', commands: 'command', events: 'events' }[serves];
-  return { last: 'value', lastPerKey: 'table', ring: 'stream', none: 'stream' }[keep.mode];
-}
+export const declaresRuns = ({ kind }: ServiceDefinition): boolean => kind === 'call' || kind === 'command';
 
 /** Returns the text with which a provider or publisher compares its own definition of a service (PROTOCOL.md §46.3). */
-export const declarationOf = (definition: ServiceDefinition): string =>
-  definition.perUser ? `${kindOf(definition)} per user` : kindOf(definition);
+export function declarationOf({ kind, perUser }: ServiceDefinition): string {
+  const name = kind === 'plain' ? 'stream' : kind;
+  return perUser ? `${name} per user` : name;
+}
 
 /** @internal */
 export interface RecordDefinition {

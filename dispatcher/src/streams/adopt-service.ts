@@ -1,5 +1,6 @@
 import { LoadPhase } from '@trunkline/proto/internal';
 import { type Adoption, adoptionOf } from './fate.js';
+import { leavePush } from './pushed.js';
 import { reportEvictedKeys } from './retained/outdated-keys.js';
 import { createHistory, isHistoryOf } from './retained/retention.js';
 import type { Service } from './services.js';
@@ -74,7 +75,7 @@ function adoptPushed(stream: Stream): void {
     stream.completeness?.settle();
     return;
   }
-  stream.isPushed = false;
+  leavePush(stream);
   stream.completeness?.invalidate();
   providerLost(stream, 'the service is no longer pushed', '');
 }

@@ -28,21 +28,21 @@ export const changesUsers = ({ service }: Stream, next: ServiceDefinition): bool
   service.definition.perUser !== next.perUser;
 
 export function fateOf(stream: Stream, before: ServiceDefinition | undefined, next: ServiceDefinition): Fate {
-  if (stream.command !== undefined && next.serves !== 'commands') return 'otherKind';
+  if (stream.command !== undefined && next.kind !== 'command') return 'otherKind';
   return missesPosts(stream, before, next) ? 'missesPosts' : adoptionOf(stream, next);
 }
 
 export function adoptionOf(stream: Stream, next: ServiceDefinition): Adoption {
   const { code, service, upstreams } = stream;
   return {
-    outdated: upstreams.filter(({ provider }) => !service.serves(code, provider, next)),
+    outdated: upstreams.filter(({ provider }) => !service.accepts(code, provider, next)),
     mustFetch: lacksState(stream, next),
   };
 }
 
 function missesPosts(stream: Stream, before: ServiceDefinition | undefined, next: ServiceDefinition): boolean {
   if (!next.push) return false;
-  if (sameValue(before?.params, next.params) && (before?.push || !stream.hasOlderParams)) return false;
+  if (sameValue(before?.params, next.params) && (before?.push || !stream.state.hasOlderParams)) return false;
   return next.params === undefined ? before?.params !== undefined : judgeParams(stream, next) !== 'same';
 }
 

@@ -1,7 +1,7 @@
 import { Timer, Type } from '@trunkline/proto/internal';
 import type { StreamUsage } from '../core/users.js';
 import type { Ending, Upstream } from '../providers/upstream.js';
-import { hasDeclaredRun, mayYield, servesCalls } from './answers/call-rules.js';
+import { hasDeclaredRun, servesCalls } from './answers/call-rules.js';
 import { warnOfYieldingRun } from './answers/call-warnings.js';
 import type { StreamMember } from './delivery/member.js';
 import type { Stream } from './stream.js';
@@ -195,7 +195,7 @@ export class Linger extends Timer {
   /** Counts the stream toward a user's `maxStreams` for as long as it lingers. */
   charge(usage: StreamUsage | undefined): void {
     this.chargedTo?.removeLingering(this);
-    this.chargedTo = usage !== undefined && mayYield(this.stream) ? usage : undefined;
+    this.chargedTo = usage !== undefined && this.stream.kind.mayYield(this.stream) ? usage : undefined;
     this.chargedTo?.addLingering(this);
   }
 
@@ -206,7 +206,7 @@ export class Linger extends Timer {
     if (!isUnused) this.charge(undefined);
     if (isUnused === this.isUnused) return;
     this.isUnused = isUnused;
-    if (isUnused && mayYield(stream)) stream.service.leftovers.streams.add(stream);
+    if (isUnused && stream.kind.mayYield(stream)) stream.service.leftovers.streams.add(stream);
     else stream.service.leftovers.streams.delete(stream);
     stream.service.owner.unread.update(stream);
     if (isOpen) for (const upstream of stream.upstreams) upstream.provider.relay?.sendIdle(upstream, isUnused);

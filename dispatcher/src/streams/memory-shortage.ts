@@ -23,10 +23,8 @@ export function releaseStreams({ memory, log }: Core, registry: Registry, bytes:
   const target = memory.retained.bytes - bytes;
   const isEnough = () => memory.retained.bytes <= target;
   memory.retained.dropIndexes();
-  for (const { leftovers, definition } of registry.allServices()) {
-    // Cancelling a call that retains nothing would release nothing.
-    if (definition.serves !== 'calls' || definition.keep.mode !== 'none') leftovers.closeStreams(isEnough);
-  }
+  for (const { leftovers, kind, definition } of registry.allServices())
+    if (kind.yieldsMemory(definition)) leftovers.closeStreams(isEnough);
   let streams = 0;
   for (const stream of largestFirst(registry, ({ history }) => history!.memoryBytes)) {
     if (isEnough()) break;

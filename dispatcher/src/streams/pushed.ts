@@ -1,5 +1,7 @@
 // A stream of a service with the option `push` has no upstream subscription: its owner serves it from what is pushed.
+
 import type { Core } from '../core/core.js';
+import { PushState } from './kinds/state.js';
 import { createHistory } from './retained/retention.js';
 import { RingHistory } from './retained/ring.js';
 import { watchSource } from './status/source-health.js';
@@ -37,7 +39,9 @@ export function beginPush(stream: Stream): void {
     endPush(stream);
     return;
   }
-  stream.isPushed = true;
+  // The stream may have been called before a reload.
+  stream.state.parallel?.remove(stream);
+  stream.stateAs(PushState).isPushed = true;
   stream.generation = stream.core.nextGeneration();
   stream.service.unserved.delete(stream);
   stream.source?.cancelRetry();
@@ -46,9 +50,14 @@ export function beginPush(stream: Stream): void {
   updateStatus(stream, BOUNDARY);
 }
 
+/** Stops taking posts for a stream, without a change of its status. */
+export function leavePush(stream: Stream): void {
+  if (stream.isPushed) stream.stateAs(PushState).isPushed = false;
+}
+
 /** Makes a stream stale, because this dispatcher takes no more posts. */
 export function endPush(stream: Stream): void {
-  stream.isPushed = false;
+  leavePush(stream);
   updateStatus(stream, { kind: 'unserved', reason: SHUTDOWN_REASON, provider: '' });
 }
 

@@ -78,7 +78,7 @@ export class Registry implements ServiceOwner {
   }
 
   private indexServices(definitions: readonly ServiceDefinition[]): void {
-    this.hasCommands = definitions.some(({ serves }) => serves === 'commands');
+    this.hasCommands = definitions.some(({ kind }) => kind === 'command');
     this.byDefinition = new Map(definitions.map((definition) => [definition, this.services.get(nameOf(definition))!]));
   }
 
@@ -120,7 +120,7 @@ export class Registry implements ServiceOwner {
   /** Creates a stream. The caller must add the first member and call `assign`. */
   open(service: Service, code: number, params: string, execution = ''): Stream {
     const stream = new Stream(service, code, params);
-    if (execution !== '') stream.execution = execution;
+    if (execution !== '') stream.ensureState().execution = execution;
     this.add(stream);
     if (this.parallel.size > 0) this.parallel.get(requestOf(stream))?.add(stream);
     return stream;
@@ -129,7 +129,7 @@ export class Registry implements ServiceOwner {
   /** @internal Creates a stream that `find` does not return, for a command or a kept outcome. They stay in order of arrival. */
   openDetached(service: Service, code: number, params: string): Stream {
     const stream = new Stream(service, code, params);
-    stream.isDetached = true;
+    stream.ensureState().isDetached = true;
     this.add(stream);
     return stream;
   }
@@ -149,7 +149,7 @@ export class Registry implements ServiceOwner {
 
   /** @internal */
   parallelCallsOf(stream: Stream): ParallelCalls {
-    if (stream.parallel !== undefined) return stream.parallel;
+    if (stream.state.parallel !== undefined) return stream.state.parallel;
     const key = requestOf(stream);
     const calls = this.parallel.get(key) ?? new ParallelCalls(this.core, () => this.parallel.delete(key));
     this.parallel.set(key, calls);
@@ -161,7 +161,7 @@ export class Registry implements ServiceOwner {
   detach(stream: Stream): void {
     const byParams = this.streams.get(stream.code)!;
     byParams.delete(keyOf(stream));
-    stream.isDetached = true;
+    stream.ensureState().isDetached = true;
     this.detached.add(stream);
     byParams.set(keyOf(stream), stream);
     // The next stream of the request must not reuse this stream's sequence numbers, because both have the same epoch.
@@ -222,7 +222,7 @@ export class Registry implements ServiceOwner {
       const { queued, requested, waiting, stale } = service.totals.upstreams;
       if (queued + requested + waiting + stale === 0 && failoverAfter === undefined) continue;
       this.core.bulkTasks.each(this.streamsIn([], [service.definition]), (stream) => {
-        if (stream.service === service && service.serves(stream.code, provider)) reviewFailover(stream, provider);
+        if (stream.service === service && service.accepts(stream.code, provider)) reviewFailover(stream, provider);
       });
     }
   }
@@ -235,7 +235,7 @@ export class Registry implements ServiceOwner {
       if (stream.hasNotice) stream.reviewNotice();
       reviewFailover(stream, provider);
       const waits = !stream.served || service.sendHandler.joins === true;
-      if (waits && service.serves(stream.code, provider)) stream.assign();
+      if (waits && service.accepts(stream.code, provider)) stream.assign();
     });
   }
 
@@ -243,17 +243,7 @@ export class Registry implements ServiceOwner {
   withdrawn(provider: Provider, codes: readonly number[], ranges: readonly OfferedRange[]): void {
     this.core.bulkTasks.each(this.streamsIn(codes, ranges), (stream) => {
       const upstream = stream.upstreamOf(provider);
-      if (upstream === undefined) return;
-      if (stream.command !== undefined) {
-        // For a command that has been sent, only the provider knows whether it has started.
-        if (stream.command.isWaiting && !stream.service.candidates(stream.code).includes(provider))
-          upstream.lose('provider withdrew');
-        return;
-      }
-      // After a withdrawal, a static provider keeps its streams, because it may offer the service code again. A dynamic
-      // provider keeps a stream only if one of its remaining offers covers the code.
-      if (!stream.service.serves(stream.code, provider)) upstream.lose('provider withdrew');
-      else if (provider.address !== undefined) upstream.notProvided();
+      if (upstream !== undefined) stream.kind.providerWithdrew(stream, upstream);
     });
   }
 
@@ -332,7 +322,7 @@ export class Registry implements ServiceOwner {
       }
       const before = previous.find(stream.code);
       const fate = fateOf(stream, before, service.definition);
-      if (!sameValue(before?.params, service.definition.params)) stream.hasOlderParams = true;
+      if (!sameValue(before?.params, service.definition.params)) stream.ensureState().hasOlderParams = true;
       if (fate === 'missesPosts') stream.end(OTHER_PARAMS);
       else if (fate === 'otherKind') stream.end(OTHER_KIND);
       else adoptService(stream, service, fate, rehandled);

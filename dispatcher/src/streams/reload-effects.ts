@@ -188,7 +188,7 @@ function outcomeOf(
   const fate = fateOf(stream, service.definition, next);
   if (fate === 'missesPosts') return 'pushed';
   if (fate === 'otherKind' || (stream.command?.isWaiting === false && fate.outdated.length > 0)) return 'commands';
-  if (next.serves === 'commands' && service.definition.serves !== 'commands') return 'notCommands';
+  if (next.kind === 'command' && service.definition.kind !== 'command') return 'notCommands';
   if (stream.isPushed && !next.push) {
     const hasProvider = next.providers !== 'dynamic' || sources.reserved.has(code) || offers.of(code).length > 0;
     return hasProvider ? 'moved' : 'unpushed';

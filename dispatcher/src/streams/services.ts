@@ -12,6 +12,8 @@ import { declarationOf, type ServiceDefinition } from '../routing/service.js';
 import { AnswerCache } from './answers/answer-cache.js';
 import { RelayedRuns } from './answers/numbering.js';
 import type { Commands } from './commands/commands.js';
+import { KINDS } from './kinds/index.js';
+import type { StreamKind } from './kinds/kind.js';
 import { LeastLoaded } from './least-loaded.js';
 import { Leftovers } from './linger.js';
 import type { Placement } from './placement.js';
@@ -65,6 +67,7 @@ export interface DemandListener {
 
 /** The runtime state of one service in the forwarding table. */
 export class Service {
+  kind: StreamKind;
   sendHandler: SendHandler;
   /** @internal The send handler, if it is the built-in `leastLoaded`. */
   balancer: LeastLoaded | undefined = undefined;
@@ -105,6 +108,7 @@ export class Service {
     provider: (address: string) => Provider,
     readonly owner: ServiceOwner,
   ) {
+    this.kind = KINDS[definition.kind];
     this.sendHandler = this.findSendHandler();
     this.findProviders(provider);
     this.applyOptions();
@@ -116,6 +120,7 @@ export class Service {
     const changed = definition.sendHandler !== this.definition.sendHandler;
     const isSame = changedFields(this.definition, definition).length === 0;
     this.definition = definition;
+    this.kind = KINDS[definition.kind];
     // Any changed option empties the cache, because the service may now have other providers or other params.
     if (!isSame) this.applyOptions();
     if (changed) this.sendHandler = this.findSendHandler();
@@ -211,21 +216,21 @@ export class Service {
 
   /** A command is sent only once, so it waits until a static provider has offered its code. */
   private staticProvidersOf(code: number): readonly Provider[] {
-    if (this.definition.serves !== 'commands') return this.staticProviders;
+    if (this.definition.kind !== 'command') return this.staticProviders;
     return this.staticProviders.filter((provider) => this.owner.staticOffers.hasOffered(provider, code));
   }
 
   /** Whether an entry accepts the provider for the code, regardless of its connection state. */
-  serves(code: number, provider: Provider, { providers, upstream } = this.definition): boolean {
+  accepts(code: number, provider: Provider, { providers, upstream } = this.definition): boolean {
     if (upstream !== 'each' && this.owner.placement?.isRemote(provider)) return true;
     return providers === 'dynamic'
       ? this.offers.has(provider, code)
       : provider.address !== undefined && providers.includes(provider.id);
   }
 
-  /** @internal Whether an upstream dispatcher reports that it declares a code to serve calls or events. */
-  relays(code: number, serves: 'calls' | 'events'): boolean {
-    for (const { relay } of this.staticProviders) if (relay?.servesOf(code) === serves) return true;
+  /** Whether an upstream dispatcher reports that it declares a code to serve events. */
+  relaysEvents(code: number): boolean {
+    for (const { relay } of this.staticProviders) if (relay?.kindOf(code) === 'events') return true;
     return false;
   }
 

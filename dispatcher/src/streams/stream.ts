@@ -1,69 +1,35 @@
 import { OFFSET, type payload, readU32, type TimerOwner, writeU53 } from '@trunkline/proto/internal';
 import type { Core } from '../core/core.js';
 import type { Provider } from '../providers/provider.js';
-import { type Ending, type Missing, Upstream, type UpstreamOwner } from '../providers/upstream.js';
+import type { Ending, Missing, Upstream, UpstreamOwner } from '../providers/upstream.js';
 import { AnswerLog } from './answers/answer-log.js';
-import { hasDeclaredRun, isAbandoned, servesCalls } from './answers/call-rules.js';
-import { abandon, closeAbandoned } from './answers/declared-calls.js';
-import { type Command, mayAssign } from './commands/command.js';
-import type { KeyedCall } from './commands/keyed-call.js';
+import { hasDeclaredRun } from './answers/call-rules.js';
+import type { Command } from './commands/command.js';
 import { endAll, loadMessage } from './delivery/announcements.js';
+import type { Joining } from './delivery/joining.js';
 import { BROADCAST, Lane, type LaneOptions, laneKey, type SpecialLane } from './delivery/lane.js';
 import type { StreamMember } from './delivery/member.js';
 import { TableBatch } from './delivery/new-keys.js';
 import { sendSnapshot, startsLoading } from './delivery/snapshot.js';
 import { SpecialLanes } from './delivery/special-lanes.js';
-import { holdTime, Linger, lingerTime } from './linger.js';
+import { KINDS } from './kinds/index.js';
+import type { StreamKind } from './kinds/kind.js';
+import { ProvidedState, type StreamState } from './kinds/state.js';
+import { holdTime, Linger } from './linger.js';
 import { requestAccepted } from './outcomes/request-progress.js';
 import type { StreamClusterState } from './placement.js';
-import { beginPush } from './pushed.js';
 import { Completeness } from './retained/completeness.js';
 import type { History, Replaced } from './retained/history.js';
-import { OutdatedKeys } from './retained/outdated-keys.js';
 import type { ResponseSource } from './retained/response-source.js';
-import { createHistory } from './retained/retention.js';
+import { createHistory, LastPerKeyHistory } from './retained/retention.js';
 import type { Service } from './services.js';
 import { CONTINUOUS, Continuity } from './status/continuity.js';
 import type { Failover } from './status/failover.js';
 import { missingOf } from './status/notices.js';
-import { type OutageWatch, watchOutage } from './status/outage.js';
 import type { SourceHealth } from './status/source-health.js';
 import type { StreamStatus } from './status/stream-status.js';
-import type { ParallelCalls } from './undeclared/parallel-calls.js';
 
-/** Rarely used stream state, allocated lazily to keep typical streams small. */
-class StreamExtras {
-  /** Code of the last NOTICE sent to the stream's pending subscribers. */
-  lastNotice: Missing = '';
-  /** The same for the subscribers that are dispatchers. */
-  lastRelayNotice: Missing = '';
-  failover: Failover | undefined = undefined;
-  outage: OutageWatch | undefined = undefined;
-  /** True while the stream is recorded, which keeps it open without subscribers. */
-  pinned = false;
-  isAskedForRemovals = false;
-  isDetached = false;
-  isPushed = false;
-  execution = '';
-  command: Command | undefined = undefined;
-  keyedCall: KeyedCall | undefined = undefined;
-  trace: payload.Trace | undefined = undefined;
-  parallel: ParallelCalls | undefined = undefined;
-  /** Whether the service's params schema has changed since the stream's params were completed. */
-  hasOlderParams = false;
-  special: SpecialLanes | undefined = undefined;
-  linger: Linger | undefined = undefined;
-  outdatedKeys: OutdatedKeys | undefined = undefined;
-  answerLog: AnswerLog | undefined = undefined;
-  continuity: Continuity | undefined = undefined;
-  /**
-   * The stream's response count when STATUS was last sent, used to avoid sending the same STATUS twice. Reset to -1
-   * when a subscriber joins.
-   */
-  statusAt = -1;
-  cluster: StreamClusterState | undefined = undefined;
-  batch: TableBatch | undefined = undefined;
-}
+const INITIAL_STATE: StreamState = new ProvidedState();
 
 /** One distinct request (service code and params) with its subscribers and upstream subscriptions (protocol rule 1). */
 export class Stream implements TimerOwner, UpstreamOwner {
@@ -95,7 +61,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
    * The subscribers that have no filter and receive every response. They share the provider's messages without a copy.
    */
   private plain: Lane | undefined = undefined;
-  private extras: StreamExtras | undefined = undefined;
+  /** All streams share one object until they change it, which keeps typical streams small. */
+  private kindState = INITIAL_STATE;
 
   constructor(
     public service: Service,
@@ -130,32 +97,40 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return this.core.epoch(this.serial);
   }
 
-  get lastNotice(): Missing {
-    return this.extras === undefined ? '' : this.extras.lastNotice;
+  // ---- Kind and state ----
+
+  /** A command remains one while a reload gives its service another kind. */
+  get kind(): StreamKind {
+    return this.command === undefined ? this.service.kind : KINDS.command;
   }
 
-  set lastNotice(missing: Missing) {
-    this.ensureExtras().lastNotice = missing;
+  /** The kind that an upstream dispatcher declares. It decides what readers are told, but not how the stream is served. */
+  get relayedKind(): 'events' | 'call' | undefined {
+    return this.kindState.relayedKind ?? (this.service.relaysEvents(this.code) ? 'events' : undefined);
   }
 
-  get lastRelayNotice(): Missing {
-    return this.extras === undefined ? '' : this.extras.lastRelayNotice;
+  get state(): Readonly<StreamState> {
+    return this.kindState;
   }
 
-  set lastRelayNotice(missing: Missing) {
-    this.ensureExtras().lastRelayNotice = missing;
+  /** Returns the state in order to change it. */
+  ensureState(): StreamState {
+    if (this.kindState === INITIAL_STATE) this.kindState = new this.service.kind.State();
+    return this.kindState;
+  }
+
+  /** Returns the state of one kind in order to change it. It replaces that of the kind before a reload. */
+  stateAs<State extends StreamState>(State: new () => State): State {
+    const previous = this.ensureState();
+    if (previous instanceof State) return previous;
+    const state = new State();
+    state.inherit(previous);
+    this.kindState = state;
+    return state;
   }
 
   get hasNotice(): boolean {
-    return this.lastNotice !== '' || this.lastRelayNotice !== '';
-  }
-
-  get statusAt(): number {
-    return this.extras === undefined ? -1 : this.extras.statusAt;
-  }
-
-  set statusAt(count: number) {
-    if (this.extras !== undefined) this.extras.statusAt = count;
+    return this.kindState.lastNotice !== '' || this.kindState.lastRelayNotice !== '';
   }
 
   get isClosed(): boolean {
@@ -174,106 +149,49 @@ export class Stream implements TimerOwner, UpstreamOwner {
   }
 
   get pinned(): boolean {
-    return this.extras?.pinned === true;
+    return this.kindState.pinned;
   }
 
   /** Keeps the stream open without subscribers, for recording. */
   pin(): void {
-    this.ensureExtras().pinned = true;
+    this.ensureState().pinned = true;
     this.linger?.stop();
   }
 
-  /** @internal */
-  get hasOlderParams(): boolean {
-    return this.extras?.hasOlderParams === true;
-  }
-
-  set hasOlderParams(hasOlderParams: boolean) {
-    this.ensureExtras().hasOlderParams = hasOlderParams;
-  }
-
-  /** Whether the stream serves only the subscribers that it has. Equal requests then open another stream. */
   get isDetached(): boolean {
-    return this.extras?.isDetached === true;
+    return this.kindState.isDetached;
   }
 
-  set isDetached(isDetached: boolean) {
-    this.ensureExtras().isDetached = isDetached;
-  }
-
-  /** @internal Whether this dispatcher takes the stream's posts, which counts as a live upstream subscription. */
   get isPushed(): boolean {
-    return this.extras?.isPushed === true;
+    return this.kindState.isPushed === true;
   }
 
-  set isPushed(isPushed: boolean) {
-    if (isPushed !== this.isPushed) this.ensureExtras().isPushed = isPushed;
-  }
-
-  /** The key that sets the stream's calls apart from others with equal params, or an empty string. */
   get execution(): string {
-    return this.extras?.execution ?? '';
+    return this.kindState.execution;
   }
 
-  set execution(execution: string) {
-    this.ensureExtras().execution = execution;
-  }
-
-  /** @internal */
   get command(): Command | undefined {
-    return this.extras?.command;
+    return this.kindState.command;
   }
 
-  set command(command: Command | undefined) {
-    this.ensureExtras().command = command;
-  }
-
-  /** @internal */
-  get keyedCall(): KeyedCall | undefined {
-    return this.extras?.keyedCall;
-  }
-
-  set keyedCall(keyedCall: KeyedCall | undefined) {
-    this.ensureExtras().keyedCall = keyedCall;
-  }
-
-  /** @internal The trace context of the request that opened the stream. */
   get trace(): payload.Trace | undefined {
-    return this.extras?.trace;
-  }
-
-  set trace(trace: payload.Trace | undefined) {
-    this.ensureExtras().trace = trace;
-  }
-
-  /** @internal The calls of the stream's request, once one of them has outlasted a caller. */
-  get parallel(): ParallelCalls | undefined {
-    return this.extras?.parallel;
-  }
-
-  set parallel(parallel: ParallelCalls | undefined) {
-    this.ensureExtras().parallel = parallel;
-  }
-
-  private ensureExtras(): StreamExtras {
-    this.extras ??= new StreamExtras();
-    return this.extras;
+    return this.kindState.trace;
   }
 
   /** The stream's cluster state, created on first use. Undefined in a standalone dispatcher. */
   get cluster(): StreamClusterState | undefined {
     const { placement } = this.service;
-    if (placement !== undefined) this.ensureExtras().cluster ??= placement.createState(this);
-    return this.extras?.cluster;
+    if (placement !== undefined) this.ensureState().cluster ??= placement.createState(this);
+    return this.kindState.cluster;
   }
 
   /** Number of subscribers, not counting other cluster nodes. */
   get subscribers(): number {
-    return this.members - (this.extras?.cluster?.nodes.length ?? 0);
+    return this.members - (this.kindState.cluster?.nodes.length ?? 0);
   }
 
   get messagesIn(): number {
-    return this.sequence - (this.extras?.cluster?.skipped ?? 0);
+    return this.sequence - (this.kindState.cluster?.skipped ?? 0);
   }
 
   // ---- Lanes and members ----
@@ -284,7 +202,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
   }
 
   laneByKey(key: string): SpecialLane | undefined {
-    return this.extras?.special?.find(key);
+    return this.kindState.special?.find(key);
   }
 
   /**
@@ -296,17 +214,17 @@ export class Stream implements TimerOwner, UpstreamOwner {
       this.plain ??= new Lane(this, options);
       return this.plain;
     }
-    const extras = this.ensureExtras();
-    extras.special ??= new SpecialLanes(this);
-    return extras.special.get(options);
+    const state = this.ensureState();
+    state.special ??= new SpecialLanes(this);
+    return state.special.get(options);
   }
 
   get specialLanes(): SpecialLanes | undefined {
-    return this.extras?.special;
+    return this.kindState.special;
   }
 
   get laneCount(): number {
-    return (this.plain === undefined ? 0 : 1) + (this.extras?.special?.size ?? 0);
+    return (this.plain === undefined ? 0 : 1) + (this.kindState.special?.size ?? 0);
   }
 
   /** @internal A copy of `allLanes`, for a caller that closes lanes. */
@@ -316,13 +234,13 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   *allLanes(): Generator<Lane> {
     if (this.plain !== undefined) yield this.plain;
-    if (this.extras?.special !== undefined) yield* this.extras.special.all();
+    if (this.kindState.special !== undefined) yield* this.kindState.special.all();
   }
 
   join(member: StreamMember): void {
     member.lane.add(member);
     this.count(member, 1);
-    this.extras?.linger?.stop();
+    this.kindState.linger?.stop();
   }
 
   /** Updates the subscriber counts. Returns true if the subscriber is another cluster node rather than a client. */
@@ -356,37 +274,33 @@ export class Stream implements TimerOwner, UpstreamOwner {
     const hold = holdTime(this, member, isNode);
     if (hold > 0) this.ensureLinger().hold(hold);
     this.linger?.left(member);
-    if (this.members === 0 && !this.pinned) {
-      const linger = Math.max(lingerTime(this, member, isNode), this.extras?.linger?.heldFor ?? 0);
-      if (servesCalls(this)) abandon(this, member);
-      else if (linger === 0 || this.status === 'pending') this.closeIfUnused();
-      else this.ensureLinger().start(linger, member);
-    }
-    this.parallel?.review();
+    if (this.members === 0 && !this.pinned) this.kind.lastSubscriberLeft(this, member, isNode);
+    this.kindState.parallel?.review();
   }
 
   /** @internal */
   closeIfUnused(): void {
     if (this.members > 0 || this.pinned || this.linger?.active) return;
+    const { parallel } = this.kindState;
     if (hasDeclaredRun(this)) this.ensureLinger().keep();
-    else if (this.parallel === undefined) this.close();
-    else this.parallel.closeUnlessKept(this);
+    else if (parallel === undefined) this.close();
+    else parallel.closeUnlessKept(this);
   }
 
   get linger(): Linger | undefined {
-    return this.extras?.linger;
+    return this.kindState.linger;
   }
 
   ensureLinger(): Linger {
-    const extras = this.ensureExtras();
-    extras.linger ??= new Linger(this);
-    return extras.linger;
+    const state = this.ensureState();
+    state.linger ??= new Linger(this);
+    return state.linger;
   }
 
   private closeLane(lane: Lane): void {
     lane.close();
     if (lane === this.plain) this.plain = undefined;
-    else this.extras!.special!.remove(lane as SpecialLane);
+    else this.kindState.special!.remove(lane as SpecialLane);
   }
 
   /**
@@ -403,7 +317,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /** Ends recording, and closes the stream if it has no subscribers. */
   unpin(): void {
-    this.ensureExtras().pinned = false;
+    this.ensureState().pinned = false;
     if (this.members === 0) this.close();
   }
 
@@ -412,10 +326,10 @@ export class Stream implements TimerOwner, UpstreamOwner {
    */
   answer(member: StreamMember, request: number, start: payload.Start, isDuplicate = false): void {
     this.core.counters.accepted++;
-    this.statusAt = -1;
+    if (this.kindState !== INITIAL_STATE) this.kindState.statusAt = -1;
     member.advance(request, requestAccepted);
     sendSnapshot(member, request, start, isDuplicate);
-    this.extras?.cluster?.accepted(member, start);
+    this.kindState.cluster?.accepted(member, start);
     const { completeness } = this;
     if (completeness?.obstacle && member.takesLoad) member.sendControl(loadMessage(member.lane, completeness.phase));
     if (completeness?.isLoading !== false) return;
@@ -423,46 +337,28 @@ export class Stream implements TimerOwner, UpstreamOwner {
     if (member.takesLoad) completeness.refill();
   }
 
+  /** Whether the stream's kind, here or at an upstream dispatcher, owes a joining subscriber a gap. */
+  needsGap(joining: Joining): boolean {
+    const { relayedKind } = this;
+    return this.kind.needsGap(joining) || (relayedKind !== undefined && KINDS[relayedKind].needsGap(joining));
+  }
+
+  /** Remembers that the subscribers have been sent the status after the latest response. */
+  statusSent(): void {
+    if (this.kindState !== INITIAL_STATE) this.kindState.statusAt = this.messagesIn;
+  }
+
   /** Accepts the requests that were waiting for the stream's first status. */
   answerPending(): void {
     this.plain?.answerPending();
-    if (this.extras?.special !== undefined) for (const lane of this.extras.special.all()) lane.answerPending();
+    if (this.kindState.special !== undefined) for (const lane of this.kindState.special.all()) lane.answerPending();
   }
 
   // ---- Upstream subscriptions ----
 
-  /**
-   * Subscribes at the chosen providers, or marks the stream as waiting for a provider. The providers in `without`
-   * are used only if no other is available. A new stream whose answer is cached completes and closes instead.
-   */
+  /** Finds a provider. The providers in `without` are used only if no other is available. */
   assign(without?: readonly Provider[]): void {
-    const { command } = this;
-    if ((command !== undefined || this.service.definition.serves === 'commands') && !mayAssign(this)) return;
-    if (isAbandoned(this)) {
-      closeAbandoned(this);
-      return;
-    }
-    const remote = this.service.placement?.remoteProviders(this);
-    if (remote === undefined && this.service.definition.push) {
-      beginPush(this);
-      return;
-    }
-    this.isPushed = false;
-    if (remote !== undefined) this.source?.cancelRetry();
-    else if (this.source?.isBackingOff || this.service.answers?.serve(this)) return;
-    for (const provider of remote ?? this.service.choose(this, without)) {
-      if (this.upstreamOf(provider) === undefined) this.append(new Upstream(this, provider));
-      if (command !== undefined) break;
-    }
-    const { unserved, owner } = this.service;
-    if (this.upstream === undefined) {
-      const { size } = unserved;
-      if (unserved.add(this).size > size && this.status === 'pending') owner.streamWaits(this);
-    } else {
-      if (unserved.size > 0) unserved.delete(this);
-      if (this.hasNotice || this.upstream.provider.busy) this.reviewNotice();
-    }
-    watchOutage(this);
+    this.kind.assign(this, without);
   }
 
   /** Schedules a check of whether the subscribers of a pending stream need a notice. */
@@ -472,10 +368,10 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /** The reason to report to subscribers whose requests are still pending. */
   get missing(): Missing {
-    return missingOf(this, this.lastNotice);
+    return missingOf(this, this.kindState.lastNotice);
   }
 
-  private append(upstream: Upstream): void {
+  addUpstream(upstream: Upstream): void {
     let last = this.upstream;
     while (last?.sibling !== undefined) last = last.sibling;
     if (last === undefined) this.upstream = upstream;
@@ -488,6 +384,10 @@ export class Stream implements TimerOwner, UpstreamOwner {
     const list: Upstream[] = [];
     for (let each = this.upstream; each !== undefined; each = each.sibling) list.push(each);
     return list;
+  }
+
+  get firstUpstream(): Upstream | undefined {
+    return this.upstream;
   }
 
   /** Whether the stream has an upstream subscription. */
@@ -525,23 +425,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return this.service.placement?.isRemote(this.upstream?.provider) === true;
   }
 
-  /** @internal The search for a provider that can serve the stream, while there is one. */
   get failover(): Failover | undefined {
-    return this.extras?.failover;
-  }
-
-  set failover(failover: Failover | undefined) {
-    this.ensureExtras().failover = failover;
-  }
-
-  /** @internal */
-  get outage(): OutageWatch | undefined {
-    return this.extras?.outage;
-  }
-
-  /** @internal */
-  set outage(outage: OutageWatch | undefined) {
-    this.ensureExtras().outage = outage;
+    return this.kindState.failover;
   }
 
   // ---- Responses ----
@@ -551,7 +436,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     const { totals, definition, owner } = this.service;
     totals.received += count;
     totals.receivedBytes += end - start;
-    if (this.extras?.command?.holdsBack(buffer, start, end)) return;
+    if (this.command?.holdsBack(buffer, start, end)) return;
     for (let at = start; at < end; at += readU32(buffer, at)) writeU53(buffer, at + OFFSET.sequence, ++this.sequence);
     if (definition.record !== undefined && this.status !== 'pending') owner.record(this, buffer, start, end);
     this.deliver(buffer, start, end, count);
@@ -559,27 +444,22 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /** Retains numbered responses for late subscribers and delivers them to all current subscribers. */
   deliver(buffer: Uint8Array, start: number, end: number, count: number): void {
-    const { history, extras, service } = this;
-    extras?.answerLog?.add(buffer, start, end, count, service.definition.limits.maxKept);
-    extras?.parallel?.received(this, buffer, start, end);
-    extras?.keyedCall?.received(buffer, start, end);
-    const tracksKeys = extras !== undefined && (extras.isAskedForRemovals || extras.special?.tracksKeys === true);
-    const replaced: Replaced | undefined = tracksKeys && this.isTable ? [] : undefined;
+    const { history, kindState: state, service } = this;
+    state.answerLog?.add(buffer, start, end, count, service.definition.limits.maxKept);
+    state.received(this, buffer, start, end);
+    const tracksKeys = state.isAskedForRemovals || state.special?.tracksKeys === true;
+    const table = tracksKeys && history instanceof LastPerKeyHistory ? history : undefined;
+    const replaced: Replaced | undefined = table && [];
     const forgotten = history?.add(buffer, start, end, this.core.memory.retained, replaced) ?? 0;
     if (forgotten > 0) service.keysForgotten(this, forgotten);
     // While the stream is pending, only retain the responses. They are the snapshot from an upstream dispatcher, and
     // local subscribers receive the retained copies once their requests are accepted.
     if (this.status === 'pending') return;
-    if (replaced !== undefined) extras!.batch = new TableBatch(buffer, start, replaced);
+    if (table !== undefined) table.batch = new TableBatch(buffer, start, replaced!);
     this.plain?.deliver(buffer, start, end, count);
-    extras?.special?.deliver(buffer, start, end, count, replaced);
-    if (replaced !== undefined) extras!.batch = undefined;
+    state.special?.deliver(buffer, start, end, count, replaced);
+    if (table !== undefined) table.batch = undefined;
     this.completeness?.received();
-  }
-
-  /** The responses that are being delivered to tables. */
-  get batch(): TableBatch | undefined {
-    return this.extras?.batch;
   }
 
   /** Whether the stream retains the last response per key. */
@@ -593,11 +473,11 @@ export class Stream implements TimerOwner, UpstreamOwner {
   }
 
   get isAskedForRemovals(): boolean {
-    return this.extras?.isAskedForRemovals === true;
+    return this.kindState.isAskedForRemovals;
   }
 
   askForRemovals(): void {
-    this.ensureExtras().isAskedForRemovals = true;
+    this.ensureState().isAskedForRemovals = true;
   }
 
   /** Whether the stream has had a response, here or at an upstream dispatcher. */
@@ -605,18 +485,17 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return this.messagesIn > 0 || this.continuity.hasJoinedLate;
   }
 
-  /** The responses of the current run, if this or an upstream dispatcher has the service option `cache`. */
   get answerLog(): AnswerLog | undefined {
-    return this.extras?.answerLog;
+    return this.kindState.answerLog;
   }
 
   /** Starts an empty answer, in place of the current one. */
   beginAnswer(): AnswerLog {
-    const extras = this.ensureExtras();
-    extras.answerLog?.close();
+    const state = this.ensureState();
+    state.answerLog?.close();
     const { core, service, params } = this;
-    extras.answerLog = new AnswerLog(core.memory.cache, service, params.length, service.answers);
-    return extras.answerLog;
+    state.answerLog = new AnswerLog(core.memory.cache, service, params.length, service.answers);
+    return state.answerLog;
   }
 
   /** The earlier responses that a new subscriber receives. */
@@ -625,29 +504,18 @@ export class Stream implements TimerOwner, UpstreamOwner {
   }
 
   get continuity(): Readonly<Continuity> {
-    return this.extras?.continuity ?? CONTINUOUS;
+    return this.kindState.continuity ?? CONTINUOUS;
   }
 
   ensureContinuity(): Continuity {
-    const extras = this.ensureExtras();
-    extras.continuity ??= new Continuity();
-    return extras.continuity;
+    const state = this.ensureState();
+    state.continuity ??= new Continuity();
+    return state.continuity;
   }
 
   ensureCompleteness(): Completeness {
     this.completeness ??= new Completeness(this);
     return this.completeness;
-  }
-
-  /** Whether the keys that a provider has not sent again are about to be deleted. */
-  get isDeletingKeys(): boolean {
-    return this.extras?.outdatedKeys?.isWaiting === true;
-  }
-
-  ensureOutdatedKeys(): OutdatedKeys {
-    const extras = this.ensureExtras();
-    extras.outdatedKeys ??= new OutdatedKeys(this);
-    return extras.outdatedKeys;
   }
 
   // ---- Ending ----
@@ -663,21 +531,20 @@ export class Stream implements TimerOwner, UpstreamOwner {
   close(): void {
     if (this.isClosed) return;
     this.core.lines.release(this.line);
-    this.extras?.linger?.stop();
-    this.extras?.outdatedKeys?.stop();
+    this.kindState.linger?.stop();
     this.completeness?.close();
     this.history?.report(this.core.memory.retained, 0);
-    this.extras?.special?.close();
+    this.kindState.special?.close();
     while (this.upstream !== undefined) this.leaveUpstream(this.upstream, true);
     this.service.relayedRuns.closed(this);
     this.answerLog?.close();
     this.source?.close();
     this.failover?.close();
-    this.outage?.close();
+    this.kindState.outage?.close();
     this.service.sources.delete(this);
     this.service.unserved.delete(this);
     this.service.owner.streamClosed(this);
-    this.parallel?.remove(this);
+    this.kindState.parallel?.remove(this);
   }
 }
 

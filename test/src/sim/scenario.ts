@@ -1,5 +1,6 @@
 import type { Configuration, Keep, Overflow, ServiceDefinition } from '@trunkline/dispatcher/internal';
 import type { SessionLimits } from '@trunkline/proto';
+import { kindOf } from '../../../dispatcher/dist/config/service-kind.js';
 import { Dice } from '../support/simulated-runtime.js';
 import type { NetworkTimes } from './network.js';
 
@@ -129,32 +130,33 @@ function plan(
 
 const ALL_OVERFLOWS: readonly Overflow[] = ['dropOldest', 'latest', 'disconnect', 'block'];
 
+const withKind = (service: Omit<ServiceDefinition, 'kind'>): ServiceDefinition => ({
+  ...service,
+  kind: kindOf(service),
+});
+
 function configurationOf(dice: Dice, addresses: readonly string[]): Configuration {
-  const service = (
-    from: number,
-    to: number,
-    providers: 'dynamic' | readonly string[],
-    more = {},
-  ): ServiceDefinition => ({
-    from,
-    to,
-    name: `service-${from}`,
-    providers,
-    sendHandler: dice.pick(['failover', 'roundRobin', 'hash', 'all']),
-    returnHandlers: ['broadcast', 'group', 'latest'],
-    overflow: dice.shuffle(ALL_OVERFLOWS),
-    resendAfter: dice.pick([200, 400]),
-    resendCap: 1600,
-    probeAfter: dice.pick([500, 900, 2000]),
-    probeMisses: dice.between(1, 3),
-    requestWindow: dice.between(1, 4),
-    linger: dice.pick([0, 0, 300, 1500]),
-    keep: keepOf(dice),
-    latestRate: dice.pick([2, 10]),
-    limits: { maxStreams: 1000, maxSubscribers: 1000, maxParams: 1024, maxKept: 65_536 },
-    onProbe: '',
-    ...more,
-  });
+  const service = (from: number, to: number, providers: 'dynamic' | readonly string[], more = {}): ServiceDefinition =>
+    withKind({
+      from,
+      to,
+      name: `service-${from}`,
+      providers,
+      sendHandler: dice.pick(['failover', 'roundRobin', 'hash', 'all']),
+      returnHandlers: ['broadcast', 'group', 'latest'],
+      overflow: dice.shuffle(ALL_OVERFLOWS),
+      resendAfter: dice.pick([200, 400]),
+      resendCap: 1600,
+      probeAfter: dice.pick([500, 900, 2000]),
+      probeMisses: dice.between(1, 3),
+      requestWindow: dice.between(1, 4),
+      linger: dice.pick([0, 0, 300, 1500]),
+      keep: keepOf(dice),
+      latestRate: dice.pick([2, 10]),
+      limits: { maxStreams: 1000, maxSubscribers: 1000, maxParams: 1024, maxKept: 65_536 },
+      onProbe: '',
+      ...more,
+    });
   return {
     listen: [{ address: ADDRESS }],
     services: [
@@ -203,7 +205,7 @@ function keepOf(dice: Dice): Keep {
 export function changed(configuration: Configuration, dice: Dice): Configuration {
   const services = configuration.services
     .filter(() => dice.chance(0.95))
-    .map((service) => (dice.chance(0.3) ? { ...service, ...changeOf(service, dice) } : service));
+    .map((service) => (dice.chance(0.3) ? withKind({ ...service, ...changeOf(service, dice) }) : service));
   return { ...configuration, services };
 }
 

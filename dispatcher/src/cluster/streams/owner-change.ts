@@ -1,5 +1,6 @@
 import { endsWithAnswer, hasCall } from '../../streams/answers/call-rules.js';
 import type { Placement } from '../../streams/placement.js';
+import { leavePush } from '../../streams/pushed.js';
 import { providerLost } from '../../streams/status/stream-status.js';
 import type { Stream } from '../../streams/stream.js';
 import { clustered } from './clustered-stream.js';
@@ -20,7 +21,7 @@ export function awaitsAnswer(stream: Stream): boolean {
 /** Moves a stream to its current owner node: closes outdated upstream subscriptions and subscribes at the new owner. */
 export function followOwner(stream: Stream, placement: Placement): void {
   const isHere = placement.isHere(stream.code, stream.params);
-  if (!isHere) stream.isPushed = false;
+  if (!isHere) leavePush(stream);
   const owner = isHere ? [] : (placement.remoteProviders(stream) ?? []);
   for (const upstream of stream.upstreams) {
     const { provider } = upstream;

@@ -7,7 +7,7 @@ import { ForwardingTable } from '../../routing/forwarding-table.js';
 import { claimableRoles } from '../../routing/plan/clients.js';
 import { quoted } from '../../routing/plan/effect.js';
 import { common, without } from '../../routing/plan/permission-changes.js';
-import type { ServiceDefinition } from '../../routing/service.js';
+import { declaresRuns, type ServiceDefinition } from '../../routing/service.js';
 import type { Entries, Entry, Finding, ValidFile } from './finding.js';
 
 const readsClaims = (expression: string): boolean => new ClaimsTemplate(expression).usesClaims;
@@ -45,8 +45,8 @@ export function* endUserFindings(file: ValidFile, entries: Entries): Generator<F
 }
 
 /** A filter hides the responses of other users, but a call for another user would still run. */
-function isSeparated({ perUser, serves }: ServiceDefinition, { filter }: RoleDefinition): boolean {
-  return perUser === true || (serves !== 'calls' && serves !== 'commands' && readsClaims(filter));
+function isSeparated(service: ServiceDefinition, { filter }: RoleDefinition): boolean {
+  return service.perUser === true || (!declaresRuns(service) && readsClaims(filter));
 }
 
 function anyUser(role: RoleDefinition, service: Entry, verb: string, remedy: string): Finding {

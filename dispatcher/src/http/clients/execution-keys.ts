@@ -42,7 +42,6 @@ export function failureOf(
   if (verb !== 'request' || !error.retryable || error instanceof CommandError) return error;
   const key = givenKey(request);
   const service = registry.service(findTarget(configuration, 'subscribe', target) ?? 0);
-  const mayHaveRun =
-    key !== undefined && service?.definition.serves === 'commands' && registry.commands.mayHaveKey(key);
+  const mayHaveRun = key !== undefined && service?.definition.kind === 'command' && registry.commands.mayHaveKey(key);
   return mayHaveRun ? new TrunklineError(OUTCOME_UNKNOWN, unknownOutcome(error.message).message) : error;
 }

@@ -385,7 +385,7 @@ export class HttpClients implements StreamServices {
     const from = isValue ? payload.StartFrom.KEPT : payload.StartFrom.LIVE;
     const start = { from, sequence: 0, epoch: NO_EPOCH };
     const filter = options.text('filter').trim();
-    const command = !isValue && service?.definition.serves === 'commands';
+    const command = !isValue && service?.definition.kind === 'command';
     const execution = isValue ? '' : (command ? commandKey : callKey)(call.request);
     const { traceparent, tracestate } = call.request.headers;
     const fields = { request: 1, params, filter, start, call: true, execution, command };

@@ -184,7 +184,7 @@ export function clientPaths(configuration: Configuration, role: AccessRole | und
     pushPath('{service}', '', ANY, [pathParameter('service')]),
     queuePath('{queue}', '', ANY, [pathParameter('queue')]),
     ...services.flatMap((service) => {
-      const pathsOf = service.serves === 'commands' ? commandPaths : servicePaths;
+      const pathsOf = service.kind === 'command' ? commandPaths : servicePaths;
       return pathsOf(
         segmentOf('subscribe', service.name, service.from),
         `${service.from}`,

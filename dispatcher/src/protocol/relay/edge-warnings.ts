@@ -3,7 +3,7 @@ import type { Log } from '@trunkline/proto';
 import { parseProviderName } from '../../routing/relay-name.js';
 import type { ServiceDefinition } from '../../routing/service.js';
 import { type Piece, within } from './relay-routes.js';
-import { isStateMode, type ReportedFacts, type ServiceFacts, sizeOf } from './service-facts.js';
+import { isStateMode, type ReportedFacts, reportedKind, type ServiceFacts, sizeOf } from './service-facts.js';
 
 /** Maximum number of services that are named at a time. */
 const MAX_WARNINGS = 100;
@@ -24,7 +24,7 @@ function keepLoss({ keep }: ServiceDefinition, facts: ServiceFacts): string | un
   const here = `"keep" is ${keepText(keep.mode, sizeOf(keep))} here`;
   if (Object.hasOwn(MISSED, facts.keep) && !retainsAll)
     return `${here}, so ${MISSED[facts.keep]}: set it to ${keepText(facts.keep, facts.size)}`;
-  if (facts.serves === 'events' && isStateMode(keep.mode) && !isStateMode(facts.keep))
+  if (reportedKind(facts) === 'events' && isStateMode(keep.mode) && !isStateMode(facts.keep))
     return `${here}, so an old event counts as a current value: set it to "none" or a ring`;
   return undefined;
 }
@@ -32,7 +32,7 @@ function keepLoss({ keep }: ServiceDefinition, facts: ServiceFacts): string | un
 /** Returns what each option loses, with its remedy. */
 function lossesOf(service: ServiceDefinition, facts: ServiceFacts): string[] {
   const { cache, overflow, returnHandlers, retry } = service;
-  const isEvents = facts.serves === 'events';
+  const isEvents = reportedKind(facts) === 'events';
   const skips = (option: string) =>
     `the default in "${option}" is "latest", which skips events without a gap: list another first`;
   return [
@@ -40,7 +40,7 @@ function lossesOf(service: ServiceDefinition, facts: ServiceFacts): string[] {
     isEvents && cache !== undefined && '"cache" replays old events in place of new ones: remove it',
     isEvents && overflow[0] === 'latest' && skips('overflow'),
     isEvents && returnHandlers[0] === 'latest' && skips('returnHandlers'),
-    facts.serves === 'calls' &&
+    reportedKind(facts) === 'call' &&
       retry !== undefined &&
       '"retry" can run a failed call again: set it only where the providers connect',
   ].filter((loss) => typeof loss === 'string');

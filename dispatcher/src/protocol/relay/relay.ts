@@ -34,6 +34,7 @@ import { RelayRequest } from './relay-request.js';
 import { firstFrom } from './relay-routes.js';
 import { Resync, Resyncs } from './resync.js';
 import type { ServiceFacts } from './service-facts.js';
+import { reportedKind } from './service-facts.js';
 
 /** A relay subscribes to all responses, because filters and return handlers are applied locally. */
 const TERMS: payload.Terms = { filter: '', returnHandler: 'broadcast', group: '', rate: 0, overflow: '' };
@@ -102,9 +103,9 @@ export class Relay implements RelayPort {
     return RoutesQuery.WITH_SERVICES;
   }
 
-  servesOf(code: number): string {
+  kindOf(code: number): 'events' | 'call' | undefined {
     const facts = this.services[firstFrom(this.services, code)];
-    return facts !== undefined && facts.from <= code ? facts.serves : '';
+    return facts !== undefined && facts.from <= code ? reportedKind(facts) : undefined;
   }
 
   snapshotProgressAt({ generation }: Upstream): number {
@@ -422,10 +423,8 @@ export class Relay implements RelayPort {
     stream.failover?.choose(upstream);
     if (!answer.state) stream.source?.expectNoState();
     const isNew = stream.status === 'pending';
-    const hasEvents = answer.events === true;
-    if (hasEvents !== stream.continuity.hasRelayedEvents) stream.ensureContinuity().hasRelayedEvents = hasEvents;
-    const hasCall = answer.call === true;
-    if (hasCall !== stream.continuity.hasRelayedCall) stream.ensureContinuity().hasRelayedCall = hasCall;
+    const kind = answer.call === true ? 'call' : answer.events === true ? 'events' : undefined;
+    if (kind !== stream.state.relayedKind) stream.ensureState().relayedKind = kind;
     request.line = line;
     this.lines.set(line, request);
     const continuation = request.begin(answer, joined);

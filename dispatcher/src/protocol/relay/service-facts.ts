@@ -22,16 +22,21 @@ export const isStateMode = (mode: string): boolean => mode === 'last' || mode ==
 const shortened = (name: string): string => name.slice(0, MAX_NAME).toWellFormed();
 
 /** Pushes are events unless the service retains them as a state. */
-function servesOf({ serves, push, keep }: ServiceDefinition): string {
-  return serves ?? (push && !isStateMode(keep.mode) ? 'events' : '');
+function servesOf({ kind, keep }: ServiceDefinition): string {
+  if (kind === 'call') return 'calls';
+  return kind === 'events' || (kind === 'push' && !isStateMode(keep.mode)) ? 'events' : '';
 }
+
+/** Returns the kind that an upstream dispatcher declares, if any. */
+export const reportedKind = ({ serves }: ServiceFacts): 'events' | 'call' | undefined =>
+  serves === 'calls' ? 'call' : serves === 'events' ? 'events' : undefined;
 
 /** Describes the services that can be relayed and that declare or retain something. */
 export function describeServices(pieces: readonly Piece[], reportedBy: ReportedFacts): ServiceFacts[] {
   return pieces.flatMap((piece) => {
     const { service } = piece;
-    const { name, keep, perUser, serves } = service;
-    if (perUser || serves === 'commands') return [];
+    const { name, keep, perUser, kind } = service;
+    if (perUser || kind === 'command') return [];
     const own = { name: shortened(name), keep: keep.mode, size: sizeOf(keep) };
     return declaredParts(piece, reportedBy)
       .filter((part) => part.serves !== '' || keep.mode !== 'none')

@@ -56,14 +56,10 @@ export const hasDeclaredRun = (stream: Stream): boolean =>
 
 /** Whether a subscription is a declared call at an upstream dispatcher, which may not have accepted it yet. */
 export const isRelayedRun = (stream: Stream, { provider }: Upstream): boolean =>
-  provider.relay !== undefined && (isReadAsCall(stream) || provider.relay.servesOf(stream.code) === 'calls');
+  provider.relay !== undefined && (isReadAsCall(stream) || provider.relay.kindOf(stream.code) === 'call');
 
 /** Whether nobody waits for a declared call, here or behind a relay. */
 export const isAbandoned = (stream: Stream): boolean => servesCalls(stream) && stream.linger?.isUnused === true;
-
-/** A handler may ignore its cancellation, so neither a command nor a run that counts toward `concurrency` yields at a limit. */
-export const mayYield = (stream: Stream): boolean =>
-  (stream.service.definition.concurrency === undefined && stream.command === undefined) || !hasDeclaredRun(stream);
 
 // ---- Decisions ----
 
@@ -71,7 +67,7 @@ export const mayYield = (stream: Stream): boolean =>
 export const endsWithAnswer = (stream: Stream): boolean => servesCalls(stream) || stream.answerLog !== undefined;
 
 /** Whether this or an upstream dispatcher declares a call, whose readers must not take a part of it for the answer. */
-export const isReadAsCall = (stream: Stream): boolean => servesCalls(stream) || stream.continuity.hasRelayedCall;
+export const isReadAsCall = (stream: Stream): boolean => servesCalls(stream) || stream.state.relayedKind === 'call';
 
 /** Whether a provider's subscription is a call that would run twice if it moved (PROTOCOL.md §41). */
 export function isRunningCall(stream: Stream, upstream: Upstream): boolean {

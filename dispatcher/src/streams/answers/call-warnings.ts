@@ -30,14 +30,13 @@ function warn({ core, service, code }: Stream, upstream: Upstream | undefined, t
 /** Called before `ParallelCalls` gives up a call that has outlasted its callers. */
 export function warnOfCancelledCall(stream: Stream): void {
   const running = stream.upstreams.find(({ isAtHandler }) => isAtHandler);
-  if (stream.history?.isState !== true && stream.service.definition.serves === undefined)
-    warn(stream, running, CANCELLED);
+  if (stream.service.definition.kind === 'plain') warn(stream, running, CANCELLED);
 }
 
 /** Called when a call has timed out. */
 export function warnOfMissingResponse(stream: Stream): void {
   const { status, messagesIn, isTable, service, upstreams } = stream;
-  if (status !== 'live' || messagesIn > 0 || isTable || service.definition.serves === 'events') return;
+  if (status !== 'live' || messagesIn > 0 || isTable || service.definition.kind === 'events') return;
   const accepted = upstreams.find(({ isAccepted }) => isAccepted);
   warn(stream, accepted, NO_RESPONSE);
 }

@@ -40,7 +40,7 @@ export function awaitsProvider(peer: Peer): boolean {
  * Whether a handler may be working on a request for which another dispatcher has reported no provider. The request
  * stays pending there, and a new owner node reports this during every handover.
  */
-function mayHaveStarted({ service, code, params, lastNotice }: Stream, upstream: Upstream): boolean {
+function mayHaveStarted({ service, code, params, state: { lastNotice } }: Stream, upstream: Upstream): boolean {
   const { state, provider } = upstream;
   if (state !== 'waiting' && state !== 'requested') return false;
   const notice = provider.relay?.noticeOf(upstream);

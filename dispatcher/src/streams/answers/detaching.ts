@@ -67,7 +67,8 @@ export function confirmCallers(peer: Peer, request: number, sequence: number): v
 }
 
 function mayDetach(stream: Stream): boolean {
-  if (stream.isDetached || stream.pinned || !stream.served || stream.service.definition.push) return false;
+  if (stream.isDetached || stream.pinned || stream.firstUpstream === undefined || stream.service.definition.push)
+    return false;
   // An older owner node cannot serve two streams of one request to the same node.
   const [upstream] = stream.upstreams;
   return !stream.isNumberedElsewhere || upstream!.provider.session?.peerHas('detach') === true;

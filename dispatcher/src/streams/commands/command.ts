@@ -208,14 +208,4 @@ export class Command implements UpstreamCommand, TimerOwner {
   }
 }
 
-/** Whether a provider may be chosen for a command, or for a stream whose service now serves commands. Otherwise it may end. */
-export function mayAssign(stream: Stream): boolean {
-  const { command, service } = stream;
-  if (stream.isClosed || stream.served) return false;
-  if (command === undefined || service.definition.serves !== 'commands') stream.end(OTHER_KIND);
-  else if (!command.isWaiting)
-    stream.end(unknownOutcome('its provider has disconnected or withdrawn before the answer'));
-  return !stream.isClosed;
-}
-
 export const OTHER_KIND: Ending = { code: 'OPTION_INVALID', message: 'a reload has changed "serves" of the service' };

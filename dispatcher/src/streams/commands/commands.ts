@@ -4,6 +4,7 @@ import type { Core } from '../../core/core.js';
 import { addUser } from '../../params/per-user.js';
 import type { Peer, Refusal } from '../../peers/peer.js';
 import { parseProviderName } from '../../routing/relay-name.js';
+import { CommandState } from '../kinds/state.js';
 import type { Service } from '../services.js';
 import type { Stream } from '../stream.js';
 import { type Attempt, Command, isUnaccounted, STOPPING, unknownOutcome } from './command.js';
@@ -15,8 +16,8 @@ import { Receipts, scopeOf } from './receipts.js';
 const NO_RELAYS = 'relays do not forward commands, so connect to the dispatcher of its providers';
 
 /** @throws TrunklineError OPTION_INVALID unless the request is a command exactly if the service serves commands. */
-export function checkKind(peer: Peer, { definition: { serves, name, providers } }: Service, isCommand: boolean): void {
-  if (isCommand === (serves === 'commands')) return;
+export function checkKind(peer: Peer, { definition: { kind, name, providers } }: Service, isCommand: boolean): void {
+  if (isCommand === (kind === 'command')) return;
   const isRelayed = providers !== 'dynamic' && providers.some((provider) => parseProviderName(provider).isRelay);
   const text = isCommand
     ? `does not serve commands: ${isRelayed ? NO_RELAYS : 'set "serves": "commands", or use request()'}`
@@ -133,7 +134,7 @@ export class Commands {
   /** Makes a new stream, which has its first caller, a command. */
   begin(stream: Stream, attempt: Attempt): void {
     const command = new Command(stream, attempt);
-    stream.command = command;
+    stream.stateAs(CommandState).command = command;
     this.open.add(attempt, command);
     command.begin();
   }

@@ -4,6 +4,7 @@ import { keyOf, OFFSET, type payload, readU32, readU53 } from '@trunkline/proto/
 import type { Peer } from '../../peers/peer.js';
 import { type Ending, isSuccess } from '../../providers/upstream.js';
 import { findResult } from '../answers/results.js';
+import { CallState } from '../kinds/state.js';
 import type { Service } from '../services.js';
 import type { Stream } from '../stream.js';
 import { MAX_KEPT_ANSWER } from './kept-outcomes.js';
@@ -20,12 +21,19 @@ export function keyedCallId(
   fields: payload.Request,
 ): OutcomeKey | undefined {
   const { session } = peer;
-  const { serves, cache } = service.definition;
+  const { kind, cache } = service.definition;
   const { call, execution, request, origin = session.nonce } = fields;
-  if (execution === undefined || !call || serves !== 'calls' || cache !== undefined) return undefined;
-  if (service.placement !== undefined || peer.isDownstream || !session.peerHas('commands')) return undefined;
+  if (execution === undefined || !call || kind !== 'call' || cache !== undefined) return undefined;
+  if (service.placement !== undefined || peer.isDownstream) return undefined;
   const id = `call ${code} ${request} ${keyOf(origin, 0, origin.length)}\u0100${execution}`;
   return { id, hash: hashOfKey(execution) };
+}
+
+/** Keeps the outcome of the stream's run for a caller's resends. */
+export function keepOutcome(stream: Stream, caller: OutcomeKey): void {
+  const state = stream.stateAs(CallState);
+  state.keyedCall ??= new KeyedCall();
+  state.keyedCall.add(caller);
 }
 
 export class KeyedCall {

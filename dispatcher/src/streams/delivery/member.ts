@@ -9,6 +9,7 @@ import type { Peer, Refusal } from '../../peers/peer.js';
 import type { Overflow } from '../../routing/service.js';
 import { requestLeft } from '../outcomes/request-progress.js';
 import { TrackedRequests } from '../outcomes/tracked-requests.js';
+import { LastPerKeyHistory } from '../retained/retention.js';
 import { gapMessage, NOWHERE } from './announcements.js';
 import { DeliveryCounter } from './delivery-counter.js';
 import type { Lane } from './lane.js';
@@ -94,7 +95,7 @@ export class StreamMember extends TrackedRequests implements LaneMember, Subscri
       this.first = 0;
       this.start = undefined;
     } else if (this.others?.delete(request) && this.others.size === 0) this.others = undefined;
-    this.lane.stream.parallel?.review();
+    this.lane.stream.state.parallel?.review();
     return this.first !== 0 || this.others !== undefined;
   }
 
@@ -272,7 +273,8 @@ export class StreamMember extends TrackedRequests implements LaneMember, Subscri
   }
 
   addsKey(sequence: number): boolean {
-    return this.lane.stream.batch?.addsKey(this, sequence) === true;
+    const { history } = this.lane.stream;
+    return history instanceof LastPerKeyHistory && history.batch?.addsKey(this, sequence) === true;
   }
 
   /** Buffers a copy of another subscriber's backlog, which applies backpressure to its provider through `hold`. */

@@ -11,6 +11,7 @@ import type { Stream } from '../stream.js';
 import { sendsOnlyChanges } from '../undeclared/inference.js';
 import { NOWHERE } from './announcements.js';
 import { handlerLossAt } from './handler-failures.js';
+import { type Joining, needsOnlyResult, type Start } from './joining.js';
 import { groupOf, type Lane, type SpecialLane } from './lane.js';
 import type { StreamMember } from './member.js';
 import { decideResumption, isResuming, type Loss, type Resumption } from './resumption.js';
@@ -25,12 +26,6 @@ const UNKNOWN = Number.POSITIVE_INFINITY;
 export const ROLE_HASH_BYTES = 4;
 
 const NO_COPY = new Uint8Array(0);
-
-interface Start extends payload.Start {
-  /** Whether the request needs only the latest values. */
-  readonly state?: boolean | undefined;
-  readonly removals?: boolean | undefined;
-}
 
 /** Adds two options to a start position, because requests with and without them can share a subscription. */
 export const startOf = (start: payload.Start, { state, removals }: Pick<Start, 'state' | 'removals'>): Start =>
@@ -68,8 +63,7 @@ export function sendSnapshot(member: StreamMember, request: number, start: Start
   const joining = { member, request, start, resumption, source, isPartial: isPartial(member, resumption, source) };
   sendAccepted(joining, epoch, copy);
   if (resumption.kind === 'lost' && resumption.loss !== undefined) sendLoss(member, request, resumption.loss);
-  if (hasUnknownGap(joining) || mayHaveMissedEvents(joining) || missesStartOfCall(joining))
-    sendHistoryGap(member, request, NOWHERE);
+  if (hasUnknownGap(joining) || stream.needsGap(joining)) sendHistoryGap(member, request, NOWHERE);
   if (returnsWithGap(joining)) expectFirstEvent(stream);
   if (source !== undefined) member.sendSnapshot(snapshotOf(joining, source, base));
 }
@@ -99,16 +93,6 @@ function furthestFor({ lane: { stream }, peer }: StreamMember): number {
   // An older dispatcher does not discard the responses that it already has.
   if (peer.isDownstream && !peer.session.peerHas('runs')) return sequence;
   return continuity.repeatsUpTo === 0 ? Number.POSITIVE_INFINITY : Math.max(sequence, continuity.repeatsUpTo);
-}
-
-/** A request that is being accepted. */
-interface Joining {
-  readonly member: StreamMember;
-  readonly request: number;
-  readonly start: Start;
-  readonly resumption: Resumption;
-  readonly source: ResponseSource | undefined;
-  readonly isPartial: boolean;
 }
 
 const isNode = (member: StreamMember): boolean => member.lane.stream.cluster?.nodes.includes(member) === true;
@@ -180,28 +164,6 @@ function retainsWholeCall(stream: Stream): boolean {
   return !continuity.hasJoinedLate && history.countRetained(0, sequence) === messagesIn;
 }
 
-/** Whether the request is a client's `request()`, or may be that of an older client. */
-const needsOnlyResult = ({ member: { peer }, request, start }: Joining): boolean =>
-  start.from === LIVE && !peer.isDownstream && peer.calls?.has(request) === true;
-
-/** Whether a subscriber needs a gap for the responses that a declared call has had before it joined (PROTOCOL.md §42). */
-function missesStartOfCall(joining: Joining): boolean {
-  const { member, start, resumption, isPartial } = joining;
-  const { stream, isGroup } = member.lane;
-  if (!isPartial || !isReadAsCall(stream) || isGroup) return false;
-  // These rely on `partial`. A gap would fail the callers behind another dispatcher.
-  if (member.peer.isDownstream || needsOnlyResult(joining)) return false;
-  // A reader of a state subscribes again after a gap, which would start another run if this one has just ended.
-  if (start.state === true || stream.isTable) return false;
-  if (resumption.kind === 'lost') return false;
-  // A new subscriber that starts live has chosen to skip the earlier responses.
-  if (start.epoch.length === 0) return start.from !== LIVE;
-  // An edge that keeps only the last response has replaced the others since the subscriber's position.
-  if (resumption.after > 0) return resumption.after + 1 < stream.sequence;
-  // A subscriber reports another epoch as a gap itself, if it knows of a response in either.
-  return resumption.kind === 'fresh' && start.sequence + stream.sequence === 0;
-}
-
 /** Whether the subscriber lacks something that sequence numbers cannot describe. */
 function hasUnknownGap({ member, start, resumption, source, isPartial }: Joining): boolean {
   const { lane } = member;
@@ -213,16 +175,6 @@ function hasUnknownGap({ member, start, resumption, source, isPartial }: Joining
   if (readsAllHistory && !start.removals && readsEvents(member, start) && skipsEvents(lane.stream)) return true;
   // Where the snapshot is a complete state, a gap would make the subscriber fetch it again and again.
   return isPartial && formsAnswer(lane) && history?.isState !== true;
-}
-
-/**
- * A subscriber takes another epoch for a gap only if it knows of a response in either. A stream of posts or declared
- * events may have had some in its absence, of which nothing remains.
- */
-function mayHaveMissedEvents({ member, start, resumption }: Joining): boolean {
-  const { stream } = member.lane;
-  if (resumption.kind !== 'fresh' || start.epoch.length === 0 || start.sequence + stream.sequence > 0) return false;
-  return stream.service.definition.push === true || (servesEvents(stream) && !member.isCaller);
 }
 
 /** Whether a subscriber learns of a loss in its absence. Another node's first request has a gap without one. */

@@ -7,7 +7,7 @@ import { refetch } from '../status/source-health.js';
 import type { Stream } from '../stream.js';
 import { type InferenceEvents, InferredLoad, SETTLED_AFTER, sendsOnlyChanges } from '../undeclared/inference.js';
 import { Load } from './load.js';
-import { initialStateLoaded, lastStateLoaded } from './outdated-keys.js';
+import { initialStateLoaded, lastStateLoaded, OutdatedKeys } from './outdated-keys.js';
 
 /**
  * Time in which a provider may repair a loss before the stream is requested again, in ms. It doubles with each refetch.
@@ -44,6 +44,7 @@ export class Completeness implements InferenceEvents {
    */
   private state: 'owed' | 'refetching' | 'assumed' | 'loaded' = 'owed';
   private loads = NO_LOADS;
+  private outdatedKeys: OutdatedKeys | undefined = undefined;
   private refetches = 0;
   private refetchedAt = 0;
   private couldRefill = false;
@@ -56,6 +57,16 @@ export class Completeness implements InferenceEvents {
 
   get isLoading(): boolean {
     return this.phase === LoadPhase.LOADING;
+  }
+
+  /** Whether the keys that a provider has not sent again are about to be deleted. */
+  get isDeletingKeys(): boolean {
+    return this.outdatedKeys?.isWaiting === true;
+  }
+
+  ensureOutdatedKeys(): OutdatedKeys {
+    this.outdatedKeys ??= new OutdatedKeys(this.stream);
+    return this.outdatedKeys;
   }
 
   private get isOwed(): boolean {
@@ -161,7 +172,7 @@ export class Completeness implements InferenceEvents {
     const { stream } = this;
     if (!this.isLoading || !stream.isTable || stream.upstreams.length > 1) return;
     const load = this.find(upstream);
-    if (!(load?.isCompletedByEnd(isFinal) ?? stream.isDeletingKeys)) return;
+    if (!(load?.isCompletedByEnd(isFinal) ?? this.isDeletingKeys)) return;
     lastStateLoaded(stream);
     // The state is not complete before the final response has been delivered.
     if (isFinal) this.hasLoss = false;
@@ -275,7 +286,7 @@ export class Completeness implements InferenceEvents {
   /** Notifies subscribers if the state has become complete or incomplete. */
   review(): void {
     const { stream } = this;
-    const isLoading = this.isOwed || stream.history?.needsResync === true || stream.isDeletingKeys;
+    const isLoading = this.isOwed || stream.history?.needsResync === true || this.isDeletingKeys;
     const phase = isLoading ? LoadPhase.LOADING : this.state === 'assumed' ? LoadPhase.ASSUMED : LoadPhase.COMPLETE;
     if (phase === this.phase) {
       this.reviewObstacle();
@@ -316,6 +327,7 @@ export class Completeness implements InferenceEvents {
   }
 
   close(): void {
+    this.outdatedKeys?.stop();
     for (const load of this.loads) load.close();
     this.loads = NO_LOADS;
   }

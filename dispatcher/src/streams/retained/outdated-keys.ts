@@ -57,13 +57,13 @@ export function initialStateLoaded(stream: Stream, delay = 0): void {
   if (stream.service.sendHandler.joins && stream.upstreams.length > 1) return;
   const keys = outdatedKeys(stream);
   if (keys.length === 0 || delay === 0) deleteOutdated(stream, keys);
-  else stream.ensureOutdatedKeys().wait(keys.length, delay);
+  else stream.ensureCompleteness().ensureOutdatedKeys().wait(keys.length, delay);
 }
 
 /** Like `initialStateLoaded`, but without the wait, because the stream is about to end. */
 export function lastStateLoaded(stream: Stream): void {
   const keys = outdatedKeys(stream);
-  if (stream.isDeletingKeys) stream.ensureOutdatedKeys().stop();
+  if (stream.completeness?.isDeletingKeys) stream.completeness.ensureOutdatedKeys().stop();
   if (keys.length > 0) deleteOutdated(stream, keys);
 }
 

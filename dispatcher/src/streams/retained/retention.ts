@@ -3,6 +3,7 @@ import { Fifo, Flag, messageKey, OFFSET, readU32 } from '@trunkline/proto/intern
 import type { Filter } from '../../filters/index.js';
 import type { RetainedAccount } from '../../memory/accounts.js';
 import type { Keep } from '../../routing/service.js';
+import type { TableBatch } from '../delivery/new-keys.js';
 import { passes } from '../delivery/visible-keys.js';
 import { History, type Replaced } from './history.js';
 import type { HistoryReader } from './history-reader.js';
@@ -59,7 +60,9 @@ class LastHistory extends History {
 }
 
 /** Retains the latest response for each key. */
-class LastPerKeyHistory extends History {
+export class LastPerKeyHistory extends History {
+  /** The responses that the stream is delivering. */
+  batch: TableBatch | undefined = undefined;
   private readonly byKey = new Map<string, RetainedResponse>();
   /** Number of keys that have a value. */
   private values = 0;

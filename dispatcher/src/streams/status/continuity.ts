@@ -23,10 +23,6 @@ export class Continuity {
   hasJoinedLate = false;
   /** Whether subscribers may hold keys of an earlier run that the current one has yet to confirm. */
   hasUnconfirmedKeys = false;
-  /** Whether the upstream dispatcher's service is declared to serve events. */
-  hasRelayedEvents = false;
-  /** @internal Whether it is declared to serve calls. */
-  hasRelayedCall = false;
   /** @internal The time of a gap whose loss lasts until the first event of a run, in ms. */
   openGapAt: number | undefined = undefined;
 }
@@ -34,8 +30,8 @@ export class Continuity {
 export const CONTINUOUS: Readonly<Continuity> = new Continuity();
 
 /** Whether the service has `"serves": "events"`, here or at an upstream dispatcher. */
-export const servesEvents = ({ service, continuity, code }: Stream): boolean =>
-  service.definition.serves === 'events' || continuity.hasRelayedEvents || service.relays(code, 'events');
+export const servesEvents = (stream: Stream): boolean =>
+  stream.service.definition.kind === 'events' || stream.relayedKind === 'events';
 
 /** Whether the retained responses are a state that a provider can send again. An edge's `keep` does not make events one. */
 export const retainsState = (stream: Stream): boolean => stream.history?.isState === true && !servesEvents(stream);

@@ -1,7 +1,7 @@
 // The service option `deadline`, which fails a call or load that hangs.
 
 import type { Ending, Upstream } from '../../providers/upstream.js';
-import { hasOnlyCalls, servesCalls } from '../answers/call-rules.js';
+import { servesCalls } from '../answers/call-rules.js';
 import type { Stream } from '../stream.js';
 
 /** Returns the failure of an upstream subscription whose deadline has passed, unless it has done its work. */
@@ -17,9 +17,5 @@ export function missedDeadline(stream: Stream, upstream: Upstream): Ending | und
 
 function isUnfinished(stream: Stream, upstream: Upstream): boolean {
   if (upstream.state !== 'live' && upstream.state !== 'stale') return upstream.state === 'requested';
-  if (upstream.awaitsHandler || servesCalls(stream)) return true;
-  if (stream.isTable) return stream.completeness!.awaits(upstream);
-  if (stream.answerLog !== undefined) return true;
-  // A read of a retained value counts as a call too, but its stream need not end.
-  return stream.members > 0 && stream.history?.hasValues !== true && hasOnlyCalls(stream);
+  return upstream.awaitsHandler || stream.kind.isUnfinished(stream, upstream);
 }

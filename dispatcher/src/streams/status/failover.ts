@@ -286,7 +286,7 @@ export class Failover implements TimerOwner {
       // A call may have had effects before it failed, so the cycles do not repeat it.
       for (const [provider, outcome] of this.tried)
         if (outcome !== 'rejected' || !hasCall(stream)) this.tried.delete(provider);
-      if (stream.hasLiveUpstream && !stream.outage?.isOngoing) {
+      if (stream.hasLiveUpstream && !stream.state.outage?.isOngoing) {
         // A reload that adds `failoverAfter` ends the wait at the primary.
         if (this.fallback !== undefined && this.fallback.state !== 'live') stream.leaveUpstream(this.fallback, true);
         if (this.quietStandby?.state === 'live') warnOfStandby(stream, this.quietStandby);
@@ -298,7 +298,7 @@ export class Failover implements TimerOwner {
 
   close(): void {
     this.stream.core.context.timers.stop(this.timer);
-    this.stream.failover = undefined;
+    this.stream.ensureState().failover = undefined;
   }
 }
 
@@ -321,25 +321,22 @@ function mayMove(stream: Stream, { provider }: Upstream): boolean {
   return !isAbandoned(stream) && service.candidates(code, [provider]).length > 0;
 }
 
+function ensureFailover(stream: Stream): Failover {
+  const state = stream.ensureState();
+  state.failover ??= new Failover(stream);
+  return state.failover;
+}
+
 /** Moves a stream away from an upstream subscription that is stale or, with `isWaiting`, has no handler or provider. */
-export function failOver(stream: Stream, upstream: Upstream, isWaiting = false): void {
-  if (stream.command !== undefined) {
-    // A command has one provider at a time, and moves only before its start.
-    if (stream.command.isWaiting && responsiveProviders(stream).length > 0) upstream.lose('provider silent');
-    return;
-  }
-  // An unresponsive provider may still be running the call.
-  if (upstream.isDeclaredRun && !stream.source?.isDown(upstream)) return;
+export function failOver(stream: Stream, upstream: Upstream, isWaiting: boolean): void {
   if (!mayMove(stream, upstream)) return;
-  stream.failover ??= new Failover(stream);
-  stream.failover.unserved(upstream, isWaiting);
+  ensureFailover(stream).unserved(upstream, isWaiting);
 }
 
 /** Moves a stream away from a provider that has not served it for `failoverAfter`, to one that is not in `failed`. */
 export function leaveOutage(stream: Stream, upstream: Upstream, failed: readonly Provider[]): void {
   if (!mayMove(stream, upstream)) return;
-  stream.failover ??= new Failover(stream);
-  stream.failover.outlasted(upstream, failed);
+  ensureFailover(stream).outlasted(upstream, failed);
 }
 
 /**
@@ -357,9 +354,11 @@ export function reviewFailover(stream: Stream, available?: Provider): void {
   for (const upstream of upstreams) {
     balancer?.review(upstream);
     // If a send handler has chosen several providers, it wants each of them once that has a handler.
-    if (searches && upstreams.length === 1 && upstream.isUnserved) failOver(stream, upstream, true);
+    if (searches && upstreams.length === 1 && upstream.isUnserved)
+      stream.kind.providerUnavailable(stream, upstream, true);
     else if (upstream.provider.busy) upstream.providerBusy();
-    else if (leavesStale && upstream.state === 'stale' && upstream.provider !== available) failOver(stream, upstream);
+    else if (leavesStale && upstream.state === 'stale' && upstream.provider !== available)
+      stream.kind.providerUnavailable(stream, upstream, false);
   }
-  stream.outage?.check(available);
+  stream.state.outage?.check(available);
 }

@@ -53,12 +53,12 @@ export class Notices {
   /** Schedules a check of a pending stream that has just gained or lost its provider. */
   add(stream: Stream): void {
     this.clients.add(stream);
-    if (stream.lastRelayNotice !== '' || hasRelay(stream)) this.relays.add(stream);
+    if (stream.state.lastRelayNotice !== '' || hasRelay(stream)) this.relays.add(stream);
   }
 
   /** Repeats the stream's last notice for a request that has joined a pending stream. */
   join(stream: Stream, { peer }: StreamMember, request: number): void {
-    const last = peer.isDownstream ? stream.lastRelayNotice : stream.lastNotice;
+    const last = peer.isDownstream ? stream.state.lastRelayNotice : stream.state.lastNotice;
     if (last === '') {
       if (peer.isDownstream && missingForRelays(stream, last) !== '') this.relays.add(stream);
     } else if (takesNotices(peer.session))
@@ -109,11 +109,11 @@ class NoticeQueue implements TimerOwner {
     const found = new Map<ErrorCode, Map<Session, WaitingRequests>>();
     for (let index = 0; index < count; index++) {
       const stream = this.waiting.shift()!;
-      const missing = missingOf(stream, stream[last]);
+      const missing = missingOf(stream, stream.state[last]);
       const rejection = rejectionOf(stream, missing);
       const isKnown = rejection === undefined || rejection === this.rejections.get(stream);
-      if ((missing === stream[last] && isKnown) || missing === '') continue;
-      stream[last] = missing;
+      if ((missing === stream.state[last] && isKnown) || missing === '') continue;
+      stream.ensureState()[last] = missing;
       if (rejection !== undefined) {
         this.rejections.set(stream, rejection);
         const sessions = new Map<Session, WaitingRequests>();
@@ -168,13 +168,14 @@ function missingForRelays(stream: Stream, last: Missing): Missing {
 
 /** Whether the request is pending because no provider is available. Must agree with the notices sent to relays. */
 export function isUnhandled(stream: Stream): boolean {
-  const missing = missingForRelays(stream, stream.lastRelayNotice);
+  const missing = missingForRelays(stream, stream.state.lastRelayNotice);
   return missing === 'NOT_PROVIDED' || missing === 'DISCONNECTED';
 }
 
 /** Like a `missing` of NOT_PROVIDED, but also for a stream that has lost its provider or its last subscriber. */
 export const hasNoProvider = (stream: Stream): boolean =>
-  stream.status !== 'live' && stream.upstreams.every((upstream) => lacksProvider(stream, upstream, stream.lastNotice));
+  stream.status !== 'live' &&
+  stream.upstreams.every((upstream) => lacksProvider(stream, upstream, stream.state.lastNotice));
 
 function lacksProvider({ service: { placement }, code }: Stream, upstream: Upstream, last: Missing): boolean {
   const notice = upstream.provider.relay?.noticeOf(upstream) ?? '';

@@ -158,6 +158,7 @@ export class OutageWatch implements TimerOwner {
 
 /** Applies `failoverAfter` after a change of the stream's status, upstream subscriptions or options. */
 export function watchOutage(stream: Stream): void {
-  if (stream.outage === undefined && stateOf(stream) !== 'none') stream.outage = new OutageWatch(stream);
-  stream.outage?.review();
+  if (stream.state.outage === undefined && stateOf(stream) !== 'none')
+    stream.ensureState().outage = new OutageWatch(stream);
+  stream.state.outage?.review();
 }

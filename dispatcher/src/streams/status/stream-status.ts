@@ -101,7 +101,7 @@ export function providerLost(stream: Stream, reason: string, provider: string): 
  * from another owner node, unless the last message that they received was a STATUS.
  */
 export function markBoundary(stream: Stream): void {
-  if (stream.status === 'live' && stream.statusAt !== stream.messagesIn) updateStatus(stream, BOUNDARY);
+  if (stream.status === 'live' && stream.state.statusAt !== stream.messagesIn) updateStatus(stream, BOUNDARY);
 }
 
 function enter(stream: Stream, { status, reason, bySource }: Verdict): void {
@@ -121,7 +121,7 @@ function enter(stream: Stream, { status, reason, bySource }: Verdict): void {
 
 function announce(stream: Stream, reason: string, isRestart: boolean): void {
   const { status: state, isSourceStale, code, generation, sequence } = stream;
-  stream.statusAt = stream.messagesIn;
+  stream.statusSent();
   for (const lane of stream.allLanes()) {
     lane.flush();
     const header = { type: Type.STATUS, code, line: lane.line, generation, sequence };

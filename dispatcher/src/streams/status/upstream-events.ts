@@ -9,8 +9,7 @@ import { noteOverload } from '../outcomes/overload.js';
 import type { Stream } from '../stream.js';
 import { beginRun, breakAnswer, reportUnknownGap } from './continuity.js';
 import { missedDeadline } from './deadline.js';
-import { reportNewRun } from './event-runs.js';
-import { failOver, reviewFailover } from './failover.js';
+import { reviewFailover } from './failover.js';
 import { watchOutage } from './outage.js';
 import { ensureSource, isRetried, mayRetry, watchSource } from './source-health.js';
 import { ANSWERED, BOUNDARY, providerLost, RESTART, updateStatus } from './stream-status.js';
@@ -36,7 +35,7 @@ export const upstreamEvents: UpstreamEvents = {
     if (isNewRun) stream.completeness?.begin(upstream);
     stream.failover?.accepted(upstream);
     const isRestart = isNewRun && !isAdded && beginRun(stream);
-    if (isNewRun) reportNewRun(stream, upstream);
+    if (isNewRun) stream.kind.runStarted(stream, upstream);
     const event = isRestart ? RESTART : stream.generation === upstream.generation ? ANSWERED : BOUNDARY;
     stream.generation = upstream.generation;
     watchSource(stream);
@@ -49,7 +48,7 @@ export const upstreamEvents: UpstreamEvents = {
     if (closeAbandoned(stream)) return;
     if (isAnswer && !stream.hasLiveUpstream) stream.generation = upstream.generation;
     updateStatus(stream, { kind: isAnswer ? 'unserved' : 'lost', reason, provider: provider.label });
-    failOver(stream, upstream);
+    stream.kind.providerUnavailable(stream, upstream, false);
   },
 
   waits(upstream) {
@@ -135,12 +134,9 @@ function end(upstream: Upstream, ending: Ending, isFinal: boolean, wantsRetry: b
     if (isSuccess(ending) && endsBeforeSubscriber(stream)) reportUnknownGap(stream);
     if (isSuccess(ending)) service.totals.completedAt = stream.core.roughNow();
     service.answers?.complete(stream, ending);
-    stream.parallel?.complete(stream, ending);
-    stream.keyedCall?.complete(stream, ending);
     // Each node of a cluster judges the streams of its own clients.
     const hasFailed = !isSuccess(ending) && stream.subscribers > 0;
-    if (stream.command === undefined) stream.end(ending);
-    else stream.command.finish(ending);
+    stream.state.finish(stream, ending);
     if (hasFailed) service.totals.errorShare.ended(service, ending);
     return;
   }

@@ -10,6 +10,7 @@ import { AnswerLog } from '../answers/answer-log.js';
 import { hasCall, hasOnlyCalls } from '../answers/call-rules.js';
 import { warnOfCancelledCall } from '../answers/call-warnings.js';
 import { lastResult } from '../answers/results.js';
+import { ProvidedState } from '../kinds/state.js';
 import type { Stream } from '../stream.js';
 
 /** Number of calls that continue without callers of their own. The second serves if the oldest hangs. */
@@ -50,14 +51,14 @@ export class ParallelCalls implements TimerOwner {
   add(stream: Stream): void {
     this.streams.push(stream);
     this.newestSince = this.core.roughNow();
-    stream.parallel = this;
+    stream.stateAs(ProvidedState).parallel = this;
   }
 
   /** Removes a stream that has closed, or whose answer must not serve later callers. */
   remove(stream: Stream): void {
     this.streams = this.streams.filter((other) => other !== stream);
     this.lastResponses.delete(stream);
-    stream.parallel = undefined;
+    stream.stateAs(ProvidedState).parallel = undefined;
     if (this.streams.length > 0) this.review();
     else {
       this.core.context.timers.stop(this.keeping);
@@ -121,7 +122,7 @@ export class ParallelCalls implements TimerOwner {
     this.remove(stream);
     // An older call must not answer a caller that may have seen this newer answer.
     for (const other of older) {
-      if (other.parallel === this) this.remove(other);
+      if (other.state.parallel === this) this.remove(other);
       if (!other.isClosed) other.closeIfUnused();
     }
     if (log === undefined) return;

@@ -1,0 +1,48 @@
+import type { Provider } from '../../providers/provider.js';
+import type { Upstream } from '../../providers/upstream.js';
+import type { ServiceDefinition } from '../../routing/service.js';
+import type { Joining } from '../delivery/joining.js';
+import type { StreamMember } from '../delivery/member.js';
+import type { Stream } from '../stream.js';
+import type { StreamState } from './state.js';
+
+/**
+ * The decisions in which the kinds of streams differ. One object serves all streams of its kind. What a stream retains
+ * is no part of its kind, because calls and pushed streams can have `keep` too.
+ */
+export interface StreamKind {
+  readonly State: new () => StreamState;
+
+  // ---- The provider is lost ----
+
+  /**
+   * Finds a provider for a stream that is new or has lost one. The stream may end instead.
+   * @param without Providers to use only if no other is available.
+   */
+  assign(stream: Stream, without?: readonly Provider[]): void;
+  /** Called when the provider is unresponsive or, with `isWaiting`, has no handler. */
+  providerUnavailable(stream: Stream, upstream: Upstream, isWaiting: boolean): void;
+  /** Called when the provider has withdrawn the service code. */
+  providerWithdrew(stream: Stream, upstream: Upstream): void;
+  /** Called when a handler starts, before the stream's status changes. */
+  runStarted(stream: Stream, upstream: Upstream): void;
+  /** Whether a handler that has accepted the request still owes what the service's `deadline` limits. */
+  isUnfinished(stream: Stream, upstream: Upstream): boolean;
+
+  // ---- The last subscriber leaves ----
+
+  /** @param isNode Whether that subscriber is another cluster node. */
+  lastSubscriberLeft(stream: Stream, last: StreamMember, isNode: boolean): void;
+
+  // ---- A subscriber joins late ----
+
+  /** Whether the subscriber needs a gap beyond the losses that sequence numbers and retained responses show. */
+  needsGap(joining: Joining): boolean;
+
+  // ---- Memory runs short ----
+
+  /** Whether a stream without subscribers may be closed to make room at a limit. */
+  mayYield(stream: Stream): boolean;
+  /** Whether the service's streams without subscribers are closed when the retained responses exceed their budget. */
+  yieldsMemory(definition: ServiceDefinition): boolean;
+}

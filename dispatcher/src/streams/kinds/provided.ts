@@ -1,0 +1,44 @@
+import { hasOnlyCalls } from '../answers/call-rules.js';
+import { assignProviders } from '../assignment.js';
+import { lingerTime } from '../linger.js';
+import { failOver } from '../status/failover.js';
+import type { StreamKind } from './kind.js';
+import { ProvidedState } from './state.js';
+
+/** The rules of a stream that any provider of its code can serve at any time. Each kind overrides some of them. */
+export const provided: StreamKind = {
+  State: ProvidedState,
+
+  assign(stream, without) {
+    assignProviders(stream, stream.service.placement?.remoteProviders(stream), without);
+  },
+
+  providerUnavailable: failOver,
+
+  providerWithdrew({ service, code }, upstream) {
+    // A static provider keeps its streams, because it may offer the service code again. A dynamic provider keeps a
+    // stream only if one of its remaining offers covers the code.
+    if (!service.accepts(code, upstream.provider)) upstream.lose('provider withdrew');
+    else if (upstream.provider.address !== undefined) upstream.notProvided();
+  },
+
+  runStarted() {},
+
+  isUnfinished(stream) {
+    if (stream.answerLog !== undefined) return true;
+    // A read of a retained value counts as a call too, but its stream need not end.
+    return stream.members > 0 && stream.history?.hasValues !== true && hasOnlyCalls(stream);
+  },
+
+  lastSubscriberLeft(stream, last, isNode) {
+    const linger = Math.max(lingerTime(stream, last, isNode), stream.linger?.heldFor ?? 0);
+    if (linger === 0 || stream.status === 'pending') stream.closeIfUnused();
+    else stream.ensureLinger().start(linger, last);
+  },
+
+  needsGap: () => false,
+
+  mayYield: () => true,
+
+  yieldsMemory: () => true,
+};

@@ -1,0 +1,20 @@
+import { assignProviders } from '../assignment.js';
+import { returnsToEmptyStream } from '../delivery/joining.js';
+import { beginPush } from '../pushed.js';
+import type { StreamKind } from './kind.js';
+import { provided } from './provided.js';
+import { PushState } from './state.js';
+
+/** `"push": true`. The stream's owner serves it from the posts, and other cluster nodes subscribe there. */
+export const push: StreamKind = {
+  ...provided,
+  State: PushState,
+
+  assign(stream) {
+    const owner = stream.service.placement?.remoteProviders(stream);
+    if (owner === undefined) beginPush(stream);
+    else assignProviders(stream, owner);
+  },
+
+  needsGap: returnsToEmptyStream,
+};

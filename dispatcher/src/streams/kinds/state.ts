@@ -1,0 +1,115 @@
+// The state that an idle stream does not need. A stream creates the object of its kind on first use.
+import type { payload } from '@trunkline/proto/internal';
+import type { Ending, Missing } from '../../providers/upstream.js';
+import type { AnswerLog } from '../answers/answer-log.js';
+import type { Command } from '../commands/command.js';
+import type { KeyedCall } from '../commands/keyed-call.js';
+import type { SpecialLanes } from '../delivery/special-lanes.js';
+import type { Linger } from '../linger.js';
+import type { StreamClusterState } from '../placement.js';
+import type { Continuity } from '../status/continuity.js';
+import type { Failover } from '../status/failover.js';
+import type { OutageWatch } from '../status/outage.js';
+import type { Stream } from '../stream.js';
+import type { ParallelCalls } from '../undeclared/parallel-calls.js';
+
+/** The state that a stream of any kind can have. */
+export class StreamState {
+  // The request
+  /** The key that sets the stream's calls apart from others with equal params. */
+  execution = '';
+  /** The trace context of the request that opened the stream. */
+  trace: payload.Trace | undefined = undefined;
+  /** Whether the stream serves only the subscribers that it has. Equal requests then open another stream. */
+  isDetached = false;
+  /** Whether the service's params schema has changed since the stream's params were completed. */
+  hasOlderParams = false;
+
+  // The subscribers
+  special: SpecialLanes | undefined = undefined;
+  linger: Linger | undefined = undefined;
+  /** True while the stream is recorded, which keeps it open without subscribers. */
+  pinned = false;
+  isAskedForRemovals = false;
+  /** Code of the last NOTICE sent to the stream's pending subscribers. */
+  lastNotice: Missing = '';
+  /** The same for the subscribers that are dispatchers. */
+  lastRelayNotice: Missing = '';
+  /** The stream's response count when STATUS was last sent, or -1 after a subscriber has joined. */
+  statusAt = -1;
+
+  // The origin of the responses
+  /** The kind that the upstream dispatcher has stated in its acceptance. */
+  relayedKind: 'events' | 'call' | undefined = undefined;
+  /** The responses of the current run, if this or an upstream dispatcher has the service option `cache`. */
+  answerLog: AnswerLog | undefined = undefined;
+  continuity: Continuity | undefined = undefined;
+  /** The search for a provider that can serve the stream, while there is one. */
+  failover: Failover | undefined = undefined;
+  outage: OutageWatch | undefined = undefined;
+  cluster: StreamClusterState | undefined = undefined;
+
+  // These exist only in the subclasses, so changing one requires the state of its kind.
+  declare readonly parallel: ParallelCalls | undefined;
+  declare readonly command: Command | undefined;
+  declare readonly isPushed: boolean | undefined;
+
+  /** Called with consecutive responses, after they have been numbered. */
+  received(_stream: Stream, _buffer: Uint8Array, _start: number, _end: number): void {}
+
+  /** Ends the stream, because its provider has. */
+  finish(stream: Stream, ending: Ending): void {
+    stream.end(ending);
+  }
+
+  /** Takes over the fields that this state shares with that of the kind that the service had before a reload. */
+  inherit(previous: StreamState): void {
+    for (const field of Object.keys(this))
+      if (field in previous) Reflect.set(this, field, Reflect.get(previous, field));
+  }
+}
+
+/** The state of a value, a table, events or a plain stream. */
+export class ProvidedState extends StreamState {
+  /** The calls of the stream's request, once one of them has outlasted a caller. */
+  override parallel: ParallelCalls | undefined = undefined;
+
+  override received(stream: Stream, buffer: Uint8Array, start: number, end: number): void {
+    this.parallel?.received(stream, buffer, start, end);
+  }
+
+  override finish(stream: Stream, ending: Ending): void {
+    this.parallel?.complete(stream, ending);
+    super.finish(stream, ending);
+  }
+}
+
+export class CallState extends ProvidedState {
+  /** The callers for whose resends the outcome is kept. */
+  keyedCall: KeyedCall | undefined = undefined;
+
+  override received(stream: Stream, buffer: Uint8Array, start: number, end: number): void {
+    super.received(stream, buffer, start, end);
+    this.keyedCall?.received(buffer, start, end);
+  }
+
+  override finish(stream: Stream, ending: Ending): void {
+    this.keyedCall?.complete(stream, ending);
+    super.finish(stream, ending);
+  }
+}
+
+export class CommandState extends StreamState {
+  /** Undefined in a stream that replays a kept outcome, or that was opened before its service served commands. */
+  override command: Command | undefined = undefined;
+
+  override finish(stream: Stream, ending: Ending): void {
+    if (this.command === undefined) super.finish(stream, ending);
+    else this.command.finish(ending);
+  }
+}
+
+export class PushState extends StreamState {
+  /** Whether this dispatcher takes the stream's posts, which counts as a live upstream subscription. */
+  override isPushed = false;
+}
