@@ -59,14 +59,17 @@ export function openClient(input: Input, command: string): Client {
   return client;
 }
 
+/** Whether an error of a client means that every address has refused the handshake or has too old a dispatcher. */
+export const isRefusal = (code: string): boolean => code === 'HANDSHAKE_REFUSED' || code === 'VERSION_UNSUPPORTED';
+
 /**
- * Returns a promise that rejects if the dispatcher refuses the handshake. The rejection has an empty message, because
+ * Returns a promise that rejects after such a refusal. The rejection has an empty message, because
  * the client's `error` listener has already printed the reason.
  */
 export function refusalOf(client: Client): Promise<never> {
   return new Promise((_, reject) => {
     client.on('error', ({ code }) => {
-      if (code === 'HANDSHAKE_REFUSED') reject(new Failure(Exit.FAILED, ''));
+      if (isRefusal(code)) reject(new Failure(Exit.FAILED, ''));
     });
   });
 }

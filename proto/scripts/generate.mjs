@@ -1,4 +1,5 @@
-// Compiles schemas/*.proto into src/generated (not committed) when the schemas are newer than the output.
+// Compiles schemas/*.proto into src/generated (not committed) when the schemas are newer than the output, and
+// writes the package's version there, because a browser cannot read package.json.
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -38,6 +39,12 @@ if (![types, distOutput, distFields, payloads].every((file) => existsSync(file))
   writeFileSync(fields.replace('.js', '.d.ts'), 'export const fields: Readonly<Record<string, string>>;\n');
   copyFileSync(fields, distFields);
 }
+
+const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+const versionFile = join(root, 'src', 'generated', 'version.ts');
+const versionSource = `export const PRODUCT_VERSION: string = '${version}';\n`;
+if (!existsSync(versionFile) || readFileSync(versionFile, 'utf8') !== versionSource)
+  writeFileSync(versionFile, versionSource);
 
 /** In the shared root of protobufjs, another release in the same process would replace these types with its own. */
 function withOwnRoot(source) {

@@ -8,6 +8,8 @@ const FREQUENT = ['Cancel', 'Accepted', 'Status', 'Gap', 'Published', 'Settle'];
 
 /** Fields of protocol extensions, which a decoded payload has only if they are set. */
 const OPTIONAL = {
+  Hello: ['version'],
+  Welcome: ['version'],
   Share: ['unresponsive'],
   Upstream: ['traceparent', 'tracestate', 'execution', 'declared'],
   Offer: ['declared'],

@@ -15,7 +15,7 @@ export const errorCodes = {
   REQUEST_INVALID: 'the request is malformed or its ID is already in use',
   UNAUTHENTICATED: 'authentication failed',
   FORBIDDEN: 'the session does not have permission for this operation',
-  VERSION_UNSUPPORTED: 'the peer uses an unsupported protocol version',
+  VERSION_UNSUPPORTED: 'the peer has an unsupported version',
   SLOW_CONSUMER: 'the subscriber fell behind and its overflow policy is disconnect',
   SHUTTING_DOWN: 'the peer is shutting down',
   KICKED: 'an operator ended the session',

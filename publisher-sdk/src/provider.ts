@@ -10,8 +10,11 @@ import {
   type Log,
   type Meta,
   NO_SERVICE,
+  ownVersion,
   payload,
   type Role,
+  refuseOlderDispatcher,
+  reportedVersion,
   type Session,
   type SessionContext,
   SessionHost,
@@ -461,6 +464,11 @@ export class Provider implements AsyncDisposable {
       maxSessions: options.maxSessions ?? 64,
       ...(options.authenticate === undefined ? {} : { authenticate: options.authenticate }),
       isExempt: ({ previous }) => named(previous) !== undefined,
+      refuse: (hello, { label }) => {
+        const error = refuseOlderDispatcher(label, reportedVersion(hello), ownVersion(context));
+        if (error !== undefined) this.report(error);
+        return error;
+      },
       events: {
         onOpen: (session) => {
           const previous = named(session.previous);

@@ -18,6 +18,7 @@ from trunkline._connection import Attempt
 from trunkline._content import FINAL, Content
 from trunkline._secret import Secret
 from trunkline._threads import Worker
+from trunkline._version import VERSION
 from trunkline._wire import NO_ROUTE, Frame, Route, Type, encode_message, split_batch
 
 ORDERS, CALLS = 7000, 7001
@@ -52,7 +53,7 @@ class Script:
         self.attempt = Attempt(client._router, client._connection._hello(), Secret(""))
         self.attempt.link = self
         self.nonce, self.frames = self.attempt.session.hello.nonce, []
-        self.send(Type.WELCOME, payloads.Welcome(self.nonce, b"", "", 60_000, 1024, 1 << 20, list(features)))
+        self.send(Type.WELCOME, payloads.Welcome(self.nonce, b"", "", 60_000, 1024, 1 << 20, list(features), VERSION))
 
     def write(self, batch):
         self.frames += [each for each in split_batch(batch, len(batch)) if isinstance(each, Frame)]

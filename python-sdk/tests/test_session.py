@@ -5,6 +5,7 @@ import pytest
 from trunkline import _payloads as payloads
 from trunkline._content import Content
 from trunkline._session import Session
+from trunkline._version import VERSION
 from trunkline._wire import Route, Type, encode_message, split_batch
 
 
@@ -17,8 +18,9 @@ class Host:
         self.batches = []
         self.session = Session(self, payloads.Hello(nonce=b"n", heartbeat_ms=1000, max_message=1 << 24, credit=4096))
 
-    def welcome(self, nonce=b"n"):
-        self.session.receive(control(Type.WELCOME, payloads.Welcome(nonce, heartbeat_ms=1000, credit=100)))
+    def welcome(self, nonce=b"n", version=VERSION):
+        welcome = payloads.Welcome(nonce, heartbeat_ms=1000, credit=100, version=version)
+        self.session.receive(control(Type.WELCOME, welcome))
         return self.session
 
     def write(self, batch):
@@ -28,6 +30,16 @@ class Host:
         pass
 
     schedule_flush = on_open = on_message = on_credit = on_end = ignore
+
+
+def test_a_dispatcher_of_an_older_major_version_gets_a_bye():
+    for reported, shown in (("", "1.x"), ("1.9.0", "1.9.0")):
+        host = Host()
+        session = host.welcome(version=reported)
+        assert (session.is_open, session.ended_by.code) == (False, "VERSION_UNSUPPORTED")
+        assert f"runs Trunkline {shown}, but this process runs {VERSION}" in session.ended_by.message
+        assert [frame.type for batch in host.batches for frame in batch] == [Type.BYE]
+    assert all(Host().welcome(version=version).is_open for version in ("2.0.0", "2.7.1", "10.0.0"))
 
 
 def test_a_welcome_for_another_hello_is_ignored():

@@ -1,7 +1,7 @@
 import type { Overview } from '@trunkline/dispatcher/internal';
 import { openConnection } from '@trunkline/proto/internal/connect';
 import { Client } from '@trunkline/subscriber/core';
-import { addressesOf, connectOptions } from '../client.js';
+import { addressesOf, connectOptions, isRefusal } from '../client.js';
 import type { ViewRow } from '../columns.js';
 import { type Command, checkChoice, type Input } from '../command.js';
 import { Exit, Failure } from '../exit.js';
@@ -85,7 +85,7 @@ async function watch(input: Input, table: TopTable): Promise<number> {
     end = resolve;
   });
   client.on('error', ({ code, message }) => {
-    if (code === 'HANDSHAKE_REFUSED' || client.state === 'closed') end(new Failure(Exit.FAILED, `${code}: ${message}`));
+    if (isRefusal(code) || client.state === 'closed') end(new Failure(Exit.FAILED, `${code}: ${message}`));
   });
   const options = {
     table,

@@ -40,7 +40,7 @@ export interface OutgoingPeer {
   /** Set if the peer is another dispatcher. */
   readonly relay: Relay | undefined;
   readonly prove?: NonNullable<ConnectionOptions['prove']>;
-  readonly seeks: string;
+  readonly seeks: NonNullable<ConnectionOptions['seeks']>;
   /** Overrides the dispatcher's identity and limits for this connection. */
   readonly context?: ConnectionOptions['context'];
   /** An open connection to use instead of dialing. */
@@ -124,8 +124,12 @@ export class ProviderSessions {
       },
       onCredit: (session) => events.onCredit(session),
       onBusy: (session) => events.onBusy?.(session),
-      onRefused: (error) =>
-        log.error({ provider: provider.label, error: error.message }, 'provider rejected the connection'),
+      onRefused: ({ code, message }) => {
+        const isTooOld = code === 'VERSION_UNSUPPORTED';
+        provider.versionConflict = isTooOld ? message : '';
+        const text = isTooOld ? 'the upstream dispatcher is too old' : 'provider rejected the connection';
+        log.error({ provider: provider.label, error: message }, text);
+      },
       onLost: (reason, final) => {
         const session = current;
         current = undefined;
@@ -139,6 +143,7 @@ export class ProviderSessions {
 
   up(provider: Provider, session: Session): void {
     provider.session = session;
+    provider.versionConflict = '';
     this.providers.add(provider);
     // Send heartbeats to providers more often than to other peers, so that a provider does not drop all its streams
     // when the dispatcher pauses briefly.

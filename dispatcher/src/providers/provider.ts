@@ -54,6 +54,8 @@ export class Provider implements ProviderView {
   readonly prober: Prober;
   /** Set if the provider is another dispatcher. */
   relay: RelayPort | undefined = undefined;
+  /** Why the other dispatcher is too old, until it has connected. Empty otherwise. */
+  versionConflict = '';
   /** Number of times the provider has connected. */
   starts = 0;
   /** Number of probes sent to the provider. */

@@ -17,6 +17,7 @@ import type { ShownCredentials } from './greeting.js';
 import { Session } from './session.js';
 import type { SessionContext, SessionEvents, WaitingEvent } from './session-types.js';
 import { callTokenFunction, TOKEN_TIMEOUT, type TokenFunction, TokenRenewal } from './token-renewal.js';
+import { ownVersion, refuseOlderDispatcher } from './versions.js';
 
 /**
  * A subscriber client or a provider, as seen by the connection that it uses. A client and a provider can share one
@@ -38,8 +39,8 @@ export interface Role {
   /** Called when the session ends. `final` is true if the connection will not reconnect. */
   onLost(reason: TrunklineError, final: boolean): void;
   /**
-   * Called once per outage when every address has refused the handshake, unless a pending `ready` call receives the
-   * error instead. The connection keeps retrying at long intervals.
+   * Called once per outage when every address has refused the handshake or has too old a dispatcher, unless a pending
+   * `ready` call receives the error instead. The connection keeps retrying at long intervals.
    */
   onRefused?(error: TrunklineError): void;
   /** Called after the final `onLost` if the peer has ended the connection and no `ready` call reports the error. */
@@ -83,8 +84,8 @@ export interface ConnectionOptions {
    * Maximum random delay before HELLO after a reconnect, in milliseconds, so that peers do not all return at once.
    */
   readonly jitter?: number;
-  /** Name for the kind of peer, used in error messages. Default: `dispatcher`. */
-  readonly seeks?: string;
+  /** The kind of peer. Only a provider may have an older major version than this side. Default: `dispatcher`. */
+  readonly seeks?: 'dispatcher' | 'node' | 'provider';
 }
 
 /** Time without a session before the `waiting` event, in milliseconds. A quick restart of the peer is not reported. */
@@ -158,7 +159,7 @@ export class Connection implements TimerOwner {
   /** Number of consecutive failed attempts and short-lived sessions, which determines the backoff. */
   private failures = 0;
   private openedAt = 0;
-  /** Addresses that refused the handshake since the last session. */
+  /** Addresses that refused the handshake or had too old a dispatcher since the last session, with the reason. */
   private readonly refusedBy = new Map<string, string>();
   /** Reason for the failure of each address tried since the last session. */
   private readonly problems = new Map<string, string>();
@@ -230,8 +231,8 @@ export class Connection implements TimerOwner {
 
   /**
    * Resolves when a session is open.
-   * @throws TrunklineError TIMEOUT with the cause, ABORTED, HANDSHAKE_REFUSED (the connection keeps retrying), or the
-   * error that closed the connection.
+   * @throws TrunklineError TIMEOUT with the cause, ABORTED, HANDSHAKE_REFUSED or VERSION_UNSUPPORTED (the connection
+   * keeps retrying after both), or the error that closed the connection.
    */
   ready(signal?: AbortSignal, timeoutMs?: number): Promise<void> {
     if (this.state === 'open') return Promise.resolve();
@@ -348,16 +349,33 @@ export class Connection implements TimerOwner {
    * peer.
    */
   private refused(): void {
-    const { addresses, log } = this.options;
+    const { log } = this.options;
     const reason = this.link?.trouble ?? '';
     this.refusedBy.set(this.address, reason === HANDSHAKE_REFUSED ? '' : reason);
     log.info({ address: this.address, reason }, 'the handshake was refused');
-    if (this.refusedBy.size < new Set(addresses).size) {
+    if (!this.isRefusedEverywhere) {
       this.nextAddress();
       return;
     }
     const places = [...this.refusedBy].map(([address, cause]) => (cause === '' ? address : `${address} (${cause})`));
-    const error = new TrunklineError('HANDSHAKE_REFUSED', `the handshake was refused by ${places.join(', ')}`);
+    this.reportRefusal(new TrunklineError('HANDSHAKE_REFUSED', `the handshake was refused by ${places.join(', ')}`));
+  }
+
+  /** Ends the session with a dispatcher that is too old. The connection keeps trying, because it may be upgraded. */
+  private refuseVersion(session: Session, error: TrunklineError): void {
+    const isRepeated = this.refusedBy.get(this.address) === error.message;
+    this.refusedBy.set(this.address, error.message);
+    session.close(error.code, error.message, true);
+    if (!this.isRefusedEverywhere) return;
+    if (isRepeated) this.waiting.reject(error);
+    else this.reportRefusal(error);
+  }
+
+  private get isRefusedEverywhere(): boolean {
+    return this.refusedBy.size === new Set(this.options.addresses).size;
+  }
+
+  private reportRefusal(error: TrunklineError): void {
     const awaited = this.waiting.size > 0;
     this.waiting.reject(error);
     if (!awaited) for (const role of [...this.roles]) role.onRefused?.(error);
@@ -459,6 +477,11 @@ export class Connection implements TimerOwner {
 
   private opened(session: Session): void {
     if (this.session !== session) return;
+    const tooOld = refuseOlderDispatcher(this.address, session.peerVersion, ownVersion(this.context));
+    if (tooOld !== undefined && this.options.seeks !== 'provider') {
+      this.refuseVersion(session, tooOld);
+      return;
+    }
     this.state = 'open';
     this.fastFailovers = 0;
     this.previous = session.nonce;

@@ -3,6 +3,7 @@ import { Type } from '../wire/header.js';
 import * as payload from '../wire/payload.js';
 import { singleMessage } from '../wire/single-message.js';
 import type { SessionContext } from './session-types.js';
+import { ownVersion } from './versions.js';
 
 /**
  * Protocol extensions that this implementation supports. An extension is used only with a peer that also lists it
@@ -54,24 +55,6 @@ export const FEATURES = [
   'push',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
-/** The features in the released type of `Session.peerFeatures`, which must not widen. Test others with `peerHas`. */
-export type ReleasedFeature = Exclude<
-  Feature,
-  | 'callers'
-  | 'move'
-  | 'leave'
-  | 'post'
-  | 'retract'
-  | 'echo'
-  | 'runs'
-  | 'stop'
-  | 'rpc'
-  | 'commands'
-  | 'permanent'
-  | 'users'
-  | 'declared'
-  | 'push'
->;
 
 /** The session that sends a HELLO or WELCOME. */
 interface Greeter {
@@ -131,6 +114,7 @@ function greeting(context: SessionContext, session: Greeter): payload.Welcome {
     maxMessage: session.maxMessage,
     credit: limits.receiveWindow,
     features: FEATURES.filter((feature) => isListed(feature, context, session)),
+    version: ownVersion(context),
   };
 }
 

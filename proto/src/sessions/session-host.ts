@@ -22,7 +22,7 @@ export interface SessionHostOptions {
    */
   readonly authenticate?: (hello: payload.Hello, link: Link) => Admission | Promise<Admission>;
   /** Can still reject an authenticated peer. Called in the same synchronous step in which the session opens. */
-  readonly refuse?: (hello: payload.Hello, link: Link, admission: object) => TrunklineError | undefined;
+  readonly refuse?: (hello: payload.Hello, link: Link, admission: object | undefined) => TrunklineError | undefined;
   /** Returns the maximum size of an authenticated peer's messages, given the usual one. */
   readonly maxMessageOf?: (admission: object, usual: number) => number;
 }
@@ -181,8 +181,7 @@ export class SessionHost implements LinkEvents, TimerOwner {
   }
 
   private decide(link: Link, hello: payload.Hello, admission: Admission): void {
-    const refusal =
-      admission instanceof TrunklineError ? admission : admission && this.options.refuse?.(hello, link, admission);
+    const refusal = admission instanceof TrunklineError ? admission : this.options.refuse?.(hello, link, admission);
     if (refusal !== undefined) this.refuse(link, refusal);
     else this.accept(link, hello, admission);
   }

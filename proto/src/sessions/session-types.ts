@@ -67,6 +67,8 @@ export interface SessionContext {
   /** Calls `run` after pending network input has been processed. */
   readonly afterInput?: (run: () => void) => void;
   readonly identity: Identity;
+  /** The product version that this side reports. Default: that of this package. */
+  readonly version?: string;
   readonly limits: SessionLimits;
   /** Whether to announce this process as a cluster node, so that clients can fail over quickly to another node. */
   readonly isNode?: boolean;

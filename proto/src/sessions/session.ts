@@ -19,7 +19,6 @@ import {
   type Feature,
   helloBatch,
   knownFeatures,
-  type ReleasedFeature,
   relaysStreams,
   type ShownCredentials,
   welcomeBatch,
@@ -30,6 +29,7 @@ import { Liveness } from './liveness.js';
 import { SendingEnd } from './sending-end.js';
 import type { FaultCounters, Identity, SessionContext, SessionEvents, SessionState } from './session-types.js';
 import { Transit } from './transit.js';
+import { reportedVersion } from './versions.js';
 
 /** Allowed state transitions of a session (PROTOCOL.md §5). An accepted session opens immediately. */
 const transitions: Record<SessionState, readonly SessionState[]> = {
@@ -39,7 +39,7 @@ const transitions: Record<SessionState, readonly SessionState[]> = {
   closed: [],
 };
 
-const NO_FEATURES: readonly ReleasedFeature[] = [];
+const NO_FEATURES: readonly Feature[] = [];
 const NO_NONCE = new Uint8Array(0);
 const NO_PEER: Identity = { instance: NO_NONCE, name: '' };
 const NO_CREDENTIALS: ShownCredentials = {};
@@ -49,7 +49,7 @@ const FAST_HEARTBEAT_FACTOR = 3;
 const MAX_NAME = 256;
 
 /** Copies an ID out of the batch in which it arrived. */
-const copyOf = (id: Uint8Array = NO_NONCE): Uint8Array => (id.length === 0 ? NO_NONCE : id.slice());
+const copyOf = (id: Uint8Array): Uint8Array => (id.length === 0 ? NO_NONCE : id.slice());
 
 /**
  * A session with one peer, from HELLO until BYE or a connection loss. The connecting and the accepting side use the
@@ -62,7 +62,9 @@ export class Session extends SendingEnd implements TimerOwner {
   /** Identity of the peer. Empty until the session is open. */
   peer: Identity = NO_PEER;
   /** Protocol extensions that both sides support. */
-  peerFeatures: readonly ReleasedFeature[] = NO_FEATURES;
+  peerFeatures: readonly Feature[] = NO_FEATURES;
+  /** Product version of the peer, or `1.x` if it reports none. Empty until the session is open. */
+  peerVersion = '';
   /** Time at which the last batch was received. */
   lastReceived: number;
   /** Whether the peer has missed its heartbeats but is still connected. A busy peer is sent no data messages. */
@@ -102,18 +104,18 @@ export class Session extends SendingEnd implements TimerOwner {
   /** A function, so that a logged session does not show the token. */
   private readonly credentials: () => ShownCredentials;
 
-  /** @param credentials The credentials to present in HELLO. A string is a token. */
+  /** @param credentials The credentials to present in HELLO. */
   constructor(
     link: Link,
     context: SessionContext,
     private readonly events: SessionEvents,
     readonly nonce: Uint8Array,
-    credentials: ShownCredentials | string = NO_CREDENTIALS,
+    credentials: ShownCredentials = NO_CREDENTIALS,
     /** Nonce (random ID) of the connecting side's previous session. Empty for the first session. */
     readonly previous: Uint8Array = NO_NONCE,
   ) {
     super(link, context);
-    this.credentials = () => (typeof credentials === 'string' ? { token: credentials } : credentials);
+    this.credentials = () => credentials;
     this.incoming = new Incoming(this, context, events);
     this.liveness = new Liveness(this, context);
     this.grants = new Grants(context, (limit) => this.send({ type: Type.CREDIT }, payload.credit.encode({ limit })));
@@ -138,7 +140,7 @@ export class Session extends SendingEnd implements TimerOwner {
     link: Link,
     context: SessionContext,
     events: SessionEvents,
-    hello: Omit<payload.Hello, 'features' | 'previous' | 'key' | 'proof'> & Partial<payload.Hello>,
+    hello: payload.Hello,
     admission?: object,
     maxMessage = context.limits.maxMessage,
   ): Session {
@@ -343,7 +345,7 @@ export class Session extends SendingEnd implements TimerOwner {
 
   /** @internal */
   peerHas(feature: Feature): boolean {
-    return (this.peerFeatures as readonly Feature[]).includes(feature);
+    return this.peerFeatures.includes(feature);
   }
 
   private receiveHeartbeat({ batches, nextBytes, pauseMs, received }: payload.Heartbeat): void {
@@ -442,11 +444,12 @@ export class Session extends SendingEnd implements TimerOwner {
     return false;
   }
 
-  private open(peer: Omit<payload.Welcome, 'features'> & Partial<payload.Welcome>): void {
+  private open(peer: payload.Welcome): void {
     if (!this.move('open')) return;
     this.peer = { instance: copyOf(peer.instance), name: peer.name.slice(0, MAX_NAME) };
     this.peerMaxMessage = peer.maxMessage;
-    this.peerFeatures = knownFeatures(peer.features ?? NO_FEATURES) as readonly ReleasedFeature[];
+    this.peerFeatures = knownFeatures(peer.features);
+    this.peerVersion = reportedVersion(peer);
     if (this.peerHas('parts')) this.link.useParts?.();
     const { timers } = this.context;
     this.creditLimit = peer.credit;

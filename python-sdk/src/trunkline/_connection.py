@@ -26,6 +26,7 @@ from ._links import LINGER, Address, Link, parse_address
 from ._secret import Secret
 from ._session import Session, decode, session_lost
 from ._tokens import TokenFunction, TokenRenewal, TokenSource, fetch_token
+from ._version import VERSION
 from ._wire import CUT_OFF, MAX_BATCH, NO_SERVICE, Frame, Route, Run, Type
 from ._zmtp import open_zmtp
 
@@ -105,8 +106,8 @@ class NoRoles:
 class Attempt:
     """One link and the session on it."""
 
-    def __init__(self, roles: Roles, hello: payloads.Hello, token: TokenSource) -> None:
-        self.session = Session(self, hello)
+    def __init__(self, roles: Roles, hello: payloads.Hello, token: TokenSource, address: str = "") -> None:
+        self.session = Session(self, hello, address)
         self.link: Link | None = None
         self.opened_at: float | None = None
         self.answered = asyncio.Event()
@@ -283,14 +284,14 @@ class Connection:
         self._start_warning()
         while True:
             address = self._addresses[index % count]
-            attempt = Attempt(self._roles, self._hello(), self._token)
+            attempt = Attempt(self._roles, self._hello(), self._token, address.text)
             attempt.on_cut_off = self._send_scouts
             self._current = (address, attempt.session)
             try:
                 reason = await self._use(attempt, address)
             finally:
                 await attempt.release()
-            self._check_final(reason, address, was_open=attempt.opened_at is not None)
+            self._check_final(reason, address, attempt)
             self._problems[address.text] = reason.message or reason.code
             if attempt.opened_at is None:
                 index += 1
@@ -316,7 +317,7 @@ class Connection:
         """Leaves a dispatcher that is cut off or stopping if the one at an address is not (PROTOCOL.md §23.3)."""
         hello = self._hello()
         hello.previous = b""
-        scout = Attempt(NoRoles(), hello, Secret(""))
+        scout = Attempt(NoRoles(), hello, Secret(""), self._addresses[index].text)
         try:
             async with asyncio.timeout(SCOUT_TIMEOUT):
                 scout.link = await self._dial(self._addresses[index], scout)
@@ -346,6 +347,7 @@ class Connection:
             credit=self._window,
             features=FEATURES.split(),
             previous=self._previous,
+            version=VERSION,
         )
 
     async def _use(self, attempt: Attempt, address: Address) -> TrunklineError:
@@ -385,14 +387,17 @@ class Connection:
 
         return await open_websocket(address, attempt, self._ssl)
 
-    def _check_final(self, reason: TrunklineError, address: Address, *, was_open: bool) -> None:
+    def _check_final(self, reason: TrunklineError, address: Address, attempt: Attempt) -> None:
         """Raises `reason` if the client must not reconnect after it (M-32)."""
         if reason.retryable:
             return
-        if reason.code == "HANDSHAKE_REFUSED":
+        if reason.code == "HANDSHAKE_REFUSED" or attempt.session.was_refused:
+            if attempt.session.was_refused and self._previous and self._problems.get(address.text) != reason.message:
+                log.error("%s", reason)
             self._refused.add(address.text)
             if self._previous or any(each.text not in self._refused for each in self._addresses):
                 return
+        was_open = attempt.opened_at is not None
         if reason.code == "UNAUTHENTICATED" and not was_open and self._previous and callable(self._token.reveal()):
             now = time.monotonic()
             self._rejected_for += min(MAX_REJECTION_INTERVAL, now - (self._rejected_at or now))

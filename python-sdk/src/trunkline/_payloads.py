@@ -21,6 +21,7 @@ class Hello(Payload):
     previous: bytes = b""
     key: bytes = b""
     proof: bytes = b""
+    version: str = ""
 
 
 @dataclass
@@ -32,6 +33,7 @@ class Welcome(Payload):
     max_message: int = 0
     credit: int = 0
     features: list[str] = field(default_factory=list)
+    version: str = ""
 
 
 @dataclass

@@ -8,6 +8,7 @@ from ._content import Content
 from ._errors import TrunklineError, log
 from ._protobuf import Payload
 from ._secret import Secret
+from ._version import refuse_older_dispatcher
 from ._wire import (
     FIRST_APPLICATION_TYPE,
     HEADER_BYTES,
@@ -56,8 +57,9 @@ class SessionHost(Protocol):
 
 
 class Session:
-    def __init__(self, host: SessionHost, hello: payloads.Hello) -> None:
+    def __init__(self, host: SessionHost, hello: payloads.Hello, address: str = "") -> None:
         self.hello = hello
+        self.address = address
         self.token = Secret("")
         self.peer = payloads.Welcome()
         self.is_open = False
@@ -187,11 +189,23 @@ class Session:
                 self._handle(item)
             elif item.type == Type.WELCOME and (welcome := decode(payloads.Welcome, item)):
                 if welcome.nonce == self.hello.nonce and welcome.heartbeat_ms > 0:
-                    self.peer = welcome
-                    self.credit = self._limit = welcome.credit
-                    self.is_open = True
-                    self._host.on_open()
+                    self._open(welcome)
                 return
+
+    def _open(self, welcome: payloads.Welcome) -> None:
+        self.peer = welcome
+        if refusal := refuse_older_dispatcher(self.address, welcome.version):
+            self._write(_control(Type.BYE, payloads.Bye(refusal.code, refusal.message, retryable=True)))
+            self.end(refusal)
+            return
+        self.credit = self._limit = welcome.credit
+        self.is_open = True
+        self._host.on_open()
+
+    @property
+    def was_refused(self) -> bool:
+        """Whether this side has answered the WELCOME with BYE, because the dispatcher is too old."""
+        return self.peer.heartbeat_ms > 0 and refuse_older_dispatcher(self.address, self.peer.version) is not None
 
     def _handle(self, item: Frame | Run) -> None:
         if isinstance(item, Run) or item.type == Type.PUBLISH or item.type >= FIRST_APPLICATION_TYPE:

@@ -55,5 +55,6 @@ test(
 test('the Python package has the version of the npm package and the same license', () => {
   const { version } = JSON.parse(read('package.json')) as { version: string };
   assert.ok(read('python-sdk/pyproject.toml').includes(`\nversion = "${version.replace('-dev', '.dev0')}"\n`));
+  assert.ok(read('python-sdk/src/trunkline/_version.py').includes(`\nVERSION = "${version}"\n`));
   assert.equal(read('python-sdk/LICENSE'), read('LICENSE'));
 });

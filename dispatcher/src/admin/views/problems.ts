@@ -230,15 +230,17 @@ export const absentText = (label: string): string => `provider ${shortName(label
 
 /** Adds a problem for each provider in the configuration that is disconnected, even if another one has taken over. */
 function addAbsent({ statics }: AdminContext, problemList: ProblemList): void {
-  for (const { up, label } of statics.all()) {
+  for (const { up, label, versionConflict } of statics.all()) {
     if (up) continue;
     problemList.add({
       kind: 'away',
-      text: absentText(label),
+      text: versionConflict || absentText(label),
       since: 0,
       subscribers: 0,
       messages: 0,
-      advice: 'The dispatcher keeps trying to connect. Check that the provider is running and listens on this address.',
+      advice: versionConflict
+        ? 'The edge keeps trying, and connects as soon as the central dispatcher has been upgraded.'
+        : 'The dispatcher keeps trying to connect. Check that the provider is running and listens on this address.',
       command: 'trunkline providers',
     });
   }

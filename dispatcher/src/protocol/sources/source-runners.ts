@@ -1,4 +1,4 @@
-import { NO_LINE, payload, Timer, type TimerOwner, Type } from '@trunkline/proto/internal';
+import { majorOf, NO_LINE, ownVersion, payload, Timer, type TimerOwner, Type } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import type { Provider } from '../../providers/provider.js';
@@ -81,7 +81,7 @@ export class SourceRunners implements TimerOwner {
   /** Handles STATUS with service code 0. A runner's first report precedes its offers, so that they attract no streams. */
   report(peer: Peer, batch: Uint8Array, at: number): void {
     const report = peer.session.decode(payload.sourceReport, batch, at);
-    if (report === undefined) return;
+    if (report === undefined || (report.runner !== '' && this.refusesVersion(peer))) return;
     if (peer.provider !== undefined) this.noteFigures(peer.provider, report);
     if (report.runner === '' || report.runner.length > MAX_RUNNER_ID) {
       if (peer.provider === undefined) peer.session.countFault('unexpected');
@@ -91,6 +91,16 @@ export class SourceRunners implements TimerOwner {
     this.runners.set(peer, runner);
     runner.update({ ...report, runner: runner.id }, this.core.now());
     this.offered(peer);
+  }
+
+  /** Ends the session of a runner of another major version. Only its report tells a runner from other providers. */
+  private refusesVersion({ session, name }: Peer): boolean {
+    const own = ownVersion(this.core.context);
+    if (majorOf(session.peerVersion) === majorOf(own)) return false;
+    const error = `the source runner runs Trunkline ${session.peerVersion}, but the dispatcher runs ${own}: use the same major version for both`;
+    this.core.log.error({ peer: name, address: session.link.label, error }, 'refused a source runner');
+    session.close('VERSION_UNSUPPORTED', error);
+    return true;
   }
 
   has(peer: Peer): boolean {
