@@ -331,6 +331,6 @@ function createCore({ context, log, configuration, memoryProbe, writeAudit, date
   const audit = new AuditTrail(date, writeAudit);
   const core = new Core(context, log, configuration.session.outboxBytes, audit, memoryProbe, new Timeline(date));
   core.memory.setLimit(configuration.memoryLimit);
-  if (configuration.limits !== undefined) core.limits.rates = configuration.limits;
+  core.limits.rates = configuration.limits;
   return core;
 }

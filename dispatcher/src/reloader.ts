@@ -283,7 +283,7 @@ export class Reloader implements ConfigurationState {
     // The facts that an edge receives depend on its new role.
     core.bulkTasks.after(() => relays.announce());
     core.memory.setLimit(configuration.memoryLimit);
-    if (configuration.limits !== undefined) core.limits.rates = configuration.limits;
+    core.limits.rates = configuration.limits;
     this.notifyProviders(before);
     return { ...report, removed };
   }

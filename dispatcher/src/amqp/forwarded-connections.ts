@@ -34,8 +34,8 @@ export class ForwardedConnections {
       tunnel.close();
       return;
     }
-    const { peer, certificateName, checksAccess, socket: local } = JSON.parse(about) as ClientOrigin;
-    const socket = Object.assign(new TunnelSocket(tunnel), local, checksAccess && { entry: new EntryAccess(tunnel) });
+    const { peer, certificateName, socket: local } = JSON.parse(about) as ClientOrigin;
+    const socket = Object.assign(new TunnelSocket(tunnel), local, { entry: new EntryAccess(tunnel) });
     const connection = this.listener.accept(socket, peer, certificateName);
     this.connections.set(connection, { node, tunnel });
     socket.once('close', () => this.connections.delete(connection));

@@ -17,8 +17,6 @@ import { TunnelSocket } from './tunnel-socket.js';
 export interface ClientOrigin {
   readonly peer: string;
   readonly certificateName: string;
-  /** Whether the forwarding node checks logins against its own access rules. Older nodes do not. */
-  readonly checksAccess?: boolean;
   readonly socket: Pick<Socket, 'localAddress' | 'localPort'> & { readonly encrypted?: true };
 }
 
@@ -76,8 +74,7 @@ export class AmqpGateway {
       socket.setTimeout(0).pause().unshift(first);
       const listener = this.local();
       if (!(listener?.isOpen ?? this.mayForward)) socket.destroy();
-      else if (listener === undefined)
-        this.forward(socket, { peer, certificateName, checksAccess: true, socket: local });
+      else if (listener === undefined) this.forward(socket, { peer, certificateName, socket: local });
       else {
         this.clients.delete(socket);
         listener.accept(socket, peer, certificateName);

@@ -1,5 +1,4 @@
-// Nodes of different releases compare these hashes, so an unchanged file must keep them.
-
+// Nodes of different minor versions compare these hashes, so an unchanged file must keep them.
 import { writeJson } from '@trunkline/proto/internal';
 import { hashOf } from '../core/hash.js';
 import type { AnyOption } from '../options/option.js';
@@ -12,21 +11,10 @@ type OptionTable = Readonly<Record<string, AnyOption>>;
 
 export type Fingerprints = Required<Pick<Lease, 'table' | 'access' | 'queues' | 'sources'>>;
 
-/** The options that release 1.0.0 hashes even at their defaults. Never add to these lists. */
-const RELEASED_SERVICE_OPTIONS = [
-  ...['providers', 'sendHandler', 'returnHandlers', 'overflow', 'resendAfter', 'resendCap', 'probeAfter'],
-  ...['probeMisses', 'requestWindow', 'linger', 'keep', 'latestRate', 'limits', 'onProbe'],
-];
-const RELEASED_LIMITS = ['maxStreams', 'maxSubscribers', 'maxParams', 'maxKept'];
-const RELEASED_QUEUE_OPTIONS = [
-  ...['storage', 'maxMessages', 'maxBytes', 'full', 'maxAge', 'retain', 'messageTtl', 'ackTimeout', 'retry'],
-  ...['maxDeliveries', 'deadLetter', 'deduplication', 'maxMessage'],
-];
-
-/** Returns a function that leaves out every option that was added after release 1.0.0 and has its default value. */
-function withoutLaterDefaults(table: OptionTable, released: readonly string[]): (values: object) => object {
-  const later = Object.entries(table).filter(([key]) => !released.includes(key));
-  const defaults = new Map(later.map(([key, option]) => [option.traits.field ?? key, option.read(undefined)]));
+/** Returns a function that leaves out every option with its default value, so that adding an option changes no hash. */
+function withoutDefaults(table: OptionTable): (values: object) => object {
+  const options = Object.entries(table);
+  const defaults = new Map(options.map(([key, option]) => [option.traits.field ?? key, option.read(undefined)]));
   const isHashed = ([key, value]: [string, unknown]) =>
     !defaults.has(key) || JSON.stringify(value) !== JSON.stringify(defaults.get(key));
   return (values) => Object.fromEntries(Object.entries(values).filter(isHashed));
@@ -37,9 +25,9 @@ export function fingerprintsOf(
   { services, queues, access, tokens }: Configuration,
   homes: string,
 ): Omit<Fingerprints, 'sources'> {
-  const ofService = withoutLaterDefaults(serviceOptions, RELEASED_SERVICE_OPTIONS);
-  const ofLimits = withoutLaterDefaults(serviceOptions.limits.traits.fields!, RELEASED_LIMITS);
-  const ofQueue = withoutLaterDefaults(queueOptions, RELEASED_QUEUE_OPTIONS);
+  const ofService = withoutDefaults(serviceOptions);
+  const ofLimits = withoutDefaults(serviceOptions.limits.traits.fields!);
+  const ofQueue = withoutDefaults(queueOptions);
   const hashedServices = services.map(({ kind: _, ...service }) =>
     ofService({ ...service, limits: ofLimits(service.limits) }),
   );

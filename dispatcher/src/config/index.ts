@@ -22,7 +22,6 @@ export {
   type LimitsInput,
   type ProviderInput,
   type RecordInput,
-  type ServiceOptions,
   type ServiceOptionsInput,
   serviceDefaults,
 } from '../options/tables/streams.js';

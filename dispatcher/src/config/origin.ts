@@ -8,11 +8,11 @@ import { ConfigurationSnapshot } from './snapshot.js';
 /** A configuration given as an object. `listen` defaults to a free loopback port, and `log.level` to `warn`. */
 export type EmbeddedConfiguration = Omit<ConfigurationInput, 'listen'> & Partial<Pick<ConfigurationInput, 'listen'>>;
 
-type Entry = Omit<ConfigurationInput['services'][number], 'serves'> & { serves?: 'calls' | 'events' | 'commands' };
+type Entry = ConfigurationInput['services'][number];
 type Relays = Exclude<Entry['providers'], string | undefined>;
 
-/** A configuration object whose services can have `serves: 'commands'`, which `EmbeddedConfiguration` omits. */
-export type CommandConfiguration = Omit<EmbeddedConfiguration, 'services'> & { services: Entry[] };
+/** A configuration object with a service that serves commands. */
+export type CommandConfiguration = EmbeddedConfiguration;
 
 /** A result of `defineContract`. The package that declares its full type need not be installed. */
 type Contract = { readonly [name: string]: { readonly name: string; readonly code: number; readonly kind: string } };
@@ -24,7 +24,7 @@ export type ContractConfiguration = Omit<EmbeddedConfiguration, 'contracts' | 's
   services?: (Entry | (Omit<Entry, 'code'> & { name: string }))[];
 };
 
-type ObjectConfiguration = Lenient<EmbeddedConfiguration | CommandConfiguration | ContractConfiguration>;
+type ObjectConfiguration = Lenient<EmbeddedConfiguration | ContractConfiguration>;
 
 /** Where a daemon reads its configuration at startup and on every reload. */
 export interface ConfigurationOrigin {

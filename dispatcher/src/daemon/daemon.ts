@@ -4,7 +4,6 @@ import { checkCertificates, readCertificates } from '../config/certificates.js';
 import { checkHandlerModules } from '../config/check-handlers.js';
 import { FileWatcher } from '../config/file-watcher.js';
 import {
-  type CommandConfiguration,
   type ConfigurationOrigin,
   type ContractConfiguration,
   type EmbeddedConfiguration,
@@ -48,10 +47,7 @@ export interface ContractOptions extends Omit<EmbeddedOptions, 'configuration'> 
   readonly configuration: ContractConfiguration;
 }
 
-type ObjectOptions =
-  | EmbeddedOptions
-  | ContractOptions
-  | (Omit<EmbeddedOptions, 'configuration'> & { readonly configuration: CommandConfiguration });
+type ObjectOptions = EmbeddedOptions | ContractOptions;
 type StartOptions = DaemonOptions | ObjectOptions;
 
 /** Runs a dispatcher from a configuration, together with its transports, HTTP and AMQP listeners, and logs. */

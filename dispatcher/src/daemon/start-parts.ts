@@ -73,9 +73,7 @@ export async function startParts(parts: Parts, startup: Startup): Promise<Runnin
   const credentials = parts.add(new Credentials(configuration.curve?.secretKey));
   const curve = curveOf(configuration.curve, configuration);
   const { helloWithin } = configuration.session;
-  const transport = parts.add(
-    openTransport({ log, curve, ...(helloWithin !== undefined && { strangerMs: helloWithin }) }),
-  );
+  const transport = parts.add(openTransport({ log, curve, strangerMs: helloWithin }));
   const cluster = parts.add(await openNodes(configuration, transport, log));
   const { dataDirectory: directory } = configuration;
   const hasOwnStore = directory !== undefined && cluster?.options.replica === undefined;
@@ -248,7 +246,7 @@ async function openHttp(dispatcher: Dispatcher, state: DaemonState): Promise<Htt
   const { log } = dispatcher.core;
   const { HttpServer, httpLimits } = await import('../http/index.js');
   const { helloWithin } = dispatcher.configuration.session;
-  const limits = helloWithin === undefined ? httpLimits : { ...httpLimits, requestMs: helloWithin };
+  const limits = { ...httpLimits, requestMs: helloWithin };
   const server = await HttpServer.listen(http, dispatcher, log, limits);
   server.otherListeners = 'opening';
   state.httpAddress = server.address;
@@ -294,7 +292,7 @@ function webOf({ configuration, core }: Dispatcher): WebOptions {
 }
 
 function contextOf({ session }: Configuration, onFault: (error: unknown) => void): SessionContext {
-  const { heartbeat, livenessFactor, patience = 0, maxMessageBytes, receiveWindow } = session;
+  const { heartbeat, livenessFactor, patience, maxMessageBytes, receiveWindow } = session;
   const limits = {
     ...defaultSessionLimits,
     heartbeat,

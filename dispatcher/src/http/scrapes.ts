@@ -10,9 +10,7 @@ import { joinMetrics, label, type MetricSample, MetricsText } from './metrics-te
  * Node.js version.
  */
 const NODE_LABEL = 'dispatcher';
-/** The request for compressed metrics, which are small enough to cross a full link in time. Older nodes ignore it. */
-const COMPRESSED = new TextEncoder().encode('gzip');
-const GZIP_MAGIC = 0x1f;
+const NO_REQUEST = new Uint8Array(0);
 
 /** Serves a dispatcher's metrics to its own HTTP listener and to the other cluster nodes. */
 export class Scrapes {
@@ -23,10 +21,8 @@ export class Scrapes {
 
   constructor(private readonly dispatcher: AdminContext) {
     this.metrics = new Metrics(dispatcher, this.delay);
-    dispatcher.nodeServices?.calls.serve('metrics', async (request) => {
-      const text = Buffer.from(await this.own());
-      return request.length === 0 ? text : promisify(gzip)(text);
-    });
+    // Compressed metrics are small enough to cross a full link in time.
+    dispatcher.nodeServices?.calls.serve('metrics', async () => promisify(gzip)(await this.own()));
   }
 
   own(): Promise<string> {
@@ -44,8 +40,8 @@ export class Scrapes {
     const nodes = memberNames(cluster);
     const texts = await askNodes(this.dispatcher, nodes, new Set(), async (node) => {
       if (node === cluster.self) return this.own();
-      const reply = await nodeServices.calls.call(node, 'metrics', COMPRESSED);
-      return new TextDecoder().decode(reply[0] === GZIP_MAGIC ? await promisify(gunzip)(reply) : reply);
+      const reply = await nodeServices.calls.call(node, 'metrics', NO_REQUEST);
+      return new TextDecoder().decode(await promisify(gunzip)(reply));
     });
     const answers = new MetricsText();
     const samples = nodes.map((node): MetricSample => [label(NODE_LABEL, node), texts.has(node) ? 1 : 0]);

@@ -123,7 +123,7 @@ export class HttpServer {
     this.guards = new Guards(this.bound, definition);
     this.address = `${definition.tls === undefined ? 'http' : 'https'}://${this.bound}${this.basePath}`;
     const { helloWithin } = this.subject.configuration.session;
-    const options = { log: this.log, ...(helloWithin === undefined ? {} : { strangerMs: helloWithin }) };
+    const options = { log: this.log, strangerMs: helloWithin };
     this.webSockets = new WebSockets(this.address.replace('http', 'ws') + WEB_SOCKET_PATH, this.subject.host, options);
   }
 
@@ -149,7 +149,6 @@ export class HttpServer {
     return this.subject.isReady && this.otherListeners === 'open' && this.subject.isDisplaced !== true;
   }
 
-  /** Clients of earlier releases expect the code SHUTTING_DOWN in each of these cases. */
   private notReady(): TrunklineError {
     const { core, isDisplaced } = this.subject;
     const isStopping = core.isDraining || this.otherListeners === 'closing';

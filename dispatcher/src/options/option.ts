@@ -176,9 +176,3 @@ export type ValueOf<T extends Table> = OptionalIfUndefined<
 type OptionalIfUndefined<T> = { readonly [K in keyof T as undefined extends T[K] ? never : K]: T[K] } & {
   readonly [K in keyof T as undefined extends T[K] ? K : never]?: T[K];
 };
-
-/**
- * Makes all fields but `Key` optional. A released type lists the fields that it has always required, so that a new option
- * does not break programs that build such an object.
- */
-export type Requiring<T, Key extends keyof T> = Partial<Omit<T, Key>> & Required<Pick<T, Key>>;

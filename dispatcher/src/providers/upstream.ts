@@ -144,14 +144,6 @@ const providerOverhead = ({ command }: UpstreamOwner, declared: string): number 
   (command === undefined ? 0 : 3 * (command.key.length + 1)) +
   (declared === '' ? 0 : 2 + declared.length);
 
-/** Returns why another dispatcher cannot serve a per-user stream: it would treat `user` as an ordinary param. */
-function perUserObstacle({ isNode, label, session }: Provider): Ending | undefined {
-  if (!isNode) return { code: 'FORBIDDEN', message: `a per-user service cannot be relayed from ${label}` };
-  if (session?.peerHas('users')) return undefined;
-  const message = `${label}, which owns the stream, does not support "perUser": upgrade it`;
-  return { code: 'NOT_PROVIDED', message, retryable: true };
-}
-
 /** Returns the exponential backoff from `resendAfter` to `resendCap`, plus up to 20% jitter, in ms. */
 export function requestBackoff({ core, service }: UpstreamOwner, attempts: number): number {
   const { resendAfter, resendCap } = service.definition;
@@ -343,7 +335,10 @@ export class Upstream extends Timer {
       return { code: 'MESSAGE_TOO_LARGE', message: `the request exceeds the maximum message size of ${label}` };
     }
     if (relay === undefined) return undefined;
-    return this.stream.service.definition.perUser ? perUserObstacle(this.provider) : relay.refusalOf(this.stream.code);
+    if (!this.stream.service.definition.perUser) return relay.refusalOf(this.stream.code);
+    // A dispatcher outside the cluster would treat `user` as an ordinary param.
+    if (this.provider.isNode) return undefined;
+    return { code: 'FORBIDDEN', message: `a per-user service cannot be relayed from ${label}` };
   }
 
   private get declared(): string {

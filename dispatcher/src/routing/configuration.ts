@@ -1,5 +1,5 @@
 import type { AccessDefinition } from '../access/access.js';
-import type { Requiring, ValueOf } from '../options/option.js';
+import type { ValueOf } from '../options/option.js';
 import type { HttpDefinition } from '../options/tables/http.js';
 import type { SessionDefinition } from '../options/tables/peers.js';
 import type { settings } from '../options/tables/top-level.js';
@@ -42,7 +42,7 @@ export interface TlsDefinition {
 /** @internal */
 export type ListenDefinition = Settings['listen'][number];
 
-type Settings = Requiring<ValueOf<typeof settings>, 'listen' | 'modules' | 'tokens' | 'token' | 'drain' | 'log'>;
+type Settings = ValueOf<typeof settings>;
 
 /**
  * A complete, validated configuration with defaults applied. Durations are in ms, and sizes in bytes.

@@ -1,21 +1,18 @@
-import type { Requiring, ValueOf } from '../options/option.js';
-import type { ReleasedServiceOption, serviceOptions } from '../options/tables/streams.js';
+import type { ValueOf } from '../options/option.js';
+import type { serviceOptions } from '../options/tables/streams.js';
 import type { QueueName } from '../queues/declaration.js';
 
 export { type Keep, type Overflow, overflows } from '../options/tables/streams.js';
-
-type Options = Requiring<ValueOf<typeof serviceOptions>, ReleasedServiceOption | 'limits'>;
 
 /** What the streams of a service are. A `plain` service declares nothing, and retains no state. */
 export type Kind = 'value' | 'events' | 'table' | 'call' | 'command' | 'push' | 'plain';
 
 /**
  * One entry of the forwarding table: a service code or code range, with the options for its streams. Durations are in
- * ms. Definitions are plain data and are compared by deep equality. Programs can construct them, so an option that
- * was added after the first release is optional, and undefined stands for its default.
+ * ms. Definitions are plain data and are compared by deep equality.
  * @internal
  */
-export interface ServiceDefinition extends Omit<Options, 'providers'> {
+export interface ServiceDefinition extends Omit<ValueOf<typeof serviceOptions>, 'providers'> {
   /** First code of the range, equal to `to` for a single code. The narrowest range that contains a code serves it. */
   readonly from: number;
   readonly to: number;

@@ -1,6 +1,7 @@
 import type { Configuration, Keep, Overflow, ServiceDefinition } from '@trunkline/dispatcher/internal';
 import type { SessionLimits } from '@trunkline/proto';
 import { kindOf } from '../../../dispatcher/dist/config/service-kind.js';
+import { rateDefaults } from '../../../dispatcher/dist/options/tables/access.js';
 import { Dice } from '../support/simulated-runtime.js';
 import type { NetworkTimes } from './network.js';
 
@@ -182,9 +183,14 @@ function configurationOf(dice: Dice, addresses: readonly string[]): Configuratio
       outboxBytes: dice.pick([1200, 4000, 30_000]),
       maxSessions: 100,
       maxSubscriptions: 1000,
+      maxFilters: 100_000,
+      patience: 0,
+      helloWithin: 10_000,
     },
     tokens: dice.chance(0.3) ? [TOKEN] : [],
     token: '',
+    trustedProxies: [],
+    limits: rateDefaults,
     curve: undefined,
     serverKeys: {},
     drain: 400,

@@ -33,7 +33,14 @@ export class MemoryHttpDispatcher {
     limits: Partial<HttpLimits> = {},
   ): Promise<MemoryHttpDispatcher> {
     const made = await MemoryDispatcher.start(services, more);
-    const definition = { address: '127.0.0.1:0', hosts: [], origins: [], ifTaken: 'fail', ...http } as const;
+    const definition = {
+      address: '127.0.0.1:0',
+      hosts: [],
+      origins: [],
+      linger: 10_000,
+      ifTaken: 'fail',
+      ...http,
+    } as const;
     const server = await HttpServer.listen(definition, made.dispatcher, silentLog, { ...httpLimits, ...limits });
     context.after(() => server.close());
     return new MemoryHttpDispatcher(made, server);

@@ -1,4 +1,4 @@
-// What each kind of service implies in format 1. Released contracts rely on these options, and cluster nodes compare a
+// What each kind of service implies in format 1. Exported contracts rely on these options, and cluster nodes compare a
 // hash of them, so a change needs a new format.
 import type { Dictionary } from '../../options/json.js';
 import { outlineOf } from '../../params/outline.js';

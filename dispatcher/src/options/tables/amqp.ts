@@ -1,6 +1,6 @@
 import { list, section } from '../containers.js';
 import { certificateFiles, hostAndPort, ifTaken, pemFile } from '../listeners.js';
-import type { InputOf, Out, Requiring, Table, ValueOf } from '../option.js';
+import type { InputOf, Out, Table, ValueOf } from '../option.js';
 import { choice, codeRange, flag, plain, string } from '../values.js';
 
 const name = (text: string) => string('a string of at most 255 characters', text).with({ maxLength: 255 });
@@ -102,6 +102,6 @@ export type AmqpTlsDefinition = Out<typeof amqpOptions.tls> & { readonly address
  * Settings of the AMQP 0-9-1 listeners.
  * @internal
  */
-export type AmqpDefinition = Requiring<Omit<ValueOf<typeof amqpOptions>, 'tls'>, 'address' | 'ifTaken' | 'codes'> & {
+export type AmqpDefinition = Omit<ValueOf<typeof amqpOptions>, 'tls'> & {
   readonly tls?: AmqpTlsDefinition | undefined;
 };

@@ -1,5 +1,5 @@
 import { distinctAndNotEmpty, either, list, section } from '../containers.js';
-import type { InputOf, Requiring, ValueOf } from '../option.js';
+import type { InputOf, ValueOf } from '../option.js';
 import { maxQueueSize, patterns } from '../units.js';
 import { choice, duration, integer, matching, nodeName, nonEmpty, path, size } from '../values.js';
 
@@ -79,10 +79,7 @@ export type ClusterInput = InputOf<typeof clusterOptions>;
  * The cluster settings of a dispatcher. Durations are in ms.
  * @internal
  */
-export type ClusterDefinition = Requiring<
-  Omit<ValueOf<typeof clusterOptions>, 'home' | 'replicas'>,
-  'name' | 'node' | 'servers' | 'lease' | 'grace' | 'alone'
-> & {
+export type ClusterDefinition = Omit<ValueOf<typeof clusterOptions>, 'home' | 'replicas'> & {
   /** The node that runs the AMQP broker and stores all queues that do not name another node. */
   readonly home: string | undefined;
   /** The nodes that keep a copy of the replicated queues, if `cluster.home` is a list. `home` is then the first of them. */

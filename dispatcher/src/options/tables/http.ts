@@ -1,6 +1,6 @@
 import { distinct, list, section, shorthand } from '../containers.js';
 import { certificateFiles, hostAndPort, ifTaken } from '../listeners.js';
-import type { InputOf, Requiring, ValueOf } from '../option.js';
+import type { InputOf, ValueOf } from '../option.js';
 import { patterns } from '../units.js';
 import { durationOrZero, matching } from '../values.js';
 
@@ -67,4 +67,4 @@ export type HttpInput = InputOf<typeof httpOptions>;
  * Settings of the HTTP listener. `basePath` has no trailing slash.
  * @internal
  */
-export type HttpDefinition = Requiring<ValueOf<typeof httpOptions>, 'address' | 'hosts' | 'origins' | 'ifTaken'>;
+export type HttpDefinition = ValueOf<typeof httpOptions>;

@@ -1,5 +1,5 @@
 import { defaultsOf, section } from '../containers.js';
-import type { InputOf, Requiring, ValueOf } from '../option.js';
+import type { InputOf, ValueOf } from '../option.js';
 import { count, duration, durationOrZero, integer, size } from '../values.js';
 
 const buffer = (text: string) => size(`${text} At least \`"1KiB"\`.`, { min: 1024 });
@@ -39,11 +39,9 @@ export const sessionSection = section(
   .orDefaults()
   .restart('eachField');
 
-type Released = 'heartbeat' | 'livenessFactor' | 'receiveWindow' | 'maxSessions' | 'maxSubscriptions';
-
 /** @internal */
-export type SessionInput = Requiring<InputOf<typeof sessionOptions>, Released | 'maxMessage' | 'outbox'>;
-export type SessionDefinition = Requiring<ValueOf<typeof sessionOptions>, Released | 'maxMessageBytes' | 'outboxBytes'>;
+export type SessionInput = InputOf<typeof sessionOptions>;
+export type SessionDefinition = ValueOf<typeof sessionOptions>;
 
 /** @internal */
 export const sessionDefaults = defaultsOf(sessionOptions) as Readonly<Required<SessionInput>>;

@@ -1,7 +1,7 @@
 import type { TrunklineError } from '@trunkline/proto';
 import { BACKOFF_TITLE, type Backoff, backoff } from '../backoff.js';
 import { defaultsOf, either, section, shorthand } from '../containers.js';
-import type { InputOf, Requiring, ValueOf } from '../option.js';
+import type { InputOf, ValueOf } from '../option.js';
 import { maxQueueSize, parseDuration } from '../units.js';
 import {
   amqpName,
@@ -77,7 +77,7 @@ export const queueOptions = {
   ),
 };
 
-/** These options exist only in the configuration file, because an older release would ignore a stored declaration of them. */
+/** These options exist only in the configuration file. A stored declaration cannot have them. */
 export const queueScheduling = {
   order: choice(
     ['key'],
@@ -107,29 +107,17 @@ export const queuePlacement = {
 
 export const queueSection = section('Options of a queue.', queueOptions).orDefaults();
 
-type Released =
-  | 'storage'
-  | 'maxMessages'
-  | 'maxBytes'
-  | 'maxAge'
-  | 'retain'
-  | 'full'
-  | 'ackTimeout'
-  | 'maxDeliveries'
-  | 'deadLetter'
-  | 'maxMessage';
-
 /**
  * Options of a service of kind "queue".
  * @internal
  */
-export type QueueOptionsInput = Requiring<InputOf<typeof queueOptions>, Released>;
+export type QueueOptionsInput = InputOf<typeof queueOptions>;
 
 /**
  * Options of a queue. Durations are in ms, and 0 always means no limit.
  * @internal
  */
-export type QueueOptions = Requiring<ValueOf<typeof queueOptions>, Released>;
+export type QueueOptions = ValueOf<typeof queueOptions>;
 
 /** @internal */
 export type QueueScheduling = ValueOf<typeof queueScheduling>;

@@ -1,6 +1,6 @@
 import { BACKOFF_TITLE, backoff } from '../backoff.js';
 import { defaultsOf, distinctAndNotEmpty, either, list, section, shorthand } from '../containers.js';
-import type { In, InputOf, Option, Requiring } from '../option.js';
+import type { In, InputOf } from '../option.js';
 import {
   amqpName,
   choice,
@@ -92,10 +92,7 @@ export const retryBackoff = backoff(0, '1s');
 
 const unlessZero = (ms: number) => ms || undefined;
 
-/**
- * Options that can be set in `defaults` and in each live service. Cluster nodes of different versions compare a hash of
- * the converted values as JSON, so keep the order (see `cluster/fingerprints.ts`).
- */
+/** Options that can be set in `defaults` and in each live service. */
 export const serviceOptions = {
   providers: either(
     PROVIDERS,
@@ -229,11 +226,10 @@ export const ownServiceOptions = {
   perUser: flag(
     'Whether the dispatcher sets the param `user` to the name of the client, so that [each user has separate streams](authorization.md#per-user-services).',
   ).having({ defaultText: '`false`' }),
-  // The input type omits "commands", so that exhaustive checks written for earlier releases still compile.
   serves: choice(
     ['calls', 'events', 'commands'],
     '`"calls"` gives each request [one run](calls.md#one-run-per-request), which continues without callers until it ends or the required `deadline` passes. `"events"` declares that providers [send events](providers.md#events), so that each restart or failover of a handler is reported as a gap. `"commands"` declares [writes](commands.md), which Trunkline never starts twice, and also requires `deadline`.',
-  ) as Option<'calls' | 'events' | undefined, 'calls' | 'events' | 'commands' | undefined>,
+  ),
   maxWait: duration(
     'With `"serves": "commands"`, the time within which a command must [start](commands.md#order-and-overload). Otherwise it fails with a retryable error.',
   ).having({ defaultText: '`"5s"`' }),
@@ -266,30 +262,11 @@ export const ownServiceOptions = {
 /** The built-in defaults that differ for a pushed service, so that a reloading page misses nothing. */
 export const pushDefaults = { keep: { ring: 1000 }, linger: '1m' } as const;
 
-export type ReleasedServiceOption =
-  | 'providers'
-  | 'sendHandler'
-  | 'returnHandlers'
-  | 'overflow'
-  | 'resendAfter'
-  | 'resendCap'
-  | 'probeAfter'
-  | 'probeMisses'
-  | 'requestWindow'
-  | 'linger'
-  | 'keep'
-  | 'latestRate'
-  | 'onProbe';
-
 /**
  * Options that can be set in `defaults` and in each live service.
  * @internal
  */
 export type ServiceOptionsInput = InputOf<typeof serviceOptions>;
-/** @internal */
-export type ServiceOptions = Requiring<Omit<ServiceOptionsInput, 'limits'>, ReleasedServiceOption> & {
-  limits: LimitsInput;
-};
 /** @internal */
 export type LimitsInput = Required<In<typeof serviceOptions.limits>>;
 /** @internal */
@@ -309,4 +286,6 @@ export type RecordInput = In<typeof ownServiceOptions.record>;
  * Built-in defaults for options that neither the service nor `defaults` sets.
  * @internal
  */
-export const serviceDefaults = defaultsOf(serviceOptions) as Readonly<Required<ServiceOptions>>;
+export const serviceDefaults = defaultsOf(serviceOptions) as Readonly<
+  Required<Omit<ServiceOptionsInput, 'limits'>> & { limits: LimitsInput }
+>;

@@ -1,6 +1,5 @@
 // Decides which streams are treated as calls. A call is a request whose client waits for one result, but a stream can
 // have both callers and subscribers, so each decision has its own rule. `call-rules.test.ts` has them in one table.
-import type { Peer } from '../../peers/peer.js';
 import type { Upstream } from '../../providers/upstream.js';
 import { declaresRuns } from '../../routing/service.js';
 import type { StreamMember } from '../delivery/member.js';
@@ -8,18 +7,12 @@ import type { Stream } from '../stream.js';
 
 // ---- Who reads the stream ----
 
-/** Whether the client marks its calls. Older clients send a call as a subscription with the start position LIVE. */
-export const marksCalls = ({ session }: Peer): boolean => session.peerHas('calls');
-
-/** The request of an older client counts only until the first response, because it may be an endless subscription. */
-export const isAwaited = (peer: Peer, stream: Stream): boolean => marksCalls(peer) || stream.messagesIn === 0;
-
 /** Whether a client is waiting for the stream's result. */
 export function hasCall(stream: Stream): boolean {
   for (const { members } of stream.allLanes()) {
     for (const member of members) {
       const { peer } = member;
-      if (peer.calls === undefined || !isAwaited(peer, stream)) continue;
+      if (peer.calls === undefined) continue;
       for (const request of member.requests()) if (peer.calls.has(request)) return true;
     }
   }

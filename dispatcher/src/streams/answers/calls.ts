@@ -1,25 +1,18 @@
 import { payload } from '@trunkline/proto/internal';
-import { NODE } from '../../access/access.js';
 import type { Peer } from '../../peers/peer.js';
 import type { Provider } from '../../providers/provider.js';
 import type { Upstream } from '../../providers/upstream.js';
 import { StreamMember } from '../delivery/member.js';
 import type { Stream } from '../stream.js';
-import { isAwaited, marksCalls } from './call-rules.js';
 
 // Tracks the calls of each session. A shutdown waits for calls, but not for subscriptions.
 
-function mayBeUnmarkedCall(peer: Peer, { from }: payload.Start): boolean {
-  // An older node chooses the start position itself.
-  return (from === payload.StartFrom.LIVE || peer.principal === NODE) && !marksCalls(peer);
-}
-
-/** Remembers a new request if it is a call, or if it may be the call of an older client. */
+/** Remembers a new request if it is a call. */
 export function noteCall(peer: Peer, { request, call, start }: payload.Request): void {
-  if (call !== true && !mayBeUnmarkedCall(peer, start)) return;
+  if (call !== true) return;
   peer.calls ??= new Map();
   // The departure of another dispatcher, or of a reader of retained values, says nothing about the call.
-  const isCaller = call === true && start.from === payload.StartFrom.LIVE && !peer.isDownstream;
+  const isCaller = start.from === payload.StartFrom.LIVE && !peer.isDownstream;
   peer.calls.set(request, isCaller ? peer.core.roughNow() : Number.POSITIVE_INFINITY);
 }
 
@@ -59,7 +52,7 @@ export function providersOfCalls(peers: Iterable<Peer>, since?: number): Set<Pro
     for (const [request, began] of peer.calls ?? []) {
       if (since !== undefined && (began <= since || !Number.isFinite(began))) continue;
       const member = peer.requests.get(request);
-      if (!(member instanceof StreamMember) || !isAwaited(peer, member.lane.stream)) continue;
+      if (!(member instanceof StreamMember)) continue;
       const { stream } = member.lane;
       for (const upstream of stream.upstreams)
         if (upstream.state === 'live' || mayHaveStarted(stream, upstream)) providers.add(upstream.provider);

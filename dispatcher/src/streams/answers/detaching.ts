@@ -66,13 +66,8 @@ export function confirmCallers(peer: Peer, request: number, sequence: number): v
     peer.session.send({ type: Type.SYNC, code: member.code, line: request, sequence });
 }
 
-function mayDetach(stream: Stream): boolean {
-  if (stream.isDetached || stream.pinned || stream.firstUpstream === undefined || stream.service.definition.push)
-    return false;
-  // An older owner node cannot serve two streams of one request to the same node.
-  const [upstream] = stream.upstreams;
-  return !stream.isNumberedElsewhere || upstream!.provider.session?.peerHas('detach') === true;
-}
+const mayDetach = ({ isDetached, pinned, firstUpstream, service }: Stream): boolean =>
+  !isDetached && !pinned && firstUpstream !== undefined && !service.definition.push;
 
 /** Detaches a stream that a provider is working on, and notifies the clients that share calls themselves. */
 export function detach(stream: Stream): void {

@@ -36,7 +36,6 @@ export function restoreNumbering(stream: Stream, { serial, clusterEpoch, start, 
   if (clusterEpoch !== clusterEpochOf(stream)) return;
   // In a cluster, all runs have one epoch, so a subscriber of a later run would discard this one.
   if (furthestIn(stream) > end) return;
-  if (cluster?.nodes.some(({ peer }) => !peer.session.peerHas('runs'))) return;
   stream.serial = serial;
   stream.sequence = start;
   cluster?.rewound();

@@ -348,8 +348,8 @@ export class StreamMember extends TrackedRequests implements LaneMember, Subscri
 
   /** @internal Whether a connected client has marked all its requests as calls. A relay's call can gain subscribers. */
   get isCaller(): boolean {
-    const { calls, isDownstream, session } = this.peer;
-    if (calls === undefined || isDownstream || this.counter?.disconnected || !session.peerHas('calls')) return false;
+    const { calls, isDownstream } = this.peer;
+    if (calls === undefined || isDownstream || this.counter?.disconnected) return false;
     for (const request of this.requests()) if (!calls.has(request)) return false;
     return true;
   }
@@ -365,7 +365,7 @@ export class StreamMember extends TrackedRequests implements LaneMember, Subscri
 
   /** Whether the subscriber is a relay or cluster node that keeps a copy of the stream's state (PROTOCOL.md §28.4). */
   get isRelay(): boolean {
-    return this.peer.isDownstream && this.peer.session.peerHas('tables');
+    return this.peer.isDownstream;
   }
 
   /** Whether the client is notified when the retained state is complete (PROTOCOL.md §31). */

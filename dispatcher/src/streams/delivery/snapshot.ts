@@ -56,7 +56,7 @@ export function sendSnapshot(member: StreamMember, request: number, start: Start
     table: copy && { copy, knownSince: changesKnownSince(lane) },
     interruptedAt: Math.max(interruptedAt(stream, readsEvents(member, start)), handlerLossAt(lane)),
     precedesRun: precedesRun(member, start, source),
-    furthest: furthestFor(member),
+    furthest: furthestFor(stream),
     loss: () => lossOf(member, start, source),
   });
   const base = baseOf(member, start, isResuming(resumption));
@@ -87,11 +87,9 @@ function precedesRun(member: StreamMember, start: payload.Start, source: Respons
   return answerLog?.isWhole === true && (answerLog.count === 0 || source === answerLog);
 }
 
-function furthestFor({ lane: { stream }, peer }: StreamMember): number {
+function furthestFor(stream: Stream): number {
   const { answerLog, sequence, continuity } = stream;
   if (answerLog === undefined) return Number.POSITIVE_INFINITY;
-  // An older dispatcher does not discard the responses that it already has.
-  if (peer.isDownstream && !peer.session.peerHas('runs')) return sequence;
   return continuity.repeatsUpTo === 0 ? Number.POSITIVE_INFINITY : Math.max(sequence, continuity.repeatsUpTo);
 }
 

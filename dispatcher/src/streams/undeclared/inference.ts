@@ -1,5 +1,5 @@
 // Infers when the state is complete for providers that need not report it: handlers registered with `provide`, and
-// upstream dispatchers that are older or retain no keys (PROTOCOL.md §31.2). Released providers depend on these rules.
+// upstream dispatchers that retain no keys (PROTOCOL.md §31.2).
 // Add none: a provider that they do not suit should use `provideTable`.
 import { Timer } from '@trunkline/proto/internal';
 import { LOAD_WAIT } from '../../options/tables/streams.js';
@@ -118,7 +118,7 @@ export class InferredLoad extends Load {
   private get isAwaited(): boolean {
     if (this.isAnnounced) return true;
     const { relay, session } = this.upstream.provider;
-    // An older SDK does not report that its handler has returned, so an empty table would be awaited forever.
+    // A provider without the feature `load` does not report that its handler has returned, so an empty table would be awaited forever.
     if (!this.stream.isTable || relay !== undefined || session?.peerHas('load') !== true) return false;
     return this.marking === 'called' || (this.marking === 'implied' && !this.hasReturned);
   }

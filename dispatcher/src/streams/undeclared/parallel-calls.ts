@@ -1,6 +1,6 @@
 // A call that has outlasted a caller may hang or merely be slow, and nothing tells the two apart. So the request gets a
 // new call while the old one continues, and a call that succeeds also answers the later ones (PROTOCOL.md §32).
-// Released services depend on these rules. Add none: a service that they do not suit should declare `serves`.
+// Add no rule here: a service that they do not suit should declare `serves`.
 
 import { OFFSET, readU32, readU53, Timer, type TimerOwner } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';

@@ -5,7 +5,6 @@ import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { diffConfigurations, type QueueOptionsInput, readQueueOptions } from '@trunkline/dispatcher/internal';
 import type { QueueOptions } from '@trunkline/subscriber';
-import { fingerprintsOf } from '../../../../dispatcher/dist/cluster/fingerprints.js';
 import { withRestartSettings } from '../../../../dispatcher/dist/routing/configuration-diff.js';
 import { filesUnder, read, root } from '../../docs/repository.js';
 import { requires } from '../../support/requirements.js';
@@ -79,21 +78,4 @@ test('a reload keeps exactly the settings that it reports as needing a restart',
   assert.deepEqual(effective.http, { ...running.http, hosts: ['a'] });
   assert.deepEqual(diffConfigurations(running, effective).restart, []);
   assert.deepEqual(diffConfigurations(effective, next).live, []);
-});
-
-test('services and access rules serialize as in release early-3, whose nodes compare a hash of them', () => {
-  const live = { staleAfter: '1s', cache: '1s', retry: true, upstream: 'each', params: {}, record: 3 };
-  const role = { subscribe: [1], filter: 'true', restrict: { 1: 'true' }, amqp: { '/': 'all' }, admin: ['view'] };
-  const configuration = parse({
-    ...minimal,
-    services: [{ code: 1 }, { code: 2, ...live }, { code: 3, kind: 'queue', storage: 'memory' }],
-    access: {
-      roles: { a: role },
-      tokens: [{ role: 'a', name: 'n', sha256: 'a'.repeat(64) }],
-      jwt: { issuer: 'https://id.example', audience: 'x' },
-      anonymous: 'a',
-    },
-  });
-  const { table, access } = fingerprintsOf(configuration, '');
-  assert.deepEqual([table, access], ['a6097c98', '96d9683a']);
 });

@@ -177,7 +177,7 @@ test('a port in use fails with its address, or falls back to a free port with if
   context.after(() => other.close());
   const address = `127.0.0.1:${(other.address() as { port: number }).port}`;
   const listen = (ifTaken: 'fail' | 'anyPort') =>
-    HttpServer.listen({ address, hosts: [], origins: [], ifTaken }, port.core.dispatcher, silentLog);
+    HttpServer.listen({ address, hosts: [], origins: [], linger: 10_000, ifTaken }, port.core.dispatcher, silentLog);
   await assert.rejects(listen('fail'), {
     code: 'ADDRESS_IN_USE',
     message: `http://${address} is already in use`,

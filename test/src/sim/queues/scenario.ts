@@ -1,4 +1,5 @@
 import { type QueueOptions, queueDefaults } from '@trunkline/dispatcher/internal';
+import { rateDefaults } from '../../../../dispatcher/dist/options/tables/access.js';
 import { Dice } from '../../support/simulated-runtime.js';
 import { ADDRESS, type Fault, type Scenario } from '../scenario.js';
 
@@ -75,9 +76,14 @@ export function makeQueueScenario(seed: number): QueueScenario {
         outboxBytes: 30_000,
         maxSessions: 100,
         maxSubscriptions: 1000,
+        maxFilters: 100_000,
+        patience: 0,
+        helloWithin: 10_000,
       },
       tokens: [],
       token: '',
+      trustedProxies: [],
+      limits: rateDefaults,
       curve: undefined,
       serverKeys: {},
       drain: 400,
