@@ -33,7 +33,7 @@ function withComments(declarations, values) {
 }
 
 for (const entry of readdirSync(dist, { recursive: true })) {
-  if (!/(^|[/\\])(options|schema)\.js$|^sources[/\\]kinds[/\\].*\.js$/.test(entry)) continue;
+  if (!/(^|[/\\])schema\.js$|^(options[/\\]tables|sources[/\\]kinds)[/\\].*\.js$/.test(entry)) continue;
   const declarations = join(dist, entry.replace(/\.js$/, '.d.ts'));
   if (!existsSync(declarations)) continue;
   const values = await import(pathToFileURL(join(dist, entry)).href);
