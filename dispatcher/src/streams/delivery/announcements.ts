@@ -3,9 +3,15 @@
 import { type Header, payload, singleMessage, Type } from '@trunkline/proto/internal';
 import { type Ending, isSuccess } from '../../providers/upstream.js';
 import { hidesResult } from '../answers/results.js';
-import type { Stream } from '../stream.js';
 import type { Lane } from './lane.js';
 import type { StreamMember } from './member.js';
+
+/** The subscribers of a stream. */
+interface Audience {
+  allLanes(): Iterable<Lane>;
+  /** A copy, which stays the same while lanes close. */
+  readonly lanes: readonly Lane[];
+}
 
 /** GAP fields for a loss whose size and position are both unknown, such as evicted keys. */
 export const NOWHERE = { count: 0, first: 0, last: 0 };
@@ -15,7 +21,7 @@ export const NEW_RUN = 'restart';
 
 const COMPLETED = payload.end.encode({ code: 'COMPLETED', message: '' });
 
-export function announceGap(stream: Stream, missed: Omit<payload.Gap, 'request'>): void {
+export function announceGap(stream: Audience, missed: Omit<payload.Gap, 'request'>): void {
   for (const lane of stream.allLanes()) announceLaneGap(lane, missed);
 }
 
@@ -38,7 +44,7 @@ export function gapMessage({ stream, line }: Lane, gap: Partial<payload.Gap>): U
 }
 
 /** Yields the subscribers that are other dispatchers and need to know what the provider reports (PROTOCOL.md §28.4). */
-export function* relaysOf(stream: Stream): Generator<StreamMember> {
+export function* relaysOf(stream: Audience): Generator<StreamMember> {
   for (const lane of stream.allLanes()) {
     for (const member of lane.members) if (member.isRelay && member.answered) yield member;
   }
@@ -51,7 +57,7 @@ export function sendToRelay(member: StreamMember, header: Pick<Header, 'type' | 
 }
 
 /** Reports whether the retained state is complete to the subscribers that follow it (PROTOCOL.md §31). */
-export function announceLoad(stream: Stream, phase: number): void {
+export function announceLoad(stream: Audience, phase: number): void {
   for (const lane of stream.allLanes()) {
     const members = lane.members.filter((member) => member.answered && member.takesLoad);
     if (members.length === 0) continue;
@@ -68,7 +74,7 @@ export function loadMessage({ stream, line }: Lane, phase: number): Uint8Array {
 }
 
 /** Ends the subscriptions of all of a stream's subscribers, and refuses their pending requests. */
-export function endAll(stream: Stream, ending: Ending): void {
+export function endAll(stream: Audience, ending: Ending): void {
   for (const lane of stream.lanes) {
     lane.flush();
     const hidden = isSuccess(ending) && (ending.hidden === true || hidesResult(lane));

@@ -2,8 +2,8 @@ import { readU32 } from '@trunkline/proto/internal';
 import { FilterIndex } from '../../filters/index.js';
 import { MessageInput } from '../../filters/message-input.js';
 import type { Replaced } from '../retained/history.js';
+import type { RetainingStream } from '../retained/retaining-stream.js';
 import { isTombstone, tombstoneFor } from '../retained/tombstones.js';
-import type { Stream } from '../stream.js';
 import { announceLaneGap, NOWHERE } from './announcements.js';
 import type { SpecialLane } from './lane.js';
 import { passes, type Visibility } from './visible-keys.js';
@@ -37,7 +37,7 @@ export class KeyRemovals {
   private readonly watcherIndex = new FilterIndex<SpecialLane>();
 
   constructor(
-    private readonly stream: Stream,
+    private readonly stream: RetainingStream,
     /** All filtered lanes of the stream. */
     private readonly index: FilterIndex<SpecialLane>,
     /** Delivers consecutive responses other than tombstones to the lanes whose filters they pass. */

@@ -1,8 +1,8 @@
 import { readU32 } from '@trunkline/proto/internal';
 import type { Filter } from '../../filters/index.js';
 import { readInput } from '../../filters/message-input.js';
+import type { RetainingStream } from '../retained/retaining-stream.js';
 import { tombstoneFor } from '../retained/tombstones.js';
-import type { Stream } from '../stream.js';
 
 /** Maximum memory for the key names of one lane, in bytes. That is enough for about 20,000 short keys. */
 const MAX_BYTES = 2 * 1024 * 1024;
@@ -44,7 +44,7 @@ export class VisibleKeys {
   private bytes = 0;
 
   constructor(
-    private readonly stream: Stream,
+    private readonly stream: RetainingStream,
     /** Whether a value that fails the filter removes its key. */
     readonly removals: boolean,
   ) {}

@@ -1,6 +1,6 @@
 import { Timer, type TimerOwner, TrunklineError } from '@trunkline/proto/internal';
 import type { Upstream } from '../../providers/upstream.js';
-import type { Stream } from '../stream.js';
+import type { RetainingStream } from './retaining-stream.js';
 
 /** Interval for checking whether a provider that has reported a loss is available again, in ms. */
 const REPAIR_POLL = 3000;
@@ -32,6 +32,10 @@ export interface LoadEvents {
   refetch(load: Load): void;
 }
 
+interface LoadingStream extends RetainingStream {
+  readonly source: { isDown(upstream: Upstream): boolean } | undefined;
+}
+
 /**
  * The transfer of the whole state from one upstream subscription (PROTOCOL.md §31). Only the provider's reports end it.
  * `InferredLoad` extends it for providers that may report nothing.
@@ -47,7 +51,7 @@ export class Load implements TimerOwner {
   private readonly timer = new Timer(this);
 
   constructor(
-    protected readonly stream: Stream,
+    protected readonly stream: LoadingStream,
     readonly upstream: Upstream,
     private readonly events: LoadEvents,
   ) {}

@@ -94,7 +94,7 @@ export class InferredLoad extends Load {
   private returnTimer: Timer | undefined = undefined;
 
   constructor(
-    stream: Stream,
+    protected override readonly stream: Stream,
     upstream: Upstream,
     private readonly owner: InferenceEvents,
   ) {
