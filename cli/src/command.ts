@@ -38,8 +38,8 @@ export interface Command {
 
 const usage = (message: string): Failure => new Failure(Exit.USAGE, message);
 
-export async function unknownCommand(name: string, known: readonly string[]): Promise<Failure> {
-  return usage(`unknown command ${name}${await didYouMean(name, known)} (see trunkline --help)`);
+export function unknownCommand(name: string, known: readonly string[]): Failure {
+  return usage(`unknown command ${name}${didYouMean(name, known)} (see trunkline --help)`);
 }
 
 /** The parsed options and operands of a command. */
@@ -115,7 +115,7 @@ export function integerOf(what: string, text: string, min: number, max: number):
 }
 
 /** @throws Failure USAGE */
-export async function parseInput(command: Command, args: readonly string[]): Promise<Input | 'help'> {
+export function parseInput(command: Command, args: readonly string[]): Input | 'help' {
   const { options } = command;
   const config: Record<string, { type: 'string' | 'boolean'; short?: string }> = {};
   for (const [name, { value }] of Object.entries(options)) {
@@ -140,7 +140,7 @@ export async function parseInput(command: Command, args: readonly string[]): Pro
       const { name, rawName, value } = token;
       if (name === 'help') return 'help';
       if (values[name] !== undefined) throw usage(`${rawName} is given twice`);
-      values[name] = await optionValue(command, name, rawName, value);
+      values[name] = optionValue(command, name, rawName, value);
     }
   }
   const rest = args.slice(end + 1);
@@ -148,15 +148,15 @@ export async function parseInput(command: Command, args: readonly string[]): Pro
   return new Input(values, operands, rest);
 }
 
-async function optionValue(
+function optionValue(
   { name: command, options }: Command,
   name: string,
   rawName: string,
   value: string | undefined,
-): Promise<string | true> {
+): string | true {
   const option = Object.hasOwn(options, name) ? options[name] : undefined;
   if (option === undefined) {
-    const hint = await didYouMean(name, [...Object.keys(options), 'help'], '--');
+    const hint = didYouMean(name, [...Object.keys(options), 'help'], '--');
     throw usage(`unknown option ${rawName}${hint} (see trunkline ${command} --help)`);
   }
   if (option.value === undefined) {
@@ -164,14 +164,14 @@ async function optionValue(
     return true;
   }
   if (value === undefined) throw usage(`${rawName} requires a value: ${rawName} ${option.value}`);
-  if (option.choices !== undefined) await checkChoice(rawName, option.choices, value);
+  if (option.choices !== undefined) checkChoice(rawName, option.choices, value);
   return value;
 }
 
 /** @throws Failure USAGE if the value is not one of the choices. */
-export async function checkChoice(what: string, choices: readonly string[], value: string): Promise<void> {
+export function checkChoice(what: string, choices: readonly string[], value: string): void {
   if (choices.includes(value)) return;
-  const hint = await didYouMean(value, choices);
+  const hint = didYouMean(value, choices);
   throw usage(`${what} must be one of ${choices.join(', ')}, not ${JSON.stringify(value)}${hint}`);
 }
 

@@ -18,7 +18,7 @@ async function dispatch(args: readonly string[]): Promise<number> {
   }
   // The daemon does not load the other commands, which would add to its startup time and resident memory.
   if (name === dispatcher.name) {
-    const input = await parseInput(dispatcher, rest);
+    const input = parseInput(dispatcher, rest);
     if (input !== 'help') return dispatcher.run(input);
   }
   const { groups } = await import('./commands/index.js');
@@ -35,12 +35,12 @@ async function dispatch(args: readonly string[]): Promise<number> {
   const entries = groups.flatMap((group) => group.entries);
   const entry = entries.find(({ command }) => command.name === wanted);
   if (entry === undefined) {
-    throw await unknownCommand(
+    throw unknownCommand(
       wanted,
       entries.map(({ command }) => command.name),
     );
   }
-  const input = asksForHelp ? 'help' : await parseInput(entry.command, rest);
+  const input = asksForHelp ? 'help' : parseInput(entry.command, rest);
   if (input !== 'help') {
     const { withNameResolved } = await import('./names.js');
     const { codes } = groups.find((group) => group.entries.includes(entry))!;

@@ -55,7 +55,7 @@ export async function runTrial(input: Input, path: string): Promise<number> {
   const entry = served.find(({ code }) => String(code) === wanted) ?? served.find(({ name }) => name === wanted);
   if (entry === undefined) {
     const names = served.map(({ code, name }) => name ?? String(code));
-    throw new Failure(Exit.USAGE, `no service ${wanted} with a source in ${path}${await didYouMean(wanted, names)}`);
+    throw new Failure(Exit.USAGE, `no service ${wanted} with a source in ${path}${didYouMean(wanted, names)}`);
   }
   const service = definition.services.find(({ code }) => code === entry.code)!;
   const lender = new TrialRecords(path, service.code, entry.name);

@@ -1,3 +1,5 @@
+import { closest } from '@trunkline/proto/internal';
+
 /** Synonyms of commands and options, including their names in other messaging systems. */
 const synonyms: Readonly<Record<string, readonly string[]>> = {
   sub: ['subscribe', 'listen', 'watch', 'follow', 'tail', 'monitor'],
@@ -38,17 +40,16 @@ const synonyms: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Guesses the intended command or option by synonym, then by prefix, then by edit distance. */
-async function guessWord(word: string, known: readonly string[], prefix: string): Promise<string | undefined> {
+function guessWord(word: string, known: readonly string[], prefix: string): string | undefined {
   const lower = word.toLowerCase();
   const other = known.find((each) => synonyms[prefix + each]?.includes(lower));
   const begun = lower === '' ? undefined : known.find((each) => each.startsWith(lower));
   if (other !== undefined || begun !== undefined) return other ?? begun;
-  const { closest } = await import('@trunkline/dispatcher/internal');
   return closest(word, known);
 }
 
 /** Returns a suggestion such as `; did you mean sub?`, or an empty string. */
-export async function didYouMean(word: string, known: readonly string[], prefix = ''): Promise<string> {
-  const guess = await guessWord(word, known, prefix);
+export function didYouMean(word: string, known: readonly string[], prefix = ''): string {
+  const guess = guessWord(word, known, prefix);
   return guess === undefined ? '' : `; did you mean ${prefix}${guess}?`;
 }

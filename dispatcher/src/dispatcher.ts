@@ -1,7 +1,7 @@
 import { type Lenient, type SessionHost, TrunklineError } from '@trunkline/proto/internal';
 import type { Authenticator } from './access/authenticator.js';
 import type { OperatedBroker } from './admin/amqp/broker.js';
-import type { AdminContext, ReloadOptions, ReloadReport } from './admin/context.js';
+import type { ReloadOptions, ReloadReport } from './admin/context.js';
 import type { History } from './admin/history/history.js';
 import { Admin } from './admin/index.js';
 import type { NodeServices } from './cluster/node-services.js';
@@ -29,27 +29,42 @@ import type { Registry } from './streams/registry.js';
 export type { DaemonState } from './dispatcher-options.js';
 export type { DispatcherOptions, ReloadOptions, ReloadReport, StopReport };
 
-/** The dispatcher core, as applications, the daemon and the admin API see it. */
-export class Dispatcher implements AdminContext {
+/** The dispatcher that a `Daemon` runs. */
+export class Dispatcher {
+  /** @internal */
+  readonly options: DispatcherOptions;
+  /** @internal */
   readonly core: Core;
+  /** @internal */
   readonly registry: Registry;
+  /** @internal */
   readonly host: SessionHost;
+  /** @internal */
   readonly peers: Map<number, Peer>;
+  /** @internal */
   readonly peerTable: PeerTable;
+  /** @internal */
   readonly authenticator: Authenticator;
+  /** @internal */
   readonly statics: StaticProviders;
+  /** @internal */
   readonly owners: CodeOwners;
+  /** @internal */
   readonly admin: Admin;
   /** @internal */
   readonly reloader: Reloader;
   /** @internal */
   readonly sourceRunners: SourceRunners;
+  /** @internal */
   readonly readQueueOptions: (given: unknown) => QueueOptions;
+  /** @internal */
   readonly startedAt: number;
   private readonly modules: Modules;
   private stopped: Promise<StopReport> | undefined = undefined;
 
-  constructor(readonly options: DispatcherOptions) {
+  /** @internal */
+  constructor(options: DispatcherOptions) {
+    this.options = options;
     const modules = new Modules(options);
     this.modules = modules;
     this.core = modules.core;
@@ -72,6 +87,7 @@ export class Dispatcher implements AdminContext {
    * Opens the store and the listeners, and connects to static providers. On failure, no listener stays open.
    * @throws TrunklineError ADDRESS_INVALID, ADDRESS_IN_USE, STORE_DAMAGED, STORE_LOCKED, STORE_FULL, STORE_FAILED,
    * CONFIG_INVALID or OPTION_INVALID.
+   * @internal
    */
   start(): Promise<void> {
     return this.modules.start();
@@ -85,7 +101,7 @@ export class Dispatcher implements AdminContext {
     return this.modules.start(openAmqp);
   }
 
-  /** The queue engine. A cluster node replaces it when the node gains or loses the replicated queues. */
+  /** @internal The queue engine. A cluster node replaces it when the node gains or loses the replicated queues. */
   get queues(): Queues {
     return this.modules.queues;
   }
@@ -95,43 +111,42 @@ export class Dispatcher implements AdminContext {
     return this.modules.pushes;
   }
 
-  /** The active configuration. */
+  /** @internal The active configuration. */
   get configuration(): Configuration {
     return this.reloader.configuration;
   }
 
-  /** The assignment of queues to cluster nodes. */
+  /** @internal The assignment of queues to cluster nodes. */
   get homes(): QueueHomes {
     return this.reloader.homes;
   }
 
-  /** This node's view of the cluster. Undefined in a standalone dispatcher. */
+  /** @internal This node's view of the cluster. Undefined in a standalone dispatcher. */
   get cluster(): StreamRouter | undefined {
     return this.modules.clustering.router;
   }
 
-  /** RPC calls and tunnels to other nodes. Undefined in a standalone dispatcher. */
+  /** @internal RPC calls and tunnels to other nodes. Undefined in a standalone dispatcher. */
   get nodeServices(): NodeServices | undefined {
     return this.modules.clustering.services;
   }
 
-  /** Returns the other node that would store the queue with this code, or undefined if the queue would be local. */
+  /**
+   * Returns the other node that would store the queue with this code, or undefined if the queue would be local.
+   * @internal
+   */
   homeOf(code: number): string | undefined {
     return this.modules.homeOf(code);
   }
 
-  /** The AMQP broker. Set by `useBroker`. */
+  /** @internal The AMQP broker. Set by `useBroker`. */
   get broker(): OperatedBroker | undefined {
     return this.modules.broker;
   }
 
-  set broker(value) {
-    this.modules.broker = value;
-  }
-
-  /** Attaches or detaches the AMQP broker, which enables recording services into exchanges. */
+  /** @internal Attaches or detaches the AMQP broker, which enables recording services into exchanges. */
   useBroker(exchanges: ExchangePort | undefined, operated: OperatedBroker | undefined): void {
-    this.broker = operated;
+    this.modules.broker = operated;
     this.modules.recorder.useExchanges(exchanges);
   }
 
@@ -145,10 +160,12 @@ export class Dispatcher implements AdminContext {
     return this.modules.providerSessions.lost.list(this.registry.allServices());
   }
 
+  /** @internal */
   get tokens(): readonly string[] {
     return this.configuration.tokens;
   }
 
+  /** @internal */
   get version(): string {
     return this.options.version ?? '';
   }
@@ -158,16 +175,17 @@ export class Dispatcher implements AdminContext {
     return this.options.commit;
   }
 
+  /** @internal */
   date(): number {
     return this.options.date?.() ?? 0;
   }
 
-  /** Whether the dispatcher accepts sessions: startup has finished and shutdown has not begun. */
+  /** @internal Whether the dispatcher accepts sessions: startup has finished and shutdown has not begun. */
   get isReady(): boolean {
     return this.modules.started && !this.core.isDraining;
   }
 
-  /** Whether the dispatcher is standalone, or is a cluster member that may own streams. */
+  /** @internal Whether the dispatcher is standalone, or is a cluster member that may own streams. */
   get isMember(): boolean {
     return this.modules.clustering.isMember;
   }
@@ -182,34 +200,26 @@ export class Dispatcher implements AdminContext {
     return this.modules.clustering.router?.membership.isInContact ?? true;
   }
 
-  /** Whether another process has taken this node's name in the cluster. */
+  /** @internal Whether another process has taken this node's name in the cluster. */
   get isDisplaced(): boolean {
     return this.modules.clustering.isDisplaced;
   }
 
-  /** The transport's counters, by name. */
+  /** @internal The transport's counters, by name. */
   get transportCounters(): object {
     return { ...this.options.transport.counters };
   }
 
-  // ---- State of the daemon. The setters remain because these members were released as fields. ----
+  // ---- State of the daemon ----
 
-  /** Address of the HTTP listener, if one is open. */
+  /** @internal Address of the HTTP listener, if one is open. */
   get httpAddress(): string | undefined {
     return this.modules.daemon.httpAddress;
   }
 
-  set httpAddress(value) {
-    this.modules.daemon.httpAddress = value;
-  }
-
-  /** Addresses of the AMQP listeners. */
+  /** @internal Addresses of the AMQP listeners. */
   get amqpAddresses(): readonly string[] {
     return this.modules.daemon.amqpAddresses ?? [];
-  }
-
-  set amqpAddresses(value) {
-    this.modules.daemon.amqpAddresses = value;
   }
 
   /** @internal Starts and stops the AMQP broker in a cluster with replicated queues. */
@@ -217,26 +227,14 @@ export class Dispatcher implements AdminContext {
     return this.modules.daemon.movingBroker;
   }
 
-  set movingBroker(value) {
-    this.modules.daemon.movingBroker = value;
-  }
-
   /** @internal */
   get history(): History | undefined {
     return this.modules.daemon.history;
   }
 
-  set history(value) {
-    this.modules.daemon.history = value;
-  }
-
   /** @internal */
   get readWritten(): (() => unknown) | undefined {
     return this.modules.daemon.readWritten;
-  }
-
-  set readWritten(value) {
-    this.modules.daemon.readWritten = value;
   }
 
   /** @internal */
@@ -250,6 +248,7 @@ export class Dispatcher implements AdminContext {
    * Applies a new configuration atomically. Settings that need a restart are listed in the report and not applied.
    * Streams are updated afterwards, in time slices (`core.bulkTasks`).
    * @throws TrunklineError CLOSED if the dispatcher is stopping.
+   * @internal
    */
   reload(configuration: Configuration, handlers: Handlers): ReloadReport {
     return this.reloader.apply(configuration, handlers);
@@ -258,12 +257,16 @@ export class Dispatcher implements AdminContext {
   /**
    * Dry run of `reload`: reports what would change.
    * @throws TrunklineError CLOSED, CONFIG_INVALID or OPTION_INVALID if the reload would fail.
+   * @internal
    */
   planReload(configuration: Configuration): ReloadReport {
     return this.reloader.plan(configuration);
   }
 
-  /** Reloads the configuration file through the `reread` option, or with `dryRun` only reports what would change. */
+  /**
+   * Reloads the configuration file through the `reread` option, or with `dryRun` only reports what would change.
+   * @internal
+   */
   async reloadFile(dryRun = false, options?: Lenient<ReloadOptions>): Promise<ReloadReport> {
     const { reread } = this.options;
     if (reread === undefined)
@@ -273,6 +276,7 @@ export class Dispatcher implements AdminContext {
 
   /**
    * Closes a session so that the client does not reconnect automatically. Returns false if the session does not exist.
+   * @internal
    */
   kick(id: number): boolean {
     const peer = this.peers.get(id);
@@ -285,6 +289,7 @@ export class Dispatcher implements AdminContext {
    * Shuts down gracefully. Rejects new sessions, then waits up to `drain` ms for calls to complete, outboxes to empty
    * and in-flight messages to be acknowledged, and sends BYE to all peers. Never rejects. Repeated calls return the
    * same promise.
+   * @internal
    */
   stop(): Promise<StopReport> {
     this.stopped ??= shutDown(this.modules);

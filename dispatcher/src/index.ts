@@ -28,4 +28,5 @@ export type {
   ReturnOptions,
   SendHandler,
 } from './handlers/handlers.js';
+export type { ConfigurationDiff, ServiceChange, TableDiff } from './routing/configuration-diff.js';
 export type { SourceHooks, SourceModuleContext } from './sources/module.js';

@@ -5,7 +5,6 @@ export type { Overview } from './admin/views/overview.js';
 export type { Trouble } from './admin/views/problems.js';
 export {
   checkFiles,
-  closest,
   configurationSchema,
   formatChecks,
   formatProblem,

@@ -16,7 +16,6 @@ export { type Clock, type Random, silentLog, type Uptime } from './ports.js';
 export { nextPublisher } from './publishers.js';
 export { NO_TOKEN_SENT, PEER_TIMED_OUT } from './reasons.js';
 export { checkCurveAddresses, isEncryptionOption } from './security-options.js';
-export type { BodyOf, CodeOf, Opened, ParamsOf, ServiceType, ServiceTypes } from './service-types.js';
 export type { ConnectionOptions, Role } from './sessions/connection.js';
 export { BASE_OVERHEAD, DeltaStep, MAX_SESSION_BASES } from './sessions/delta-bases.js';
 export { type Flushable, Flusher } from './sessions/flusher.js';

@@ -34,7 +34,6 @@ export interface Random {
 /**
  * A transport-level channel to one peer. A link preserves the order of batches, and loses batches in flight only when
  * its connection breaks.
- * @internal
  */
 export interface Link {
   /** Identifies the link in logs by its address and peer. */
@@ -113,10 +112,7 @@ export const HANDSHAKE_REFUSED = 'handshake refused';
  */
 export const UNANSWERED = 'handshake timed out';
 
-/**
- * Callbacks for link events. They are called synchronously and must not throw.
- * @internal
- */
+/** Callbacks for link events. They are called synchronously and must not throw. */
 export interface LinkEvents {
   /**
    * Called for each received batch. The batch is a plain Uint8Array, never a Buffer, so `slice` always makes a copy.
@@ -144,17 +140,13 @@ export interface LinkEvents {
   onStepEnd?(): void;
 }
 
-/** @internal */
 export interface Listener {
   /** The listening address, with the port that the system chose in place of 0 or `*`. */
   readonly address: string;
   close(): Promise<void>;
 }
 
-/**
- * Carries batches between addresses without interpreting them.
- * @internal
- */
+/** Carries batches between addresses without interpreting them. */
 export interface Transport {
   /** Named counters for monitoring. */
   readonly counters?: object;

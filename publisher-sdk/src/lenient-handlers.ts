@@ -5,13 +5,13 @@ import type { ProvidedTable, RowKey, RowOptions } from './provided-table.js';
 import type { EndOptions, RespondOptions, Subscription } from './subscription.js';
 import type { TypedSubscription } from './typed-provider.js';
 
-/** @internal A `Subscription` whose options may be undefined. */
+/** A `Subscription` whose options may be undefined. */
 export interface LenientSubscription extends Subscription {
   respond(body?: unknown, options?: Lenient<RespondOptions>): boolean;
   end(options?: Lenient<EndOptions>): boolean;
 }
 
-/** @internal A `TypedSubscription` whose options may be undefined. */
+/** A `TypedSubscription` whose options may be undefined. */
 export interface LenientTypedSubscription<Params, Body> extends TypedSubscription<Params, Body> {
   respond(body: undefined, options: Lenient<RespondOptions> & { readonly removed: true }): boolean;
   respond(body: string | Uint8Array, options: Lenient<RespondOptions> & { readonly json: true }): boolean;
@@ -19,7 +19,7 @@ export interface LenientTypedSubscription<Params, Body> extends TypedSubscriptio
   end(options?: Lenient<EndOptions>): boolean;
 }
 
-/** @internal A `ProvidedTable` whose options may be undefined. */
+/** A `ProvidedTable` whose options may be undefined. */
 export interface LenientTable<Params = unknown, Row = unknown> extends ProvidedTable<Params, Row> {
   replace<Each extends Row>(
     rows: Iterable<Each> | PromiseLike<Iterable<Each>>,

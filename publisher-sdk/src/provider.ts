@@ -90,7 +90,7 @@ export interface ProviderOptions {
 export interface HostOptions {
   /** Maximum number of connected dispatchers. Default: 64. */
   readonly maxSessions?: number;
-  /** Authenticates a dispatcher. Returns an error to reject its HELLO, or undefined to accept it. */
+  /** @internal Authenticates a dispatcher. Returns an error to reject its HELLO, or undefined to accept it. */
   readonly authenticate?: (hello: payload.Hello) => TrunklineError | undefined;
 }
 
@@ -453,6 +453,7 @@ export class Provider implements AsyncDisposable {
   /**
    * Creates a session host that accepts connections from dispatchers. Pass the host to a transport's `listen`. It
    * closes with the provider.
+   * @internal
    */
   host(context: SessionContext, options: Lenient<HostOptions> = {}): SessionHost {
     if (this.state === 'closed') throw new TrunklineError('CLOSED', 'the provider is closed');

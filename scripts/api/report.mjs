@@ -4,7 +4,6 @@ import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { installOnDemand } from '../on-demand.mjs';
-import { RELEASED_FILE } from './released.mjs';
 import { TypePrinter } from './type-printer.mjs';
 
 // TypeScript 7 has no stable compiler API, so the declarations are read with TypeScript 5.
@@ -14,15 +13,13 @@ const ts = createRequire(tools)('typescript');
 
 const root = resolve(process.argv[2] ?? fileURLToPath(new URL('../..', import.meta.url)));
 
-/** Maps each entry point, such as `proto_address` for `@trunkline/proto/address`, to its declaration file. */
+/** Maps each entry point, such as `proto_errors` for `@trunkline/proto/errors`, to its declaration file. */
 const entries = new Map();
 for (const folder of ['proto', 'dispatcher', 'publisher-sdk', 'subscriber-sdk', 'contract']) {
   const { name, exports } = JSON.parse(readFileSync(join(root, folder, 'package.json'), 'utf8'));
   for (const [path, target] of Object.entries(exports)) {
-    const file = typeof target === 'string' ? target : target.default;
-    if (!file.endsWith('.js') || path.startsWith('./internal')) continue;
-    const entry = name.replace('@trunkline/', '') + path.slice(1).replaceAll('/', '_').replaceAll('-', '$');
-    entries.set(entry, join(root, folder, file.replace(/\.js$/, '.d.ts')));
+    if (path.startsWith('./internal')) continue;
+    entries.set(name.replace('@trunkline/', '') + path.slice(1).replaceAll('/', '_'), join(root, folder, target.types));
   }
 }
 
@@ -38,47 +35,36 @@ const program = ts.createProgram([...entries.values()], {
 const checker = program.getTypeChecker();
 const { SymbolFlags } = ts;
 
-/** The names that a release's report lists, such as `proto.Fifo` and `proto.Fifo#push`. */
-const released = new Set(
-  [...readFileSync(RELEASED_FILE, 'utf8').matchAll(/^\w+ ([\w.$]+)(?:<.*?>)?(#[^\s?:]+)?\??: /gm)].flatMap(
-    ([, name, key = '']) => [name, name + key, name.replace(/\.\w+$/, '')],
-  ),
-);
-
 const isInternal = (declared) => declared.getJsDocTags(checker).some((tag) => tag.name === 'internal');
-/** A name is left out if it or its owner is internal, so that the next release does not promise it. */
-const isListed = (name, ...declared) => released.has(name) || !declared.some(isInternal);
+const isPublic = (declared) => !isInternal(declared);
 
-/** Every export with its qualified name, including those of namespaces such as `proto.payload`. */
+/** Every export with its qualified name. */
 const exported = [];
 /** The first name under which each symbol is exported. */
 const names = new Map();
 
-function collect(prefix, module) {
+for (const [entry, file] of entries) {
+  const module = checker.getSymbolAtLocation(program.getSourceFile(file));
   for (const alias of checker.getExportsOfModule(module).sort((a, b) => (a.name < b.name ? -1 : 1))) {
     const symbol = alias.flags & SymbolFlags.Alias ? checker.getAliasedSymbol(alias) : alias;
-    const name = `${prefix}.${alias.name}`;
-    if (!isListed(name, symbol)) continue;
+    const name = `${entry}.${alias.name}`;
+    if (isInternal(symbol)) throw new Error(`${name} is tagged @internal, so export it from an internal entry point`);
     const isValue = checker.getPropertyOfType(checker.getTypeOfSymbol(module), alias.name) !== undefined;
-    if (symbol.flags & SymbolFlags.ValueModule) collect(name, symbol);
-    else exported.push({ name, symbol, isValue });
+    exported.push({ name, symbol, isValue });
     if (!names.has(symbol)) names.set(symbol, name);
   }
 }
-
-for (const [entry, file] of entries) collect(entry, checker.getSymbolAtLocation(program.getSourceFile(file)));
 const printer = new TypePrinter(ts, checker, names);
 
 function* valueLines(name, symbol) {
   const type = checker.getTypeOfSymbol(symbol);
-  const isListedValue = (each) => isListed(`${name}.${each.name}`, symbol, each);
   if (!(symbol.flags & SymbolFlags.Class)) {
     const isTable = type.symbol?.flags & (SymbolFlags.TypeLiteral | SymbolFlags.ObjectLiteral) && !type.aliasSymbol;
     const properties = isTable ? printer.properties(type) : [];
     // String constants are mostly descriptions, whose wording may change.
     const widened = (each) => (each.isStringLiteral() ? 'string' : printer.print(each));
     if (properties.length === 0) yield `value ${name}: ${widened(type)}`;
-    for (const each of properties.filter(isListedValue))
+    for (const each of properties.filter(isPublic))
       yield `value ${name}.${each.name}: ${widened(checker.getTypeOfSymbol(each))}`;
     return;
   }
@@ -89,7 +75,7 @@ function* valueLines(name, symbol) {
     if (isHidden(signature.declaration) || isHidden(symbol.valueDeclaration) || isInternal(signature)) continue;
     yield `value ${name}: new ${printer.signature(signature, ' =>')}`;
   }
-  for (const each of ownProperties(type).filter(isListedValue))
+  for (const each of ownProperties(type).filter(isPublic))
     yield `value ${name}.${each.name}: ${printer.propertyType(each)}`;
 }
 
@@ -123,17 +109,10 @@ function* typeLines(name, symbol) {
     );
     yield `requires ${subject}: ${keys.join(' | ') || 'never'}`;
   }
-  for (const each of properties) {
-    if (!isListed(`${name}#${printer.key(each)}`, symbol, each)) continue;
+  for (const each of properties.filter(isPublic)) {
     const key = `${printer.key(each)}${printer.isOptional(each) ? '?' : ''}`;
     yield `${isClass ? 'member' : 'field'} ${subject}#${key}: ${printer.propertyType(each)}`;
   }
-}
-
-/** Returns a comment line for an export that is tagged as internal or deprecated. */
-function tagLines(name, symbol) {
-  const tags = symbol.getJsDocTags(checker).filter((tag) => tag.name === 'internal' || tag.name === 'deprecated');
-  return tags.slice(0, 1).map((tag) => `# @${tag.name} ${name}`);
 }
 
 const lines = exported.flatMap(({ name, symbol, isValue }) => {
@@ -141,10 +120,6 @@ const lines = exported.flatMap(({ name, symbol, isValue }) => {
   const isType = (symbol.flags & SymbolFlags.Type) !== 0;
   if (!isValue && !isType) return [];
   if (first !== name) return [`reexport ${name}: ${isValue ? 'typeof ' : ''}${first}`];
-  return [
-    ...tagLines(name, symbol),
-    ...(isValue ? valueLines(name, symbol) : []),
-    ...(isType ? typeLines(name, symbol) : []),
-  ];
+  return [...(isValue ? valueLines(name, symbol) : []), ...(isType ? typeLines(name, symbol) : [])];
 });
 process.stdout.write(`${lines.join('\n')}\n`);

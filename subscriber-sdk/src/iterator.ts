@@ -43,17 +43,19 @@ export class MessageIterator<Item = Message> implements AsyncIterableIterator<It
   private ended = false;
   private error: TrunklineError | undefined = undefined;
 
+  /** @internal */
   constructor(
     private readonly source: LoopSource<Item>,
     /** Buffered messages that have not been yielded yet. */
     private readonly messages = new Fifo<Item>(),
   ) {}
 
+  /** @internal */
   get over(): boolean {
     return this.ended;
   }
 
-  /** Whether the loop is still processing a message, or has messages that it has not asked for yet. */
+  /** @internal Whether the loop is still processing a message, or has messages that it has not asked for yet. */
   get isBehind(): boolean {
     return this.waiters.size === 0 && (this.given.size > 0 || this.messages.size > 0);
   }
@@ -63,12 +65,13 @@ export class MessageIterator<Item = Message> implements AsyncIterableIterator<It
     return this.waiters.size;
   }
 
+  /** @internal */
   push(message: Item): void {
     this.messages.push(message);
     this.give();
   }
 
-  /** Resolves pending `next()` calls with buffered messages. */
+  /** @internal Resolves pending `next()` calls with buffered messages. */
   give(): void {
     while (this.waiters.size > 0 && this.messages.size > 0 && this.source.admit?.() !== false) {
       const message = this.messages.shift()!;
@@ -95,7 +98,7 @@ export class MessageIterator<Item = Message> implements AsyncIterableIterator<It
     }
   }
 
-  /** Ends the iteration after the buffered messages. If `error` is given, the loop throws it. */
+  /** @internal Ends the iteration after the buffered messages. If `error` is given, the loop throws it. */
   end(error: TrunklineError | undefined): void {
     if (this.ended) return;
     this.ended = true;
@@ -115,6 +118,7 @@ export class MessageIterator<Item = Message> implements AsyncIterableIterator<It
   /**
    * Releases the messages that the loop has already received, then removes and returns the messages that are still
    * buffered.
+   * @internal
    */
   drop(): Item[] {
     this.settle(true);

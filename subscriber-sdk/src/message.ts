@@ -46,6 +46,7 @@ export class Message extends DataMessage {
    */
   private [REFERENCES]: number;
 
+  /** @internal */
   constructor(sink: CreditSink, batch: Uint8Array, at: number) {
     super(batch, at);
     this[REFERENCES] = 1;

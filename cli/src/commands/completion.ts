@@ -21,7 +21,7 @@ export const completion: Command = {
 The script completes commands, options, files, fixed values and the service codes of the running dispatcher.
 \`trunkline\` must be in the PATH, because completion does not work through npx.`,
   async run({ operands: [shell] }: Input): Promise<number> {
-    await checkChoice('the shell', Object.keys(shells), shell!);
+    checkChoice('the shell', Object.keys(shells), shell!);
     // Imported lazily, because the command table itself imports this module.
     const { groups } = await import('./index.js');
     stdout.write(shells[shell!]!(groups));

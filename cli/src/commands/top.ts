@@ -41,7 +41,7 @@ Keys:
 Exit codes: 3 request rejected, 4 timeout.`,
   async run(input) {
     const view = input.operands[0] ?? 'services';
-    await checkChoice('the table', views, view);
+    checkChoice('the table', views, view);
     const table = tables.find((each) => each.view === view)!;
     const isTerminal = process.stdout.isTTY === true && process.stdin.isTTY === true && process.env.TERM !== 'dumb';
     if (!isTerminal || input.flag('once') || input.flag('json')) return printOnce(input, table);

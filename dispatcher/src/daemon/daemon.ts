@@ -29,7 +29,7 @@ export interface DaemonOptions {
   readonly file: string;
   /** The logger. By default, the daemon writes JSON lines to standard error. */
   readonly log?: DaemonLog;
-  /** The destination of `log`. Pass it to have dropped log lines counted in the dispatcher's statistics. */
+  /** @internal The destination of `log`. Pass it to have dropped log lines counted in the dispatcher's statistics. */
   readonly output?: LogOutput;
 }
 
@@ -82,16 +82,6 @@ export class Daemon {
    * cannot be loaded, CONFIG_INVALID or OPTION_INVALID if the configuration would delete stored messages, or
    * STORE_DAMAGED, STORE_LOCKED, STORE_FULL or STORE_FAILED if the store cannot be opened.
    */
-  static start(options: Lenient<StartOptions>): Promise<Daemon>;
-  // `Parameters<typeof Daemon.start>` reads the last overload, so that one keeps the released type.
-  /**
-   * Reads the configuration file or object and starts the dispatcher. Resolves once all listeners are open.
-   * @throws ConfigurationError if the configuration is invalid.
-   * @throws TrunklineError ADDRESS_IN_USE or ADDRESS_INVALID if a listener cannot be opened, CONFIG_INVALID if a module
-   * cannot be loaded, CONFIG_INVALID or OPTION_INVALID if the configuration would delete stored messages, or
-   * STORE_DAMAGED, STORE_LOCKED, STORE_FULL or STORE_FAILED if the store cannot be opened.
-   */
-  static start(options: Lenient<DaemonOptions | EmbeddedOptions>): Promise<Daemon>;
   static async start(options: Lenient<StartOptions>): Promise<Daemon> {
     const origin = originOf(options);
     const { file } = origin;

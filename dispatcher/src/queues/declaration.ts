@@ -1,11 +1,5 @@
 import { TrunklineError } from '@trunkline/proto';
-import {
-  type QueueOptions,
-  type QueueScheduling,
-  type QueueSettings,
-  queueDefaults,
-  queueScheduling,
-} from '../options/tables/queues.js';
+import { type QueueOptions, type QueueSettings, queueDefaults, queueScheduling } from '../options/tables/queues.js';
 import type { Range } from './ranges.js';
 
 /**
@@ -23,7 +17,7 @@ export interface QueueDeclaration {
   readonly code: number;
   /** Display name used in logs and admin views. */
   readonly name: string;
-  readonly options: QueueOptions & QueueScheduling;
+  readonly options: QueueSettings;
   /** The queue's AMQP name. If omitted, the queue can be addressed only by its code. */
   readonly amqp?: QueueName | undefined;
 }
@@ -48,7 +42,7 @@ export interface QueueState {
   readonly removed: readonly Range[];
   /** Total size of the messages that were deleted from the middle of the queue, in bytes. */
   readonly freed?: number;
-  /** Whether the queue was missing from the last configuration. Releases up to 1.0.0 ignore this field. */
+  /** Whether the queue was missing from the last configuration. */
   readonly orphaned?: boolean;
 }
 
@@ -59,7 +53,7 @@ function isSameOption(one: unknown, other: unknown): boolean {
   return one === other || (typeof one === 'object' && JSON.stringify(one) === JSON.stringify(other));
 }
 
-function unlessDefault(options: Required<QueueOptions>, name: keyof QueueOptions): unknown {
+function unlessDefault(options: QueueOptions, name: keyof QueueOptions): unknown {
   return isSameOption(options[name], queueDefaults[name]) ? undefined : options[name];
 }
 

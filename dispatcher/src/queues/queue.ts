@@ -1,10 +1,5 @@
 import type { Clock, Log, Timers } from '@trunkline/proto/internal';
-import {
-  type QueueOptions,
-  type QueueScheduling,
-  type QueueSettings,
-  queueDefaults,
-} from '../options/tables/queues.js';
+import type { QueueSettings } from '../options/tables/queues.js';
 import type { QueueState } from './declaration.js';
 import type { Group } from './groups/group.js';
 import { MessageIds } from './publish/message-ids.js';
@@ -209,10 +204,10 @@ export class Queue {
   }
 
   /** Applies changed options, enforcing any lower limits immediately. */
-  reconfigure(options: QueueOptions & QueueScheduling): void {
+  reconfigure(options: QueueSettings): void {
     const previous = this.options;
     const before = sizeLimitOf(previous);
-    this.currentOptions = { ...queueDefaults, ...options };
+    this.currentOptions = options;
     for (const group of this.allGroups()) group.reconfigured(previous);
     this.ids?.sweep();
     this.groupsChanged();

@@ -3,19 +3,10 @@ import { OptionChanges } from '../options/reload.js';
 import { settings } from '../options/tables/top-level.js';
 import { changedSources } from '../sources/changed-values.js';
 import { reservedCodes, sourceProviders } from '../sources/definitions.js';
-import type {
-  AmqpDefinition,
-  Configuration,
-  CurveDefinition,
-  ListenDefinition,
-  ModuleReference,
-} from './configuration.js';
+import type { Configuration, CurveDefinition, ListenDefinition, ModuleReference } from './configuration.js';
 import type { ServiceDefinition } from './service.js';
 
-/**
- * A changed entry of the forwarding table. Entries are identified by their code range.
- * @internal
- */
+/** A changed entry of the forwarding table. Entries are identified by their code range. */
 export interface ServiceChange {
   readonly before: ServiceDefinition;
   readonly after: ServiceDefinition;
@@ -23,7 +14,6 @@ export interface ServiceChange {
   readonly fields: readonly string[];
 }
 
-/** @internal */
 export interface TableDiff {
   readonly added: readonly ServiceDefinition[];
   readonly removed: readonly ServiceDefinition[];
@@ -64,7 +54,6 @@ export function changedFields(a: ServiceDefinition, b: ServiceDefinition): strin
   return [...names].filter((name) => name !== 'kind' && !sameValue(a[name], b[name]));
 }
 
-/** @internal */
 export interface ConfigurationDiff {
   readonly services: TableDiff;
   /** Changed settings outside the forwarding table that a reload applies. */
@@ -149,13 +138,6 @@ function effectiveServices(next: Configuration, { cluster }: Configuration): rea
  */
 export const keptCurve = (before: CurveDefinition | undefined, after: CurveDefinition | undefined) =>
   new OptionChanges().of(settings.curve, before, after);
-
-/**
- * Returns the AMQP settings in effect after a reload. Only the TLS certificate can change, for new connections.
- * @internal
- */
-export const keptAmqp = (before: AmqpDefinition | undefined, after: AmqpDefinition | undefined) =>
-  new OptionChanges().of(settings.amqp, before, after);
 
 function changedModules(before: readonly ModuleReference[], after: readonly ModuleReference[]): string[] {
   const old = new Map(before.map((module) => [module.name, module]));

@@ -5,10 +5,9 @@ export {
   type Store,
   type StoreContents,
   StoreDamage,
-  type StoredQueue,
 } from '../queues/storage/store.js';
 export { type BackupHeader, encodeBackup } from './backup-file.js';
 export { MemoryStore } from './memory.js';
 export { MemoryImage } from './memory-image.js';
 export { storeFiles, type UnpackedBackup, unpackBackup } from './restore.js';
-export { type SqliteOptions, SqliteStore } from './sqlite/index.js';
+export { SqliteStore } from './sqlite/index.js';

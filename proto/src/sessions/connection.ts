@@ -114,7 +114,6 @@ const MAX_REJECTION_INTERVAL = 5000;
 /** Time that another node has to answer when the current one is cut off, in milliseconds. */
 const SCOUT_TIMEOUT = 10_000;
 
-/** @internal */
 export type ConnectionState = 'connecting' | 'open' | 'closed';
 
 /**
@@ -130,6 +129,7 @@ export class Connection implements TimerOwner {
   state: ConnectionState = 'connecting';
   /** Nonce of the most recent open session. */
   private previous: Uint8Array | undefined = undefined;
+  /** @internal */
   session: Session | undefined = undefined;
   /** Reason why the connection closed. Undefined until then. */
   closedBy: TrunklineError | undefined = undefined;
@@ -176,6 +176,7 @@ export class Connection implements TimerOwner {
   /** Index of the address at which one has been found, until it is dialed. */
   private nextAddressIndex: number | undefined = undefined;
 
+  /** @internal */
   constructor(options: ConnectionOptions) {
     if (options.addresses.length === 0) throw new TrunklineError('ADDRESS_INVALID', 'no address given');
     const secrets = { options, token: '' };
@@ -210,10 +211,12 @@ export class Connection implements TimerOwner {
     return this.options.addresses[this.index]!;
   }
 
+  /** @internal */
   get context(): SessionContext {
     return this.options.context;
   }
 
+  /** @internal */
   addRole(role: Role): void {
     this.roles.push(role);
     if (this.session?.state === 'open') role.onOpen(this.session);
@@ -222,6 +225,7 @@ export class Connection implements TimerOwner {
   /**
    * Detaches a client or provider, and closes the connection if no other uses it. Resolves when all resources are
    * released.
+   * @internal
    */
   removeRole(role: Role): Promise<void> {
     const at = this.roles.indexOf(role);
@@ -233,6 +237,7 @@ export class Connection implements TimerOwner {
    * Resolves when a session is open.
    * @throws TrunklineError TIMEOUT with the cause, ABORTED, HANDSHAKE_REFUSED or VERSION_UNSUPPORTED (the connection
    * keeps retrying after both), or the error that closed the connection.
+   * @internal
    */
   ready(signal?: AbortSignal, timeoutMs?: number): Promise<void> {
     if (this.state === 'open') return Promise.resolve();
@@ -249,7 +254,10 @@ export class Connection implements TimerOwner {
     );
   }
 
-  /** Describes why there is no session, for example `no dispatcher at tcp://127.0.0.1:7400 (ECONNREFUSED)`. */
+  /**
+   * Describes why there is no session, for example `no dispatcher at tcp://127.0.0.1:7400 (ECONNREFUSED)`.
+   * @internal
+   */
   get missing(): string {
     this.recordProblem();
     const places = [...this.problems].map(([address, trouble]) => `${address} (${trouble})`);
@@ -381,7 +389,7 @@ export class Connection implements TimerOwner {
     if (!awaited) for (const role of [...this.roles]) role.onRefused?.(error);
   }
 
-  /** Human-readable reason that the transport last gave for a link going down. */
+  /** @internal Human-readable reason that the transport last gave for a link going down. */
   lastDown = '';
 
   /** Sends HELLO immediately on the first attempt, and with jittered exponential backoff after failures. */
@@ -439,6 +447,7 @@ export class Connection implements TimerOwner {
     this.session.hello();
   }
 
+  /** @internal */
   onTimer(timer: Timer): void {
     if (timer === this.waitingTimer) {
       this.reportWaiting();

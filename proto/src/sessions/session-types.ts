@@ -134,10 +134,7 @@ export type FaultCounters = Partial<Record<HeaderFault | 'payload' | 'unexpected
  */
 export type SessionState = 'connecting' | 'open' | 'leaving' | 'closed';
 
-/**
- * Reports that an operation is waiting for a dispatcher or a provider. The operation has not failed.
- * @internal
- */
+/** Reports that an operation is waiting for a dispatcher or a provider. The operation has not failed. */
 export interface WaitingEvent {
   /** Cause of the wait, such as DISCONNECTED or NOT_PROVIDED. */
   readonly code: ErrorCode;

@@ -4,21 +4,12 @@ import { isBytes } from './is-bytes.js';
 import { trunkline } from './schema.js';
 import { isWellFormed } from './text.js';
 
-/**
- * Value of a message attribute. Integers are exact up to 64 bits, and those beyond ±(2^53-1) are bigints.
- * @internal
- */
+/** Value of a message attribute. Integers are exact up to 64 bits, and those beyond ±(2^53-1) are bigints. */
 export type AttributeValue = string | number | bigint | boolean | Uint8Array;
-/**
- * Named attributes of a message, which filters can read as `attrs`.
- * @internal
- */
+/** Named attributes of a message, which filters can read as `attrs`. */
 export type Attributes = Readonly<Record<string, AttributeValue>>;
 
-/**
- * Metadata of a message. In a received message, an absent `tag`, `key` or `contentType` is an empty string.
- * @internal
- */
+/** Metadata of a message. In a received message, an absent `tag`, `key` or `contentType` is an empty string. */
 export interface Meta {
   /** Application-defined label of the message, which filters can read as `tag`. */
   readonly tag: string;

@@ -46,6 +46,7 @@ export class QueueMessage extends DataMessage {
   /** @internal */
   readonly [SELF] = this;
 
+  /** @internal */
   constructor(
     consumer: Consumer,
     /** @internal Identifies the session that delivered the message. 0 if the dispatcher has recalled the message. */

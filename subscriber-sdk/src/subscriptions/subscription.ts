@@ -235,6 +235,7 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
   /**
    * Use `client.subscribe` to create a subscription.
    * @param code Service code.
+   * @internal
    */
   constructor(
     readonly code: number,

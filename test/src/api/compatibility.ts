@@ -30,14 +30,14 @@ export function subjectOf(line: string): string {
 }
 
 function parse(line: string) {
-  const found = /^(\w+) ([\w.$]+)(<.*?>)?(?:#([^\s?:]+)(\?)?)?: (.*)$/.exec(line);
+  const found = /^(\w+) ([\w.]+)(<.*?>)?(?:#([^\s?:]+)(\?)?)?: (.*)$/.exec(line);
   if (found === null) throw new Error(`invalid line in an API report: ${line}`);
   const [, kind, name, parameters = '', key, optional, type] = found;
   return { kind: kind!, name: name!, parameters, key, optional: optional !== undefined, type: type! };
 }
 
-/** Returns the import specifier for a qualified name: `proto_zmq.Address` is in `@trunkline/proto/zmq`. */
-const specifierOf = (name: string) => `@trunkline/${name.split('.')[0]!.replace('_', '/').replace('$', '-')}`;
+/** Returns the import specifier for a qualified name: `proto_zmq.CurveOptions` is in `@trunkline/proto/zmq`. */
+const specifierOf = (name: string) => `@trunkline/${name.split('.')[0]!.replace('_', '/')}`;
 
 /** Returns the names in a list of type parameters, whose constraints can have type arguments of their own. */
 function parameterNames(parameters: string): string[] {

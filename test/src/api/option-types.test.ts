@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
 import { requires } from '../support/requirements.js';
 
-test('only parameters accept undefined options with TypeScript 5', requires('typescript-5'), () => {
+test('parameters accept undefined options with TypeScript 5', requires('typescript-5'), () => {
   const flags = '--noEmit --strict --exactOptionalPropertyTypes --skipLibCheck --module nodenext --target esnext';
   const args = [
     'tools/node_modules/typescript/bin/tsc',

@@ -7,90 +7,57 @@ import { registryEnvironment } from '../support/registry.js';
 import { requires } from '../support/requirements.js';
 import { incompatible, reportLines, subjectOf } from './compatibility.js';
 
-const { readReleases, nextSection } = await import(new URL('../../../scripts/api/released.mjs', import.meta.url).href);
-const recorded: Map<string, Set<string>> = readReleases();
-const releases = [...recorded.keys()];
-const linesOf = (report: string) => (report === 'current' ? reportLines('current.txt') : [...recorded.get(report)!]);
-const exceptions = reportLines('exceptions.txt');
 /** These interfaces extend a class with private members. Only a subclass can implement one, and inherits new methods. */
 const INHERITED = [
   'requires publisher.TypedProvider',
   'requires subscriber.TypedConsumer',
   'requires subscriber.TypedQueueMessage',
 ];
-const mentions = (text: string, name: string) => new RegExp(`\`[^\`\n]*\\b${name}\\b[^\`\n]*\``).test(text);
+const PACKAGES = ['proto', 'dispatcher', 'publisher-sdk', 'subscriber-sdk', 'contract'];
+const IMPORT = /import [^;]*? from '@?trunkline\/|import\('@?trunkline\/.*/g;
 
-let compiled: Promise<Map<string, string>> | undefined;
-
-/** Returns the incompatible lines of a report. The reports have most lines in common, so they share one compilation. */
-async function incompatibleIn(report: string): Promise<[line: string, error: string][]> {
-  compiled ??= incompatible([...new Set([...releases, 'current'].flatMap(linesOf))]);
-  const lines = new Set(linesOf(report));
-  return [...(await compiled)].filter(([line]) => lines.has(line));
+/** Returns the exports of a report that are not among the words, except for the types that the others need. */
+function undocumented(report: readonly string[], words: ReadonlySet<string>): string[] {
+  const namesIn = (line: string) => [...line.matchAll(/(?<![\w.])[a-z_]+\.\w+/g)].map(([name]) => name);
+  const facts = report.map((line) => ({ line, name: namesIn(line)[0]!, uses: namesIn(line).slice(1) }));
+  const short = (name: string) => name.split('.')[1]!;
+  const needed = new Set(facts.map(({ name }) => name).filter((name) => words.has(short(name))));
+  for (const name of needed)
+    for (const fact of facts) if (fact.name === name) for (const used of fact.uses) needed.add(used);
+  const unexplained = facts.filter(({ line, name, uses }) => {
+    if (words.has(short(name))) return false;
+    if (/^value |^reexport \S+ typeof /.test(line)) return true;
+    return !needed.has(line.startsWith('reexport ') ? uses[0]! : name);
+  });
+  return [...new Set(unexplained.map(({ name }) => name))];
 }
 
-test('there is an API report for every release', () => {
-  for (const release of ['2d09149', '974b0e0', '310997f1', 'c347545b', '1.1.0', '1.2.0', '1.3.0', '1.4.0', '1.5.0'])
-    assert.ok(releases.includes(release), release);
+test('every declaration of the last release still exists and type-checks', async () => {
+  const failures = new Map<string, string>();
+  for (const [line, error] of await incompatible(reportLines('released.txt')))
+    if (!INHERITED.includes(subjectOf(line))) failures.set(subjectOf(line), `${line}\n${error}`);
+  assert.deepEqual([...failures.values()], []);
 });
-
-test('recording a release adds only its differences, and leaves earlier releases unchanged', () => {
-  const first = nextSection(new Map(), '1.0.0', '# comment\nkept\nremoved\n');
-  const second = nextSection(readReleases(first), '1.1.0', 'added\r\nkept\r\n');
-  assert.doesNotMatch(second, /kept/);
-  assert.deepEqual(Object.fromEntries(readReleases(first + second)), {
-    '1.0.0': new Set(['kept', 'removed']),
-    '1.1.0': new Set(['kept', 'added']),
-  });
-  assert.throws(() => nextSection(readReleases(first), '1.0.0', ''), /already recorded/);
-});
-
-for (const release of releases) {
-  test(`every declaration of release ${release} still exists and type-checks`, async () => {
-    const allowed = exceptions.filter((line) => line.startsWith(release)).map((line) => line.slice(release.length + 1));
-    const found = await incompatibleIn(release);
-    assert.deepEqual(
-      found
-        .filter(([line]) => ![...INHERITED, ...allowed].includes(subjectOf(line)))
-        .map(([line, error]) => `${line}\n${error}`),
-      [],
-    );
-    assert.deepEqual(
-      allowed.filter((subject) => !found.some(([line]) => subjectOf(line) === subject)),
-      [],
-      'api/exceptions.txt lists declarations that are compatible',
-    );
-  });
-}
 
 test('the compatibility check reports each kind of breaking change', async () => {
   const broken = [
     'value dispatcher.removedFunction: () => void',
-    'value dispatcher.Queue: Function',
+    'value dispatcher.DaemonOptions: Function',
     'value dispatcher.runDaemon: () => Promise<void>',
     'member dispatcher.Daemon#removedMethod: () => void',
     'member dispatcher.Daemon#file: string',
     'member dispatcher.Daemon#stop: () => string',
-    'member dispatcher.Dispatcher#kick: (p0: number | string) => boolean',
+    'member publisher.Provider#subscriptionsOf: (p0: number | string) => number',
     'field dispatcher.DaemonOptions#removedOption?: string',
     'field dispatcher.DaemonOptions#log?: string',
     'field dispatcher.DaemonOptions#file: number',
     'requires dispatcher.DaemonOptions: never',
-    'alias dispatcher.Overflow: "block" | "removed"',
-    'reexport subscriber.RemovedType: dispatcher.Overflow',
+    'alias subscriber.ClientState: "closed" | "removed"',
+    'reexport subscriber.RemovedType: dispatcher.StopReport',
     'reexport subscriber.removedValue: typeof dispatcher.runDaemon',
   ];
-  const found = await incompatible(['member dispatcher.Dispatcher#kick: (p0: number) => boolean', ...broken]);
+  const found = await incompatible(['member publisher.Provider#subscriptionsOf: (p0: number) => number', ...broken]);
   assert.deepEqual([...found.keys()].sort(), broken.sort());
-});
-
-test('the upgrade notes mention every exception', () => {
-  const versions = [...read('CHANGELOG.md').split('\n## '), read('docs/early-releases.md')];
-  const notes = versions.flatMap((text) => text.split(/\n###? Upgrade notes/).slice(1)).join('\n');
-  assert.deepEqual(
-    exceptions.filter((line) => !mentions(notes, /\w+$/.exec(line)![0])),
-    [],
-  );
 });
 
 test('api/current.txt matches the built declarations', requires('typescript-5'), async () => {
@@ -105,43 +72,50 @@ test('api/current.txt matches the built declarations', requires('typescript-5'),
   );
 });
 
-test('api/current.txt can be recorded as a release, and promises no new internal name', async () => {
-  const lines = reportLines('current.txt');
-  assert.deepEqual(await incompatibleIn('current'), []);
-  const nameOf = (line: string) => subjectOf(line).split(' ')[1]!;
-  const released = new Set(releases.flatMap((release) => linesOf(release).map(nameOf)));
-  const internal = new Set([...read('api/current.txt').matchAll(/^# @internal (\S+)/gm)].map(([, name]) => name));
-  const added = lines.map(nameOf).filter((name) => !released.has(name));
-  assert.deepEqual(
-    added.filter((name) => internal.has(name.split('#')[0])),
-    [],
-  );
+test('api/current.txt can be recorded as a release', async () => {
+  assert.deepEqual([...(await incompatible(reportLines('current.txt')))], []);
 });
 
-test('every export is in the manual or is tagged as internal or deprecated', () => {
+test('every public export is in the manual or the examples, or is a type that one of those needs', () => {
   const pages = [
-    ...filesUnder('docs', '.md').filter((path) => !/internals|architecture/.test(path)),
-    'proto/README.md',
+    ...filesUnder('docs', '.md').filter((path) => !path.includes('/internals/')),
+    ...['README.md', ...PACKAGES.map((folder) => `${folder}/README.md`)],
   ];
-  const manual = pages.map(read).join('\n');
-  const report = read('api/current.txt');
-  const tagged = new Set([...report.matchAll(/^# @\w+ (\S+)/gm)].map(([, name]) => name));
-  const exported = new Set(
-    [...report.matchAll(/^(?!#|reexport)\w+ ([\w$]+\.(?:payload\.)?\w+)/gm)].map(([, name]) => name!),
+  const programs = ['examples', 'cli/init', 'cli/templates'].flatMap((folder) =>
+    ['.mjs', '.ts', '.tsx'].flatMap((ending) => filesUnder(folder, ending)),
   );
-  assert.ok(exported.has('subscriber.connect'));
-  assert.deepEqual(
-    [...exported].filter((name) => !tagged.has(name) && !mentions(manual, /\w+$/.exec(name)![0])),
-    [],
-  );
+  const imports = [...pages, ...programs].flatMap((path) => read(path).match(IMPORT) ?? []);
+  const spans = pages.flatMap((path) => read(path).match(/`[^`\n]+`/g) ?? []);
+  const words = new Set([...imports, ...spans].join(' ').match(/\w+/g));
+  assert.ok(words.has('defineContract'));
+  assert.deepEqual(undocumented(reportLines('current.txt'), words), []);
+});
+
+test('an export counts as documented only by its name, or as a type that a documented one mentions', () => {
+  const report = [
+    'value a.open: (p0: a.Options) => a.Helper',
+    'field a.Options#limits?: a.Limits',
+    'field a.Limits#size?: number',
+    'value a.Helper: Function',
+    'value a.hidden: (p0: a.Unused) => void',
+    'alias a.Unused: string',
+    'reexport b.open: typeof a.open',
+    'reexport b.Limits: a.Limits',
+    'reexport b.renamed: typeof a.open',
+  ];
+  assert.deepEqual(undocumented(report, new Set(['open'])), ['a.Helper', 'a.hidden', 'a.Unused', 'b.renamed']);
+});
+
+test('a Dispatcher promises only its addresses, and none of the engine behind them', () => {
+  const members = reportLines('current.txt').filter((line) => /^\w+ dispatcher\.Dispatcher\b/.test(line));
+  assert.deepEqual(members.map(subjectOf), ['value dispatcher.Dispatcher', 'member dispatcher.Dispatcher#addresses']);
 });
 
 test('packages list their exports by name', () => {
-  const sources = ['proto', 'dispatcher', 'publisher-sdk', 'subscriber-sdk', 'contract'].flatMap((name) =>
-    filesUnder(`${name}/src`, '.ts'),
-  );
-  // globals.ts exports nothing: the statement only includes its global declarations.
-  const wildcard = /^export (type )?\* from (?!'\.\/globals\.js')/m;
+  const sources = PACKAGES.flatMap((name) => filesUnder(`${name}/src`, '.ts'));
+  // globals.ts exports nothing: the statement only includes its global declarations. An internal entry point
+  // includes the public one.
+  const wildcard = /^export (type )?\* from (?!'\.\/(globals|index)\.js')/m;
   assert.deepEqual(
     sources.filter((path) => wildcard.test(withoutComments(read(path)))),
     [],

@@ -270,7 +270,7 @@ export class MemoryDispatcher {
     const { network: transport, handlers } = this;
     const store = configuration.dataDirectory === undefined ? {} : { store: this.disk.attach() };
     const date = () => this.date;
-    const more = { date, readQueueOptions, credentials: new Credentials(), ...store };
+    const more = { date, readQueueOptions, credentials: new Credentials(), daemon: {}, ...store };
     return { context, transport, configuration, handlers, log: silentLog, ...more };
   }
 

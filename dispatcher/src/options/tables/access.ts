@@ -280,15 +280,5 @@ export const rateDefaults: RateLimits = rateSection.read(undefined);
 export type AccessInput = In<typeof accessSection>;
 /** @internal */
 export type RoleInput = In<typeof role>;
-/**
- * All service codes, or a list of codes and code ranges.
- * @internal
- */
-export type CodesInput = In<ReturnType<typeof codes>>;
-/**
- * Permissions in a virtual host, as regular expressions that match exchange and queue names.
- * @internal
- */
-export type VirtualHostInput = In<typeof virtualHost>;
 
 export type AccessValues = Out<typeof accessSection>;

@@ -1,6 +1,6 @@
 import { list, section } from '../containers.js';
 import { certificateFiles, hostAndPort, ifTaken, pemFile } from '../listeners.js';
-import type { InputOf, Out, Table, ValueOf } from '../option.js';
+import type { Out, Table, ValueOf } from '../option.js';
 import { choice, codeRange, flag, plain, string } from '../values.js';
 
 const name = (text: string) => string('a string of at most 255 characters', text).with({ maxLength: 255 });
@@ -88,9 +88,6 @@ export const amqpSection = section(
     }),
   )
   .restart('always');
-
-/** @internal */
-export type AmqpInput = InputOf<typeof amqpOptions>;
 
 /**
  * Settings of the listener for AMQP over TLS.

@@ -1,5 +1,5 @@
 import { dictionary, section } from '../containers.js';
-import type { In, Out, Schema } from '../option.js';
+import type { Out, Schema } from '../option.js';
 import { patterns } from '../units.js';
 import { path, plain } from '../values.js';
 
@@ -37,11 +37,6 @@ export const modulesSection = section('[Custom handlers](configuration.md#module
 })
   .orDefaults()
   .restart('always');
-
-/** @internal */
-export type ModuleInput = In<typeof module>;
-/** @internal */
-export type ModulesInput = In<typeof modulesSection>;
 
 /**
  * A handler module, with the name under which the configuration refers to it.

@@ -1,6 +1,6 @@
 import { distinct, list, section, shorthand } from '../containers.js';
 import { certificateFiles, hostAndPort, ifTaken } from '../listeners.js';
-import type { InputOf, ValueOf } from '../option.js';
+import type { ValueOf } from '../option.js';
 import { patterns } from '../units.js';
 import { durationOrZero, matching } from '../values.js';
 
@@ -59,9 +59,6 @@ export const httpSection = shorthand(
 
 /** Default of `http.linger`, in ms. */
 export const HTTP_LINGER = httpOptions.linger.read(undefined);
-
-/** @internal */
-export type HttpInput = InputOf<typeof httpOptions>;
 
 /**
  * Settings of the HTTP listener. `basePath` has no trailing slash.

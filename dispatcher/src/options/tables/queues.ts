@@ -123,15 +123,15 @@ export type QueueOptions = ValueOf<typeof queueOptions>;
 export type QueueScheduling = ValueOf<typeof queueScheduling>;
 
 /**
- * Options of a queue with their defaults applied.
+ * All options of a queue, including those that only the configuration file can set.
  * @internal
  */
-export type QueueSettings = Required<QueueOptions> & QueueScheduling;
+export type QueueSettings = QueueOptions & QueueScheduling;
 
 export type RetryPolicy = Backoff | 'immediate';
 
 /** @internal */
-export const queueDefaults: Required<QueueOptions> = queueSection.read(undefined);
+export const queueDefaults: QueueOptions = queueSection.read(undefined);
 
 /**
  * Default queue options. By default, a queue has no message count limit and no dead letter queue.

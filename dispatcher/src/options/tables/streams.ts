@@ -269,18 +269,6 @@ export const pushDefaults = { keep: { ring: 1000 }, linger: '1m' } as const;
 export type ServiceOptionsInput = InputOf<typeof serviceOptions>;
 /** @internal */
 export type LimitsInput = Required<In<typeof serviceOptions.limits>>;
-/** @internal */
-export type KeepInput = In<typeof keep>;
-/**
- * Address of a static provider or an upstream dispatcher, optionally with its expected public key.
- * @internal
- */
-export type ProviderInput = In<typeof provider>;
-/**
- * The queue or exchange to which a service's responses are copied.
- * @internal
- */
-export type RecordInput = In<typeof ownServiceOptions.record>;
 
 /**
  * Built-in defaults for options that neither the service nor `defaults` sets.

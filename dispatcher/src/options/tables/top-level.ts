@@ -1,5 +1,5 @@
 import { distinct, distinctAndNotEmpty, list, section, shorthand } from '../containers.js';
-import type { In, Out } from '../option.js';
+import type { Out } from '../option.js';
 import { maxQueueSize } from '../units.js';
 import {
   choice,
@@ -130,19 +130,7 @@ export const settings = {
 };
 
 /**
- * A listen address, optionally with WebSocket origins and TLS files.
- * @internal
- */
-export type ListenInput = In<typeof listener>;
-/**
- * Paths of the CURVE key files.
- * @internal
- */
-export type CurveInput = In<typeof curve>;
-/**
  * The dispatcher's CURVE key pair and the allowlist of client keys, in Z85 encoding.
  * @internal
  */
 export type CurveDefinition = Out<typeof curve>;
-/** @internal */
-export type LogLevel = In<typeof logLevel>;

@@ -20,7 +20,7 @@ export interface QueueSize {
   readonly bytes: number;
 }
 
-export const sizeLimitOf = ({ maxMessages, maxBytes }: Required<QueueOptions>): QueueSize => ({
+export const sizeLimitOf = ({ maxMessages, maxBytes }: QueueOptions): QueueSize => ({
   messages: maxMessages || Number.POSITIVE_INFINITY,
   bytes: maxBytes || Number.POSITIVE_INFINITY,
 });

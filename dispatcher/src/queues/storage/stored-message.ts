@@ -126,7 +126,7 @@ export interface DeliveryFields {
   readonly line: number;
   /** Delivery count of the message, including this delivery. */
   readonly count: number;
-  readonly redelivered?: boolean;
+  readonly redelivered: boolean;
 }
 
 /**
@@ -191,7 +191,7 @@ export function deliveryCopy(
   memory?: Allocator,
 ): Uint8Array {
   const copy = nativeCopy(bytes, start, end, read, memory);
-  const { code, line, count, redelivered = count > 1 } = delivery;
+  const { code, line, count, redelivered } = delivery;
   const flags = redelivered ? Flag.REDELIVERED : 0;
   for (let at = 0; at < copy.length; at += readU32(copy, at)) {
     copy[at + OFFSET.flags] = (copy[at + OFFSET.flags]! & ~REDRIVEN) | flags;

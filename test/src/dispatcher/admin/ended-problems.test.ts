@@ -10,7 +10,7 @@ import { ask } from './operator.js';
 async function start() {
   const world = await MemoryDispatcher.start([{ code: 1, name: 'quotes', probeAfter: '0s' }]);
   const { dispatcher } = world;
-  dispatcher.history = new History(dispatcher, { cpuMs: () => 0, takeLoopDelay: () => 0, close() {} });
+  dispatcher.options.daemon!.history = new History(dispatcher, { cpuMs: () => 0, takeLoopDelay: () => 0, close() {} });
   return {
     world,
     async wait(seconds: number) {

@@ -94,7 +94,11 @@ test('after a provider is lost, the history shows the drop and the timeline name
     await world.advance(10);
     return JSON.parse(await answer);
   };
-  dispatcher.history = new History(dispatcher, { cpuMs: () => world.date / 10, takeLoopDelay: () => 3, close() {} });
+  dispatcher.options.daemon!.history = new History(dispatcher, {
+    cpuMs: () => world.date / 10,
+    takeLoopDelay: () => 3,
+    close() {},
+  });
   const [provider, other, subscriber] = [await world.provider(1), await world.provider(2), await world.peer()];
   for (const code of [1, 2]) subscriber.request(code, code);
   for (let count = 0; count < 4; count++) (await world.peer()).request(1, 1);

@@ -131,7 +131,13 @@ class Chain {
       room: ALL,
       maxMessage: ALL,
       deliver: (bytes, start, end) => {
-        const copy = deliveryCopy(bytes, start, end, { code: 1, line: 1, count: 1 }, this.engine.readNative);
+        const copy = deliveryCopy(
+          bytes,
+          start,
+          end,
+          { code: 1, line: 1, count: 1, redelivered: false },
+          this.engine.readNative,
+        );
         got.push(new DataMessage(copy, 0));
       },
       recall() {},
