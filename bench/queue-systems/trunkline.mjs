@@ -55,7 +55,7 @@ export default {
         await queues.declare(FIRST_QUEUE + queue, { storage: 'disk', maxBytes: '2047MiB' });
         for (const group of groups) {
           const consumer = (await subscriber()).consume(FIRST_QUEUE + queue, { group }, () => {});
-          await consumer.accepted;
+          await consumer.accepted();
           await consumer.close();
         }
       },
@@ -70,14 +70,14 @@ export default {
         const [to, from] = [await publisher(), await subscriber()];
         const code = FIRST_QUEUE + queue;
         await from.queues.declare(code, { storage: 'disk' });
-        await from.consume(code, { group: 'workers', concurrency }, (message) => handle(message.json())).accepted;
+        await from.consume(code, { group: 'workers', concurrency }, (message) => handle(message.json())).accepted();
         return (data) => to.publish(code, data);
       },
       backlog: async (queue, retry) => createBacklog(await publisher(), await subscriber(), queue, retry),
       async consume(queue, group, onMessage) {
         const handler = (message) => onMessage(message.body);
         const consumer = (await subscriber()).consume(FIRST_QUEUE + queue, { group, window: WINDOW }, handler);
-        await consumer.accepted;
+        await consumer.accepted();
       },
     };
   },
@@ -114,7 +114,7 @@ export function backlogOf(publisher, client, queue) {
       consumer.on('error', (error) => {
         if (error.code !== 'HANDLER_FAILED') console.error(error);
       });
-      await consumer.accepted;
+      await consumer.accepted();
       return () => consumer.stop();
     },
     async counts() {

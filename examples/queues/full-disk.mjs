@@ -99,7 +99,7 @@ async function publish() {
 // The consumer holds its messages unacknowledged until the disk is full.
 const held = [];
 const consumer = client.consume(CODE, { group: 'g', window: 50, ack: 'manual' }, (message) => held.push(message));
-await consumer.accepted;
+await consumer.accepted();
 let refusal;
 while (refusal === undefined) refusal = await publish();
 log(`${confirmed.size} messages of 100 kB stored, then rejected: ${refusal.code}: ${refusal.message}`);

@@ -50,14 +50,8 @@ export const errorCodes = {
   STATE_INVALID: 'the operation is not allowed in the current state',
 } as const;
 
-/**
- * Machine-readable code of a `TrunklineError`. The type omits `OUTCOME_UNKNOWN`, so that exhaustive checks written for
- * earlier releases still compile. Test for that code with `isOutcomeUnknown`.
- */
-export type ErrorCode = Exclude<keyof typeof errorCodes, 'OUTCOME_UNKNOWN'>;
-
-/** @internal */
-export const OUTCOME_UNKNOWN = 'OUTCOME_UNKNOWN' as ErrorCode;
+/** Machine-readable code of a `TrunklineError`. */
+export type ErrorCode = keyof typeof errorCodes;
 
 /**
  * The error type of all Trunkline packages. Branch on `code` and `retryable`, because `message` is meant for humans and
@@ -112,7 +106,7 @@ export class TrunklineError extends Error {
 
 /** Whether a value is an error with the code `OUTCOME_UNKNOWN`, which means that a command may or may not have run. */
 export function isOutcomeUnknown(error: unknown): boolean {
-  return error instanceof TrunklineError && error.code === OUTCOME_UNKNOWN;
+  return error instanceof TrunklineError && error.code === 'OUTCOME_UNKNOWN';
 }
 
 /**

@@ -6,7 +6,6 @@ import {
   type Lenient,
   type Log,
   packParams,
-  type Random,
   TrunklineError,
   text as textOf,
 } from '@trunkline/proto/internal';
@@ -262,7 +261,6 @@ export interface RequestOptions {
   /**
    * A key of 1 to 256 characters. Concurrent calls with equal params share a run of the handler only if their keys are
    * equal too, so a unique key opts out of sharing. A later call with the key runs again, and a service with `cache` ignores it.
-   * An invalid key is replaced with a unique one, with a warning.
    */
   readonly execution?: string;
   /**
@@ -300,8 +298,6 @@ export const knownToRequest = new KnownOptions<RequestOptions>('request', reques
 
 export interface RequestTerms extends payload.Terms {
   readonly trace?: payload.Trace | undefined;
-  /** Whether `execution` replaces an invalid key. */
-  readonly isKeyGenerated?: boolean;
 }
 
 /** The fields of a subscription's REQUEST, except for the request ID. */
@@ -353,13 +349,8 @@ export function requestFields(code: number, options: Lenient<SubscribeOptions>, 
 }
 
 /** @throws TrunklineError OPTION_INVALID or PARAMS_INVALID. */
-export function callFields(code: number, options: Lenient<RequestOptions>, log: Log, random: Random): RequestFields {
-  return {
-    code: checkCode(code),
-    params: packParams(options.params),
-    terms: tolerantCallTerms(options, log, random),
-    start: LIVE,
-  };
+export function callFields(code: number, options: Lenient<RequestOptions>): RequestFields {
+  return { code: checkCode(code), params: packParams(options.params), terms: callTerms(options), start: LIVE };
 }
 
 /** @throws TrunklineError OPTION_INVALID or PARAMS_INVALID. */
@@ -376,26 +367,13 @@ export function commandFields(code: number, options: Lenient<CommandOptions>, uu
   return { code, params: packParams(options.params), terms: { ...terms, command: true }, start: LIVE };
 }
 
-/**
- * Release 1.3.0 ignored the option `execution`, so no value may fail a call. An invalid key is replaced and not dropped,
- * because a shared run would give the caller the answer to another command.
- */
-function tolerantCallTerms(options: Lenient<RequestOptions>, log: Log, random: Random): RequestTerms {
-  const { execution, trace } = options;
-  if (execution === undefined || isExecutionKey(execution)) return callTerms(options);
-  if (execution === null) return callTerms({ trace });
-  const rule = `a well-formed string of 1 to ${payload.MAX_EXECUTION} characters`;
-  knownToRequest.warnOnce(`the option execution must be ${rule}: a call with another value gets a unique key`, log);
-  return { ...callTerms({ execution: random.bytes(16).join('.'), trace }), isKeyGenerated: true };
-}
-
-function isExecutionKey(key: unknown): boolean {
+export function isExecutionKey(key: unknown): key is string {
   return typeof key === 'string' && key !== '' && key.length <= payload.MAX_EXECUTION && !/\p{Surrogate}/u.test(key);
 }
 
 function callTerms({ execution, trace }: Lenient<RequestOptions>): RequestTerms {
   if (execution === undefined && trace === undefined) return CALL_TERMS;
-  const key = text('execution', execution);
+  const key = text('execution', execution ?? undefined);
   // An empty key means no key on the wire, so the call would be shared.
   if (execution === '' || key.length > payload.MAX_EXECUTION) {
     const message = `execution must have 1 to ${payload.MAX_EXECUTION} characters, not ${key.length}`;

@@ -5,7 +5,6 @@ import {
   isNewerGeneration,
   knownCode,
   OFFSET,
-  OUTCOME_UNKNOWN,
   payload,
   readU32,
   readU53,
@@ -240,7 +239,7 @@ export class ProviderMessages {
 
 /** Validates a provider's error code. Only commands define OUTCOME_UNKNOWN, so elsewhere it is an unknown code. */
 function errorCodeOf(upstream: Upstream, code: string): ErrorCode {
-  if (code === OUTCOME_UNKNOWN && streamOf(upstream).command === undefined) return 'REFUSED';
+  if (code === 'OUTCOME_UNKNOWN' && streamOf(upstream).command === undefined) return 'REFUSED';
   return knownCode(code, 'REFUSED');
 }
 

@@ -14,7 +14,6 @@ import {
   type WaitingEvent,
   warnOnce,
 } from '@trunkline/proto/internal';
-import { type CallablePromise, callablePromise } from '../callable-promise.js';
 import { Events } from '../events.js';
 import { type LoopSource, MessageIterator } from '../iterator.js';
 import type { ConsumeFields } from '../options.js';
@@ -161,18 +160,10 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   }
 
   /**
-   * Resolves when the dispatcher has accepted the consumer, or immediately if it already has. Both `await
-   * consumer.accepted(signal)` and `await consumer.accepted` work.
+   * Resolves when the dispatcher has accepted the consumer, or immediately if it already has.
    * @throws TrunklineError ABORTED, or the error with which the consumer was refused or ended.
    */
-  get accepted(): CallablePromise {
-    const promise = this.untilAccepted();
-    // Prevent an unhandled rejection if the caller never awaits this promise. The `end` event still reports a refusal.
-    promise.catch(() => {});
-    return callablePromise(promise, (signal) => this.untilAccepted(signal));
-  }
-
-  private untilAccepted(signal?: AbortSignal): Promise<void> {
+  accepted(signal?: AbortSignal): Promise<void> {
     if (this.wasAccepted) return Promise.resolve();
     if (this.endedBy !== undefined) return Promise.reject(this.endedBy);
     return this.acceptance.wait(signal);

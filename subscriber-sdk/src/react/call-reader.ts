@@ -1,6 +1,7 @@
 import { messageOf, TrunklineError } from '@trunkline/proto/internal';
 import type { LiveClient } from '../live-client.js';
 import type { Message } from '../message.js';
+import { isExecutionKey } from '../options.js';
 import type { ClientSource } from './client-source.js';
 import { Store } from './store.js';
 import { type Early, unloaded, type View } from './stores.js';
@@ -78,5 +79,17 @@ export function renewExecutionKey(code: number): void {
 export function executionKeyOf(code: number, { connection }: LiveClient, own: string | undefined): string | undefined {
   // Plain HTTP pages lack `crypto.randomUUID`.
   if (executionKeys.get(code) === '') executionKeys.set(code, connection.context.random.bytes(16).join('.'));
-  return executionKeys.has(code) ? `${executionKeys.get(code)} ${own ?? ''}` : own;
+  const prefix = executionKeys.get(code);
+  if (prefix === undefined) return own;
+  if (own === undefined || own === null) return prefix;
+  // The call refuses an invalid key, which a prefix would hide.
+  if (!isExecutionKey(own)) return own;
+  return isExecutionKey(`${prefix} ${own}`) ? `${prefix} ${own}` : `${prefix}#${hashOf(own)}`;
+}
+
+/** The 64-bit FNV-1a hash of a key that is too long for a prefix. */
+function hashOf(key: string): bigint {
+  let hash = 0xcbf29ce484222325n;
+  for (const character of key) hash = BigInt.asUintN(64, (hash ^ BigInt(character.codePointAt(0)!)) * 0x100000001b3n);
+  return hash;
 }

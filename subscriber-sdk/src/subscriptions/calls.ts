@@ -272,7 +272,7 @@ export class Calls {
 
   /** @throws TrunklineError OPTION_INVALID, PARAMS_INVALID or ABORTED. */
   request(code: number, options: Lenient<RequestOptions>): Promise<Message> {
-    const fields = callFields(code, options, this.table.log, this.random);
+    const fields = callFields(code, options);
     const timeout = timeoutOf(options);
     return this.shared(sharingKey(fields), fields).wait(fields, timeout, options.signal);
   }

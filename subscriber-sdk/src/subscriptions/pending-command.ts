@@ -1,7 +1,6 @@
 import {
   aborted,
   hiddenResult,
-  OUTCOME_UNKNOWN,
   onAbort,
   Timer,
   type TimerOwner,
@@ -67,7 +66,7 @@ export class PendingCommand implements SubscriptionInput, TimerOwner {
   dropped(cause: TrunklineError): void {
     this.entry.leave();
     const text = `the command may have run: ${cause.message}`;
-    this.settle()?.reject(this.origin === undefined ? cause : new TrunklineError(OUTCOME_UNKNOWN, text, { cause }));
+    this.settle()?.reject(this.origin === undefined ? cause : new TrunklineError('OUTCOME_UNKNOWN', text, { cause }));
   }
 
   message(message: Message): void {

@@ -130,10 +130,7 @@ export class SubscriptionTable implements EntryOwner {
       this.refuseLocally(entry, new TrunklineError('OPTION_INVALID', text));
     } else if (terms.execution && !session.peerHas('callers')) {
       const text = 'the dispatcher is too old for the option execution: upgrade it to 1.2.0 or later';
-      if (terms.isKeyGenerated) {
-        warnOnce(this.log, 'execution', { code }, `calls with equal params may share a run, because ${text}`);
-        session.sendWritten({ type: Type.REQUEST, code }, written);
-      } else this.refuseLocally(entry, new TrunklineError('OPTION_INVALID', text));
+      this.refuseLocally(entry, new TrunklineError('OPTION_INVALID', text));
     } else {
       if (hasKey && session.peerHas('commands')) input.origin ??= session.nonce;
       session.sendWritten({ type: Type.REQUEST, code }, written);

@@ -32,7 +32,7 @@ for (const [role, cluster, nodes] of cases) {
     const started: QueueMessage[] = [];
     const options = { group: 'g', ack: 'manual', concurrency: 2 } as const;
     const consumer = client.consume(41, options, (message) => new Promise(() => started.push(message)));
-    await consumer.accepted;
+    await consumer.accepted();
     const { channel, closed } = await connect();
     const held: amqplib.Message[] = [];
     await channel.prefetch(2);
@@ -78,7 +78,7 @@ for (const [role, cluster, nodes] of cases) {
       { group: 'g' },
       (message) => new Promise(() => started.push(message)),
     );
-    await consumer.accepted;
+    await consumer.accepted();
     const [worker, idle] = [await open(), await open()];
     const held: amqplib.Message[] = [];
     await worker.consume('jobs', (message) => held.push(message!));

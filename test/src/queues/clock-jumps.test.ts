@@ -22,7 +22,7 @@ for (const by of [HOUR, -HOUR]) {
       got.push({ text, at: performance.now(), deliveries: message.deliveries });
       if (text !== 'out' || message.redelivered) void message.ack();
     });
-    await consumer.accepted;
+    await consumer.accepted();
     const find = (text: string, deliveries = 1) =>
       got.find((each) => each.text === text && each.deliveries === deliveries)?.at;
     const began = performance.now();

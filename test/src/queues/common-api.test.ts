@@ -60,19 +60,3 @@ test('accepted() of subscriptions and consumers rejects in the same way on an ab
   await stored(system);
   await Promise.all(rejected);
 });
-
-test('`accepted` of a consumer can still be awaited as a property', async () => {
-  const system = await startQueueSystem();
-  const consumer = system.client().consume(QUEUE, { group: 'g' });
-  const { accepted } = consumer;
-  assert.ok(accepted instanceof Promise);
-  const order: string[] = [];
-  const all = Promise.all([
-    accepted,
-    accepted.then(() => order.push('then')),
-    accepted.catch(() => {}).finally(() => order.push('finally')),
-  ]);
-  await stored(system);
-  await all;
-  assert.deepEqual(order.sort(), ['finally', 'then']);
-});

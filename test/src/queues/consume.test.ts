@@ -190,10 +190,10 @@ test('refuses a consumer with an invalid or conflicting filter, an unknown code 
   const unknown = client.consume(98, {}, () => {});
   const eventLog = [broken, other, unknown].map(events);
   await stored(system);
-  await filtered.accepted;
-  await assert.rejects(broken.accepted, { code: 'FILTER_INVALID' });
-  await assert.rejects(other.accepted, { code: 'FILTER_INVALID' });
-  await assert.rejects(unknown.accepted, { code: 'UNKNOWN_SERVICE' });
+  await filtered.accepted();
+  await assert.rejects(broken.accepted(), { code: 'FILTER_INVALID' });
+  await assert.rejects(other.accepted(), { code: 'FILTER_INVALID' });
+  await assert.rejects(unknown.accepted(), { code: 'UNKNOWN_SERVICE' });
   assert.deepEqual(eventLog, [
     ['ended', 'end FILTER_INVALID'],
     ['ended', 'end FILTER_INVALID'],

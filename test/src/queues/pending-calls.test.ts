@@ -27,7 +27,7 @@ const moments: Record<string, (calls: Calls) => void> = {
       follow([() => message.ack(), () => message.nack(), () => message.extend()][index]!());
     }
   },
-  consume: ({ client, follow }) => follow(client.consume(QUEUE, { group: 'other' }, () => {}).accepted),
+  consume: ({ client, follow }) => follow(client.consume(QUEUE, { group: 'other' }, () => {}).accepted()),
   'queue administration': ({ client, follow }) => {
     follow(client.queues.list());
     follow(client.queues.purge(QUEUE));

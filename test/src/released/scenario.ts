@@ -109,7 +109,7 @@ async function refusals(client: Client): Promise<unknown[]> {
   subscription.on('error', () => {});
   const consumer = client.consume(ORDERS, { group: 'billing', filter: 'key == "other"' }, () => {});
   consumer.on('end', () => {});
-  return Promise.all([subscription.accepted().catch(code), Promise.resolve(consumer.accepted).catch(code)]);
+  return Promise.all([subscription.accepted().catch(code), consumer.accepted().catch(code)]);
 }
 
 /** Exercises streams, requests and queues before and after a dispatcher restart. */
@@ -141,9 +141,9 @@ export async function runScenario(
   const billing = new Billing();
   const audit: string[] = [];
   const dead: QueueMessage[] = [];
-  for (const client of [one, other]) await billing.member(client).accepted;
-  await other.consume(ORDERS, { group: 'audit' }, (message) => void audit.push(message.text())).accepted;
-  await one.consume(DEAD, { group: 'clerk' }, (message) => void dead.push(message)).accepted;
+  for (const client of [one, other]) await billing.member(client).accepted();
+  await other.consume(ORDERS, { group: 'audit' }, (message) => void audit.push(message.text())).accepted();
+  await one.consume(DEAD, { group: 'clerk' }, (message) => void dead.push(message)).accepted();
   assert.deepEqual(await refusals(other), ['UNKNOWN_SERVICE', 'FILTER_INVALID']);
   assert.equal(await provider.publish(ORDERS, 'first', { key: 'ACME', attrs: { count: 7n } }), 1);
   await provider.publish(ORDERS, 'tomorrow', { delayMs: 86_400_000 });

@@ -1,4 +1,4 @@
-import { OUTCOME_UNKNOWN, TrunklineError } from '@trunkline/proto/internal';
+import { TrunklineError } from '@trunkline/proto/internal';
 import { unknownOutcome } from '../../streams/commands/command.js';
 import { CommandError, SessionError } from './errors.js';
 import { RequestAnswer } from './request-answer.js';
@@ -21,6 +21,6 @@ export class CommandAnswer extends RequestAnswer {
   override closed(reason: TrunklineError): void {
     if (this.isSettled) return;
     if (reason instanceof SessionError) super.closed(new CommandError(reason.code, reason.message, reason));
-    else super.closed(new TrunklineError(OUTCOME_UNKNOWN, unknownOutcome(reason.message).message));
+    else super.closed(new TrunklineError('OUTCOME_UNKNOWN', unknownOutcome(reason.message).message));
   }
 }

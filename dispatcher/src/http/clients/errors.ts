@@ -2,7 +2,6 @@ import {
   type ErrorCode,
   errorCodes,
   knownCode,
-  OUTCOME_UNKNOWN,
   payload,
   TrunklineError,
 } from '@trunkline/proto/internal';
@@ -18,7 +17,7 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   CONFIG_INVALID: 500,
   HANDLER_FAILED: 502,
   EXITED: 502,
-  [OUTCOME_UNKNOWN]: 502,
+  OUTCOME_UNKNOWN: 502,
   CLOSED: 503,
   NOT_PROVIDED: 503,
   QUEUE_FULL: 503,

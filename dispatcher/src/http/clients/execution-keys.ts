@@ -1,7 +1,7 @@
 // The Idempotency-Key of a call or command.
 import { createHash, randomUUID } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
-import { OUTCOME_UNKNOWN, TrunklineError } from '@trunkline/proto/internal';
+import { TrunklineError } from '@trunkline/proto/internal';
 import type { AdminContext } from '../../admin/context.js';
 import { unknownOutcome } from '../../streams/commands/command.js';
 import { CommandError } from './errors.js';
@@ -43,5 +43,5 @@ export function failureOf(
   const key = givenKey(request);
   const service = registry.service(findTarget(configuration, 'subscribe', target) ?? 0);
   const mayHaveRun = key !== undefined && service?.definition.kind === 'command' && registry.commands.mayHaveKey(key);
-  return mayHaveRun ? new TrunklineError(OUTCOME_UNKNOWN, unknownOutcome(error.message).message) : error;
+  return mayHaveRun ? new TrunklineError('OUTCOME_UNKNOWN', unknownOutcome(error.message).message) : error;
 }

@@ -1,5 +1,5 @@
 // One command, from its arrival to its outcome (PROTOCOL.md §43).
-import { Flag, OFFSET, OUTCOME_UNKNOWN, Timer, type TimerOwner } from '@trunkline/proto/internal';
+import { Flag, OFFSET, Timer, type TimerOwner } from '@trunkline/proto/internal';
 import { MAX_WAIT } from '../../options/tables/streams.js';
 import { type Ending, isSuccess, type UpstreamCommand } from '../../providers/upstream.js';
 import { findResult } from '../answers/results.js';
@@ -27,7 +27,7 @@ export const isUnaccounted = ({ isResend, receipt, request }: Attempt): boolean 
   isResend && receipt?.accountsFor(request) !== true;
 
 export const unknownOutcome = (cause: string): Ending => ({
-  code: OUTCOME_UNKNOWN,
+  code: 'OUTCOME_UNKNOWN',
   message: `the command may have run: ${cause}`,
 });
 
@@ -41,7 +41,7 @@ export const NOT_FORWARDED =
 const MAX_JOINED = 16;
 
 const TOO_LARGE: Ending = {
-  code: OUTCOME_UNKNOWN,
+  code: 'OUTCOME_UNKNOWN',
   message: `the command has completed, but its answer was not kept, because it exceeds ${MAX_KEPT_ANSWER / 1024} KiB`,
 };
 
@@ -88,7 +88,7 @@ export class Command implements UpstreamCommand, TimerOwner {
   get verdict(): 'completed' | 'failed' | 'not_started' | 'unknown' {
     const { ending } = this;
     if (this.isWaiting) return 'not_started';
-    if (ending === undefined || ending.code === OUTCOME_UNKNOWN) return 'unknown';
+    if (ending === undefined || ending.code === 'OUTCOME_UNKNOWN') return 'unknown';
     return isSuccess(ending) ? 'completed' : 'failed';
   }
 
@@ -187,7 +187,7 @@ export class Command implements UpstreamCommand, TimerOwner {
   /** Returns the ending to report to the callers. */
   ended(ending: Ending): Ending {
     const isKnown = this.isWaiting ? !this.hasUnaccounted : this.hasFinished;
-    this.ending = isKnown || ending.code === OUTCOME_UNKNOWN ? ending : unknownOutcome(ending.message);
+    this.ending = isKnown || ending.code === 'OUTCOME_UNKNOWN' ? ending : unknownOutcome(ending.message);
     return this.ending;
   }
 

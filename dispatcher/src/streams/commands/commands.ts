@@ -1,5 +1,5 @@
 // Decides whether a request starts a command, joins one, or gets a kept outcome (PROTOCOL.md §43).
-import { decodeParams, keyBytes, OUTCOME_UNKNOWN, payload, TrunklineError } from '@trunkline/proto/internal';
+import { decodeParams, keyBytes, payload, TrunklineError } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import { addUser } from '../../params/per-user.js';
 import type { Peer, Refusal } from '../../peers/peer.js';
@@ -115,7 +115,7 @@ export class Commands {
     }
     if (isUnaccounted(attempt))
       throw new TrunklineError(
-        OUTCOME_UNKNOWN,
+        'OUTCOME_UNKNOWN',
         'the connection was lost, and the dispatcher that is now connected has no record of it',
       );
     // Like a call, a command can still begin while a node waits for its jobs.

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type ErrorCode, TrunklineError } from '@trunkline/proto';
+import { TrunklineError } from '@trunkline/proto';
 import { CODE, topologies } from '../../support/topologies.js';
 
 for (const [where, start] of topologies) {
@@ -10,7 +10,7 @@ for (const [where, start] of topologies) {
       const { provide, client, advance } = await start({ serves: 'calls', deadline: '1m' });
       await provide((request) => {
         if (hasResponded) request.respond('progress');
-        throw new TrunklineError('OUTCOME_UNKNOWN' as ErrorCode, 'the bank timed out');
+        throw new TrunklineError('OUTCOME_UNKNOWN', 'the bank timed out');
       });
       const failure = assert.rejects(client().request(CODE), { code: 'REFUSED', message: /the bank timed out/ });
       await Promise.all([failure, advance(3000)]);

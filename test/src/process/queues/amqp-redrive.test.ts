@@ -66,7 +66,7 @@ test('a redrive does not warn of a wait queue if the expired messages return to 
   await using publisher = await connectPublisher(daemon.address, quiet);
   const consume = async () => {
     const consumer = client.consume(4001, { group: 'workers' }, () => {});
-    await consumer.accepted;
+    await consumer.accepted();
     return consumer;
   };
   const dryRun = () => client.queues.redrive(4002, { dryRun: true });

@@ -156,7 +156,7 @@ export async function storeAndStop(system: ProcessSystem, signal: 'SIGTERM' | 'S
   }
   const store = async ({ rule, code }: (typeof raised)[number]) => {
     const consumer = client.consume(code, MANUAL);
-    await consumer.accepted;
+    await consumer.accepted();
     const isDelivered = ['nackDelay', 'backoff', 'ackTimeout', 'maxDeliveries', 'retain'].includes(rule);
     if (!isDelivered) await consumer.stop();
     const times = rule === 'ttl' ? { ttlMs: DEADLINE } : rule === 'delay' ? { delayMs: DEADLINE } : {};

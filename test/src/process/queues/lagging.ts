@@ -77,7 +77,7 @@ export async function consumeWithLag({ total, kept, lag }: Amounts): Promise<str
     changes.notify();
   });
   reader.on('gap', (gap) => gaps.push(gap));
-  await Promise.all([stuck.accepted, reader.accepted]);
+  await Promise.all([stuck.accepted(), reader.accepted()]);
 
   const sizes = { file: 0, log: 0, memory: 0 };
   const sample = () => {

@@ -171,7 +171,7 @@ export class Operator {
     this.do(async () => {
       const consumer = this.client.consume(QUEUE, { group: group.name, ...filterOf(group) }, () => {});
       consumer.on('waiting', () => {});
-      await consumer.accepted;
+      await consumer.accepted();
       await consumer.close();
     });
   }

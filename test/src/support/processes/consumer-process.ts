@@ -28,7 +28,7 @@ serve({
       if (auto) void message.ack().catch(() => {});
       else held.push(message);
     });
-    await consumer.accepted;
+    await consumer.accepted();
   },
   /** Acknowledges the oldest `count` held messages. Resolves with `ok` or an error code for each message. */
   ack: (count: number) =>

@@ -24,6 +24,6 @@ serve({
       if (sequence % 3 === 0) setTimeout(ack, sequence % 30);
       else void ack();
     });
-    await consumer.accepted;
+    await consumer.accepted();
   },
 });

@@ -43,6 +43,6 @@ serve({
       write('accepted');
     });
     consumer.on('error', () => {});
-    await consumer.accepted;
+    await consumer.accepted();
   },
 });
