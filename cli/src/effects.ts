@@ -7,7 +7,7 @@ const TITLES: Readonly<Record<string, readonly string[]>> = {
   streams: ['ended', 'moved', 'restarted', 'uncached'],
 };
 
-/** Formats the effects in the answer to a reload or a declaration. Dispatchers up to 1.0.0 report none. */
+/** Formats the effects in the answer to a reload or a declaration. */
 export function effectLines({ effects = [] }: ViewRow): string[] {
   return (effects as { kind: string; text: string }[]).map(({ kind, text }) => {
     const title = Object.keys(TITLES).find((name) => TITLES[name]!.includes(kind)) ?? 'warning';

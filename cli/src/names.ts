@@ -1,7 +1,6 @@
 import type { Command, Input } from './command.js';
 import { adminRequest, withClient } from './commands/admin.js';
 import { Exit, Failure } from './exit.js';
-import { isUnknownOperation } from './older-dispatchers.js';
 
 interface Match {
   readonly from: number;
@@ -39,13 +38,8 @@ export async function withNameResolved(command: Command, kind: 'live' | 'queue',
 }
 
 async function lookUp(input: Input, name: string, queue: boolean): Promise<Match[]> {
-  try {
-    const { items } = await withClient(input, 'lookup', (client) =>
-      adminRequest(client, input, { show: 'codes', name, queue }),
-    );
-    return items as Match[];
-  } catch (error) {
-    if (!isUnknownOperation(error)) throw error;
-    throw new Failure(Exit.USAGE, `this dispatcher is too old to look up ${JSON.stringify(name)}: use a code`);
-  }
+  const { items } = await withClient(input, 'lookup', (client) =>
+    adminRequest(client, input, { show: 'codes', name, queue }),
+  );
+  return items as Match[];
 }

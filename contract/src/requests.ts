@@ -41,16 +41,12 @@ function declarationCheck(service: Service, report: Report): (inner: Plain) => v
   let logged = '';
   return (inner) => {
     const declared = declarationOf(inner);
-    // An older dispatcher reports nothing, which matters only to a handler that is about to trust the user.
-    if (declared === expected || (declared === undefined && !service.perUser)) {
+    if (declared === expected) {
       logged = '';
       return;
     }
-    const problem =
-      declared === undefined
-        ? 'the dispatcher is too old for per-user services: upgrade it'
-        : `the dispatcher has "${declared}": export the contract with "trunkline contract" and reload, or update the provider`;
-    const message = `${service.name} is defined as "${expected}", but ${problem}`;
+    const remedy = 'export the contract with "trunkline contract" and reload, or update the provider';
+    const message = `${service.name} is defined as "${expected}", but the dispatcher has "${declared}": ${remedy}`;
     const error = new TrunklineError('REFUSED', message);
     if (message !== logged) report(error);
     logged = message;

@@ -53,6 +53,10 @@ export class KnownOptions<Options extends object> {
     return Object.keys(options).some((name) => !this.names.has(name));
   }
 
+  warnOnce(text: string, log: Log): void {
+    if (this.isNew(text, log)) log.warn({ method: this.method }, text);
+  }
+
   private isNew(name: string, log: Log): boolean {
     const warned = this.warned.get(log) ?? new Set();
     if (warned.has(name) || warned.size >= MAX_NAMES) return false;

@@ -11,7 +11,7 @@ export const asksForDeclaration = (handler: unknown): boolean => typeof handler 
 
 /**
  * Returns what the dispatcher has reported for the subscription, call or table that a marked handler has received, such
- * as `table per user`. Undefined only if the dispatcher is too old to report it.
+ * as `table per user`.
  */
 export const declarationOf = (argument: object): string | undefined =>
   (argument as { dispatcherDeclaration?: string }).dispatcherDeclaration;

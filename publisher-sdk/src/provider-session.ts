@@ -111,7 +111,7 @@ export class ProviderSession {
   // ---- Messages to the dispatcher ----
 
   offer(registrations: readonly Registration[], type: number = Type.OFFER): void {
-    const declared = type === Type.OFFER && registrations.some((each) => this.awaitsDeclaration(each));
+    const declared = type === Type.OFFER && registrations.some((each) => each.needsDeclaration);
     for (let first = 0; first < registrations.length; first += MAX_OFFER_ENTRIES) {
       const codes: number[] = [];
       const ranges: number[] = [];
@@ -123,17 +123,8 @@ export class ProviderSession {
     }
   }
 
-  private awaitsDeclaration({ needsDeclaration }: Registration): boolean {
-    return needsDeclaration && this.takes('declared');
-  }
-
   send(type: number, { code, line, generation }: ProviderSubscription, bytes?: Uint8Array): void {
     this.session.send({ type, code, line, generation }, bytes);
-  }
-
-  /** Whether the dispatcher supports a protocol extension. */
-  takes(feature: Parameters<Session['peerHas']>[0]): boolean {
-    return this.session.peerHas(feature);
   }
 
   /** Returns the number of the current event-loop turn, and makes sure that it changes after that turn. */
@@ -352,8 +343,7 @@ export class ProviderSession {
     const registration = this.side.find(code);
     const isCommand = request.execution !== undefined;
     // The request has crossed the OFFER that asks for declarations. The dispatcher repeats it, unless it is a command.
-    const isEarly =
-      registration !== undefined && request.declared === undefined && this.awaitsDeclaration(registration);
+    const isEarly = registration !== undefined && request.declared === undefined && registration.needsDeclaration;
     if (isEarly && !isCommand) return;
     if (registration === undefined || isEarly) {
       if (isCommand) this.remember({ line, generation });

@@ -194,7 +194,7 @@ export class ProviderSubscription implements Subscription {
 
   /** Makes the stream stale until the handler accepts the request. The handler can still refuse it. */
   reportWaiting(): void {
-    if (this.has(Fact.DELAYED) || !this.peer.takes('source')) return;
+    if (this.has(Fact.DELAYED)) return;
     this.flags |= Fact.DELAYED;
     this.sendControl(
       { type: Type.STATUS, sequence: StaleKind.NOT_ACCEPTED },
@@ -458,12 +458,12 @@ export class ProviderSubscription implements Subscription {
   }
 
   private sendLoad(phase: number): void {
-    if (this.peer.takes('load')) this.sendControl({ type: Type.LOAD, sequence: phase });
+    this.sendControl({ type: Type.LOAD, sequence: phase });
   }
 
   sendGap(): void {
     this.flags = (this.flags & ~Fact.COMPLETE) | Fact.GAP;
-    if (this.peer.takes('source')) this.sendControl({ type: Type.GAP });
+    this.sendControl({ type: Type.GAP });
   }
 
   drained(): Promise<void> {
@@ -486,7 +486,7 @@ export class ProviderSubscription implements Subscription {
     const retryable = options.retryable === true;
     const isUsual = code === 'COMPLETED' && options.message === undefined && exit === undefined && !retryable;
     const reason = isUsual ? COMPLETED : new TrunklineError(code, options.message, { exit, retryable });
-    const fields = { code, message, exit, ...(retryable && this.peer.takes('source') && { retryable }) };
+    const fields = { code, message, exit, retryable };
     this.sender?.reportLoss(true);
     if (this.sender === undefined) this.peer.send(Type.END, this, payload.end.encode(fields));
     else this.sendControl({ type: Type.END }, payload.end.encode(fields));
@@ -523,9 +523,9 @@ export class ProviderSubscription implements Subscription {
     if (this.state === 'over') return false;
     this.called();
     this.flags = (this.flags & ~Fact.STALE) | (status.state === 'stale' ? Fact.STALE | Fact.HAD_OUTAGE : 0);
-    const bytes = this.peer.takes('source') ? payload.status.encode(status) : undefined;
+    const bytes = payload.status.encode(status);
     if (this.state === 'starting') this.accept(bytes);
-    else if (bytes !== undefined) this.sendControl({ type: Type.STATUS, sequence }, bytes);
+    else this.sendControl({ type: Type.STATUS, sequence }, bytes);
     return true;
   }
 
@@ -582,7 +582,7 @@ export class ProviderSubscription implements Subscription {
   }
 
   sendMarker(): void {
-    if (this.peer.takes('keys')) this.sendControl({ type: Type.RESPONSE, flags: Flag.SNAPSHOT | Flag.SNAPSHOT_END });
+    this.sendControl({ type: Type.RESPONSE, flags: Flag.SNAPSHOT | Flag.SNAPSHOT_END });
   }
 
   reportLoading(isLoading: boolean, isAssumed = false): void {

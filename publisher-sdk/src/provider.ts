@@ -9,9 +9,8 @@ import {
   type Lenient,
   type Log,
   type Meta,
-  NO_SERVICE,
   ownVersion,
-  payload,
+  type payload,
   type Role,
   refuseOlderDispatcher,
   reportedVersion,
@@ -253,19 +252,10 @@ export class Provider implements AsyncDisposable {
     this.stopCoordinator?.review();
   }
 
-  /** @internal Passes current and future sessions to an observer. It is optional, because released types lack it. */
-  observeSessions?(observer: SessionObserver): void {
+  /** @internal Passes current and future sessions to an observer. */
+  observeSessions(observer: SessionObserver): void {
     this.observer = observer;
     for (const session of this.sessions.keys()) observer.opened(session);
-  }
-
-  /** @internal Sends the figures of the built-in sources to every connected dispatcher (PROTOCOL.md §26). */
-  reportSources(sources: readonly payload.SourceFigures[]): void {
-    const bytes = payload.sourceReport.encode({ sources: sources.slice(0, payload.MAX_REPORTED_SOURCES) });
-    for (const session of this.sessions.keys()) {
-      if (session.peerHas('source') && bytes.length < session.peerMaxMessage / 2)
-        session.send({ type: Type.STATUS, code: NO_SERVICE }, bytes);
-    }
   }
 
   // ---- Queues ----

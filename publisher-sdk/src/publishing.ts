@@ -346,9 +346,6 @@ export class Publishing {
               `the message is too large: the dispatcher accepts at most ${max} bytes`,
             ),
           );
-        } else if ((entry.buffer[entry.start + OFFSET.flags]! & Flag.ID) !== 0 && !session.peerHas('ids')) {
-          const message = 'the dispatcher cannot deduplicate by id: upgrade the dispatcher, or publish without an id';
-          this.settle(entry)?.failed(new TrunklineError('OPTION_INVALID', message));
         } else if (session.credit <= keep) {
           // A failed reservation makes the session call `onCredit` when more flow-control credit arrives. Reserve zero
           // bytes just to request that call.

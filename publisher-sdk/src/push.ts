@@ -32,10 +32,7 @@ export interface PushResult {
   readonly subscribed: boolean;
 }
 
-/**
- * Names the method behind `push`. A declared method would break released subclasses and test doubles. The symbol is
- * shared, because the provider may come from another copy of the SDK.
- */
+/** Names the method behind `push`. The symbol is shared, because the provider may come from another copy of the SDK. */
 export const SEND_PUSH = Symbol.for('trunkline.push');
 
 /**

@@ -34,7 +34,6 @@ const MARGIN = 1 / 10;
 const MAX_MARGIN = 1000;
 const NOT_SENT = 'the event was not sent';
 const UNANSWERED = 'no result was received: the event may have been delivered';
-const UNSUPPORTED = 'the dispatcher is too old for push(): upgrade it, or post the event over HTTP';
 
 const known = new KnownOptions<PushOptions>('push', {
   params: true,
@@ -136,13 +135,9 @@ export class Pushing {
   /** Sends the waiting pushes for which there is a session with room. */
   send(): void {
     if (this.unsent.size === 0) return;
-    this.session ??= [...this.sessions.keys()].find((each) => each.peerHas('push'));
+    this.session ??= this.sessions.keys().next().value;
     const { session } = this;
-    if (session === undefined) {
-      if (this.sessions.size > 0) this.refuseUnsent(() => new TrunklineError('OPTION_INVALID', UNSUPPORTED));
-      return;
-    }
-    if (!this.hasRoom(session)) return;
+    if (session === undefined || !this.hasRoom(session)) return;
     for (const [push, content] of this.unsent) {
       this.dequeue(push);
       this.write(session, push, content);
@@ -194,7 +189,9 @@ export class Pushing {
   /** Rejects all pushes in progress, because no result can arrive after the provider has closed. */
   close(cause: TrunklineError): void {
     this.abandon({ cause });
-    this.refuseUnsent(() => new TrunklineError('DISCONNECTED', NOT_SENT, { cause }));
+    for (const push of this.unsent.keys()) push.settle(new TrunklineError('DISCONNECTED', NOT_SENT, { cause }));
+    this.unsent.clear();
+    this.unsentBytes = 0;
   }
 
   private abandon(details: { cause: TrunklineError; retryable?: boolean }): void {
@@ -202,12 +199,6 @@ export class Pushing {
     for (const push of this.unanswered.values()) push.settle(new TrunklineError('DISCONNECTED', UNANSWERED, details));
     this.unanswered.clear();
     this.unansweredBytes = 0;
-  }
-
-  private refuseUnsent(error: () => TrunklineError): void {
-    for (const push of this.unsent.keys()) push.settle(error());
-    this.unsent.clear();
-    this.unsentBytes = 0;
   }
 
   private fail(push: Push, code: 'TIMEOUT' | 'ABORTED', details: { cause?: unknown; retryable?: boolean }): void {

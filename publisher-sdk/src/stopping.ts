@@ -42,10 +42,6 @@ export const stopPolicy = (options: StopOptions): StopPolicy | undefined => poli
 
 /** With the 5 seconds of `close`, this fits into the 30 seconds that Kubernetes allows by default. */
 const STOP_TIMEOUT = 20_000;
-/** Interval for checking the handlers of a dispatcher that does not report running calls, in milliseconds. */
-const POLL_MS = 50;
-const UNSUPPORTED =
-  'the dispatcher is too old for stop(), so the provider takes new calls until no handler runs: upgrade the dispatcher';
 
 const known = new KnownOptions<StopOptions>('stop', { timeoutMs: true });
 
@@ -70,7 +66,6 @@ export class Stopping {
   /** Each dispatcher's last report, if it has sent one. */
   private readonly reports = new Map<ProviderSession, RunningCalls | undefined>();
   private timers: Timers | undefined = undefined;
-  private readonly poll = new Timer({ onTimer: () => this.check() });
   private readonly timeout = new Timer({
     onTimer: () => this.end(`timeoutMs (${this.timeoutMs}) has passed`),
   });
@@ -86,8 +81,7 @@ export class Stopping {
   add(peer: ProviderSession): void {
     if (this.state === 'over') return;
     this.reports.set(peer, undefined);
-    if (peer.session.peerHas('stop')) peer.session.send({ type: Type.WITHDRAW, sequence: Withdrawal.STOP });
-    else if (this.policy?.waitsFor !== 'reports') this.log.warn({ method: 'stop' }, UNSUPPORTED);
+    peer.session.send({ type: Type.WITHDRAW, sequence: Withdrawal.STOP });
     if (this.timers !== undefined) return;
     this.timers = peer.timers;
     if (Number.isFinite(this.timeoutMs)) this.timers.start(this.timeout, this.timeoutMs);
@@ -119,21 +113,18 @@ export class Stopping {
     if (this.state === 'over') return;
     this.state = 'waiting';
     const isBusy = [...this.reports].some(([peer, report]) => this.waitsFor(peer, report));
-    if (isBusy) this.timers!.start(this.poll, POLL_MS);
-    else this.end('');
+    if (!isBusy) this.end('');
   }
 
   private waitsFor(peer: ProviderSession, report: RunningCalls | undefined): boolean {
-    const isReporting = peer.session.peerHas('stop');
-    if (this.policy?.waitsFor === 'reports') return isReporting && report === undefined && peer.subscriptions.size > 0;
-    return isReporting ? report?.count !== 0 : runningHandlers(peer).count > 0;
+    if (this.policy?.waitsFor === 'reports') return report === undefined && peer.subscriptions.size > 0;
+    return report?.count !== 0;
   }
 
   /** Ends the wait and closes the provider. `cause` explains why any remaining calls are cut off. */
   end(cause: string): void {
     if (this.state === 'over') return;
     this.state = 'over';
-    this.timers?.stop(this.poll);
     this.timers?.stop(this.timeout);
     this.logCutOff([...this.reports.keys()], cause);
     this.reports.clear();

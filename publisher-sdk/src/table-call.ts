@@ -52,8 +52,8 @@ class TableCall implements ProvidedTable {
   /** Returns the handler's cleanup function, if any, or a promise of it. */
   static run(subscription: ProviderSubscription, handler: TableHandler): unknown {
     if (!subscription.isTable) {
-      const need = subscription.peer.takes('load') ? '"keep": "lastPerKey"' : 'a dispatcher of version 1.1.0 or later';
-      throw new TrunklineError('OPTION_INVALID', `service ${subscription.code} needs ${need} for provideTable`);
+      const text = `service ${subscription.code} needs "keep": "lastPerKey" for provideTable`;
+      throw new TrunklineError('OPTION_INVALID', text);
     }
     const table = new TableCall(subscription);
     let result: unknown;

@@ -12,7 +12,6 @@ from support import CACHED, PATIENCE, PLAIN, in_loop
 
 import trunkline
 from trunkline import Request, TrunklineError, sync
-from trunkline._session import Session
 
 PARENT = {"traceparent": f"00-{'1' * 32}-{'1' * 16}-01"}
 TRACE = {**PARENT, "tracestate": "shop=1"}
@@ -50,13 +49,6 @@ def test_an_invalid_key_is_rejected(address, key):
     with sync.connect(address) as client, pytest.raises(TrunklineError, match="execution") as caught:
         client.request(PLAIN, execution=key)
     assert caught.value.code == "OPTION_INVALID"
-
-
-def test_a_key_is_not_sent_to_a_dispatcher_that_ignores_it(address, monkeypatch):
-    supports = Session.supports
-    monkeypatch.setattr(Session, "supports", lambda session, name: name != "callers" and supports(session, name))
-    with sync.connect(address) as client, pytest.raises(TrunklineError, match="too old"):
-        client.request(PLAIN, execution="a")
 
 
 @in_loop

@@ -49,11 +49,11 @@ def offline_client():
 class Script:
     """Plays the dispatcher in one session of a client, without a socket."""
 
-    def __init__(self, client, features=("commands", "callers")):
+    def __init__(self, client):
         self.attempt = Attempt(client._router, client._connection._hello(), Secret(""))
         self.attempt.link = self
         self.nonce, self.frames = self.attempt.session.hello.nonce, []
-        self.send(Type.WELCOME, payloads.Welcome(self.nonce, b"", "", 60_000, 1024, 1 << 20, list(features), VERSION))
+        self.send(Type.WELCOME, payloads.Welcome(self.nonce, b"", "", 60_000, 1024, 1 << 20, [], VERSION))
 
     def write(self, batch):
         self.frames += [each for each in split_batch(batch, len(batch)) if isinstance(each, Frame)]
@@ -107,12 +107,6 @@ async def test_scripted_local_errors_become_unknown_only_after_sending():
         assert await failure(command(client, ORDERS, "x" * 2000)) == ("MESSAGE_TOO_LARGE", False)
         assert script.requests() == []
         assert await failure(command(client, ORDERS, timeout=0)) == UNKNOWN
-        sent = await begin(command(client, ORDERS))
-        script.bye()
-        old = Script(client, features=())
-        assert await failure(sent) == UNKNOWN
-        assert await failure(command(client, ORDERS)) == ("OPTION_INVALID", False)
-        assert old.requests() == []
 
 
 @in_loop

@@ -15,7 +15,7 @@ import pytest
 from support import KEYED, PATIENCE, PLAIN, in_loop, until, wait_until
 
 import trunkline
-from trunkline import Gap, Message, Response, SnapshotEnd, Status, TrunklineError, _connection, _payloads, sync
+from trunkline import Gap, Message, Response, SnapshotEnd, Status, TrunklineError, _payloads, sync
 from trunkline._same_value import is_same_value
 from trunkline._session import Session
 from trunkline._table_state import TableState
@@ -264,21 +264,6 @@ async def test_a_subscription_beside_a_table_has_no_events_for_loads(address, n)
         source.end()
         events = [type(each) async for each in subscription.events()]
         assert [each for each in events if each is not Status] == [SnapshotEnd, Message]
-
-
-@in_loop
-async def test_without_the_load_feature_a_table_is_live_after_its_snapshot(address, n, monkeypatch, loads):
-    monkeypatch.setattr(_connection, "FEATURES", _connection.FEATURES.replace(" load", ""))
-    async with trunkline.connect(address) as client:
-        source = Source(client, KEYED + n)
-        for _ in range(2):
-            async with client.table(KEYED + n) as table:
-                await table.ready()
-                await source.next_run()
-                await source.send(SnapshotEnd(), a=1)
-                assert (table.status, table) == ("live", {"a": 1})
-            await until(lambda: not client._router.provider._upstreams)
-    assert loads == [("ACCEPTED", KEYED + n)] * 2
 
 
 @in_loop

@@ -63,14 +63,10 @@ async def test_a_caller_that_is_cancelled_early_does_not_detach_the_call(address
     assert sent == ["CANCEL"]
 
 
-@pytest.mark.parametrize(("has_feature", "expected"), [(True, ["DETACH", "CANCEL"]), (False, ["CANCEL"])])
-def test_a_blocking_caller_detaches_its_call_if_the_dispatcher_can(address, n, sent, has_feature, expected):
-    with sync.connect(address) as client:
-        if not has_feature:
-            client._client._router.requests.session.peer.features.remove("detach")
-        with pytest.raises(TimeoutError):
-            client.request(PLAIN + n, timeout=0)
-    assert sent == expected
+def test_a_blocking_caller_detaches_its_call(address, n, sent):
+    with sync.connect(address) as client, pytest.raises(TimeoutError):
+        client.request(PLAIN + n, timeout=0)
+    assert sent == ["DETACH", "CANCEL"]
 
 
 @pytest.mark.parametrize("kind", ["function", "generator", "async generator"])

@@ -295,7 +295,7 @@ def test_a_subscriber_cannot_replace_a_bound_keyword():
     assert call(functools.partial(named, tenant="acme"), Query("A")) == ("A", "acme")
     assert call(functools.partial(named, tenant="acme"), {"query": Query("A")}) == ("A", "acme")
     assert call(functools.partial(named, tenant="acme"), {"symbol": "A", "tenant": "other"}) == ("A", "acme")
-    with pytest.raises(TrunklineError, match=r"PARAMS_INVALID: .* 'tenant'"):
+    with pytest.raises(TrunklineError, match=r"PARAMS_INVALID: .* symbol: is missing"):
         call(functools.partial(named, tenant="acme"), {"query": Query("A"), "tenant": "other"})
     for function in (lambda month, tenant: tenant, loose):
         with pytest.raises(TrunklineError, match=r"PARAMS_INVALID: .* 'tenant'"):
@@ -320,7 +320,10 @@ def test_a_union_refuses_params_that_its_member_would_ignore():
         return query
 
     handler.__annotations__["query"] = Query | Everything | None
-    assert call(handler, {"limit": 5}) == call(handler, {"query": {"limit": 5}}) == Everything(5)
+    assert call(handler, {"limit": 5}) == Everything(5)
+    assert call(handler, {"query": "text"}) == Everything(query="text")
+    with pytest.raises(TrunklineError, match="PARAMS_INVALID"):
+        call(handler, {"query": {"limit": 5}})
     for params in ({"symbol": 7}, {"symbol": 7, "limit": 5}, {"filter": {"symbol": "A"}}):
         with pytest.raises(TrunklineError, match=r"PARAMS_INVALID: the param '(symbol|filter)' does not fit"):
             call(handler, params)

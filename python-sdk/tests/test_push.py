@@ -1,4 +1,4 @@
-"""Pushes. The conformance suite covers their order, lost answers and older dispatchers."""
+"""Pushes. The conformance suite covers their order and lost answers."""
 
 import asyncio
 import hashlib

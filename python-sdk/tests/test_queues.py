@@ -189,7 +189,7 @@ def test_a_recall_reopens_only_the_messages_that_were_acknowledged_in_this_sessi
         position.receive(SimpleNamespace(sequence=sequence))
     position.acknowledged(1)
     position.request()
-    position.begin_session(reports_scheduled=True)
+    position.begin_session()
     position.apply_gap(Gap(0, 1, 1, "scheduled"))
     position.apply_gap(Gap(0, 2, 2, "dead letter"))
     for sequence in (3, 4):

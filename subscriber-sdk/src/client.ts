@@ -22,12 +22,6 @@ export { type ClientEvents, type ClientOptions, type ClientState, latestOf } fro
  * `connect`. After a reconnect, the client resubscribes automatically. A connection has at most one client.
  */
 export class Client extends LiveClient {
-  static {
-    // Test doubles and instrumentation may enumerate the own members of the prototype.
-    const { constructor: _, ...inherited } = Object.getOwnPropertyDescriptors(LiveClient.prototype);
-    Object.defineProperties(Client.prototype, inherited);
-  }
-
   // `completed` runs no constructor, so this class must have no other field.
   /** Queue administration: declare, inspect, purge and delete the dispatcher's queues. */
   readonly queues: QueueAdmin;

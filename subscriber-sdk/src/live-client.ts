@@ -87,10 +87,7 @@ export let latestOf: <Value>(
   options: Lenient<TableOptions<Value>>,
 ) => Table<Value>;
 
-/**
- * Names the method behind `command`. A declared method would break released subclasses and test doubles. The symbol is
- * shared, because the client may come from another copy of the SDK.
- */
+/** Names the method behind `command`. The symbol is shared, because the client may come from another copy of the SDK. */
 export const SEND_COMMAND = Symbol.for('trunkline.command');
 
 const clients = new WeakMap<Connection, LiveClient>();

@@ -133,9 +133,7 @@ export class WindowShare implements CreditSink {
   private lend(): void {
     const { window } = this;
     const bytes = Math.min(this.held - this.lent, window.maxLent - window.lent);
-    // Do not return a slow subscription's flow-control credit early if the dispatcher cannot throttle that
-    // subscription. The dispatcher would use the credit to send it even more messages.
-    if (bytes <= 0 || (this.isSlow && !window.canPause)) return;
+    if (bytes <= 0) return;
     this.lent += bytes;
     window.lent += bytes;
     window.session.consume(bytes);
@@ -189,8 +187,8 @@ export class WindowShare implements CreditSink {
   }
 
   private sendFlow(open: boolean): void {
-    const { session, canPause } = this.window;
-    if (!canPause || this.isStopped) return;
+    if (this.isStopped) return;
+    const { session } = this.window;
     const { allowance: room, held } = this;
     const { request, code } = this.user;
     session.send({ type: Type.FLOW, code }, payload.flow.encode({ request, room, held, open }));
@@ -250,11 +248,6 @@ export class SharedWindow implements TimerOwner {
     private readonly onSlow: (slow: SlowEvent) => void,
   ) {
     this.maxLent = context.limits.receiveWindow * MAX_LENT_WINDOWS;
-  }
-
-  /** Whether the dispatcher can throttle a single subscription or consumer (the FLOW message). */
-  get canPause(): boolean {
-    return this.session.peerHas('flow');
   }
 
   /**

@@ -377,8 +377,6 @@ Exit codes: 3 request rejected, 4 timeout.`,
         code: input.code(),
         ...(resetBudget && { resetBudget }),
       });
-      if (resetBudget && !result.budgetReset)
-        throw new Failure(Exit.REFUSED, 'the dispatcher is of an older release, which cannot reset a budget');
       const seconds = Math.ceil((result.pauseMs as number) / 1000);
       const text =
         seconds > 0

@@ -3,7 +3,6 @@ import type { Client } from '@trunkline/subscriber/core';
 import { type Command, type Input, integerOf } from '../command.js';
 import { Exit, Failure } from '../exit.js';
 import { toJson } from '../json.js';
-import { isUnknownOperation } from '../older-dispatchers.js';
 import { stdout } from '../output.js';
 import { adminOptions, adminRequest, withClient } from './admin.js';
 
@@ -40,12 +39,7 @@ async function kickSession(client: Client, input: Input): Promise<number> {
 async function kickUser(client: Client, input: Input): Promise<number> {
   const credential = input.text('credential');
   const action = credential === undefined ? { do: 'kickUser' } : { do: 'kickCredential', credential };
-  const result = (await adminRequest(client, input, { ...action, user: input.operands[0], kinds: true }).catch(
-    (error) => {
-      if (credential === undefined || !isUnknownOperation(error)) throw error;
-      throw new Failure(Exit.REFUSED, 'this dispatcher is too old for --credential, and has closed nothing');
-    },
-  )) as UserKick;
+  const result = (await adminRequest(client, input, { ...action, user: input.operands[0], kinds: true })) as UserKick;
   const { kicked, missing = [] } = result;
   if (input.flag('json')) stdout.json(toJson(result));
   else if (kicked > 0) stdout.line(`closed ${counted(kicked, 'session')}${kindsText(result)}`);
@@ -57,11 +51,9 @@ async function kickUser(client: Client, input: Input): Promise<number> {
   return kicked > 0 && missing.length === 0 ? Exit.OK : Exit.FAILED;
 }
 
-/** Names the kinds of credentials, unless all were JWTs or the dispatcher does not report them. */
+/** Names the kinds of credentials, unless all were JWTs. */
 function kindsText(result: UserKick): string {
   const kinds = CREDENTIAL_KINDS.filter((kind) => result[kind] !== undefined);
-  if (kinds.length === 0 || result.jwt === result.kicked) return '';
-  const unknown = kinds.reduce((rest, kind) => rest - result[kind]!, result.kicked);
-  const parts = kinds.map((kind) => `${kind}: ${result[kind]}`);
-  return ` (${[...parts, ...(unknown > 0 ? [`at older nodes: ${unknown}`] : [])].join(', ')})`;
+  if (result.jwt === result.kicked) return '';
+  return ` (${kinds.map((kind) => `${kind}: ${result[kind]}`).join(', ')})`;
 }

@@ -54,10 +54,7 @@ async function purgeMatching(client: Client, input: Input, filter: string): Prom
   );
   const request = (params: object) => {
     requests++;
-    return adminRequest(client, input, params).catch((error: Error) => {
-      // The SDK recognizes the refusal of an older dispatcher.
-      throw requests === 1 && error.cause instanceof TrunklineError ? error.cause : error;
-    });
+    return adminRequest(client, input, params);
   };
   const onProgress = (result: PurgeResult) => {
     latest = result;

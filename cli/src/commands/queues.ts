@@ -56,10 +56,7 @@ export const peek: Command = {
     }),
 };
 
-/**
- * A peeked message. If `json` is true, `text` holds a JSON body. Older dispatchers return JSON bodies in `body`
- * instead.
- */
+/** A peeked message. If `json` is true, `text` holds a JSON body. */
 type Peeked = PeekedMessage & { readonly json?: boolean };
 
 function peekedJson({ json = false, ...item }: Peeked): string {
@@ -69,7 +66,7 @@ function peekedJson({ json = false, ...item }: Peeked): string {
 }
 
 function peeked(message: Peeked): string {
-  const { sequence, ageMs, delayMs = 0, id, tag = '', key = '', attrs = {}, body, text, hex, size } = message;
+  const { sequence, ageMs, delayMs = 0, id, tag = '', key = '', attrs = {}, text, hex, size } = message;
   const parts = [
     String(sequence),
     `${Math.round(ageMs / 1000)}s`,
@@ -78,7 +75,7 @@ function peeked(message: Peeked): string {
     tag === '' ? '' : `tag=${tag}`,
     key === '' ? '' : `key=${key}`,
     Object.keys(attrs).length === 0 ? '' : toJson(attrs),
-    text ?? (hex === undefined ? toJson(body) : `0x${hex}`),
+    text ?? `0x${hex}`,
     size === undefined ? '' : `… (${size} bytes)`,
   ];
   return printable(parts.filter((part) => part !== '').join('  '));

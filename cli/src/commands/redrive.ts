@@ -3,10 +3,9 @@ import { printable } from '@trunkline/proto/internal';
 import type { RedriveResult } from '@trunkline/subscriber/core';
 import { redriveInSteps } from '@trunkline/subscriber/internal';
 import { type Command, integerOf } from '../command.js';
-import { Exit, Failure } from '../exit.js';
+import { Exit } from '../exit.js';
 import { groupNameOf } from '../group.js';
 import { toJson } from '../json.js';
-import { isUnknownOperation } from '../older-dispatchers.js';
 import { printError, stdout } from '../output.js';
 import { Progress } from '../progress.js';
 import { definedOnly } from '../watch.js';
@@ -67,8 +66,6 @@ Exit codes: 1 some messages cannot be moved, or a restart has interrupted --limi
       } catch (error) {
         progress.stop();
         if (latest !== undefined && !dryRun) printError(`at least ${summary(latest, false)}`);
-        if (to !== undefined && isUnknownOperation(error))
-          throw new Failure(Exit.REFUSED, 'this dispatcher is too old for --to: upgrade it first');
         throw error;
       }
     }),
@@ -82,7 +79,7 @@ function lines(result: RedriveResult, dryRun: boolean, isSelective: boolean): st
   const { deadLetterQueue, destinations, reasons, examined, redriven, skipped } = result;
   const matchedNothing = isSelective && examined > 0 && redriven + skipped === 0;
   const queue = (code: number) => {
-    const name = result.names?.[code] ?? `${code}`;
+    const name = result.names[code] ?? `${code}`;
     return name === `${code}` ? `queue ${code}` : `queue ${code} (${name})`;
   };
   const receivers = (group: string) => (group === '' ? 'no group' : group === '*' ? 'all groups' : `group ${group}`);

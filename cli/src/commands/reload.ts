@@ -39,11 +39,6 @@ export const reload: Command = {
         for (const line of [...results.flatMap((each) => linesOf(each, isDryRun)), ...differences(report)])
           stdout.line(line);
       if (report.cutOff === true && !input.flag('json')) stdout.line(CUT_OFF);
-      if (all && report.nodes === undefined)
-        throw new Failure(
-          Exit.FAILED,
-          'this dispatcher is older than --all, and has reached no other node; use --node for each',
-        );
       const failed = results.filter(({ error }) => error !== undefined);
       if (failed.length === 0) return Exit.OK;
       const exit = failed.every(({ error }) => error!.code === 'TIMEOUT') ? Exit.TIMEOUT : Exit.REFUSED;

@@ -14,7 +14,7 @@ import { ResultSetCache } from './query/result-set.js';
 import { RepeatedQueries } from './repeated-queries.js';
 import { views } from './views/index.js';
 import { followCaller } from './watching-caller.js';
-import { shortName, UNKNOWN_OPERATION } from './words.js';
+import { shortName } from './words.js';
 
 export { actions } from './actions/index.js';
 export type { Caller } from './caller.js';
@@ -202,7 +202,7 @@ export class Admin {
     const view = find(views, show);
     if (view === undefined) {
       const all = [Object.keys(views).join(', '), Object.keys(actions).join(', ')];
-      return invalid(`${UNKNOWN_OPERATION}: VIEW}, one of ${all[0]}, or {"do": ACTION}, one of ${all[1]}`);
+      return invalid(`params must be {"show": VIEW}, one of ${all[0]}, or {"do": ACTION}, one of ${all[1]}`);
     }
     this.authorize(caller, view.right, `show ${String(show)}`, auditTarget(given));
     return view;

@@ -128,9 +128,3 @@ export function backlogOf(group: { waiting: number; delayed?: number; prefetched
  * @internal
  */
 export const CREDENTIAL_KINDS = ['jwt', 'token', 'password', 'key', 'certificate'] as const;
-
-/**
- * The start of the message with which every release rejects an unknown view or action. Clients match it, so it must not change.
- * @internal
- */
-export const UNKNOWN_OPERATION = 'params must be {"show"';

@@ -388,7 +388,6 @@ class Client:
         await self.close()
 
 
-# A method would conflict with the subclasses and test doubles that have their own `command`.
 async def command(
     client: Client,
     code: int,

@@ -73,8 +73,6 @@ class Command(Reader):
         self.finish(None)
 
     def request(self, session: Session) -> payloads.Request:
-        if not session.supports("commands"):
-            raise TrunklineError("OPTION_INVALID", "the dispatcher is too old for commands: upgrade it")
         self._session = session
         request = dataclasses.replace(self._request, request=self.id, origin=self.origin)
         return with_trace(request, self._trace, session) if self._trace else request

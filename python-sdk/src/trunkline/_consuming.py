@@ -61,10 +61,9 @@ class DeliveredMessage(Message):
         return self._has(REDELIVERED)
 
     @property
-    def published_at(self) -> datetime | None:
-        """When the queue stored the message, or `None` if the dispatcher is too old to report the time."""
-        milliseconds = self._delivery.published_ms
-        return None if milliseconds is None else datetime.fromtimestamp(milliseconds / 1000, UTC)
+    def published_at(self) -> datetime:
+        """When the queue stored the message."""
+        return datetime.fromtimestamp(self._delivery.published_ms / 1000, UTC)
 
 
 class QueueMessage(DeliveredMessage):

@@ -23,7 +23,6 @@ from ._errors import (
     log,
     shorten,
     timed_out,
-    warn_once,
 )
 from ._failures import describe, describe_permanent, is_permanent
 from ._messages import After, Gap, Message
@@ -63,7 +62,7 @@ class Delivery:
     size: int
     # Arrival index on the line, counted from 1.
     index: int
-    published_ms: int | None
+    published_ms: int
     is_settled: bool = False
     is_aborted: bool = False
     on_abort: Callable[[], object] | None = None
@@ -139,9 +138,8 @@ class Deliveries(Reader):
         # Deliveries that the application has taken and that this consumer still holds, by sequence number.
         self._held: dict[int, Delivery] = {}
         self._settlements: Settlements | None = None
-        # Whether the dispatcher, and in a cluster the queue's home, support permanent failures.
-        self._fails_permanently = False
-        self._published_ms: int | None = None
+        # The dispatcher reports the publish time before the first delivery.
+        self._published_ms = 0
         # The dispatcher stores no position for a private group, so the consumer tracks one.
         self.is_private = group == ""
         # None until the dispatcher has accepted the consumer.
@@ -311,12 +309,6 @@ class Deliveries(Reader):
             del self._held[sequence]
         if settlement.type == Type.ACK and self._position is not None:
             self._position.acknowledged(sequence)
-        if settlement.permanent and not self._fails_permanently:
-            warn_once(
-                f"queue {self.code} treats permanent failures as ordinary ones, and retries their messages: "
-                "upgrade the dispatcher, or all nodes of the cluster"
-            )
-            settlement = settlement._replace(permanent=False)
         self._settlements.add(settlement, sequence, waiter)
 
     def finish(self, failure: TrunklineError | None, *, cancel: bool = False) -> None:
@@ -345,8 +337,6 @@ class Deliveries(Reader):
     def on_accepted(self, route: Route, accepted: payloads.Accepted) -> None:
         if self.table.session is not None:
             self._settlements = Settlements(self.table.session, Route(self.code, route.line))
-            self._fails_permanently = self.table.session.supports("permanent") and not accepted.no_permanent
-        self._published_ms = None
         if self.is_private:
             self._resume(accepted.epoch, route.sequence)
         if self.is_stopping:
@@ -360,8 +350,7 @@ class Deliveries(Reader):
             if position is not None:
                 self._report(HISTORY_LOST)
             position = self._position = ResumePosition(epoch, sequence)
-        # The feature `permanent` implies that the queue's node reports scheduled messages (M-99).
-        position.begin_session(reports_scheduled=self._fails_permanently)
+        position.begin_session()
 
     def _report(self, gap: Gap) -> None:
         log.warning("queue %d: lost %s messages (%s)", self.code, gap.count or "some", gap.reason)
@@ -411,10 +400,6 @@ class Deliveries(Reader):
             self._report(loss)
 
     def _on_settled(self, settled: payloads.Settled) -> None:
-        session = self.table.session
-        # A RECALL is exact and precedes the redelivery, whereas this reply can follow it.
-        if self._position is not None and session is not None and not session.supports("recall"):
-            self._position.reopen(pairs(settled.failed), self._request.window)
         if self._settlements is not None:
             self._settlements.on_settled(settled)
 

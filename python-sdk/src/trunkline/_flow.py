@@ -38,7 +38,7 @@ class FlowControl:
         self._withhold(backlog, self._withheld.get(backlog, 0) + size)
         window = self.session.hello.credit
         # Queues deliver only while half of the window is free (M-98), so the threshold is well below that.
-        if self._total_withheld > window // 4 and self.session.supports("flow"):
+        if self._total_withheld > window // 4:
             for largest in sorted(self._withheld, key=self._withheld.__getitem__, reverse=True):
                 if self._total_withheld > window // 8:
                     self._throttle(largest)
@@ -64,7 +64,7 @@ class FlowControl:
     def stop(self, backlog: Backlog) -> None:
         """Asks the dispatcher to send nothing more for a request. The request must not buffer further messages."""
         backlog.is_throttled = False
-        if self.session is not None and self.session.supports("flow"):
+        if self.session is not None:
             self.session.send(Type.FLOW, payloads.Flow(backlog.request), Route(backlog.code))
 
     def grant(self) -> None:
@@ -91,7 +91,7 @@ class FlowControl:
             self._throttle(backlog)
 
     def _throttle(self, backlog: Backlog) -> None:
-        if self.session is not None and self.session.supports("flow"):
+        if self.session is not None:
             backlog.is_throttled = True
             self.session.send(Type.FLOW, payloads.Flow(backlog.request, held=backlog.size), Route(backlog.code))
             self._withhold(backlog, 0)

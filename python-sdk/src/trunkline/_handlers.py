@@ -120,18 +120,13 @@ class Handler:
     def _is_whole_model(self, name: str, params: dict[str, Any]) -> bool:
         if self._model_fields is None:
             return False
-        # In 1.0.0, a bound keyword counted as a second parameter, so the model was passed under its name.
-        if self._reserved and isinstance(params.get(name), dict):
-            return False
         if not params:
             if name in self._fields:
                 return bool(self._fields[name].is_required())
             return self._signature.parameters[name].default is inspect.Parameter.empty
         if [self._aliases.get(each, each) for each in params] != [name]:
             return True
-        # In 1.0.0, a union could only be passed under the parameter's name.
-        is_named_union = is_union(self._hints[name]) and isinstance(next(iter(params.values())), dict | None)
-        return name in self._model_fields and not is_named_union
+        return name in self._model_fields
 
     def _to_model(self, name: str, params: dict[str, Any]) -> object:
         model = self._convert(name, params, ())
@@ -147,7 +142,6 @@ class Handler:
         if name in self._hints and not fits_outermost(value, self._hints[name]):
             expected = inspect.formatannotation(self._hints[name])
             raise TrunklineError("PARAMS_INVALID", f"the param {name!r} must be of type {expected}")
-        # Handlers written for 1.0.0 rely on receiving lists, and dictionaries with string keys.
         if name in self._collections:
             warn_if_unconverted(value, self._hints[name], f"the param {name!r} of service {self.codes.start}")
         return value

@@ -372,7 +372,7 @@ def _from_named_tuple(value: Any, kind: Any, variables: Mapping[object, Any]) ->
 
 
 def _from_typed_dict(value: Any, kind: Any, variables: Mapping[object, Any]) -> object:
-    """Returns the dictionary unchanged, as 1.0.0 did, and warns of the keys that do not have their declared type."""
+    """Returns the dictionary unchanged, and warns of the keys that do not have their declared type."""
     _expect(isinstance(value, dict), kind)
     for name, (hint, required) in cached_typed_dict_fields(kind).items():
         if not (_is_already(value[name], hint, variables) if name in value else not required):

@@ -28,12 +28,11 @@ class Position:
         self._is_resuming = False
         self._is_node_behind = False
 
-    def next_start(self, *, exact: bool) -> payloads.Start:
-        """Returns the start of the next REQUEST. `exact` tells whether the dispatcher has the `position` feature."""
+    def next_start(self) -> payloads.Start:
+        """Returns the start of the next REQUEST."""
         is_live = self._start.from_ == payloads.LIVE
-        is_again = self._is_known and (exact or not is_live)
-        self._is_resuming = is_again or self._start.from_ == payloads.AFTER
-        if not is_again:
+        self._is_resuming = self._is_known or self._start.from_ == payloads.AFTER
+        if not self._is_known:
             return self._start
         return payloads.Start(payloads.LIVE if is_live else payloads.AFTER, self.sequence, self.epoch, self.count)
 

@@ -110,7 +110,7 @@ class Provider:
             first, last = handler.codes[0], handler.codes[-1]
             offer = payloads.Offer([first]) if first == last else payloads.Offer([], [first, last])
             # Any handler may call `user()`. No request precedes the first OFFER, so none can lack the declaration.
-            offer.declared = kind == Type.OFFER and self._session.supports("declared")
+            offer.declared = kind == Type.OFFER
             self._session.send(kind, offer)
 
     def _not_provided(self, route: Route) -> None:

@@ -191,9 +191,6 @@ class Publisher:
                 continue
             try:
                 session.check_size(size_of(entry.content))
-                if entry.content.flags & ID and not session.supports("ids"):
-                    text = "the dispatcher cannot deduplicate by id: upgrade the dispatcher, or publish without an id"
-                    raise TrunklineError("OPTION_INVALID", text)
             except TrunklineError as error:
                 self._settle(backlog, entry.number, error)
                 continue

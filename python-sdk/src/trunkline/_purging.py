@@ -6,10 +6,6 @@ from typing import Any
 
 from ._errors import TrunklineError, check_flag, check_text
 
-# How releases up to 1.4.0 reject an unknown action, directly and as the home of a queue.
-UNKNOWN_ACTION = ('params must be {"show"', "this node does not support ")
-TOO_OLD = "the dispatcher, or the queue's home node, is too old to purge with a filter: upgrade it first"
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PurgeResult:
@@ -35,18 +31,10 @@ class Purge:
     async def _send(self) -> Any:
         return await self._call(do="purgeMatching", scan=self._scan, **self._params)
 
-    async def _open(self) -> None:
-        """Fixes the range of messages, and obtains the ID with which each step can be repeated after a reconnect."""
-        try:
-            self._scan = (await self._send())["scan"]
-        except TrunklineError as error:
-            if error.code == "PARAMS_INVALID" and error.message.startswith(UNKNOWN_ACTION):
-                raise TrunklineError("REFUSED", TOO_OLD) from error
-            raise
-
     async def step(self) -> PurgeResult:
         if not self._scan:
-            await self._open()
+            # This fixes the range of messages, and obtains the ID with which each step can be repeated.
+            self._scan = (await self._send())["scan"]
         try:
             step = await self._send()
         except TrunklineError as error:

@@ -23,7 +23,6 @@ MAX_UNANSWERED = 4096
 MARGIN = 0.1
 MAX_MARGIN = 1
 MAX_TIMEOUT_MS = 2**31 - 1
-UNSUPPORTED = "the dispatcher is too old for push(): upgrade it, or post the event over HTTP"
 
 
 class PushOptions(TypedDict, total=False):
@@ -138,8 +137,6 @@ class Pusher:
                 push.settle(error)
 
     def _write(self, session: Session, push: Push) -> None:
-        if not session.supports("push"):
-            raise TrunklineError("OPTION_INVALID", UNSUPPORTED)
         left = push.deadline - monotonic()
         push.payload.timeout_ms = int(max(1, min(MAX_TIMEOUT_MS, 1000 * (left - min(MAX_MARGIN, left * MARGIN)))))
         encoded = push.payload.encode()

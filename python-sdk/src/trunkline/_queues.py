@@ -202,8 +202,7 @@ class Queues:
     ) -> PurgeResult:
         """Deletes the messages that match a filter, except later ones. `on_progress` receives the totals so far.
 
-        Raises FILTER_INVALID for an empty filter, REFUSED with a dispatcher of release 1.4.0 or earlier, and
-        DISCONNECTED if a restart or takeover interrupts the purge.
+        Raises FILTER_INVALID for an empty filter, and DISCONNECTED if a restart or takeover interrupts the purge.
         """
         check_listener("on_progress", on_progress)
         purge = Purge(self._call, code, filter, dry_run)
@@ -270,12 +269,8 @@ class _Redrive:
         self._is_uncertain = False
 
     async def _send(self, **more: object) -> Any:
-        # An older dispatcher would ignore `to`, whereas it rejects an unknown action.
         action = "redrive" if self._params["to"] is None else "redriveTo"
-        step = await self._queues._call(do=action, maxTimeMs=REDRIVE_STEP_MS, **(self._params | more))
-        if self._params["keepXDeath"] and not step.get("keepXDeath"):
-            raise TrunklineError("REFUSED", "this dispatcher is too old to keep x-death in a redrive: upgrade it first")
-        return step
+        return await self._queues._call(do=action, maxTimeMs=REDRIVE_STEP_MS, **(self._params | more))
 
     def _warn(self, text: str) -> None:
         if text not in self._warnings:
@@ -295,15 +290,14 @@ class _Redrive:
                 error.message += f" (earlier steps moved {bound}{self._counts['redriven']})"
             raise
         self.is_done = "next" not in step
-        has_reached_older_node = self._params.get("step") is not None and "step" not in step
-        if step.get("uncertain") or has_reached_older_node:
+        if step.get("uncertain"):
             has_limit = self._params["limit"] is not None
             self._is_uncertain = True
             self.is_done |= has_limit
             self._warn(f"{UNCERTAIN}; it has stopped because of its limit" if has_limit else UNCERTAIN)
         for warning in step.get("warnings", ()):
             self._warn(warning)
-        self._names |= {int(code): name for code, name in step.get("names", {}).items()}
+        self._names |= {int(code): name for code, name in step["names"].items()}
         self._params |= {"after": step.get("next"), "until": step.get("until"), "step": step.get("step")}
         if self._params["limit"] is not None:
             self._params["limit"] -= step["redriven"]
@@ -370,8 +364,7 @@ class BlockingQueues:
     ) -> PurgeResult:
         """Deletes the messages that match a filter, except later ones. `on_progress` receives the totals so far.
 
-        Raises FILTER_INVALID for an empty filter, REFUSED with a dispatcher of release 1.4.0 or earlier, and
-        DISCONNECTED if a restart or takeover interrupts the purge.
+        Raises FILTER_INVALID for an empty filter, and DISCONNECTED if a restart or takeover interrupts the purge.
         """
         check_listener("on_progress", on_progress, plain=True)
         purge = Purge(self._queues._call, code, filter, dry_run)

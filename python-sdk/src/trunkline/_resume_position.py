@@ -28,10 +28,8 @@ class ResumePosition:
         self._highest = highest
         # The unacknowledged messages, and the scheduled ones that the consumer has passed.
         self._unfinished: set[int] = set()
-        # The first scheduled message that did not fit into that set. None until the dispatcher has reported one.
-        self._untracked_from: int | None = None
-        # Whether the dispatcher of every session was known to report scheduled messages, even if it has had none.
-        self._is_always_reported = True
+        # The first scheduled message that did not fit into that set.
+        self._untracked_from = MAX_SEQUENCE
         # Up to this sequence number, the set had all outstanding scheduled messages at the last reconnect.
         self._tracked_up_to = 0
         self._highest_at_start = 0
@@ -39,17 +37,15 @@ class ResumePosition:
 
     @property
     def _last_tracked(self) -> int:
-        return min(self._highest, (self._untracked_from or MAX_SEQUENCE) - 1)
+        return min(self._highest, self._untracked_from - 1)
 
     def request(self) -> int:
         """Returns the sequence number after which the next session resumes."""
-        is_tracked = self._untracked_from is not None or self._is_always_reported
-        self._tracked_up_to = self._last_tracked if is_tracked else 0
+        self._tracked_up_to = self._last_tracked
         self.requested = min(self._last_tracked, min(self._unfinished, default=MAX_SEQUENCE) - 1)
         return self.requested
 
-    def begin_session(self, *, reports_scheduled: bool) -> None:
-        self._is_always_reported &= reports_scheduled
+    def begin_session(self) -> None:
         self._highest_at_start, self._unfinished_at_start = self._highest, frozenset(self._unfinished)
 
     def without(self, sequences: Iterable[int]) -> "ResumePosition":
@@ -74,7 +70,7 @@ class ResumePosition:
     def acknowledged(self, sequence: int) -> None:
         self._unfinished.discard(sequence)
 
-    def reopen(self, ranges: list[tuple[int, int]], window: int, unacknowledged: Container[int] = ()) -> None:
+    def reopen(self, ranges: list[tuple[int, int]], window: int, unacknowledged: Container[int]) -> None:
         """Awaits messages again that the dispatcher took back before their acknowledgement arrived.
 
         Those that were finished in an earlier session remain duplicates. The `unacknowledged` ones are left as they
@@ -98,18 +94,18 @@ class ResumePosition:
 
     def _track(self, first: int, last: int) -> None:
         """Keeps the position before messages that later ones are about to overtake, unless they are finished."""
-        if self._is_always_reported:
-            first = max(first, self._tracked_up_to + 1)
+        first = max(first, self._tracked_up_to + 1)
         end = min(last + 1, first + max(0, MAX_TRACKED - len(self._unfinished)))
         self._unfinished.update(range(first, end))
-        self._untracked_from = min(self._untracked_from or MAX_SEQUENCE, end if end <= last else MAX_SEQUENCE)
+        if end <= last:
+            self._untracked_from = min(self._untracked_from, end)
 
     def _forget(self, first: int, last: int) -> None:
         if first == last:
             self._unfinished.discard(first)
         else:
             self._unfinished = {each for each in self._unfinished if not first <= each <= last}
-        if self._untracked_from is not None and first <= self._untracked_from <= last:
+        if first <= self._untracked_from <= last:
             self._untracked_from = last + 1
 
     def _deleted(self, first: int, last: int) -> Gap | None:

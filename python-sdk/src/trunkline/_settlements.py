@@ -25,8 +25,6 @@ class Settlement(NamedTuple):
 
 
 ACK = Settlement(Type.ACK)
-# A dispatcher that does not know `hand_back` takes the messages back when this timeout expires (§29).
-HAND_BACK_MS = 1
 
 
 @dataclass
@@ -72,14 +70,11 @@ class Settlements:
         self.schedule_flush()
 
     def hand_back(self, sequences: list[int], *, stop: bool) -> None:
-        """Returns the messages that no handler has started. A dispatcher that cannot take them now does on CANCEL."""
-        if not self._session.supports("recall") or (stop and not self._session.supports("flow")):
-            return
-        settlement = Settlement(Type.EXTEND, HAND_BACK_MS, hand_back=True, stop=stop)
+        """Returns the messages that no handler has started. With `stop`, the dispatcher also sends no more."""
+        settlement = Settlement(Type.EXTEND, hand_back=True, stop=stop)
         self._unsent.append(_Call(settlement))
         for sequence in sequences:
             self.add(settlement, sequence)
-        # An older dispatcher counts an attempt unless the progress report shows that the messages were not started.
         self.flush()
 
     def report_idle(self, idle: int) -> None:
@@ -95,7 +90,7 @@ class Settlements:
     def flush(self) -> None:
         self._is_flush_due = False
         calls, self._unsent = self._unsent, []
-        if not calls and self.begun != self._reported and self._session.supports("recall"):
+        if not calls and self.begun != self._reported:
             calls = [_Call(Settlement(Type.EXTEND))]
         self._reported = self.begun
         for call in calls:

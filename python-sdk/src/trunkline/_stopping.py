@@ -14,10 +14,6 @@ from ._wire import NO_ROUTE, Frame, Type
 STOP_TIMEOUT = 20
 # The `sequence` of the WITHDRAW that begins a stop.
 STOP = 1
-UNSUPPORTED = (
-    "the dispatcher is too old for stop(), so the provider takes new calls until no handler runs: "
-    "upgrade the dispatcher"
-)
 
 
 class Stopping:
@@ -28,10 +24,8 @@ class Stopping:
         # The number of running calls and their service codes, according to the dispatcher.
         self._report: tuple[int, Sequence[int]] | None = None
         self.changed = asyncio.Event()
-        if session is not None and session.supports("stop"):
+        if session is not None:
             session.send(Type.WITHDRAW, None, NO_ROUTE._replace(sequence=STOP))
-        elif session is not None:
-            log.warning(UNSUPPORTED)
 
     def on_report(self, frame: Frame) -> None:
         if (offer := decode(payloads.Offer, frame)) is not None:
@@ -45,9 +39,7 @@ class Stopping:
         return len(codes), codes
 
     def _is_busy(self) -> bool:
-        if self._session is None:
-            return False
-        return (self._report is None and self._session.supports("stop")) or self._running()[0] > 0
+        return self._session is not None and (self._report is None or self._report[0] > 0)
 
     async def wait(self, timeout: float | None) -> None:
         with contextlib.suppress(TimeoutError):

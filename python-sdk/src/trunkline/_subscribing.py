@@ -117,10 +117,7 @@ class Stream(Reader):
         self._loss: str | None = None
 
     def request(self, session: Session) -> payloads.Request:
-        if self._request.removals and not session.supports("tables"):
-            raise TrunklineError("OPTION_INVALID", "the dispatcher is too old for tables and the option removals")
-        start = self.position.next_start(exact=session.supports("position"))
-        return dataclasses.replace(self._request, request=self.id, start=start)
+        return dataclasses.replace(self._request, request=self.id, start=self.position.next_start())
 
     # ---- Buffer ----
 
@@ -222,7 +219,7 @@ class Stream(Reader):
         if previous not in (b"", accepted.epoch):
             self._past_epochs = [*self._unread_epochs(), (previous, self.status)]
         # In the other cases, the dispatcher follows with a GAP that has the number of lost responses (M-116).
-        if is_history_replaced or not (self.table.session and self.table.session.supports("position")):
+        if is_history_replaced:
             self._report_due_gap()
         if not accepted.snapshot:
             # A repeated answer begins before the position of a subscription that resumes it.
@@ -321,11 +318,8 @@ class Call(Stream):
         self._is_result_hidden = False
 
     def request(self, session: Session) -> payloads.Request:
-        if self._request.execution and not session.supports("callers"):
-            text = "the dispatcher is too old for the option execution: upgrade it to 1.2.0 or later"
-            raise TrunklineError("OPTION_INVALID", text)
         request = super().request(session)
-        if request.execution and self.origin and session.supports("commands"):
+        if request.execution and self.origin:
             resend = dataclasses.replace(request, origin=self.origin)
             # The mark is optional for a call, so it must not make the request too large.
             if HEADER_BYTES + len(resend.encode()) <= session.peer.max_message:
@@ -335,7 +329,7 @@ class Call(Stream):
     def detach(self) -> None:
         """Reports that the call may hang, so that the dispatcher lets no later caller join it (M-183)."""
         session = self.table.session
-        if not self.is_ended and session is not None and session.supports("detach"):
+        if not self.is_ended and session is not None:
             session.send(Type.DETACH, None, Route(self.code, self.id))
 
     def on_accepted(self, route: Route, accepted: payloads.Accepted) -> None:

@@ -69,10 +69,8 @@ class TableUpstream(Upstream):
 
     async def _run(self, call: Callable[..., object], worker: Worker | None) -> None:
         if not self._is_table:
-            need = (
-                '"keep": "lastPerKey"' if self._session.supports("load") else "a dispatcher of version 1.1.0 or later"
-            )
-            raise _SetupError("OPTION_INVALID", f"service {self.route.code} needs {need} for provide_table")
+            text = f'service {self.route.code} needs "keep": "lastPerKey" for provide_table'
+            raise _SetupError("OPTION_INVALID", text)
         self.adopt(asyncio.create_task(self.sender.run(self._provider.wait_for_credit)))
         result = await call_anywhere(lambda: self._call_handler(call), worker)
         if isinstance(result, Generator | AsyncGenerator):

@@ -149,7 +149,7 @@ class Upstream:
 
     def report_waiting(self) -> None:
         """Makes the stream stale until the handler accepts the request. The handler can still refuse it."""
-        if not (self._is_delayed or self.is_over) and self._session.supports("source"):
+        if not (self._is_delayed or self.is_over):
             self._is_delayed = True
             self._session.send(Type.STATUS, WAITING, self.route._replace(sequence=NOT_ACCEPTED))
             self._on_answered()
@@ -172,7 +172,7 @@ class Upstream:
         is_first, self._is_answered = not self._is_answered, True
         # A dispatcher that has not seen this handler's marker, such as a restarted one, would stop waiting for it.
         will_mark = self._is_table and self.route.code in self.handler.marked_codes
-        if is_first and will_mark and not self.is_over and self._session.supports("load"):
+        if is_first and will_mark and not self.is_over:
             self._session.send(Type.LOAD, None, self.route._replace(sequence=LoadPhase.LOADING))
 
     def cancel(self) -> None:
@@ -321,11 +321,9 @@ class Upstream:
             # A handler that marks the end of a repair does not necessarily mark the end of its initial keys.
             if self._is_table and not self._has_gap and len(self.handler.marked_codes) < MAX_MARKED_CODES:
                 self.handler.marked_codes.add(self.route.code)
-            if self._session.supports("keys") and not self.is_over:
+            if not self.is_over:
                 marker = Content(SNAPSHOT | SNAPSHOT_END, b"", b"")
                 self._session.send_data(encode_message(Type.RESPONSE, self.route, marker))
-        elif not self._session.supports("source"):
-            return
         elif isinstance(event, Stale):
             self.send(Type.STATUS, payloads.Status("stale", shorten(str(event.reason), MAX_REASON)))
         elif isinstance(event, Live):

@@ -200,9 +200,7 @@ export class ConsumerTable {
     const sequence = readU53(batch, at + OFFSET.sequence);
     const { request, consumer: subscription } = entry;
     const share = new WindowShare(this.window!, { code: subscription.code, request, subscription });
-    const failsPermanently = session.peerHas('permanent') && answer.noPermanent !== true;
-    const target = { session, line, share, failsPermanently };
-    entry.consumer.acceptedIn(target, { sequence, epoch, generation: 0, snapshot, resumed });
+    entry.consumer.acceptedIn({ session, line, share }, { sequence, epoch, generation: 0, snapshot, resumed });
     return true;
   }
 

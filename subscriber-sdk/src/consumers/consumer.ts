@@ -12,7 +12,6 @@ import {
   TrunklineError,
   Waiters,
   type WaitingEvent,
-  warnOnce,
 } from '@trunkline/proto/internal';
 import { Events } from '../events.js';
 import { type LoopSource, MessageIterator } from '../iterator.js';
@@ -64,8 +63,6 @@ interface ConsumerTarget {
   readonly line: number;
   /** The part of the receive window taken by messages that are buffered for the handler. */
   readonly share: WindowShare;
-  /** Whether the dispatcher, and in a cluster the queue's home, support permanent failures. */
-  readonly failsPermanently?: boolean;
 }
 
 const NOTHING = new Uint8Array(0);
@@ -89,10 +86,10 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    */
   target: ConsumerTarget | undefined = undefined;
   /**
-   * Publish time of the next messages from the dispatcher, or undefined if the dispatcher has not reported one.
+   * Publish time of the next messages from the dispatcher, which reports it before the first delivery.
    * @internal
    */
-  publishedAt: number | undefined = undefined;
+  publishedAt = 0;
   /** @internal */
   readonly [SELF] = this;
   private readonly waiting = new Fifo<QueueMessage>();
@@ -190,16 +187,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     this.finishIteration(message);
     if (!this.holds(message)) throw this.notHeldError(message);
     this.release(message);
-    const isPermanent = permanent === true && this.checkPermanentFailures();
-    await this.settlements.nack(message.sequence, delayMs, reason, isPermanent);
-  }
-
-  /** Returns whether the dispatcher supports permanent failures, and warns once if it does not. */
-  private checkPermanentFailures(): boolean {
-    if (this.target?.failsPermanently === true) return true;
-    const text = `queue ${this.code} treats permanent failures as ordinary ones, and retries their messages: upgrade the dispatcher, or all nodes of the cluster`;
-    warnOnce(this.side.log, `permanent ${this.code}`, { code: this.code }, text);
-    return false;
+    await this.settlements.nack(message.sequence, delayMs, reason, permanent);
   }
 
   /** @internal Extends the acknowledgement timeout. A `timeMs` of 0 selects the queue's `ackTimeout`. */
@@ -290,7 +278,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
       this.resumePosition?.acknowledged(message.sequence);
       this.settlements.ackSilently(message.sequence);
     } else {
-      const isPermanent = failure.cause instanceof PermanentError && this.checkPermanentFailures();
+      const isPermanent = failure.cause instanceof PermanentError;
       this.settlements.nackSilently(message.sequence, failure.message.slice(0, MAX_REASON), isPermanent);
     }
   }
@@ -513,12 +501,11 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     this.reportIdle();
   }
 
-  /** Returns the buffered messages to the group. A dispatcher that cannot take them now does so on `close`. */
+  /** Returns the buffered messages to the group. */
   private handBack(stop: boolean): void {
-    const { share, session } = this.target!;
+    const { share } = this.target!;
     const messages = this.waiting.take();
     for (const { length } of messages) share.consume(length);
-    if (!session.peerHas('recall') || (stop && !session.peerHas('flow'))) return;
     this.settlements.handBack(
       messages.map(({ sequence }) => sequence),
       stop,
@@ -538,9 +525,8 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   acceptedIn(target: ConsumerTarget, accepted: AcceptedEvent): void {
     this.life++;
     this.target = target;
-    this.publishedAt = undefined;
     Object.assign(this.progress, { begun: 0, received: 0 });
-    if (this.fields.group === '') this.resumeIn(target, accepted);
+    if (this.fields.group === '') this.resumeIn(accepted);
     this.wasAccepted = true;
     this.acceptance.resolve();
     if (this.hasListener('accepted')) this.emit('accepted', { ...accepted, epoch: accepted.epoch.slice() });
@@ -548,21 +534,17 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   }
 
   /** Continues from the position of a consumer without a group, unless the queue has restarted its sequence numbering. */
-  private resumeIn({ failsPermanently }: ConsumerTarget, { epoch, sequence }: AcceptedEvent): void {
+  private resumeIn({ epoch, sequence }: AcceptedEvent): void {
     const before = this.resumePosition;
     const isKept = before !== undefined && sameBytes(this.epoch, epoch) && sequence >= before.requested;
     this.epoch = epoch.slice();
     this.resumePosition = isKept ? before : new ResumePosition(sequence);
-    // The feature `permanent` implies that the queue's node reports scheduled messages (PROTOCOL.md M-99).
-    this.resumePosition.beginSession(failsPermanently === true);
+    this.resumePosition.beginSession();
     if (before !== undefined && !isKept) this.gap({ count: 0, first: 0, last: 0, reason: 'history lost' });
   }
 
   /** @internal */
   settledBy(settled: payload.Settled): void {
-    // A RECALL is exact and precedes the redelivery, whereas this reply can follow it.
-    if (this.target?.session.peerHas('recall') !== true)
-      this.resumePosition?.reopen(settled.failed, this.fields.window);
     this.settlements.settled(settled);
   }
 

@@ -22,15 +22,11 @@ export interface PurgeResult {
   readonly remaining: number;
 }
 
-/** How releases up to 1.4.0 reject an unknown action, directly and as the home of a queue. */
-const UNKNOWN_ACTION = /^(params must be \{"show"|this node does not support )/;
-const TOO_OLD = "the dispatcher, or the queue's home node, is too old to purge with a filter: upgrade it first";
-
 /**
  * Deletes the messages of a queue that match a filter, such as `key == "acme"`, and resolves once that is stored.
  * Messages that are published after the start are spared.
- * @throws TrunklineError FILTER_INVALID, also for an empty filter, REFUSED from a dispatcher of release 1.4.0 or earlier,
- * DISCONNECTED if a restart or takeover interrupts the purge, or any error of `client.queues`.
+ * @throws TrunklineError FILTER_INVALID, also for an empty filter, DISCONNECTED if a restart or takeover
+ * interrupts the purge, or any error of `client.queues`.
  */
 export function purgeMatching(
   client: Pick<Client, 'request'>,
@@ -57,10 +53,7 @@ export async function purgeInSteps(
     try {
       return (await request({ do: 'purgeMatching', code, filter, dryRun, scan })) as PurgeResult & { scan?: string };
     } catch (error) {
-      if (!(error instanceof TrunklineError)) throw error;
-      if (scan === '' && error.code === 'PARAMS_INVALID' && UNKNOWN_ACTION.test(error.message))
-        throw new TrunklineError('REFUSED', TOO_OLD, { cause: error });
-      if (scan === '' || dryRun) throw error;
+      if (scan === '' || dryRun || !(error instanceof TrunklineError)) throw error;
       const message = `${error.message} (the purge has deleted at least ${total?.purged ?? 0} messages)`;
       throw new TrunklineError(error.code, message, { retryable: error.retryable, cause: error });
     }

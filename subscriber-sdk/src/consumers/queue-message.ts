@@ -15,10 +15,7 @@ export interface NackOptions {
   readonly delayMs?: number;
   /** Reason that is attached to the message if it is dead-lettered. Truncated to 1000 characters. */
   readonly reason?: string;
-  /**
-   * Dead-letters the message at once, or drops it if the queue has no `deadLetter`. Releases up to 1.4.0 retry it instead,
-   * after `delayMs`, and the SDK then logs one warning. Default: false.
-   */
+  /** Dead-letters the message at once, or drops it if the queue has no `deadLetter`. Default: false. */
   readonly permanent?: boolean;
 }
 
@@ -36,11 +33,8 @@ export class QueueMessage extends DataMessage {
   /** Whether the message has been acknowledged or rejected, explicitly or automatically. */
   settled = false;
 
-  /**
-   * Time at which the queue stored the message, in milliseconds since the Unix epoch by the dispatcher's clock.
-   * Undefined if the dispatcher is too old to report the time.
-   */
-  readonly publishedAt: number | undefined = undefined;
+  /** Time at which the queue stored the message, in milliseconds since the Unix epoch by the dispatcher's clock. */
+  readonly publishedAt: number;
 
   private readonly [CONSUMER]: Consumer;
   /** @internal */
@@ -88,11 +82,6 @@ export class QueueMessage extends DataMessage {
    */
   get signal(): AbortSignal {
     return this[CONSUMER].signalOf(unproxied(this));
-  }
-
-  // Programs written for earlier releases may attach a signal of their own.
-  set signal(value: AbortSignal) {
-    Object.defineProperty(this, 'signal', { value, writable: true, enumerable: true });
   }
 
   /**

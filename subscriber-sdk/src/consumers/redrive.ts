@@ -15,7 +15,7 @@ export interface RedriveOptions {
   readonly limit?: number;
   /**
    * Leaves the `x-death` header of AMQP messages unchanged. Otherwise a message that several queues have dead-lettered
-   * loses the entries of the queue that it returns to. Releases up to 1.3.0 cause REFUSED. Default: false.
+   * loses the entries of the queue that it returns to. Default: false.
    */
   readonly keepXDeath?: boolean;
   /** Reports the messages without moving them. Default: false. */
@@ -40,8 +40,8 @@ export interface RedriveResult {
   readonly destinations: readonly { readonly code: number; readonly group: string; readonly messages: number }[];
   /** Numbers of skipped messages by reason. */
   readonly reasons: readonly { readonly reason: string; readonly messages: number }[];
-  /** Names of the dead letter queue and the destinations, by service code. Releases up to 1.2.0 report none. */
-  readonly names?: Readonly<Record<number, string>>;
+  /** Names of the dead letter queue and the destinations, by service code. */
+  readonly names: Readonly<Record<number, string>>;
   /** Problems that need an operator's attention. Omitted if there are none. */
   readonly warnings?: readonly string[];
   /** Set if a restart or takeover has lost a count, so that more messages may have moved than `redriven` says. */
@@ -52,7 +52,6 @@ export interface RedriveResult {
 const STEP_MS = 500;
 
 const UNCERTAIN = 'a restart or takeover interrupted the redrive, so more messages may have moved than were counted';
-const TOO_OLD = 'this dispatcher is too old to keep x-death in a redrive: upgrade it first';
 
 type Step = RedriveResult & { readonly next?: number; readonly until: number; readonly step?: string };
 
@@ -68,7 +67,6 @@ export async function redriveInSteps(
   let total: RedriveResult | undefined;
   const send = async (more: object) => {
     const left = limit === undefined || total === undefined ? limit : limit - total.redriven;
-    // An older dispatcher would ignore `to`, whereas it rejects an unknown action.
     const action = to === undefined ? 'redrive' : 'redriveTo';
     const params = {
       do: action,
@@ -83,10 +81,9 @@ export async function redriveInSteps(
       maxTimeMs: STEP_MS,
     };
     try {
-      const { keepXDeath: isKept, ...step } = (await request(
+      const { keepXDeath: _, ...step } = (await request(
         Object.fromEntries(Object.entries(params).filter(([, value]) => value !== undefined)),
       )) as Step & Pick<RedriveOptions, 'keepXDeath'>;
-      if (keepXDeath && !isKept) throw new TrunklineError('REFUSED', TOO_OLD);
       return step;
     } catch (error) {
       if (dryRun || !total?.redriven || !(error instanceof TrunklineError)) throw error;
@@ -102,8 +99,7 @@ export async function redriveInSteps(
       until: previous.until,
       step: previous.step,
     });
-    const hasReachedOlderNode = previous.step !== undefined && step === undefined;
-    const result = counts.uncertain || hasReachedOlderNode ? asUncertain(counts, limit) : counts;
+    const result = counts.uncertain ? asUncertain(counts, limit) : counts;
     total = total === undefined ? result : sum(total, result);
     onProgress?.(total);
     if (next === undefined || (total.uncertain && limit !== undefined)) return total;
@@ -120,7 +116,7 @@ function sum(total: RedriveResult, step: RedriveResult): RedriveResult {
   return {
     ...total,
     ...step,
-    ...(step.names && { names: { ...total.names, ...step.names } }),
+    names: { ...total.names, ...step.names },
     ...(step.warnings && { warnings: [...new Set([...(total.warnings ?? []), ...step.warnings])] }),
     redriven: total.redriven + step.redriven,
     skipped: total.skipped + step.skipped,

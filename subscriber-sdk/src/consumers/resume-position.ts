@@ -13,13 +13,8 @@ export class ResumePosition {
   requested = 0;
   /** The unacknowledged messages, and the scheduled ones that the consumer has passed. */
   private readonly unfinished = new Set<number>();
-  /**
-   * The first scheduled message that did not fit into `unfinished`. Undefined until the dispatcher has reported a
-   * scheduled message, which release 1.0.0 never does.
-   */
-  private untrackedFrom: number | undefined = undefined;
-  /** Whether the dispatcher of every session was known to report scheduled messages, even if it has had none. */
-  private isAlwaysReported = true;
+  /** The first scheduled message that did not fit into `unfinished`. */
+  private untrackedFrom = Number.POSITIVE_INFINITY;
   /** Up to this sequence number, `unfinished` had all outstanding scheduled messages at the last reconnect. */
   private trackedUpTo = 0;
   /** The values of `highest` and `unfinished` when the current session began. */
@@ -31,20 +26,19 @@ export class ResumePosition {
   ) {}
 
   private get lastTracked(): number {
-    return Math.min(this.highest, (this.untrackedFrom ?? Number.POSITIVE_INFINITY) - 1);
+    return Math.min(this.highest, this.untrackedFrom - 1);
   }
 
   /** Returns the sequence number after which the next session resumes. */
   request(): number {
     let after = this.lastTracked;
-    this.trackedUpTo = this.untrackedFrom !== undefined || this.isAlwaysReported ? after : 0;
+    this.trackedUpTo = after;
     for (const sequence of this.unfinished) after = Math.min(after, sequence - 1);
     this.requested = after;
     return after;
   }
 
-  beginSession(reportsScheduled: boolean): void {
-    this.isAlwaysReported &&= reportsScheduled;
+  beginSession(): void {
     this.atStart = { highest: this.highest, unfinished: new Set(this.unfinished) };
   }
 
@@ -71,13 +65,13 @@ export class ResumePosition {
    * @param ranges Pairs of first and last sequence numbers.
    * @param unacknowledged Messages to leave as they are, because a GAP may already have covered them.
    */
-  reopen(ranges: readonly number[], window: number, unacknowledged?: ReadonlySet<number>): void {
+  reopen(ranges: readonly number[], window: number, unacknowledged: ReadonlySet<number>): void {
     const { atStart } = this;
     for (let index = 0; index + 1 < ranges.length; index += 2) {
       const last = Math.min(ranges[index + 1]!, this.highest, ranges[index]! + window);
       for (let sequence = ranges[index]!; sequence <= last; sequence++) {
         const isDuplicate = sequence <= atStart.highest && !atStart.unfinished.has(sequence);
-        if (!isDuplicate && !unacknowledged?.has(sequence)) this.unfinished.add(sequence);
+        if (!isDuplicate && !unacknowledged.has(sequence)) this.unfinished.add(sequence);
       }
     }
   }
@@ -92,9 +86,8 @@ export class ResumePosition {
 
   /** Keeps the position before messages that later ones are about to overtake, unless they are known to be finished. */
   private track({ first, last }: GapEvent): void {
-    let sequence = this.isAlwaysReported ? Math.max(first, this.trackedUpTo + 1) : first;
+    let sequence = Math.max(first, this.trackedUpTo + 1);
     while (sequence <= last && this.unfinished.size < MAX_TRACKED) this.unfinished.add(sequence++);
-    this.untrackedFrom ??= Number.POSITIVE_INFINITY;
     if (sequence <= last) this.untrackedFrom = Math.min(this.untrackedFrom, sequence);
   }
 
@@ -103,7 +96,7 @@ export class ResumePosition {
     const covers = (sequence: number) => sequence >= first && sequence <= last;
     for (const sequence of first === last ? [first] : this.unfinished)
       if (covers(sequence)) this.unfinished.delete(sequence);
-    if (this.untrackedFrom !== undefined && covers(this.untrackedFrom)) this.untrackedFrom = last + 1;
+    if (covers(this.untrackedFrom)) this.untrackedFrom = last + 1;
   }
 
   /** Returns the messages after the resume position that are gone, without those that this consumer has finished. */

@@ -28,11 +28,6 @@ interface SettleOptions {
 }
 
 const ACK: SettleOptions = { type: Type.ACK, delayMs: 0, reason: '' };
-/**
- * The acknowledgement timeout of messages that are handed back. A dispatcher that does not know the field `handBack`
- * takes them back when this timeout expires (PROTOCOL.md §29).
- */
-const HAND_BACK_MS = 1;
 const IGNORED: SettleWaiter = { sequence: 0, resolve() {}, reject() {} };
 
 /** An ACK, NACK or EXTEND message that is being assembled. */
@@ -99,10 +94,9 @@ export class Settlements implements Flushable {
 
   /** Returns the messages that no handler has started. With `stop`, the dispatcher also sends no more. */
   handBack(sequences: readonly number[], stop: boolean): void {
-    const terms = { type: Type.EXTEND, delayMs: HAND_BACK_MS, reason: '', handBack: true, stop };
+    const terms = { type: Type.EXTEND, delayMs: 0, reason: '', handBack: true, stop };
     this.calls.push({ terms, ranges: [], waiters: [IGNORED] });
     for (const sequence of sequences) this.add(terms, sequence, IGNORED);
-    // An older dispatcher counts an attempt unless the progress report shows that the messages were not started.
     this.flush();
   }
 
@@ -171,7 +165,7 @@ export class Settlements implements Flushable {
     }
     const { session, line } = target;
     const { begun, received } = this.progress;
-    if (calls.length === 0 && begun !== this.reported && session.peerHas('recall')) {
+    if (calls.length === 0 && begun !== this.reported) {
       session.send(
         { type: Type.EXTEND, code: this.code, line },
         payload.settle.encode({ begun, received, reportsIdle: true }),

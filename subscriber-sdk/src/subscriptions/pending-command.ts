@@ -1,11 +1,4 @@
-import {
-  aborted,
-  hiddenResult,
-  onAbort,
-  Timer,
-  type TimerOwner,
-  TrunklineError,
-} from '@trunkline/proto/internal';
+import { aborted, hiddenResult, onAbort, Timer, type TimerOwner, TrunklineError } from '@trunkline/proto/internal';
 import type { Message } from '../message.js';
 import type { RequestFields } from '../options.js';
 import type { Calls } from './calls.js';

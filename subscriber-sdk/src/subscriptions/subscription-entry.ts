@@ -210,7 +210,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
    * Whether responses were lost during a reconnect and the `gap` event has not been emitted yet. The event is delayed
    * because the dispatcher may still report the number of lost responses.
    */
-  get gapDue(): boolean {
+  private get gapDue(): boolean {
     return (this.flags & FLAG_GAP_DUE) !== 0;
   }
 
@@ -323,15 +323,14 @@ export class SubscriptionEntry implements SubscriptionOwner {
   /**
    * Returns the start position for the next REQUEST, so that the subscription resumes where it left off. A
    * subscription with `start: 'live'` gets no replay, but is told how many responses it missed.
-   * @param exact Whether the dispatcher supports the `position` protocol extension.
    */
-  start(exact: boolean): payload.Start {
+  start(): payload.Start {
     const { from: start, resume: sequence, count, rows } = this;
     if (rows !== undefined) {
       return rows.copy === '' ? start : { ...start, sequence, epoch: keyBytes(rows.copy), base: rows.base };
     }
     const { LIVE, AFTER } = payload.StartFrom;
-    const again = sequence !== NO_POSITION && (start.from !== LIVE || exact);
+    const again = sequence !== NO_POSITION;
     this.set(FLAG_RESUMING, again || start.from === AFTER);
     return again ? { from: start.from === LIVE ? LIVE : AFTER, sequence, epoch: keyBytes(this.epoch), count } : start;
   }

@@ -18,7 +18,6 @@ import {
   TrunklineError,
   Type,
   type WaitingEvent,
-  warnOnce,
 } from '@trunkline/proto/internal';
 import * as payload from '@trunkline/proto/internal/payload';
 import { charge, Message, separate, settle } from '../message.js';
@@ -44,11 +43,6 @@ export class SubscriptionTable implements EntryOwner {
   private readonly lines = new IdMap<Line>();
   private session: Session | undefined = undefined;
   private window: SharedWindow | undefined = undefined;
-  /**
-   * Whether the dispatcher supports the protocol extension that reports exact stream positions and lost responses
-   * (PROTOCOL.md §18.4).
-   */
-  private exact = false;
   private lastRequest = 0;
   private wrapped = false;
   /** Runs while one large batch holds up the responses of all subscriptions. */
@@ -114,32 +108,21 @@ export class SubscriptionTable implements EntryOwner {
     const { request, code, params, input } = entry;
     const hasKey = entry.terms.execution && input.subscription === undefined;
     const terms = hasKey && input.origin !== undefined ? { ...entry.terms, origin: input.origin } : entry.terms;
-    let written = payload.writeRequest(request, params, terms, entry.start(this.exact));
+    let written = payload.writeRequest(request, params, terms, entry.start());
     if (terms.trace !== undefined) written = payload.writeTracedRequest(written, terms.trace, session.peerMaxMessage);
     const length = HEADER_BYTES + written.length;
     if (length > session.peerMaxMessage) {
       const text = `the request is ${length} bytes, but the dispatcher accepts at most ${session.peerMaxMessage}`;
       this.refuseLocally(entry, new TrunklineError('MESSAGE_TOO_LARGE', text));
-    } else if (terms.removals && !session.peerHas('tables')) {
-      this.refuseLocally(
-        entry,
-        new TrunklineError('OPTION_INVALID', 'the dispatcher is too old for tables and the option removals'),
-      );
-    } else if (terms.command && !session.peerHas('commands')) {
-      const text = 'the dispatcher is too old for commands: upgrade it to 1.5.0 or later';
-      this.refuseLocally(entry, new TrunklineError('OPTION_INVALID', text));
-    } else if (terms.execution && !session.peerHas('callers')) {
-      const text = 'the dispatcher is too old for the option execution: upgrade it to 1.2.0 or later';
-      this.refuseLocally(entry, new TrunklineError('OPTION_INVALID', text));
     } else {
-      if (hasKey && session.peerHas('commands')) input.origin ??= session.nonce;
+      if (hasKey) input.origin ??= session.nonce;
       session.sendWritten({ type: Type.REQUEST, code }, written);
     }
   }
 
   /** Reports that a call has outlasted a caller, so that the dispatcher lets no later caller join it. */
   detach({ code, request }: SubscriptionEntry): void {
-    if (this.session?.peerHas('detach')) this.session.send({ type: Type.DETACH, code, line: request });
+    this.session?.send({ type: Type.DETACH, code, line: request });
   }
 
   /** A number that is the same for all messages that leave together, or 0 without a session. */
@@ -147,9 +130,9 @@ export class SubscriptionTable implements EntryOwner {
     return this.session === undefined ? 0 : this.session.batchesOut + 1;
   }
 
-  /** Asks the dispatcher to confirm that a request's stream is still shared. Returns false if it cannot. */
+  /** Asks the dispatcher to confirm that a request's stream is still shared. Returns false without a session. */
   sync({ code, request }: SubscriptionEntry, sequence: number): boolean {
-    if (!this.session?.peerHas('callers')) return false;
+    if (this.session === undefined) return false;
     this.session.send({ type: Type.SYNC, code, line: request, sequence });
     return true;
   }
@@ -192,7 +175,6 @@ export class SubscriptionTable implements EntryOwner {
   open(session: Session, window: SharedWindow): void {
     this.session = session;
     this.window = window;
-    this.exact = session.peerHas('position');
     for (const entry of [...this.entries.values()]) this.send(entry);
   }
 
@@ -415,7 +397,7 @@ export class SubscriptionTable implements EntryOwner {
     this.join(entry, id, sequence, answer.snapshot);
     entry.line!.count = answer.count;
     entry.line!.snapshotLimit = answer.position ?? 0;
-    if (entry.begin(answer) || (entry.gapDue && !this.exact)) Promise.resolve().then(() => entry.reportGap());
+    if (entry.begin(answer)) Promise.resolve().then(() => entry.reportGap());
     const generation = readU32(batch, at + OFFSET.generation);
     const { snapshot, resumed, status } = answer;
     if (answer.loading) entry.input.load(LoadPhase.LOADING);

@@ -62,10 +62,9 @@ export class Monitor {
   toSdk(message: WireMessage): void {
     if (message.type === Type.CREDIT) this.limit = Math.max(this.limit, payload.credit.decode(message.body).limit);
     if (message.type !== Type.WELCOME || this.open || nonceOf(message) !== this.nonce) return;
-    const { credit, features } = payload.welcome.decode(message.body);
+    const { credit } = payload.welcome.decode(message.body);
     this.open = true;
     this.limit = credit;
-    this.features = features;
   }
 
   /**
@@ -82,7 +81,7 @@ export class Monitor {
       checkHeader(message);
       const name = typeName(message.type);
       if (ALONE.includes(message.type) && messages.length > 1) throw new Error(`M-13: ${name} shares its batch`);
-      if (message.type === Type.HELLO) this.hello(nonceOf(message));
+      if (message.type === Type.HELLO) this.hello(message);
       else this.inSession(message, name);
     }
     this.spend(messages.filter(({ type }) => isData(type)));
@@ -90,9 +89,11 @@ export class Monitor {
     return messages;
   }
 
-  private hello(nonce: string): void {
+  private hello(message: WireMessage): void {
+    const nonce = nonceOf(message);
     if (nonce === this.nonce) return;
     this.nonce = nonce;
+    this.features = payload.hello.decode(message.body).features;
     this.open = false;
     this.left = false;
     this.batches = 0;
@@ -105,7 +106,7 @@ export class Monitor {
     if (type === Type.BYE) this.left = true;
     const feature = FEATURE_OF[type];
     if (feature !== undefined && !this.features.includes(feature)) {
-      throw new Error(`M-104: ${name} was sent to a dispatcher without the feature "${feature}"`);
+      throw new Error(`M-104: ${name} was sent, but HELLO does not list the feature "${feature}"`);
     }
     if (type !== Type.HEARTBEAT) return;
     const { batches } = payload.heartbeat.decode(body);

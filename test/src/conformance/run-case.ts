@@ -26,8 +26,7 @@ export async function runCase(one: Case, command: readonly string[], timeoutMs: 
   });
   try {
     await scene.start(command);
-    if (one.connect === 'withoutFeatures') await scene.connectWithoutFeatures();
-    else if (one.connect !== false) await scene.connect(one.connect).expect('done', {}, START_MS);
+    if (one.connect !== false) await scene.connect(one.connect).expect('done', {}, START_MS);
     if (one.feature !== undefined && !featuresOf(scene).includes(one.feature)) {
       return { result: 'skipped', reason: `HELLO does not list the feature "${one.feature}"`, trace: [] };
     }

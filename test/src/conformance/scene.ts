@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Daemon, type EmbeddedConfiguration } from 'trunkline/dispatcher';
-import { payload, silentLog, singleMessage, Type } from 'trunkline/proto/internal';
+import { silentLog } from 'trunkline/proto/internal';
 import { connect as connectProvider, type Provider, type Subscription as Upstream } from 'trunkline/publisher';
 import { type Client, connect, type Message, type SubscribeOptions } from 'trunkline/subscriber';
 import { type Call, DriverProcess } from './driver-process.js';
@@ -44,11 +44,8 @@ export interface Case {
   readonly feature?: string;
   /** Additions to the dispatcher's configuration. `queue` has the options of QUEUE. */
   readonly dispatcher?: { readonly session?: object; readonly queue?: object; readonly tokens?: string[] };
-  /**
-   * Fields for the `connect` command, or false if the case opens its own connection. With `withoutFeatures`, the
-   * dispatcher seems to have no optional features.
-   */
-  readonly connect?: ConnectFields | 'withoutFeatures' | false;
+  /** Fields for the `connect` command, or false if the case opens its own connection. */
+  readonly connect?: ConnectFields | false;
   run(scene: Scene): Promise<void>;
 }
 
@@ -94,14 +91,6 @@ export class Scene {
       heartbeatMs: 2000,
       ...fields,
     });
-  }
-
-  /** Connects the SDK to a dispatcher that seems to have no optional features. */
-  async connectWithoutFeatures(): Promise<void> {
-    this.proxy.toSdk = ({ type, body }) =>
-      type !== Type.WELCOME ||
-      singleMessage({ type }, payload.welcome.encode({ ...payload.welcome.decode(body), features: ['unheard-of'] }));
-    await this.connect().expect('done', {}, START_MS);
   }
 
   /** Replaces the dispatcher, which keeps only its disk queues, and the counterparts. The SDK sees a broken connection. */

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
-import { type TestContext, test } from 'node:test';
-import { payload } from '@trunkline/proto/internal';
+import { test } from 'node:test';
 import type { ConsumeOptions, QueueMessage } from '@trunkline/subscriber';
 import { events } from '../support/memory-queue-system.js';
 import { items, member, numbers, QUEUE, startQueueSystem, stored } from '../support/queue-clients.js';
@@ -22,34 +21,21 @@ async function start(options: ConsumeOptions = {}, queue: object = {}) {
   return { system, client, provider, consumer, started, log, stop };
 }
 
-/** Makes the dispatcher ignore the fields that the early releases do not know. */
-function ignoreHandBack(t: TestContext): void {
-  const codec = payload.settle as { decode: typeof payload.settle.decode };
-  const { decode } = codec;
-  codec.decode = (...args) => ({ ...decode(...args), handBack: false, stop: false });
-  t.after(() => {
-    codec.decode = decode;
-  });
-}
-
-for (const dispatcher of ['current', 'older']) {
-  test(`stop hands back the waiting jobs at once and finishes the running ones (${dispatcher} dispatcher)`, async (t) => {
-    if (dispatcher === 'older') ignoreHandBack(t);
-    const { system, provider, started, log, stop } = await start({ concurrency: 2 }, { maxDeliveries: 1 });
-    stop();
-    await items(system, provider, 1);
-    const other = await member(system, { ack: 'auto' });
-    await stored(system);
-    assert.deepEqual(
-      other.got.map(({ sequence, deliveries }) => [sequence, deliveries]),
-      [3, 4, 5, 6].map((sequence) => [sequence, 1]),
-    );
-    assert.deepEqual(log, ['active']);
-    await system.advance(2000);
-    assert.deepEqual([numbers(started), other.got.length, log], [[1, 2], 4, ['active', 'ended', 'stopped']]);
-    assert.equal(system.server.owner.queues.find(QUEUE)!.depth, 0);
-  });
-}
+test('stop hands back the waiting jobs at once and finishes the running ones', async () => {
+  const { system, provider, started, log, stop } = await start({ concurrency: 2 }, { maxDeliveries: 1 });
+  stop();
+  await items(system, provider, 1);
+  const other = await member(system, { ack: 'auto' });
+  await stored(system);
+  assert.deepEqual(
+    other.got.map(({ sequence, deliveries }) => [sequence, deliveries]),
+    [3, 4, 5, 6].map((sequence) => [sequence, 1]),
+  );
+  assert.deepEqual(log, ['active']);
+  await system.advance(2000);
+  assert.deepEqual([numbers(started), other.got.length, log], [[1, 2], 4, ['active', 'ended', 'stopped']]);
+  assert.equal(system.server.owner.queues.find(QUEUE)!.depth, 0);
+});
 
 test('jobs that were handed back are not flagged as redelivered', async () => {
   const { system, stop } = await start();

@@ -78,7 +78,7 @@ test('refuses an undecodable request for the admin service, a stream or a queue'
   }
 });
 
-test('forwards a refusal from an older peer whose message contains a lone surrogate', async () => {
+test('forwards a refusal from a peer whose message contains a lone surrogate', async () => {
   const made = await MemoryDispatcher.start([{ code: LIVE }]);
   const provider = await made.provider(LIVE);
   const peer = await made.peer();

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readQueueOptions } from '@trunkline/dispatcher/internal';
-import { Provider } from '@trunkline/publisher/core';
 import type { QueueMessage } from '@trunkline/subscriber/core';
 import { configure } from '../support/memory-dispatcher.js';
 import { DEAD, QUEUE, settled, startQueueSystem, stored } from '../support/memory-queue-system.js';
@@ -120,17 +119,6 @@ test('invalid IDs and windows are rejected', async () => {
     const queue = { code: QUEUE, kind: 'queue', storage: 'memory', deduplication };
     assert.throws(() => configure([queue]), { message: /deduplication/ });
   }
-});
-
-test('a publish with an ID fails if the dispatcher cannot deduplicate it', async () => {
-  const { system } = await start();
-  const connection = system.dial();
-  const provider = new Provider();
-  provider.attach(connection);
-  await stored(system);
-  Object.assign(connection.session!, { peerFeatures: [] });
-  await assert.rejects(provider.publish(QUEUE, 'x', { id: 'a' }), { code: 'OPTION_INVALID' });
-  assert.equal(await settled(system, provider.publish(QUEUE, 'x')), 1);
 });
 
 test('a message keeps its publish time across redeliveries, restarts and changes of the system date', async () => {

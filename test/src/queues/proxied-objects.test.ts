@@ -55,13 +55,3 @@ for (const [name, wrap, options] of wrappers) {
     assert.equal((await connecting).state, 'connected');
   });
 }
-
-test('a program can attach its own signal to a message', async () => {
-  const system = await startQueueSystem();
-  const { got } = await member(system);
-  await items(system, system.provider(), 1);
-  await stored(system);
-  const { signal } = new AbortController();
-  got[0]!.signal = signal;
-  assert.equal(got[0]!.signal, signal);
-});

@@ -237,16 +237,6 @@ test('pushes wait in order until a reload has reached all streams', async (t) =>
   assert.deepEqual(delivered, [0, 1]);
 });
 
-test('an older dispatcher fails a push with the remedy, and the session continues', async (t) => {
-  const { system, connection, results, send } = await start(t, 'a');
-  const session = connection.session!;
-  session.peerFeatures = session.peerFeatures.filter((feature) => `${feature}` !== 'push');
-  send();
-  await system.wait(20);
-  assert.match(results[0]!, /^OPTION_INVALID .*too old.*upgrade it, or post/);
-  assert.equal(connection.session, session);
-});
-
 test('a repeated PUSH is ignored, and an undecodable one is answered', async (t) => {
   const { system, connection, delivered, peer } = await start(t, 'a');
   const answers = t.mock.method(peer().session, 'send');

@@ -5,7 +5,7 @@ import { Health, provesRoute } from '../../../dispatcher/dist/sources/process/he
 import { LIMIT, ProcessCluster } from '../support/process-cluster.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
-import { figuresOf, observe, startApi } from './harness.js';
+import { observe, startApi } from './harness.js';
 
 test('a failing runner is unavailable only while others can serve all of its codes', () => {
   const failing: Claim = { runner: 'a', codes: [1, 2], rank: Rank.EXTERNAL, held: true, failing: true };
@@ -81,8 +81,5 @@ test(
     const seen = observe(client, 2);
     await until(() => seen.texts.length > 0, 'the source has a value', LIMIT);
     assert.deepEqual(seen.texts, ['"api"']);
-    // This is how `trunkline sources` of a release that holds no election differs from other providers.
-    provider.reportSources([{ ...(await figuresOf(client))[0]!, name: 'older' }]);
-    await until(() => /other/.test(seen.texts.join()), 'the older runner has taken over', LIMIT);
   },
 );

@@ -17,10 +17,15 @@ function gate(): { promise: Promise<void>; open: () => void } {
 /** Returns the dispatcher's remaining flow-control credit, in bytes. */
 const creditOf = ({ dispatcher }: Setup) => dispatcher.session!.credit;
 
-/** Simulates a dispatcher without FLOW support, so that buffered messages keep holding the session's credit. */
-async function withoutFlow({ connection, world }: Setup): Promise<void> {
-  await world.settle();
-  connection.session!.peerFeatures = [];
+/** A message of this size is worth a CREDIT, and five of them fill too little of the window to be throttled. */
+const SIZE = 40_000;
+const LARGE = 'x'.repeat(SIZE - 32);
+const roomy = { receiveWindow: 1_000_000 };
+
+/** Returns the number of large messages whose credit the client has not returned. */
+async function unreturned(setup: Setup): Promise<number> {
+  await setup.world.advance(50);
+  return (roomy.receiveWindow - creditOf(setup)) / SIZE;
 }
 
 test('a message can be logged and cloned without exposing its session', async () => {
@@ -244,22 +249,18 @@ test('a loop receives earlier buffered messages in order and ends with the strea
 });
 
 test('a loop started after the end receives the buffered messages, whose credit was already returned', async () => {
-  const setup = await setUp({ limits: { receiveWindow: 1000 } });
+  const setup = await setUp({ limits: roomy });
   const { client, dispatcher, world } = setup;
-  await withoutFlow(setup);
   const subscription = client.subscribe(100);
   await world.settle();
-  for (let sequence = 1; sequence <= 5; sequence++) dispatcher.respond(1, sequence, 'x'.repeat(100));
-  await world.settle();
-  assert.ok(creditOf(setup) < 500);
+  for (let sequence = 1; sequence <= 5; sequence++) dispatcher.respond(1, sequence, LARGE);
+  assert.equal(await unreturned(setup), 5);
   dispatcher.end(1, 'COMPLETED');
-  await world.settle();
-  assert.ok(creditOf(setup) > 700, 'an unread subscription returns its credit when it ends');
+  assert.equal(await unreturned(setup), 0, 'an unread subscription returns its credit when it ends');
   const seen: number[] = [];
   for await (const { sequence } of subscription) seen.push(sequence);
   assert.deepEqual(seen, [1, 2, 3, 4, 5]);
-  await world.settle();
-  assert.ok(creditOf(setup) <= 1000, 'the credit is returned only once');
+  assert.equal(await unreturned(setup), 0, 'the credit is returned only once');
 });
 
 test('a loop throws the error that ended the stream, after the preceding messages', async () => {
@@ -333,23 +334,18 @@ test('leaving a loop does not unsubscribe while another loop or a handler remain
 });
 
 test("a loop returns a message's credit when it requests the next one", async () => {
-  const setup = await setUp({ limits: { receiveWindow: 1000 } });
+  const setup = await setUp({ limits: roomy });
   const { client, dispatcher, world } = setup;
-  await withoutFlow(setup);
   const iterator = client.subscribe(100)[Symbol.asyncIterator]();
   await world.settle();
-  for (let sequence = 1; sequence <= 4; sequence++) dispatcher.respond(1, sequence, 'x'.repeat(218));
-  await world.settle();
-  assert.equal(creditOf(setup), 0);
+  for (let sequence = 1; sequence <= 4; sequence++) dispatcher.respond(1, sequence, LARGE);
+  assert.equal(await unreturned(setup), 4);
   await iterator.next();
-  await world.settle();
-  assert.equal(creditOf(setup), 0, 'the loop is still processing the first message');
+  assert.equal(await unreturned(setup), 4, 'the loop is still processing the first message');
   await iterator.next();
-  await world.settle();
-  assert.equal(creditOf(setup), 250);
+  assert.equal(await unreturned(setup), 3);
   await iterator.return();
-  await world.settle();
-  assert.equal(creditOf(setup), 1000);
+  assert.equal(await unreturned(setup), 0);
   assert.deepEqual(await iterator.next(), { done: true, value: undefined });
 });
 
@@ -461,19 +457,16 @@ test('a handler may subscribe while it processes a message', async () => {
 });
 
 test('returns the credit of a shared response when both subscriptions have finished', async () => {
-  const setup = await setUp({ accepting: false, limits: { receiveWindow: 1000 } });
+  const setup = await setUp({ accepting: false, limits: roomy });
   const { client, dispatcher, world } = setup;
-  await withoutFlow(setup);
   dispatcher.onRequest = (asked) => dispatcher.accept(asked, { line: 9 });
   const gates = [gate(), gate()];
   for (const { promise } of gates) client.subscribe(100, {}, () => promise);
   await world.settle();
-  dispatcher.respond(9, 1, 'x'.repeat(968));
+  dispatcher.respond(9, 1, LARGE);
   await world.settle();
   gates[0]!.open();
-  await world.settle();
-  assert.equal(creditOf(setup), 0);
+  assert.equal(await unreturned(setup), 1);
   gates[1]!.open();
-  await world.settle();
-  assert.equal(creditOf(setup), 1000);
+  assert.equal(await unreturned(setup), 0);
 });

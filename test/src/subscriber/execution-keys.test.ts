@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '@trunkline/proto/internal';
 import { Client, type TypedClient } from '@trunkline/subscriber/core';
+import { executionKeyOf, renewExecutionKey } from '../../../subscriber-sdk/dist/react/call-reader.js';
 import { relayTo } from '../support/memory-relays.js';
 import { CENTRE, CODE, EDGE, standalone, topologies } from '../support/topologies.js';
 import { traceOf } from '../support/traces.js';
@@ -45,28 +45,44 @@ test('calls keep their execution keys and traces across a restart of the dispatc
   );
 });
 
-async function callTwiceWith(keys: readonly unknown[]) {
-  const { system, provide, advance } = await standalone({});
+test('a call with an invalid execution key fails, and starts no run', async () => {
+  const { client, provide, advance } = await standalone({});
   const runs = await provide();
-  const warnings: string[] = [];
-  const log = { ...silentLog, warn: (_: object, text: string) => void warnings.push(text) };
-  const client = new Client(system.dial(CENTRE), { log });
-  const answers = [...keys, ...keys].map((key) => client.request(CODE, { execution: key as string }));
+  const caller = client();
+  for (const key of ['', 'k'.repeat(257), '\ud800', 42, { id: 'a' }, true]) {
+    const refusal = { code: 'OPTION_INVALID', message: /^execution / };
+    await assert.rejects(caller.request(CODE, { execution: key as string }), refusal);
+  }
   await advance(1000);
-  for (const [index, run] of runs.entries()) run.respond(index, { final: true });
-  await advance(1000);
-  return { answers: (await Promise.all(answers)).map((answer) => answer.json()), warnings };
-}
-
-test('a call with an invalid execution key shares no run, and the client warns once', async () => {
-  const { answers, warnings } = await callTwiceWith(['', 'k'.repeat(257), '\ud800', 42, { id: 'a' }, true]);
-  assert.equal(new Set(answers).size, 12);
-  assert.equal(warnings.length, 1);
-  assert.match(warnings[0]!, /execution must be a well-formed string of 1 to 256 characters/);
+  assert.equal(runs.length, 0);
 });
 
 test('an execution key of null counts as absent', async () => {
-  assert.deepEqual(await callTwiceWith([null, undefined]), { answers: [0, 0, 0, 0], warnings: [] });
+  const { client, provide, advance } = await standalone({});
+  const runs = await provide();
+  const caller = client();
+  const answers = [null, undefined, null].map((key) => caller.request(CODE, { execution: key as never }));
+  await advance(1000);
+  for (const [index, run] of runs.entries()) run.respond(index, { final: true });
+  await advance(1000);
+  assert.deepEqual(
+    (await Promise.all(answers)).map((answer) => answer.json()),
+    [0, 0, 0],
+  );
+});
+
+test('after a refetch, the keys of useCall stay valid or invalid, and equal or distinct', async () => {
+  const caller = (await standalone({})).client();
+  const keyOf = (own: unknown) => executionKeyOf(CODE, caller, own as string);
+  const valid = [undefined, 'a', `${'k'.repeat(255)}1`, `${'k'.repeat(255)}2`];
+  assert.deepEqual(valid.map(keyOf), valid);
+  renewExecutionKey(CODE);
+  const renewed = valid.map(keyOf);
+  assert.ok(renewed.every((key) => key!.length <= 256));
+  assert.equal(new Set([...valid, ...renewed]).size, 2 * valid.length);
+  assert.deepEqual([valid.map(keyOf), keyOf(null)], [renewed, renewed[0]]);
+  const invalid = ['', 'k'.repeat(257), 42];
+  assert.deepEqual(invalid.map(keyOf), invalid);
 });
 
 test('a relay refuses a call whose key makes it too large for the upstream dispatcher', async () => {

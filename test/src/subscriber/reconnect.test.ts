@@ -189,18 +189,6 @@ test('reports lost history once, before later messages', async () => {
   assert.deepEqual(await resumed({ resumed: false }, 'overflow'), both);
 });
 
-test('reports lost history without a later message if the dispatcher lacks the position feature', async (context) => {
-  const { encode } = payload.welcome;
-  context.mock.method(payload.welcome, 'encode', (welcome: object) => encode({ ...welcome, features: [] }));
-  const { client, dispatcher, world, reconnect } = await setUp();
-  const lines = record(client.subscribe(100));
-  await world.settle();
-  dispatcher.respond(1, 5);
-  await world.settle();
-  await reconnect();
-  assert.deepEqual(lines.slice(3), ['live', 'gap 0 history lost']);
-});
-
 test('resumes with the sequences of the new epoch after an epoch change', async () => {
   const setup = await setUp();
   const { client, dispatcher, world, reconnect } = setup;

@@ -1,10 +1,4 @@
-import {
-  type ErrorCode,
-  errorCodes,
-  knownCode,
-  payload,
-  TrunklineError,
-} from '@trunkline/proto/internal';
+import { type ErrorCode, errorCodes, knownCode, payload, TrunklineError } from '@trunkline/proto/internal';
 import { isOversizedParams } from '../../protocol/admission.js';
 import { statusOf } from '../responses.js';
 

@@ -91,7 +91,7 @@ export class SourceRunner implements Reporter {
       log.error({ failure: 'source', code, error: redact(message) }, 'provider error'),
     );
     this.dispatchers = new Dispatchers(this.context, this);
-    provider.observeSessions!(this.dispatchers);
+    provider.observeSessions(this.dispatchers);
   }
 
   /**

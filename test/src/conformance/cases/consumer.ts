@@ -176,7 +176,7 @@ export const consumerCases: Case[] = [
     },
   },
   {
-    name: 'stops gracefully, in a way that older dispatchers understand',
+    name: 'stops gracefully, and hands its buffered messages back',
     rules: [165, 167],
     feature: 'handback',
     async run(scene) {
@@ -188,10 +188,8 @@ export const consumerCases: Case[] = [
       const stop = driver.send('stop', { target: call.id });
       const { room, open } = payload.flow.decode((await proxy.sent(Type.FLOW)).body);
       assert.deepEqual([room, open], [0, false], 'FLOW does not stop the deliveries');
-      const { ranges, delayMs, handBack, begun } = settleOf(
-        await proxy.sent(Type.EXTEND, (one) => settleOf(one).stop === true),
-      );
-      assert.deepEqual({ ranges, delayMs, handBack, begun }, { ranges: [2, 3], delayMs: 1, handBack: true, begun: 1 });
+      const { ranges, handBack, begun } = settleOf(await proxy.sent(Type.EXTEND, (one) => settleOf(one).stop === true));
+      assert.deepEqual({ ranges, handBack, begun }, { ranges: [2, 3], handBack: true, begun: 1 });
       await roundTrip(scene);
       assert.deepEqual(
         proxy.allSent(Type.CANCEL).filter(({ code }) => code === QUEUE),
@@ -222,29 +220,6 @@ export const consumerCases: Case[] = [
       assert.ok(handBack && isStop, 'EXTEND lacks hand_back or stop');
       driver.send('ack', { delivery });
       await stop.expect('done');
-      call.expectNo('delivery');
-    },
-  },
-  {
-    name: 'keeps its other messages until CANCEL if the dispatcher cannot take them back',
-    rules: [167],
-    feature: 'handback',
-    connect: 'withoutFeatures',
-    async run(scene) {
-      const { driver, proxy } = scene;
-      const call = await consuming(scene, ['one', 'two']);
-      const { delivery } = await call.expect('delivery', { body: 'one' });
-      await proxy.received(Type.RESPONSE, ({ sequence }) => sequence === 2);
-      const stop = driver.send('stop', { target: call.id });
-      await roundTrip(scene);
-      driver.send('ack', { delivery });
-      await stop.expect('done');
-      await proxy.sent(Type.CANCEL, ({ code }) => code === QUEUE);
-      await acknowledged(scene, [1]);
-      const returned = [Type.EXTEND, Type.NACK]
-        .flatMap((type) => proxy.allSent(type))
-        .flatMap((one) => settleOf(one).ranges);
-      assert.deepEqual(returned, [], 'the SDK returned a message');
       call.expectNo('delivery');
     },
   },

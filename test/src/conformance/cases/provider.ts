@@ -248,18 +248,6 @@ export const providerCases: Case[] = [
     },
   },
   {
-    name: 'sends no source reports to a dispatcher without the feature',
-    rules: [104],
-    connect: 'withoutFeatures',
-    async run(scene) {
-      const { act, sees } = await provided(scene);
-      act('gap');
-      act('stale', { reason: 'the feed is down' });
-      act('respond', { body: 'after' });
-      await sees('after');
-    },
-  },
-  {
     name: 'echoes SYNC',
     rules: [133],
     feature: 'sync',

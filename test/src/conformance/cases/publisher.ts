@@ -113,15 +113,6 @@ export const publisherCases: Case[] = [
     },
   },
   {
-    name: 'fails a message ID that the dispatcher would ignore',
-    rules: [104, 141],
-    connect: 'withoutFeatures',
-    async run(scene) {
-      await scene.driver.send('publish', { code: QUEUE, body: 'one', messageId: 'order-7' }).expect('error');
-      assert.deepEqual(await scene.stored(), []);
-    },
-  },
-  {
     name: 'echoes AGAIN and resends',
     rules: [137],
     feature: 'again',

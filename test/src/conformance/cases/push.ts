@@ -43,13 +43,4 @@ export const pushCases: Case[] = [
       await push(scene, 'two').expect('done', { sequence: 2 });
     },
   },
-  {
-    name: 'fails a push that the dispatcher would not understand',
-    rules: [104, 231],
-    feature: 'push',
-    connect: 'withoutFeatures',
-    async run(scene) {
-      await push(scene, 'one').expect('error', { code: 'OPTION_INVALID' });
-    },
-  },
 ];

@@ -31,6 +31,22 @@ export const sessionCases: Case[] = [
     },
   },
   {
+    name: 'ignores an unknown feature in WELCOME',
+    rules: [104],
+    connect: false,
+    async run(scene) {
+      scene.proxy.toSdk = ({ type, body }) => {
+        if (type !== Type.WELCOME) return true;
+        const welcome = payload.welcome.decode(body);
+        return singleMessage(
+          { type },
+          payload.welcome.encode({ ...welcome, features: ['unheard-of', ...welcome.features] }),
+        );
+      };
+      await scene.connect().expect('done', {}, START_MS);
+    },
+  },
+  {
     name: 'repeats an unanswered HELLO',
     rules: [17, 19],
     connect: false,

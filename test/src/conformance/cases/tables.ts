@@ -51,18 +51,6 @@ export const removalCases: Case[] = [
       await call.expect('message', { key: 'a', removed: true, sequence: 3 });
     },
   },
-  {
-    name: 'does not ask for removals at a dispatcher that would ignore the option',
-    rules: [104, 160],
-    feature: 'tables',
-    connect: 'withoutFeatures',
-    async run({ driver, proxy }) {
-      await driver
-        .send('subscribe', { code: KEYED, filter, removals: true })
-        .expect('error', { code: 'OPTION_INVALID' });
-      assert.equal(proxy.allSent(Type.REQUEST).length, 0, 'the SDK sent the request');
-    },
-  },
 ];
 
 export const tableCases: Case[] = [

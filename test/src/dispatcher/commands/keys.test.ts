@@ -217,10 +217,8 @@ test('only a command reaches a service of commands, and only without a relay', a
     [send(far), /relays do not forward/],
     [resultOf(far.request(CODE)), /relays do not forward/],
   ] as const;
-  client.connection.session!.peerFeatures = [];
-  const old = [send(client), /too old for commands/] as const;
   await shop.advance(1000);
-  for (const [{ text, message }, pattern] of [...cases, old]) {
+  for (const [{ text, message }, pattern] of cases) {
     assert.equal(text, 'OPTION_INVALID', message);
     assert.match(message, pattern);
   }

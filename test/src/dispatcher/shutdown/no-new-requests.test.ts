@@ -49,8 +49,8 @@ for (const [moment, begin] of Object.entries(moments)) {
     const stuck = system.client({ receiveWindow: 4096 });
     stuck.subscribe(300, {}, () => new Promise(() => {}));
     await system.advance(100);
-    // Simulate a first-release client, which cannot throttle a single subscription with FLOW.
-    stuck.connection.session!.peerFeatures = [];
+    // The client neither returns credit nor throttles the subscription, so its responses delay the shutdown.
+    Object.assign(stuck.connection.session!, { consume() {}, send() {} });
     for (let item = 0; item < 3; item++) {
       more();
       await system.settle();

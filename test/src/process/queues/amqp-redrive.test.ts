@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect as connectPublisher } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
-import { redriveInSteps } from '@trunkline/subscriber/internal';
 import amqplib from 'amqplib';
 import { startAmqp } from '../../support/amqp-daemon.js';
 import { trunklineInProcess } from '../../support/in-process-command.js';
@@ -103,12 +102,4 @@ test('a redrive warns that it edits x-death, and keeps the header on request', a
   assert.deepEqual(await failAndRedrive('--keep-x-death'), kept);
   assert.deepEqual(await failAndRedrive('--keep-x-death', '--to', 'work'), kept);
   await connection.close();
-});
-
-test('a redrive with keepXDeath moves nothing if the dispatcher ignores the option', async () => {
-  const olderDispatcher = async ({ dryRun }: { dryRun?: boolean }) => {
-    assert.equal(dryRun, true);
-    return { redriven: 0, until: 1, step: 'first' };
-  };
-  await assert.rejects(redriveInSteps(olderDispatcher, 4002, { keepXDeath: true }), /too old to keep x-death/);
 });
