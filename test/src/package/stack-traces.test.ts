@@ -32,7 +32,7 @@ test('the bundles keep the names of classes', async (context) => {
 
 for (const flags of [[], ['--enable-source-maps']]) {
   test(`a logged stack trace names the source modules, with the flags [${flags}]`, async (context) => {
-    const script = `import { createLog, Daemon } from ${JSON.stringify(pathToFileURL(join(lib, 'dispatcher.js')))};
+    const script = `import { createLog, Daemon } from ${JSON.stringify(pathToFileURL(join(lib, 'dispatcher-internal.js')))};
       await Daemon.start({ configuration: { services: 1 } }).catch((err) => createLog().log.error({ err }, 'failed'));`;
     const program = runScript(context, [...flags, '--input-type=module', '--eval', script]);
     assert.equal(await program.exited, 0, program.err);

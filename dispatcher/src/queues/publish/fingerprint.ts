@@ -5,8 +5,8 @@ import { HEADER_BYTES, metaStart, OFFSET, readU32, writeU32 } from '@trunkline/p
 export const EXTENSION_BYTES = 4;
 
 /**
- * The hash of a message's content, or 0 for none. Content with a trace context has a second hash without it. Releases up
- * to 1.4.0 know only the exact one, so it must not change.
+ * The hash of a message's content, or 0 for none. Content with a trace context has a second hash without it. Stores
+ * written up to 1.4.0 hold only the exact one, so it must not change.
  */
 export type Fingerprint = number | { readonly exact: number; readonly untraced: number };
 

@@ -274,8 +274,8 @@ function sizeOf({ ids, fingerprints }: IdBlock): number {
 
 /**
  * Starts the text of a record's last entry if that entry lists the fingerprints. The entry repeats the previous sequence
- * number, which no ID does. Versions without fingerprints read it as one more ID, so the store format is unchanged.
- * The untraced hashes follow the exact ones, where releases up to 1.4.0 ignore them.
+ * number, which no ID does. Records of earlier releases can lack that entry, or the untraced hashes that follow the
+ * exact ones.
  */
 const FINGERPRINTS_MARK = '\0';
 
