@@ -114,9 +114,9 @@ const lives: [day: number, delaysAreOver: boolean, ofPublishers: string[]][] = [
 /**
  * Registers the tests for one fixture. Each fixture needs its own process, because publishers are identified by their
  * creation order within a process.
+ * @param folder A store that `make-store.mjs` has written in the format of that fixture, to be tested in its place.
  */
-export function testFormat(name: string): void {
-  const folder = new URL(`../../../fixtures/${name}/`, import.meta.url);
+export function testFormat(name: string, folder = new URL(`../../../fixtures/${name}/`, import.meta.url)): void {
   const made: Fixture = { name, folder, ...JSON.parse(readFileSync(new URL('made.json', folder), 'utf8')) };
 
   test(`${made.name}: every message has its body, tag, key, attributes and content type`, async (t) => {
