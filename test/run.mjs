@@ -42,7 +42,7 @@ function coverageCommand() {
   return [process.execPath, c8, '--reporter=text', ...patterns];
 }
 
-function runFiles(files, options, { cwd = root, flags = [] } = {}) {
+function runFiles(files, options) {
   const [program, ...args] = [
     ...(options.coverage ? coverageCommand() : []),
     process.execPath,
@@ -51,7 +51,6 @@ function runFiles(files, options, { cwd = root, flags = [] } = {}) {
     '--test',
     `--test-reporter=${reporter.href}`,
     '--test-reporter-destination=stdout',
-    ...flags,
     `--test-concurrency=${options.concurrency}`,
     `--test-timeout=${options.suite === 'long' ? LONG_FILE_TIMEOUT_MS : FILE_TIMEOUT_MS}`,
     ...(options.title === undefined ? [] : [`--test-name-pattern=${options.title}`]),
@@ -62,13 +61,13 @@ function runFiles(files, options, { cwd = root, flags = [] } = {}) {
     env.PROPERTY_SEED ||= String(randomInt(2 ** 31));
     console.log(`Property tests use PROPERTY_SEED=${env.PROPERTY_SEED}`);
   }
-  return spawnSync(program, args, { cwd, env, stdio: 'inherit' }).status ?? KILLED;
+  return spawnSync(program, args, { cwd: root, env, stdio: 'inherit' }).status ?? KILLED;
 }
 
-function runInBatches(files, options, place) {
+function runInBatches(files, options) {
   const folder = mkdtempSync(join(tmpdir(), 'trunkline-tests-'));
   try {
-    return runFiles(batchFiles(files, options, folder), options, place);
+    return runFiles(batchFiles(files, options, folder), options);
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
@@ -91,16 +90,14 @@ async function main() {
   if (existsSync(join(root, 'lib')) && isOutdated('bundle'))
     throw new Error('The bundles in lib are older than the compiled code. Run: npm run build');
   const files = options.changed ? filesForChanges() : selectFiles(testFolder, options);
-  if (files.length === 0 && !options.released) throw new Error(`No test file matches: ${options.words.join(' ')}`);
+  if (files.length === 0) throw new Error(`No test file matches: ${options.words.join(' ')}`);
   if (options.install) {
     await installPrograms(options.suite === 'long');
     for (const folder of ['tools/', '../bench/', '../site/']) installOnDemand(new URL(folder, import.meta.url));
     if (options.suite === 'long') installOnDemand(new URL('runners/', import.meta.url));
   }
   process.env[REQUIRE_ALL_VARIABLE] = options.requireAll ? '1' : '';
-  if (!options.released) return runInBatches(files, options);
-  const { runLastRelease } = await import('./dist/runner/last-release/index.js');
-  return runLastRelease(options, (released, place) => runInBatches(released, options, place));
+  return runInBatches(files, options);
 }
 
 try {

@@ -90,3 +90,17 @@ test('a declared queue that gets another home is served only there', requires('n
   await (await a.publisher()).publish(42, 'restarted');
   await until(() => got.length === 2, 'the worker has both messages');
 });
+
+test('a former home still serves a declared queue that has messages', requires('nats-server'), async () => {
+  await using system = await ReplicatedCluster.create({ cluster: { home: 'b' }, services: [queue(41, 'other')] });
+  const former = await system.start('b');
+  await (await former.client()).queues.declare(42, {}, 'jobs');
+  await (await former.publisher()).publish(42, 'order 7');
+  await system.stop('b');
+  former.write({ ...former.configuration, cluster: { ...former.configuration.cluster!, home: 'a' } });
+  await former.startDispatcher();
+  const got: string[] = [];
+  (await former.client()).consume(42, { group: 'g' }, (message) => void got.push(message.text()));
+  await until(() => got.length > 0, 'the message is delivered');
+  assert.deepEqual(got, ['order 7']);
+});

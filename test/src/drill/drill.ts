@@ -103,7 +103,7 @@ export class Drill implements Stage {
       .filter(({ name }) => selection.test(name))
       .sort((a, b) => a.rank - b.rank);
     if (events.length === 0) throw new Error(`no event of the deployment ${this.name} matches ${selection}`);
-    const release = events[0]!.name === UPGRADE ? (await buildRelease(OLD_RELEASE, ['cli'])).root : undefined;
+    const release = events[0]!.name === UPGRADE ? (await buildRelease(OLD_RELEASE)).root : undefined;
     using _costs = watchCosts(system);
     using _problems = watchProblems(system);
     this.begin('start', false);

@@ -148,6 +148,6 @@ test('--changed runs only the selected tests, and needs a clone', requires('git'
 });
 
 test('--changed excludes the other ways to select files', () => {
-  for (const other of ['--all', '--extended', '--unit', '--long', '--released', 'cli'])
+  for (const other of ['--all', '--extended', '--unit', '--long', 'cli'])
     assert.throws(() => parseOptions(['--changed', other]), /cannot be combined/);
 });

@@ -13,7 +13,6 @@ const select = (...args: string[]) => selectFiles(join(repository, 'test'), pars
 test('npm test and test:extended together run every short test once', () => {
   assert.deepEqual([...select(), ...select('--extended')].sort(), select('--all'));
   assert.deepEqual(select('sim/'), select('--all', 'sim/'));
-  assert.deepEqual(select('--released'), select('--all'));
 });
 
 test('npm test covers every area of the product', () => {

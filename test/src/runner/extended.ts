@@ -119,7 +119,7 @@ export const SAMPLES = [
   'package/stack-traces',
   'process/websocket',
   'python/pyzmq',
-  'released/last-manual',
+  'released/manual/differences',
   'replication/departure',
   'runner/changed',
   'runner/extended',

@@ -10,7 +10,6 @@ Runs the test files whose path contains one of the words, or else the basic test
   --all            Run the basic and the extended tests
   --unit           Run only the in-memory tests
   --long           Run the long tests (*.long.ts) instead of the regular ones
-  --released       Run the tests of the last release against the current build
   --title PATTERN  Run only the tests whose title matches a regular expression
   --install        Install the missing Debian, conda-forge and npm packages first (requires root)
   --require-all    Fail instead of skipping a test whose requirements are missing
@@ -22,7 +21,6 @@ export interface RunOptions {
   /** Restricts the regular suite. */
   readonly part?: 'basic' | 'extended';
   readonly changed: boolean;
-  readonly released: boolean;
   readonly words: readonly string[];
   readonly title: string | undefined;
   readonly concurrency: number;
@@ -44,7 +42,6 @@ export function parseOptions(args: string[]): RunOptions {
       all: flag,
       unit: flag,
       long: flag,
-      released: flag,
       install: flag,
       'require-all': flag,
       coverage: flag,
@@ -55,9 +52,8 @@ export function parseOptions(args: string[]): RunOptions {
   });
   const suites = (['changed', 'unit', 'long', 'extended', 'all'] as const).filter((name) => values[name]);
   if (suites.length > 1) throw new Error(`--${suites[0]} and --${suites[1]} cannot be combined`);
-  if (values.changed && (values.released || positionals.length > 0))
-    throw new Error(`--changed and ${values.released ? '--released' : 'words'} cannot be combined`);
-  const isBasic = suites.length + positionals.length === 0 && !values.released && values.title === undefined;
+  if (values.changed && positionals.length > 0) throw new Error('--changed and words cannot be combined');
+  const isBasic = suites.length + positionals.length === 0 && values.title === undefined;
   // The extra process uses the time in which tests wait for leases, timers and the disk.
   const concurrency = Number(values.concurrency ?? availableParallelism() + 1);
   if (!Number.isInteger(concurrency) || concurrency < 1) {
@@ -67,7 +63,6 @@ export function parseOptions(args: string[]): RunOptions {
     suite: values.unit ? 'unit' : values.long ? 'long' : 'regular',
     ...((isBasic || values.extended) && { part: isBasic ? 'basic' : 'extended' }),
     changed: values.changed === true,
-    released: values.released === true,
     words: positionals,
     title: values.title,
     concurrency,

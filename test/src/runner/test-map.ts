@@ -98,6 +98,7 @@ export const TEST_MAP: Readonly<Record<string, readonly string[]>> = {
   site: ['docs/site'],
 
   'test/*': ['runner'],
+  'test/accepted-differences.txt': ['released/manual'],
   'test/conformance.mjs': ['conformance'],
   'test/fixtures': [BASIC, 'dispatcher/stores'],
   'test/runners': ['package'],

@@ -254,3 +254,18 @@ test('a longer "retain" protects an old message that is acknowledged afterwards'
   await filled.system.advance(2000);
   assert.equal(jobs.depth, 4);
 });
+
+test('declare applies a lower size limit without discard, and "dropOldest" then deletes unprocessed messages', async () => {
+  const filled = await Filled.start();
+  const declare = (maxMessages: number) =>
+    filled.admin((client) => client.queues.declare(5100, { maxMessages, full: 'dropOldest' }));
+  const publish = (count: number) => {
+    const messages = Array.from({ length: count }, (_, body) => ({ body }));
+    return settled(filled.system, filled.system.provider().publishMany(5100, messages));
+  };
+  await declare(100);
+  await publish(20);
+  await declare(10);
+  await publish(1);
+  assert.deepEqual((await filled.listed())[1], [5100, 10, false]);
+});
