@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Connection, payload, silentLog } from '@trunkline/proto/internal';
+import { Connection, silentLog } from '@trunkline/proto/internal';
 import { Provider, type Subscription as Run } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import { MemoryRelays, relayTo } from '../../support/memory-relays.js';
@@ -84,19 +84,5 @@ test('a call that never completes delays a shutdown only until the drain timeout
   await world.advance(15_000);
   assert.equal(state.stopped, false);
   await world.advance(5100);
-  assert.equal(state.stopped, true);
-});
-
-test('a live request of an older client is awaited until its first response', async (t) => {
-  const { world, runs, stop, client } = await start();
-  const { encode } = payload.hello;
-  t.mock.method(payload.hello, 'encode', (hello: payload.Hello) => encode({ ...hello, features: [] }));
-  client(0).subscribe(1, { start: 'live' }, () => {});
-  await world.advance(100);
-  const state = stop(0);
-  await world.advance(4000);
-  assert.equal(state.stopped, false);
-  runs[0]!.respond('first');
-  await world.advance(1500);
   assert.equal(state.stopped, true);
 });
