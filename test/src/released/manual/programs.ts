@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { runScript } from '../../support/command.js';
-import { SKIP_PREFIX } from '../../support/requirements.js';
+import { CURRENT_NATS, SKIP_PREFIX } from '../../support/requirements.js';
 import { assertAccepted } from './differences.js';
 import type { Result } from './results-reporter.js';
 import type { Runner } from './runners.js';
@@ -12,13 +12,15 @@ import { buildTree } from './tree.js';
 
 const REPORTER = new URL('results-reporter.js', import.meta.url).href;
 /** Ends a runner that hangs. */
-const TIMEOUT_MS = 600_000;
+const TIMEOUT_MS = 900_000;
 
 async function run(t: TestContext, tree: string, { file, only }: Runner): Promise<void> {
   const output = join(temporaryFolder(t), 'results.log');
   const flags = [`--test-reporter=${REPORTER}`, `--test-reporter-destination=${output}`];
   if (only !== undefined) flags.push(`--test-name-pattern=${only.source}`);
-  const runner = runScript(t, [...flags, `test/dist/${file}.js`], { cwd: tree, limit: TIMEOUT_MS });
+  // The tree lacks the repository's cache, which has this server.
+  const env = { NATS_SERVER_CURRENT: CURRENT_NATS };
+  const runner = runScript(t, [...flags, `test/dist/${file}.js`], { cwd: tree, env, limit: TIMEOUT_MS });
   const exit = await runner.exited;
   const lines = existsSync(output) ? readFileSync(output, 'utf8').split('\n').slice(0, -1) : [];
   const results = lines.map((line) => JSON.parse(line) as Result);
