@@ -118,6 +118,8 @@ export interface LeaseStore {
    * @internal
    */
   readonly silence?: number;
+  /** Why the store withholds `onComplete` although it is reachable, or an empty string. */
+  readonly obstacle?: string;
   /** Starts reporting leases to `events`. Retries after failures until the store is closed. */
   open(events: LeaseEvents): void;
   /**
@@ -208,6 +210,8 @@ export interface NodeState {
    * that has no session with this node. A former member has `left` after a handover, or was `lost` without one.
    */
   readonly state: 'up' | 'joining' | 'leaving' | 'alone' | 'unreachable' | 'left' | 'lost';
+  /** Why the local node must not join, if a node of another major version holds a lease. */
+  readonly obstacle?: string | undefined;
   /** Time at which the node was first seen or, for a former member, at which it departed, in ms. */
   readonly since: number;
   readonly version: string;

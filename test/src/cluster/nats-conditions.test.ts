@@ -51,7 +51,10 @@ for (const { name, requirement, host } of NATS_RELEASES) {
   const needs = requires(requirement);
   const start = (more = '') => NatsServer.start(more, undefined, host);
 
-  for (const [what, filter] of Object.entries({ bucket: undefined, key: { filter: '$KV.trunkline_test.a' } })) {
+  for (const [what, filter] of Object.entries({
+    bucket: undefined,
+    key: { filter: '$KV.trunkline_test.requires-trunkline-2.a' },
+  })) {
     test(`${name}: reloads the leases after their ${what} was purged`, needs, async () => {
       await using server = await start();
       await using a = new TestMember(server, 'a');

@@ -148,8 +148,8 @@ test('treats a key with an invalid lease as no node', requires('nats-server'), a
   await until(() => a.complete === 1, 'the list is complete');
   const client = await connect({ servers: server.url.slice('nats://'.length) });
   const stream = (await jetstreamManager(client)).jetstream();
-  await stream.publish('$KV.trunkline_test.x', '{"node":"x"}');
-  await stream.publish('$KV.trunkline_test.y', JSON.stringify({ ...leaseOf('y'), later: true }));
+  await stream.publish('$KV.trunkline_test.requires-trunkline-2.x', '{"node":"x"}');
+  await stream.publish('$KV.trunkline_test.requires-trunkline-2.y', JSON.stringify({ ...leaseOf('y'), later: true }));
   await client.close();
   await until(() => a.events.length === 3, 'both keys are reported');
   assert.deepEqual(a.events, ['complete', '-x@1', 'y@2']);

@@ -1,5 +1,6 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { jetstreamManager, type StreamInfo } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import type { ConfigurationInput } from '@trunkline/dispatcher';
 import amqplib from 'amqplib';
@@ -9,6 +10,7 @@ import { ProcessSystem } from '../support/process-system.js';
 import { until } from '../support/wait.js';
 
 type ClusterInput = NonNullable<ConfigurationInput['cluster']>;
+type NatsHost = Parameters<typeof NatsServer.start>[2];
 type Settings = Partial<Omit<ConfigurationInput, 'listen' | 'cluster'>> & { readonly cluster?: Partial<ClusterInput> };
 
 export interface CopyRow {
@@ -37,8 +39,8 @@ export class ReplicatedCluster implements AsyncDisposable {
   ) {}
 
   /** @param natsSettings Additional lines for the configuration file of the NATS server. */
-  static async create(settings: Settings, natsSettings = ''): Promise<ReplicatedCluster> {
-    return new ReplicatedCluster(await NatsServer.start(natsSettings), settings);
+  static async create(settings: Settings, natsSettings = '', host?: NatsHost): Promise<ReplicatedCluster> {
+    return new ReplicatedCluster(await NatsServer.start(natsSettings, undefined, host), settings);
   }
 
   /** Starts a node, or starts it again with the data directory that it had. */
@@ -82,6 +84,12 @@ export class ReplicatedCluster implements AsyncDisposable {
   async onLog(verb: 'PURGE' | 'DELETE'): Promise<void> {
     const nats = await connect({ servers: this.nats.url });
     await nats.request(`$JS.API.STREAM.${verb}.trunkline_test_log`, '', { timeout: LIMIT }).finally(() => nats.close());
+  }
+
+  /** Returns the stream behind the lease bucket. */
+  async bucket(): Promise<StreamInfo> {
+    const nats = await connect({ servers: this.nats.url });
+    return (await jetstreamManager(nats)).streams.info('KV_trunkline_test').finally(() => nats.close());
   }
 
   async stop(name: string): Promise<void> {

@@ -36,7 +36,7 @@ export class BucketVisit {
         onComplete: () => resolve(clearTimeout(limit)),
         onReset: ignore,
       });
-      this.store.open({
+      this.store.visit({
         onLease: (node, _, lease) => (lease === undefined ? this.nodes.delete(node) : this.nodes.set(node, lease)),
         onAbsent: (node) => this.absent.add(node),
         ...{ onComplete: ignore, onReset: ignore, onConnected: ignore, onDisconnected: ignore },

@@ -1,5 +1,5 @@
 import type { JetStreamManager, StreamConfig, StreamInfo } from '@nats-io/jetstream';
-import type { Log } from '@trunkline/proto';
+import { type Log, majorOf, PRODUCT_VERSION } from '@trunkline/proto/internal';
 import type { ClusterDefinition } from '../../routing/configuration.js';
 
 /**
@@ -19,6 +19,14 @@ const REPLICAS_UNAVAILABLE: readonly number[] = [10005, 10023, 10074];
 /** Default replica count if JetStream is clustered. */
 const CLUSTERED_REPLICAS = 3;
 
+/**
+ * Prefix of the keys that hold the leases of this major version. In 1.x, the key is the name of the node, which has no
+ * dot. Such a node logs every other key as an invalid lease, so the prefix tells its operator what is wrong.
+ */
+export const LEASE_KEY = `requires-trunkline-${majorOf(PRODUCT_VERSION)}.`;
+/** Prefix of the keys that hold the saved state of sources, which all versions share. */
+export const RECORD_KEY = 'saved.';
+
 export type BucketReplicas = Pick<ClusterDefinition, 'replicas' | 'hasDefaultReplicas'>;
 
 /** Creates the JetStream stream behind the lease bucket, and increases its replica count to the configured number. */
@@ -26,6 +34,8 @@ export class LeaseBucket {
   readonly stream: string;
   /** Subject prefix of the bucket's keys. */
   readonly subjects: string;
+  /** The subjects on which the stream accepted writes when it was last seen. */
+  private accepted: readonly string[] = [];
   /** The replica count that the bucket lacks, or undefined if it has enough. */
   private wanted: number | undefined = undefined;
   private nextAttempt = 0;
@@ -47,11 +57,44 @@ export class LeaseBucket {
       if (!(error instanceof JetStreamApiError) || error.code !== JetStreamApiCodes.StreamNotFound) throw error;
       return this.create(manager);
     });
+    this.accepted = info.config.subjects;
     const { replicas, hasDefaultReplicas } = this.configured;
     // One URL can lead to many servers, and only JetStream knows how many it has.
     const wanted = hasDefaultReplicas && info.cluster?.name ? CLUSTERED_REPLICAS : replicas;
     this.wanted = info.config.num_replicas < wanted ? wanted : undefined;
     return info;
+  }
+
+  private get reservedSubjects(): string[] {
+    return [LEASE_KEY, RECORD_KEY].map((prefix) => `${this.subjects}${prefix}>`);
+  }
+
+  /** Whether NATS rejects the leases of other major versions. */
+  get isReserved(): boolean {
+    return this.accepted.join() === this.reservedSubjects.join();
+  }
+
+  reserve(manager: JetStreamManager): Promise<void> {
+    return this.setSubjects(manager, this.reservedSubjects);
+  }
+
+  /**
+   * Lifts a reservation that excludes one of the keys, and returns whether all of them can be written. A reservation stays
+   * if the bucket has changed after `revision`, because the keys may be gone by now.
+   */
+  async accept(manager: JetStreamManager, keys: readonly string[], revision: number): Promise<boolean> {
+    const { config, state } = await manager.streams.info(this.stream);
+    this.accepted = config.subjects;
+    const isAccepted = (key: string) =>
+      this.accepted.some((each) => (this.subjects + key).startsWith(each.slice(0, -1)));
+    if (keys.every(isAccepted)) return true;
+    if (state.last_seq > revision) return false;
+    await this.setSubjects(manager, [`${this.subjects}>`]);
+    return true;
+  }
+
+  private async setSubjects(manager: JetStreamManager, subjects: string[]): Promise<void> {
+    this.accepted = (await manager.streams.update(this.stream, { subjects })).config.subjects;
   }
 
   private async create(manager: JetStreamManager): Promise<StreamInfo> {

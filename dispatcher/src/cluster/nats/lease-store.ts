@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { ConsumerConfig, JetStreamClient, JetStreamManager } from '@nats-io/jetstream';
 import type { Msg, NatsConnection as NatsClient, Subscription } from '@nats-io/transport-node';
 import type { Log } from '@trunkline/proto';
@@ -12,9 +13,10 @@ import { readLease, writeLease } from '../membership/lease-codec.js';
 import type { Lease, LeaseEvents, LeaseStore } from '../ports.js';
 import { BucketWatch, parseMetadata } from './bucket-watch.js';
 import type { NatsConnection } from './connection.js';
-import { type BucketReplicas, LeaseBucket } from './lease-bucket.js';
+import { type BucketReplicas, LEASE_KEY, LeaseBucket, RECORD_KEY } from './lease-bucket.js';
 import { Presence } from './presence.js';
 import { RecordAges } from './record-ages.js';
+import { VersionGate } from './version-gate.js';
 
 /**
  * Timeout for a JetStream request, and for a write to show up in the watch, as a fraction of the lease. A renewal that
@@ -33,8 +35,8 @@ const SERVER_CUT_OFF = 10_000;
 /** Inactivity timeout after which NATS deletes the JetStream consumer that watches the leases, in nanoseconds. */
 const CONSUMER_INACTIVITY_NS = 30_000_000_000;
 const OPERATION = 'KV-Operation';
-/** Prefix of the keys that hold the saved state of sources. The name of a node has no dot. */
-const RECORD_KEY = 'saved.';
+/** Interval at which a node checks whether the nodes of another major version are gone, in ms. */
+const GATE_POLL_MS = 250;
 const NOTHING = new Uint8Array(0);
 
 /**
@@ -66,11 +68,15 @@ export class NatsLeaseStore implements LeaseStore {
   private manager: JetStreamManager | undefined = undefined;
   private readonly watch = new BucketWatch();
   /**
-   * Revision number of the NATS delete marker of each removed lease. The compare-and-set write that recreates the lease
-   * needs this number.
+   * Revision number of the NATS delete marker of each removed lease, by key. The compare-and-set write that recreates the
+   * lease needs this number.
    */
   private readonly removals = new Map<string, number>();
   private readonly bucket: LeaseBucket;
+  /** Undefined in a process that only reads the leases. */
+  private gate: VersionGate | undefined = undefined;
+  /** Whether `onComplete` has been called since the last reset, which allows the node to join. */
+  private isAdmitted = false;
   private readonly presence: Presence;
   private readonly timeout: number;
   /** Number of resets so far. The result of a write that began before a reset says nothing about the current bucket. */
@@ -102,6 +108,12 @@ export class NatsLeaseStore implements LeaseStore {
   }
 
   open(events: LeaseEvents): void {
+    this.gate = new VersionGate(this.bucket, this.log, (key, revision) => this.removeKey(key, revision));
+    this.visit(events);
+  }
+
+  /** Like `open` for a process that writes no lease. It reports the leases of all versions, and reserves nothing. */
+  visit(events: LeaseEvents): void {
     this.events = events;
     this.connection.addUser(this);
     this.presence.start();
@@ -109,6 +121,10 @@ export class NatsLeaseStore implements LeaseStore {
 
   get silence(): number {
     return performance.now() - this.presence.heardAt;
+  }
+
+  get obstacle(): string {
+    return this.gate?.obstacle ?? '';
   }
 
   setDisplaced(isDisplaced: boolean): void {
@@ -151,6 +167,7 @@ export class NatsLeaseStore implements LeaseStore {
       if (revision > 0 && (!complete || revision > state.last_seq || revision < state.first_seq)) this.reset();
       const subject = this.connection.subjectOf(this.connection.node, `leases.${this.nameOf(reader)}`);
       this.watch.begin(this.nameOf(reader));
+      this.gate?.restartTimeouts();
       const callback = (error: Error | null, message: Msg) => {
         if (error === null) this.connection.guard(() => this.received(message));
       };
@@ -160,9 +177,10 @@ export class NatsLeaseStore implements LeaseStore {
       const { num_pending, delivered } = await manager.consumers.add(this.bucket.stream, config);
       if (reader !== this.reader) return;
       this.lastError = '';
-      if (num_pending + delivered.consumer_seq > 0) return;
-      if (isResumed) this.reload('a lease has disappeared from the bucket');
-      else this.complete();
+      const isEmpty = num_pending + delivered.consumer_seq === 0;
+      if (isResumed && isEmpty) this.reload('a lease has disappeared from the bucket');
+      else if (isResumed) void this.admit();
+      else if (isEmpty) this.complete();
     } catch (error) {
       if (reader === this.reader) this.restartWatch((error as Error).message);
     }
@@ -243,7 +261,8 @@ export class NatsLeaseStore implements LeaseStore {
     const key = message.subject.slice(this.bucket.subjects.length);
     if (key.startsWith(RECORD_KEY)) this.receivedRecord(message);
     else this.receivedLease(key, metadata.revision, message);
-    if (metadata.pending === 0) this.complete();
+    if (this.isAdmitted && this.obstacle !== '') this.reload('a node of another major version has written a lease');
+    else if (metadata.pending === 0) this.complete();
   }
 
   private receivedRecord(message: Msg): void {
@@ -264,15 +283,20 @@ export class NatsLeaseStore implements LeaseStore {
     (isResults ? this.resultEvents : this.recordEvents)?.onRecord(record);
   }
 
-  private receivedLease(node: string, revision: number, message: Msg): void {
+  private receivedLease(key: string, revision: number, message: Msg): void {
     this.ages.add(message.data.length);
     this.resultAges.add(message.data.length);
     const isRemoved = message.headers?.has(OPERATION) || message.headers?.has('Nats-Marker-Reason');
+    if (isRemoved) this.removals.set(key, revision);
+    else this.removals.delete(key);
+    if (this.gate !== undefined && !key.startsWith(LEASE_KEY)) {
+      this.gate.received(key, revision, isRemoved ? undefined : message.data);
+      return;
+    }
+    const node = key.slice(key.lastIndexOf('.') + 1);
     const lease = isRemoved ? undefined : readLease(node, message.data);
     if (lease === undefined && !isRemoved)
       this.log.warn({ failure: 'cluster', node, revision }, 'ignoring an invalid lease');
-    if (isRemoved) this.removals.set(node, revision);
-    else this.removals.delete(node);
     if (lease === undefined) this.presence.nodes.delete(node);
     else this.presence.nodes.add(node);
     if (lease !== undefined || this.watch.complete) this.events?.onLease(node, revision, lease);
@@ -284,6 +308,27 @@ export class NatsLeaseStore implements LeaseStore {
     this.watch.complete = true;
     this.recordEvents?.onComplete();
     this.resultEvents?.onComplete();
+    void this.admit();
+  }
+
+  /** Reports the leases as complete once the gate is open. Ends with the current JetStream consumer. */
+  private async admit(): Promise<void> {
+    const { gate, manager, reader } = this;
+    try {
+      while (gate?.isOpen === false) {
+        await gate.advance(manager!, this.watch.revision);
+        if (gate.obstacle !== '') await sleep(GATE_POLL_MS);
+        if (reader !== this.reader) return;
+      }
+    } catch (error) {
+      if (reader === this.reader) this.restartWatch(`cannot reserve the lease bucket: ${(error as Error).message}`);
+      return;
+    }
+    if (!this.isAdmitted) this.connection.guard(() => this.admitted());
+  }
+
+  private admitted(): void {
+    this.isAdmitted = true;
     this.events?.onComplete(this.hasLostLeases && this.presence.nodes.size === 0);
     this.hasLostLeases = false;
   }
@@ -294,6 +339,8 @@ export class NatsLeaseStore implements LeaseStore {
     clearTimeout(this.echoTimer);
     this.echoTimer = undefined;
     this.watch.forget();
+    this.gate?.clear();
+    this.isAdmitted = false;
     this.ages.clear();
     this.resultAges.clear();
     this.removals.clear();
@@ -306,25 +353,29 @@ export class NatsLeaseStore implements LeaseStore {
   // ---- Writing ----
 
   write(lease: Lease, previous: number): Promise<number> {
-    return this.put(lease.node, writeLease(lease), previous, false);
+    return this.put(LEASE_KEY + lease.node, writeLease(lease), previous, false);
   }
 
-  async remove(node: string, revision: number): Promise<void> {
-    await this.put(node, NOTHING, revision, true).catch(() => {});
+  remove(node: string, revision: number): Promise<void> {
+    return this.removeKey(LEASE_KEY + node, revision);
   }
 
-  private async put(node: string, data: Uint8Array, previous: number, isRemoval: boolean): Promise<number> {
+  private async removeKey(key: string, revision: number): Promise<void> {
+    await this.put(key, NOTHING, revision, true).catch(() => {});
+  }
+
+  private async put(key: string, data: Uint8Array, previous: number, isRemoval: boolean): Promise<number> {
     const { writer, client, manager, resets } = this;
     if (writer === undefined || client === undefined || manager === undefined) throw new Error('no connection to NATS');
-    const lastSubjectSequence = previous === 0 ? (this.removals.get(node) ?? 0) : previous;
+    const lastSubjectSequence = previous === 0 ? (this.removals.get(key) ?? 0) : previous;
     const known = this.watch.revision;
     const { headers } = await import('@nats-io/transport-node');
     const more = headers();
     if (isRemoval) more.set(OPERATION, 'DEL');
-    const subject = this.connection.writeSubjectOf(this.bucket.subjects + node);
+    const subject = this.connection.writeSubjectOf(this.bucket.subjects + key);
     const options = { expect: { lastSubjectSequence }, timeout: this.timeout, headers: more };
     const { seq } = await writer.publish(subject, data, options).catch((error: Error) => {
-      if (this.client === client && this.resets === resets) this.failed(error, node, lastSubjectSequence);
+      if (this.client === client && this.resets === resets) this.failed(error, key, lastSubjectSequence);
       throw error;
     });
     if (this.resets === resets && seq <= known) this.reload('the lease bucket has been restored to an earlier state');
@@ -339,15 +390,12 @@ export class NatsLeaseStore implements LeaseStore {
   private async putRecord(record: SavedRecord): Promise<void> {
     const { writer, client } = this;
     if (writer === undefined || client === undefined) throw new Error('no connection to NATS');
-    const headers = (await import('@nats-io/transport-node')).headers();
-    // An older node takes any entry with this header for a removed lease, and would otherwise log it as invalid.
-    headers.set(OPERATION, 'PUT');
     const subject = this.connection.writeSubjectOf(this.bucket.subjects + RECORD_KEY + record.id);
-    await writer.publish(subject, JSON.stringify(record), { timeout: this.timeout, headers });
+    await writer.publish(subject, JSON.stringify(record), { timeout: this.timeout });
   }
 
   /** Handles a failed write that expected the given revision of a node's key. */
-  private failed({ name, message }: Error, node: string, expected: number): void {
+  private failed({ name, message }: Error, key: string, expected: number): void {
     const conflict = /wrong last sequence(?:: (\d+))?/.exec(message);
     if (conflict === null) {
       // A single timeout does not indicate a broken watch, and restarting the watch over a slow link takes a long time.
@@ -360,7 +408,7 @@ export class NatsLeaseStore implements LeaseStore {
     const current = Number(conflict[1]);
     if (current >= expected) this.expect(current);
     // Delete markers may be discarded without notice, for example by `nats kv compact`.
-    else if (current === 0 && this.removals.get(node) === expected) this.removals.delete(node);
+    else if (current === 0 && this.removals.get(key) === expected) this.removals.delete(key);
     else this.reload('a lease has disappeared from the bucket');
   }
 

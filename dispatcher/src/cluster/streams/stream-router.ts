@@ -163,7 +163,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     registry.placement = this;
     registry.notices.obstacle = () =>
       this.membership.state === 'joining'
-        ? 'this node has not joined its cluster; check its connection to NATS'
+        ? `this node has not joined its cluster; ${cluster.members.obstacle || 'check its connection to NATS'}`
         : undefined;
     registry.offers.onChange = () => context.flusher.add(this);
   }
@@ -485,6 +485,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
       node: cluster.node,
       self: true,
       state: state === 'member' ? (mayOwn && !isAlone ? 'up' : 'alone') : state === 'joining' ? 'joining' : 'leaving',
+      obstacle: cluster.members.obstacle || undefined,
       since: own?.since ?? this.core.now(),
       version: cluster.version,
       commit: cluster.commit,

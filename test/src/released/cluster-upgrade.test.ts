@@ -1,0 +1,12 @@
+import { test } from 'node:test';
+import { requires } from '../support/requirements.js';
+import { upgradeUnderLoad } from './upgraded-cluster.js';
+import { buildRelease, current } from './versions.js';
+
+const needs = requires('git', 'git-history', 'nats-server');
+// The tests are skipped if the release cannot be built.
+const released = needs.skip ? current : await buildRelease('1.5.0');
+
+test('an upgrade of replicated nodes with one stop loses no message under load', needs, async (t) => {
+  t.diagnostic(`${await upgradeUnderLoad(released, { signal: 'SIGTERM', rollsBack: false })} messages`);
+});

@@ -1,0 +1,114 @@
+// Scenarios in which nodes of the last release and of the current build use one NATS server.
+import assert from 'node:assert/strict';
+import { pathToFileURL } from 'node:url';
+import { jetstreamManager } from '@nats-io/jetstream';
+import { connect } from '@nats-io/transport-node';
+import { type CopyRow, queue, ReplicatedCluster } from '../replication/replicated-cluster.js';
+import { quiet } from '../support/in-process-daemon.js';
+import { flowing, LIMIT } from '../support/process-cluster.js';
+import { watch } from '../support/watch.js';
+import type { Version } from './versions.js';
+
+export const QUEUE = 41;
+export const STREAM = 2;
+const NODES = ['a', 'b', 'c'];
+/** Number of publishes in flight. */
+const PUBLISHERS = 8;
+
+export const entryOf = ({ root }: Version) => ({ entry: pathToFileURL(`${root}/dispatcher/dist/index.js`).href });
+
+/** Returns a node's view of the cluster. The released SDK can ask both versions. */
+export async function viewOf(released: Version, address: string): Promise<CopyRow[]> {
+  await using client = await released.subscribe(address, { ...quiet, timeoutMs: LIMIT });
+  return ((await client.request(0, { params: { show: 'nodes' } })).json() as { items: CopyRow[] }).items;
+}
+
+/** The step of a rollback that docs/upgrading.md gives as `nats stream edit`. */
+export async function releaseBucket({ nats }: ReplicatedCluster): Promise<void> {
+  const client = await connect({ servers: nats.url });
+  const { streams } = await jetstreamManager(client);
+  await streams.update('KV_trunkline_test', { subjects: ['$KV.trunkline_test.>'] }).finally(() => client.close());
+}
+
+interface Upgrade {
+  readonly signal: 'SIGTERM' | 'SIGKILL';
+  readonly rollsBack: boolean;
+}
+
+/** Stops three replicated nodes at once while released programs use them, and starts the other version. */
+export async function upgradeUnderLoad(released: Version, { signal, rollsBack }: Upgrade): Promise<number> {
+  await using system = await ReplicatedCluster.create({
+    services: [queue(QUEUE, { maxDeliveries: 100 }), { code: STREAM }],
+  });
+  const nodes = await Promise.all(NODES.map((node) => system.configure(node)));
+  const addresses = nodes.map(({ address }) => address);
+  const startAll = (options = {}) => Promise.all(nodes.map((node) => node.startDispatcher(options)));
+  const stopAll = async () => {
+    for (const { dispatcher } of nodes) dispatcher.signal(signal);
+    await Promise.all(nodes.map(({ dispatcher }) => dispatcher.ended()));
+  };
+  await startAll(entryOf(released));
+
+  await using provider = await released.publish(addresses, { ...quiet, everywhere: true });
+  provider.provide(STREAM, (subscription) => {
+    const timer = setInterval(() => subscription.respond('x'), 50);
+    subscription.signal.addEventListener('abort', () => clearInterval(timer));
+  });
+  await using client = await released.subscribe(addresses, quiet);
+  const streams = Array.from({ length: 12 }, (_, id) => watch(client.subscribe(STREAM, { params: { id } })));
+
+  const [confirmed, delivered, backlog] = [new Set<number>(), new Set<number>(), [] as number[]];
+  client
+    .consume(QUEUE, { group: 'live' }, (message) => void delivered.add(message.json() as number))
+    .on('error', () => {});
+  const idle = client.consume(QUEUE, { group: 'idle' }, () => {});
+  await idle.accepted();
+  await idle.stop();
+  await using publisher = await released.publish(addresses, quiet);
+  let [next, isRunning] = [0, true];
+  const load = Promise.all(
+    Array.from({ length: PUBLISHERS }, async () => {
+      while (isRunning) {
+        const id = next++;
+        await publisher.publish(QUEUE, id, { timeoutMs: 2 * LIMIT });
+        confirmed.add(id);
+      }
+    }),
+  );
+  load.catch(() => {});
+
+  const isComplete = async (address: string) => {
+    const up = (await viewOf(released, address)).filter(({ state }) => state === 'up');
+    return `${up.map(({ queues }) => queues).sort()}` === 'home,standby,standby';
+  };
+  const settle = async () => {
+    for (const address of addresses) await system.until(() => isComplete(address), 'a home and two standbys');
+    const target = confirmed.size + 200;
+    await system.until(() => confirmed.size >= target, 'publishes are confirmed');
+    await flowing(streams, 'all streams deliver');
+  };
+  try {
+    await settle();
+    await stopAll();
+    await startAll();
+    await settle();
+    if (rollsBack) {
+      await stopAll();
+      await releaseBucket(system);
+      await startAll(entryOf(released));
+      await settle();
+    }
+  } finally {
+    isRunning = false;
+  }
+  await load;
+  await system.until(() => [...confirmed].every((id) => delivered.has(id)), 'every confirmed message is delivered');
+  client.consume(QUEUE, { group: 'idle' }, (message) => void backlog.push(message.json() as number));
+  await system.until(() => backlog.length >= confirmed.size, 'the idle group gets its backlog');
+  assert.deepEqual(
+    backlog.sort((a, b) => a - b),
+    [...confirmed].sort((a, b) => a - b),
+    'each message is stored once',
+  );
+  return confirmed.size;
+}
