@@ -40,7 +40,7 @@ function takeToken(): void {
   history.replaceState(undefined, '', location.pathname);
 }
 
-/** Without an answer, as from an older node, the attempt to connect decides. */
+/** Without an answer, the attempt to connect decides. */
 async function needsToken(): Promise<boolean> {
   try {
     const response = await fetch(new URL('console/login.json', root), { cache: 'no-store' });

@@ -18,8 +18,7 @@ interface ReloadAnswer extends EntryChanges {
   readonly queues?: EntryChanges;
   readonly live: readonly string[];
   readonly restart: readonly string[];
-  /** Absent if the node runs release 1.0.0. */
-  readonly effects?: readonly { readonly kind: string; readonly text: string }[];
+  readonly effects: readonly { readonly kind: string; readonly text: string }[];
 }
 
 /** Shows the active configuration. A reload is first previewed with a dry run and can then be applied. */
@@ -128,7 +127,7 @@ const entryRows = ({ added, removed, changed }: EntryChanges, prefix = ''): [str
 const ALARMING = ['granted', 'unrestricted', 'deleted', 'hidden', 'passed', 'ended', 'unapplied', 'warning'];
 
 function Changes({ changes }: { readonly changes: ReloadAnswer }) {
-  const { unchanged, queues, live, restart, effects = [] } = changes;
+  const { unchanged, queues, live, restart, effects } = changes;
   const rows: [string, readonly string[]][] = [
     ...entryRows(changes),
     ...(queues === undefined ? [] : entryRows(queues, 'queues ')),

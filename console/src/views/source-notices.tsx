@@ -9,7 +9,6 @@ const MAX_NOTICES = 20;
 
 /** The pauses and last errors of the sources that match a search. They are too long for the rows of the list. */
 export function SourceNotices({ find, me }: { readonly find: string; readonly me: Me }) {
-  // A node of an older release refuses a filter with a column that it lacks, such as `pausedUntil`.
   const { answer } = useView<GridAnswer<SourceRow>>({ show: 'sources', find, sort: '-stale', limit: 1000 });
   const sources = (answer?.items ?? []).filter((source) => source.lastError !== '' || isSlowed(source));
   if (sources.length === 0) return null;

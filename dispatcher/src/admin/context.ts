@@ -49,7 +49,7 @@ export interface OperatedCluster {
 
 type OperatedSources = Pick<
   SourceRunners,
-  'coverage' | 'pauses' | 'resume' | 'hasSource' | 'isHeldByOlder' | 'canResetBudget' | 'invalidate'
+  'coverage' | 'pauses' | 'resume' | 'hasSource' | 'canResetBudget' | 'invalidate'
 >;
 
 /** The dispatcher state and operations available to admin views and actions. */

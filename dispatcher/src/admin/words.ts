@@ -16,7 +16,7 @@ const thousands: readonly (readonly [size: number, name: string])[] = [
  * @internal
  */
 export function compactText(value: number): string {
-  // Rows from a node with an older version lack the newer fields.
+  // Rows from a node of an earlier minor version lack the fields that were added since.
   if (!Number.isFinite(value)) return '–';
   for (const [size, unit] of thousands) {
     if (value < 10_000 || value < size) continue;

@@ -39,39 +39,36 @@ export interface Lease {
   readonly key: string;
   /** Fingerprint of the forwarding table, which should be the same on all nodes. */
   readonly table: string;
-  /** Fingerprint of the access rules, which should be the same on all nodes. Older nodes omit it. */
-  readonly access?: string;
+  /** Fingerprint of the access rules, which should be the same on all nodes. */
+  readonly access: string;
   readonly version: string;
   /** The commit of the build, if it is known. */
   readonly commit?: string | undefined;
   /** The state of the node's copy of the replicated queues, if it keeps one. */
   readonly replica?: ReplicaStatus | undefined;
-  /** Fingerprint of the configured queues, which should be the same on all nodes with a copy. Older nodes omit it. */
-  readonly queues?: string;
-  /** Fingerprint of the sources that the nodes run, or empty if there are none. Older nodes omit it. */
-  readonly sources?: string;
-  /** Whether the node accepts AMQP clients. Older nodes omit it. */
-  readonly amqp?: boolean;
-  /** Revision of the protocol between nodes that the node implements. Nodes of revision 1 omit it. */
-  readonly protocol?: number;
+  /** Fingerprint of the configured queues, which should be the same on all nodes with a copy. */
+  readonly queues: string;
+  /** Fingerprint of the sources that the nodes run, or empty if there are none. */
+  readonly sources: string;
+  /** Whether the node accepts AMQP clients. */
+  readonly amqp: boolean;
   /**
    * Hashes of the requests that the node has lost but is completing, as ascending pairs of first and last hash. The new
    * owner of such a request does not subscribe at a provider.
    */
-  readonly finishing?: readonly number[];
-  /** The claims of the source runners that are connected to the node. Older nodes omit it. */
-  readonly runners?: readonly Claim[];
+  readonly finishing: readonly number[];
+  /** The claims of the source runners that are connected to the node. */
+  readonly runners: readonly Claim[];
   /**
-   * The homes that have yet to store recorded responses of streams that the node has released. Older nodes omit it, and
-   * ignore those of other nodes.
+   * The homes that have yet to store recorded responses of streams that the node has released.
    * @internal
    */
-  readonly barriers?: readonly RecordingBarrier[];
+  readonly barriers: readonly RecordingBarrier[];
   /**
    * The homes that have yet to store the recorded responses that the node buffered during their absence.
    * @internal
    */
-  readonly buffers?: readonly string[];
+  readonly buffers: readonly string[];
 }
 
 /** Asks other nodes to hold back the responses for a home that they received after a revision of the lease store. */
@@ -79,9 +76,6 @@ export interface RecordingBarrier {
   readonly home: string;
   readonly revision: number;
 }
-
-/** The current value of `Lease.protocol`. Revision 2 adds `finishing` and overflow policy changes between nodes. */
-export const NODE_PROTOCOL = 2;
 
 /** Receives events from the lease store. All callbacks are synchronous. */
 export interface LeaseEvents {

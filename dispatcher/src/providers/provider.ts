@@ -139,9 +139,9 @@ export class Provider implements ProviderView {
     });
   }
 
-  /** Whether the provider is a runner, or `trunkline sources` of a release that holds no election. */
+  /** Whether the provider is a runner. */
   get runsSources(): boolean {
-    return this.standbyCodes !== undefined || this.sources.length > 0;
+    return this.standbyCodes !== undefined;
   }
 
   get load(): number {

@@ -4,7 +4,7 @@
 /** The priority of a runner. A node's own process yields to `trunkline sources`, which an operator has placed. */
 export const Rank = { UNAVAILABLE: 0, OWN: 1, EXTERNAL: 2 } as const;
 
-/** Stands for the providers that take no part in the election, such as `trunkline sources` of an older release. */
+/** Stands for the providers that take no part in the election, because they are not runners. */
 export const OTHER_PROVIDERS = '';
 
 /** The value of `Claim.left` for a runner that has held a source but was never activated. */
@@ -28,7 +28,7 @@ export interface Claim {
   readonly pace?: number | undefined;
   /** Whether the source does not work at this runner. */
   readonly failing?: boolean | undefined;
-  /** The latest lifting of a pause that the runner has applied. Undefined for an older runner, or at an older node. */
+  /** The latest lifting of a pause that the runner has applied. */
   readonly resumed?: number | undefined;
   /** Whether the source has a budget that the runner and its node can reset. */
   readonly resets?: boolean | undefined;
@@ -76,7 +76,7 @@ export function elect(claims: readonly Claim[]): ClaimIndex {
 
 /**
  * Returns the claim as it takes part in the election. A failing runner is unavailable while others that are not failing
- * can serve all of its codes. Older nodes know only ranks, and so come to the same result.
+ * can serve all of its codes.
  */
 export function yielding(claim: Claim, all: ClaimIndex): Claim {
   const isAble = ({ runner, rank, failing }: Claim) =>

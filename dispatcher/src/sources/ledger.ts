@@ -75,7 +75,7 @@ export class Ledger {
   }
 
   /** Returns what the other runners of the codes leave to a runner, or undefined if there have been none. */
-  legacyFor(runner: string, codes: readonly number[], now: number): payload.SourceLegacy | undefined {
+  handoverFor(runner: string, codes: readonly number[], now: number): payload.SourceHandover | undefined {
     const others = codes.flatMap((code) => this.tenures.get(code) ?? []).filter((each) => each.runner !== runner);
     if (others.length === 0) return undefined;
     const remaining = (until: number) => Math.max(0, Math.ceil(until - now));
@@ -134,8 +134,7 @@ export class Ledger {
 
   /** Returns true if the claim extends the pause by more than the time that a report can take. */
   private note(tenure: Tenure, claim: Claim, at: number, latest: number): boolean {
-    // An older runner cannot lift its pause, so that pause remains in force.
-    const { pause = 0, wait = 0, pace = 0, resumed = latest } = claim;
+    const { pause = 0, wait = 0, pace = 0, resumed = 0 } = claim;
     const before = tenure.pausedUntil;
     if (wait > 0) tenure.waitsUntil = at + Math.min(MAX_PAUSE, wait);
     if (resumed < latest) return false;
@@ -147,7 +146,7 @@ export class Ledger {
 
   /**
    * Keeps the current tenures, the latest ended ones and the one with the longest pause. Unused tenures fill the free
-   * places, because a runner that has been told of one assumes an empty bucket until it gets another legacy.
+   * places, because a runner that has been told of one assumes an empty bucket until it gets another handover.
    */
   private prune(code: number, tenures: readonly Tenure[]): void {
     const ended = tenures.filter(({ holders }) => holders.length === 0);

@@ -7,7 +7,6 @@ export const MAX_RESULTS_DATA = 256 * 1024;
 /** The data of such a record without any result. Empty data would mean that a message has left it out. */
 export const NO_RESULTS = '-';
 
-/** Release 1.2.0 ignores an ID with an underscore, so its nodes never keep results among their tokens. */
 export const resultsIdOf = (code: number): string => `results_${code}`;
 export const isResultsId = (id: string): boolean => /^results_\d{1,10}$/.test(id);
 

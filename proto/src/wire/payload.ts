@@ -123,7 +123,7 @@ export const MAX_REPORTED_SOURCES = 512;
 export interface SavedRecord extends Omit<generated.SavedRecord, 'shared'> {
   shared?: number;
 }
-/** The fields of a claim that require the feature `saved`. */
+/** The fields of a claim that only some sources have. */
 type SavedFields = 'saved' | 'results' | 'failing' | 'resumed' | 'credentials' | 'resets';
 /** @internal */
 export interface SourceClaim
@@ -155,12 +155,12 @@ export const sourceReport: Codec<SourceReport> = {
 };
 
 /** @internal */
-export interface SourceLegacy extends generated.SourceLegacy {}
+export interface SourceHandover extends generated.SourceHandover {}
 /** @internal */
 export interface SourceGrant {
   id: string;
   granted: boolean;
-  legacy: SourceLegacy | undefined;
+  legacy: SourceHandover | undefined;
   saved?: SavedRecord[];
   resumed?: number;
   reset?: number;
@@ -179,7 +179,7 @@ export const sourceGrants: Codec<SourceGrants> = {
       ...rest,
       grants: grants.map(({ legacy, saved, results, ...given }) => ({
         ...completed(generated.sourceGrant, given),
-        legacy: legacy ? completed(generated.sourceLegacy, legacy) : undefined,
+        legacy: legacy ? completed(generated.sourceHandover, legacy) : undefined,
         saved: recordsOf(saved),
         results: recordsOf(results, MAX_RESULT_RECORDS),
       })),

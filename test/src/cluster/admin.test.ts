@@ -119,29 +119,32 @@ test('cluster-wide administration', requires('nats-server', 'prometheus', 'chrom
     assert.match(await command('audit'), /kick +\d+ at b +ok/);
   });
 
-  await t.test('a view that an older node lacks shows the other nodes and names the missing one', async () => {
-    const views = new URL('../../../dispatcher/dist/admin/views/index.js', import.meta.url);
-    const older = `import { views } from '${views}'; delete views.history; delete views.events;`;
-    await b.dispatcher.kill();
-    await b.startDispatcher({ node: ['--import', `data:text/javascript,${encodeURIComponent(older)}`] });
-    await system.settled();
-    await until(async () => (await a.query<Page>({ show: 'sessions' })).missing.length === 0, 'b responds', LIMIT);
-    const { items, missing } = await a.query<Page>({ show: 'events' });
-    assert.deepEqual([[...new Set(items.map(({ node }) => node))].sort(), missing], [['a', 'c'], ['b']]);
-    assert.deepEqual((await a.query<Page>({ show: 'history' })).missing, ['b']);
-    await assert.rejects(a.query({ show: 'events', sort: 'nothing' }), { code: 'PARAMS_INVALID' });
-    await page.go('#/');
-    await page.shows(
-      /Node b is missing[\s\S]*subscribers \d+[\s\S]*Timeline[\s\S]*Node b is missing[\s\S]*reported by [ac]/,
-    );
-    await page.go('#/events');
-    await page.shows(/Events \d+[\s\S]*Node b is missing[\s\S]*node c joined/);
-    await page.checkLayouts('events');
-    await b.restartDispatcher();
-    await system.settled();
-    await until(async () => (await a.query<Page>({ show: 'streams' })).total === 36, 'all streams are back', LIMIT);
-    await until(async () => !/is missing/.test(await page.text()), 'the upgraded node is included', LIMIT);
-  });
+  await t.test(
+    'a view that a node of an earlier minor version lacks shows the other nodes and names the missing one',
+    async () => {
+      const views = new URL('../../../dispatcher/dist/admin/views/index.js', import.meta.url);
+      const older = `import { views } from '${views}'; delete views.history; delete views.events;`;
+      await b.dispatcher.kill();
+      await b.startDispatcher({ node: ['--import', `data:text/javascript,${encodeURIComponent(older)}`] });
+      await system.settled();
+      await until(async () => (await a.query<Page>({ show: 'sessions' })).missing.length === 0, 'b responds', LIMIT);
+      const { items, missing } = await a.query<Page>({ show: 'events' });
+      assert.deepEqual([[...new Set(items.map(({ node }) => node))].sort(), missing], [['a', 'c'], ['b']]);
+      assert.deepEqual((await a.query<Page>({ show: 'history' })).missing, ['b']);
+      await assert.rejects(a.query({ show: 'events', sort: 'nothing' }), { code: 'PARAMS_INVALID' });
+      await page.go('#/');
+      await page.shows(
+        /Node b is missing[\s\S]*subscribers \d+[\s\S]*Timeline[\s\S]*Node b is missing[\s\S]*reported by [ac]/,
+      );
+      await page.go('#/events');
+      await page.shows(/Events \d+[\s\S]*Node b is missing[\s\S]*node c joined/);
+      await page.checkLayouts('events');
+      await b.restartDispatcher();
+      await system.settled();
+      await until(async () => (await a.query<Page>({ show: 'streams' })).total === 36, 'all streams are back', LIMIT);
+      await until(async () => !/is missing/.test(await page.text()), 'the upgraded node is included', LIMIT);
+    },
+  );
 
   await t.test('reports a node with a different configuration, an unresponsive node and a lost node', async () => {
     b.write({ ...b.configuration, services: [...b.configuration.services, { code: 7 }] });

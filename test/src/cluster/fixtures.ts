@@ -17,7 +17,15 @@ export const leaseOf = (node: string, more: Partial<Lease> = {}): Lease => ({
   key: 'secret',
   silent: [],
   table: 'abc',
-  version: '1',
+  access: 'abc',
+  queues: 'abc',
+  sources: '',
+  amqp: false,
+  finishing: [],
+  runners: [],
+  barriers: [],
+  buffers: [],
+  version: '2.0.0',
   ...more,
 });
 

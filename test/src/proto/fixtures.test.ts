@@ -148,7 +148,7 @@ test('the fixtures cover every schema message, message type and flag', () => {
     'SourceFigures',
     'SourceClaim',
     'SourceGrant',
-    'SourceLegacy',
+    'SourceHandover',
     'SavedRecord',
   ];
   const declared = schema.lookup('trunkline') as protobuf.Namespace;

@@ -23,8 +23,8 @@ test('the claim of a replaced log neither wins nor holds a claim of the new log'
   assert.deepEqual([isClaimHeld('new', claim, [old]), isClaimHeld('new', claim, [current])], [false, true]);
 });
 
-test('a standby of an older version succeeds a stalled home, but not a full one, because its room is unknown', () => {
-  const others = [member('b', { state: 'standby' })];
+test('a standby without room succeeds a stalled home, but not a full one', () => {
+  const others = [member('b', { state: 'standby', room: 0 })];
   assert.deepEqual([hasSuccessor('new', others, 0), hasSuccessor('new', others, 1)], [true, false]);
   assert.equal(hasSuccessor('other', others, 0), false);
 });

@@ -8,7 +8,7 @@ import { record, ScriptedCluster, SETTLED } from './scripted-cluster.js';
 const NODES = ['a', 'b', 'c'];
 const LAST_BLOCK = 2 ** 21 - 1;
 
-test('the block equals the term wherever release 1.0.0 can number a stream', () => {
+test('the block equals the term throughout the first era', () => {
   const term = new Term();
   const at = (value: number) => {
     term.advance(value);

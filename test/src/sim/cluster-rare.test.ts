@@ -25,7 +25,7 @@ interface RareCase {
 
 const SEEDS = 200;
 const ignore = () => undefined;
-/** These situations need clients that stay at a node that is cut off, as those of earlier releases can. */
+/** These situations need clients that stay at a node that is cut off, as minimal clients do. */
 const keepClients = (t: TestContext) => t.after(patch(StrandedClients, 'onTimer', ignore));
 
 const cases: RareCase[] = [

@@ -9,18 +9,12 @@ const DRAIN = 5000;
 const LEASE = 6000;
 
 /** Nodes b and c, which take posts while the home, node a, is stopped. */
-async function withoutHome({ seed = 1, older = [] as string[], linger = '1m' } = {}) {
+async function withoutHome({ seed = 1, linger = '1m' } = {}) {
   const services = [
     { code: 1, push: true, record: 2, linger },
     { code: 2, kind: 'queue', storage: 'memory' },
   ];
   const system = new ScriptedCluster(services, false, seed);
-  const append = system.log.append.bind(system.log);
-  system.log.append = (node, lease, previous) => {
-    if (lease === undefined || !older.includes(node)) return append(node, lease, previous);
-    const { barriers: _, ...released } = lease;
-    return append(node, released, previous);
-  };
   const counters: { unrecorded: number }[] = [];
   const start = async (node: string) => {
     await system.start(node);
@@ -158,17 +152,6 @@ test('the crash of a node with a backlog is reported once, and does not hold the
   await start('a');
   assert.deepEqual(new Set((await stored()).map(String)), new Set(['1,2', '2']));
   assert.equal(unrecorded(), 1);
-});
-
-test('beside a node that ignores barriers, streams with a backlog wait for at most a lease', async () => {
-  const { system, start, postOnce, unrecorded } = await withoutHome({ older: ['d'] });
-  await postOnce();
-  await start('d');
-  await system.wait(SETTLED);
-  assert.ok([...'bc'].some((node) => system.log.newest(node)!.lease!.finishing!.length > 0));
-  assert.equal(unrecorded(), 0);
-  await postOnce(LEASE);
-  assert.ok(unrecorded() > 0);
 });
 
 test('a returning home is ready only when it has stored the buffers, and then stays ready', async () => {

@@ -184,7 +184,7 @@ test('a tunnel that one end closes while it moves delivers what that end has wri
   }
 });
 
-test('a tunnel stays on NATS if the home refuses to move it, as older releases do', async (t) => {
+test('a tunnel stays on NATS if the home refuses to move it', async (t) => {
   const { system, near, far, detours, repeat, writeBoth } = await startTunnel(t, 1);
   Object.defineProperty(far.tunnel, 'mayMove', { value: false });
   const total = await repeat(70_000, 100, writeBoth);

@@ -66,7 +66,7 @@ const nodeOf = ({ connection }: Pick<Client, 'connection'>) =>
   NODES.find((node) => connection.state === 'open' && connection.address === addressOf(node));
 const read = (client: Client) => [1, 2, 3, 4, 5, 6].map((params) => record(client.subscribe(TICKS, { params })));
 
-function withOlderClients({ mock }: TestContext): void {
+function withoutLeave({ mock }: TestContext): void {
   const { peerHas } = Session.prototype;
   mock.method(Session.prototype, 'peerHas', function (this: Session, feature: Parameters<typeof peerHas>[0]) {
     return feature !== 'leave' && peerHas.call(this, feature);
@@ -95,8 +95,8 @@ for (const kind of ['node', 'single dispatcher'] as const) {
     assert.deepEqual([(await answer).text(), calls], ['done', [LONG]]);
   });
 
-  test(`a stopping ${kind} refuses an older client, which then tries its next address`, async (t) => {
-    withOlderClients(t);
+  test(`a stopping ${kind} refuses a client without the feature leave, which then tries its next address`, async (t) => {
+    withoutLeave(t);
     const { system, runJob, beginStop } = await started(kind);
     runJob(system.client('b').client);
     await beginStop('b');
@@ -224,15 +224,18 @@ for (const stopping of NODES) {
   });
 }
 
-test('an older idle worker leaves a stopping node, and an older subscriber is served there', async (t) => {
-  withOlderClients(t);
+test('clients without the feature leave are served at a stopping node, and move when it has stopped', async (t) => {
+  withoutLeave(t);
   const { system, runJob, beginStop, assertFed } = await started('node');
   const [idle, reader] = [system.client('b', 'a').client, system.client('b', 'a').client];
   idle.consume(FOLLOW_UPS, { group: 'g' }, () => {});
   const streams = read(reader);
   runJob(system.client('b').client);
   await beginStop('b');
-  assert.deepEqual([idle, reader].map(nodeOf), ['a', 'b']);
+  assert.deepEqual([idle, reader].map(nodeOf), ['b', 'b']);
+  await assertFed(...streams);
+  await system.wait(2 * LONG);
+  assert.deepEqual([idle, reader].map(nodeOf), ['a', 'a']);
   await assertFed(...streams);
 });
 
@@ -250,8 +253,8 @@ test('a client that waits for a call at a node that has left keeps its streams',
   await assertFed(...streams);
 });
 
-test('while a single dispatcher waits for a call, its streams are stale, and older idle clients move', async (t) => {
-  withOlderClients(t);
+test('while a single dispatcher waits for a call, its streams are stale, and idle clients without leave are disconnected', async (t) => {
+  withoutLeave(t);
   const { system, beginStop } = await started('single dispatcher');
   const [caller, idle] = [system.client('b', 'a').client, system.client('b', 'a').client];
   const events = record(caller.subscribe(TICKS));

@@ -24,31 +24,31 @@ test('the election prefers an external runner, then the active one, whatever the
     return one;
   };
   const [active, external] = [claim('b', { held: true }), claim('c', { rank: Rank.EXTERNAL, codes: [2, 1] })];
-  const older = claim(OTHER_PROVIDERS, { rank: Rank.EXTERNAL, held: true });
+  const other = claim(OTHER_PROVIDERS, { rank: Rank.EXTERNAL, held: true });
   assert.deepEqual(winners(claim('b'), claim('a')), ['a']);
   assert.deepEqual(winners(claim('a'), active), ['b']);
   assert.deepEqual(winners(claim('a'), { ...active, rank: Rank.UNAVAILABLE }), ['a']);
   assert.deepEqual(winners(active, external, claim('d', { codes: [3] })), ['c', 'd']);
-  assert.deepEqual(winners(active, older), [OTHER_PROVIDERS]);
-  assert.deepEqual(winners(external, older), ['c']);
+  assert.deepEqual(winners(active, other), [OTHER_PROVIDERS]);
+  assert.deepEqual(winners(external, other), ['c']);
 });
 
 test('the ledger hands over an empty bucket after a crash, and the exact one after an orderly stop', () => {
   const ledger = new Ledger();
   const observe = (now: number, ...claims: Claim[]) => ledger.observe([{ node: 'n', at: now, claims }], now);
-  const legacy = (runner: string, now: number) => {
-    const { inUse, idleMs, left, pauseMs } = ledger.legacyFor(runner, [2, 1], now)!;
+  const handover = (runner: string, now: number) => {
+    const { inUse, idleMs, left, pauseMs } = ledger.handoverFor(runner, [2, 1], now)!;
     return [inUse, idleMs, left, pauseMs];
   };
   observe(0, claim('a', { held: true, pause: 9000 }));
-  assert.equal(ledger.legacyFor('a', [1], 0), undefined);
-  assert.deepEqual(legacy('b', 1000), [true, 0, 0, 8000]);
+  assert.equal(ledger.handoverFor('a', [1], 0), undefined);
+  assert.deepEqual(handover('b', 1000), [true, 0, 0, 8000]);
   observe(2000, claim('b', { held: true }), claim('c', { held: true }));
   // A claim that lost a race says nothing about the bucket.
   observe(2010, claim('b', { held: true }), claim('c', { left: UNUSED }));
-  assert.deepEqual(legacy('b', 2500), [false, 500, 0, 6500]);
+  assert.deepEqual(handover('b', 2500), [false, 500, 0, 6500]);
   observe(3000, claim('b', { left: 7 }));
-  assert.deepEqual(legacy('c', 3000), [false, 0, 7, 6000]);
+  assert.deepEqual(handover('c', 3000), [false, 0, 7, 6000]);
   for (let at = 0; at < 10; at++) observe(4000 + at, claim(`crashing ${at}`, { held: true }));
   assert.deepEqual([...ledger.pauses(5000)], [[1, 4000]]);
 });
@@ -56,12 +56,12 @@ test('the ledger hands over an empty bucket after a crash, and the exact one aft
 test('a runner that wins a race between nodes that start together keeps its full bucket', () => {
   const ledger = new Ledger();
   const clock = { now: () => 0 };
-  const grants = new Grants(clock, { changed() {}, superseded() {}, inherit: (legacy) => budget.inherit(legacy) });
+  const grants = new Grants(clock, { changed() {}, superseded() {}, inherit: (handover) => budget.inherit(handover) });
   const budget: Budget = new Budget(clock, { requests: 100, per: 86_400_000, burst: 50 }, grants);
   const answer = (...claims: Claim[]) => {
     ledger.observe([{ node: 'n', at: 0, claims }], 0);
-    const legacy = ledger.legacyFor('a', [1], 0);
-    if (legacy !== undefined) grants.learn(legacy, 4000);
+    const handover = ledger.handoverFor('a', [1], 0);
+    if (handover !== undefined) grants.learn(handover, 4000);
   };
   answer(claim('a', { held: true }), claim('b', { held: true }));
   answer(claim('a', { held: true }), claim('b', { left: UNUSED }));
@@ -76,7 +76,7 @@ test('a runner that wakes from a freeze sends nothing, and keeps its bucket only
   const grants = new Grants(clock, {
     changed() {},
     superseded: () => events.push('superseded'),
-    inherit: (legacy) => budget.inherit(legacy),
+    inherit: (handover) => budget.inherit(handover),
   });
   const budget: Budget = new Budget(clock, { requests: 1000, per: 3_600_000, burst: 100 }, grants);
   const dispatcher = {};

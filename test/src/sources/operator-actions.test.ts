@@ -85,7 +85,7 @@ test('a lifting ends the pauses that other nodes and files still report, but not
   const observe = (resumed: number, pause: number) => {
     const claims = [{ runner: 'a', codes: [1], rank: 1, held: true, pause, pace: 500, resumed }];
     ledger.observe([{ node: 'n', at: 0, claims }], 0);
-    const { pauseMs, pace } = ledger.legacyFor('b', [1], 0)!;
+    const { pauseMs, pace } = ledger.handoverFor('b', [1], 0)!;
     return [pauseMs, pace];
   };
   ledger.restore(1, 9000, 0);

@@ -27,7 +27,7 @@ const inputs: Inputs = {
     maxLength: 256,
     required: true,
   },
-  credential: { ...credential, description: 'Run kickCredential instead. Releases up to 1.3.0 ignore this.' },
+  credential,
   kinds: { description: 'Also count the closed connections by kind of credentials.', type: 'boolean' },
 };
 
@@ -60,7 +60,6 @@ export const kickUser: Action = {
   },
 };
 
-/** A separate action, because an older dispatcher would ignore the input and close the other kinds too. */
 export const kickCredential: Action = {
   ...kickUser,
   summary: 'Like kickUser, but closes only the connections with one kind of credentials.',

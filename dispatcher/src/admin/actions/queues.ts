@@ -77,11 +77,10 @@ export const queueActions: Readonly<Record<string, Action>> = {
     'Declares a queue that survives restarts, or replaces the name and options of an existing queue.',
     {
       ...declaration,
-      dryRun: { description: 'Run planQueue instead. Release 1.0.0 ignores this.', type: 'boolean', default: false },
+      dryRun: { description: 'Only report the effects, like planQueue.', type: 'boolean', default: false },
     },
     declareQueue,
   ),
-  // An older dispatcher rejects an unknown action, whereas it ignores an unknown input.
   planQueue: configuring(
     'Reports the effects of declareQueue without applying them.',
     declaration,

@@ -32,7 +32,7 @@ export const redriveInputs: Inputs = {
     type: 'string',
     maxLength: 64,
   },
-  to: { ...destination, description: 'Run redriveTo instead. Releases up to 1.2.0 ignore this.' },
+  to: { ...destination, description: 'Code or name of the queue that receives the messages, as in redriveTo.' },
 };
 
 export const redriveToInputs: Inputs = {
@@ -103,7 +103,7 @@ async function runStep(dispatcher: AdminContext, fields: RedriveFields, actor: A
   });
   const codes = [deadLetterQueue, ...report.destinations.map((each) => each.code)];
   const names = Object.fromEntries(codes.map((each) => [each, queues.stored(each)?.declaration.name]));
-  // Older releases ignore `keepXDeath`, so clients look for it in the result.
+  // Clients of 1.x look for `keepXDeath` in the result.
   return { deadLetterQueue, ...report, names, ...(keepXDeath && { keepXDeath }) };
 }
 

@@ -22,13 +22,8 @@ export const resumeSource: Action = {
   async run({ sourceRunners }, fields) {
     const code = fields.code as number;
     if (!sourceRunners?.hasSource(code)) return invalid(`no service with a source has the code ${code}`);
-    if (sourceRunners.isHeldByOlder(code))
-      invalid(
-        `the source of service ${code} is active in an older release, which cannot lift a pause: upgrade it first`,
-      );
     const resets = fields.resetBudget === true;
-    if (resets && !sourceRunners.canResetBudget(code))
-      invalid(`the source of service ${code} has no budget, or is active in an older release, which cannot reset it`);
+    if (resets && !sourceRunners.canResetBudget(code)) invalid(`the source of service ${code} has no budget`);
     const { pauses } = sourceRunners;
     const pauseMs = pauses.remaining(code);
     const shared = await Promise.all([sourceRunners.resume(code), !resets || pauses.resetBudget(code)]);

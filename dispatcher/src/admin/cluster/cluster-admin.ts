@@ -73,7 +73,7 @@ export class ClusterAdmin {
     if (action.at === 'named' && node === undefined)
       invalid('node is required: session IDs are only unique within a node');
     if (action.at === 'all' && node === undefined)
-      return this.runOnAll({ kind: 'do', name: sentName(name, fields), fields, actor: sentActor(actor) });
+      return this.runOnAll({ kind: 'do', name, fields, actor: sentActor(actor) });
     if (name === 'reload' && fields.all === true) {
       if (node !== undefined) invalid('all and node cannot be combined');
       const query = { kind: 'do', name, fields: { ...fields, all: false }, actor: sentActor(actor) } as const;
@@ -88,8 +88,7 @@ export class ClusterAdmin {
         'queues must be declared on the node named by "cluster.home", because the other nodes look for them there',
       );
     }
-    const kind = action.at === 'queue' ? queryKindOf(action, actor) : 'do';
-    return this.ask(this.known(node) ?? home, { kind, name: sentName(name, fields), fields, actor: sentActor(actor) });
+    return this.ask(this.known(node) ?? home, { kind: 'do', name, fields, actor: sentActor(actor) });
   }
 
   /** Runs an action on every node. Returns the sums of their counts, and the nodes that did not confirm the action. */
@@ -249,18 +248,6 @@ function streamOf(parts: readonly StreamPart[], { code }: Fields): string {
   return JSON.stringify({ ...row, subscribers: sum('subscribers'), messagesOut: sum('messagesOut') });
 }
 
-/** An older node would ignore these inputs, whereas it rejects an unknown action. */
-function sentName(name: string, { dryRun, to, credential }: Fields): string {
-  if (name === 'kickUser' && credential !== undefined) return 'kickCredential';
-  if (name === 'declareQueue' && dryRun === true) return 'planQueue';
-  return name === 'redrive' && to !== undefined ? 'redriveTo' : name;
-}
-
 function sentActor({ name, role }: Actor): NodeQuery['actor'] {
   return { name, role: role.forAdminAction() };
-}
-
-function queryKindOf({ right }: Action, { role }: Actor): NodeQuery['kind'] {
-  if (right === 'queues' && role.definition.adminQueues !== undefined) return 'doListed';
-  return role.adminFilter === '' ? 'do' : 'doFiltered';
 }

@@ -14,12 +14,8 @@ const MAX_RETENTION_MS = 3_600_000;
 
 /** An admin request forwarded between nodes. The forwarding node has already checked admin permissions and inputs. */
 export interface NodeQuery {
-  /**
-   * `do` runs an action, `show` returns a view, and `part` returns this node's share of a cluster-wide view. `doFiltered`
-   * is `do` for a role with a filter, so that an older node, which would ignore the filter, rejects the request.
-   * `doListed` is the same for a role with `adminQueues`.
-   */
-  readonly kind: 'do' | 'doFiltered' | 'doListed' | 'show' | 'part';
+  /** `do` runs an action, `show` returns a view, and `part` returns this node's share of a cluster-wide view. */
+  readonly kind: 'do' | 'show' | 'part';
   /** The operator, with the role filter and the virtual host permissions that restrict the request. */
   readonly actor?: { readonly name: string; readonly role: RoleDefinition } | undefined;
   readonly name: string;
@@ -53,7 +49,7 @@ export class NodeAnswers {
   async answer({ kind, name, fields, every, asHome, actor: sent }: NodeQuery): Promise<string> {
     const { dispatcher, lists } = this;
     if (dispatcher.core.stopping) throw new TrunklineError('SHUTTING_DOWN', undefined, { retryable: true });
-    const isAction = kind === 'do' || kind === 'doFiltered' || kind === 'doListed';
+    const isAction = kind === 'do';
     const actor = sent === undefined ? UNRESTRICTED : { name: sent.name, role: new AccessRole(sent.role) };
     if (!Object.hasOwn(isAction ? actions : views, name))
       invalid(`this node does not support ${name}: the nodes run different versions`);

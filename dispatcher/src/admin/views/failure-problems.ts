@@ -14,16 +14,16 @@ export interface RecentFailures {
   readonly name: FailureName;
   readonly cause: FailureCause;
   readonly count: number;
-  /** The part of `count` that can make a routine cause a warning. Nodes before version 1.3 omit it. */
-  readonly faults?: number;
+  /** The part of `count` that can make a routine cause a warning. */
+  readonly faults: number;
   /** The first and the latest failure, as Unix time in milliseconds. */
   readonly since: number;
   readonly lastAt: number;
   readonly detail: string;
   /** The affected services and queues, each as its code and title. */
   readonly targets: readonly (readonly [code: number, title: string])[];
-  /** Whether `count` includes failures that concern none of the targets. Older nodes omit this field and the next. */
-  readonly hasOthers?: boolean | undefined;
+  /** Whether `count` includes failures that concern none of the targets. */
+  readonly hasOthers: boolean;
   /** The title of the service or queue of the latest failure, if it has one. */
   readonly lastTarget?: string | undefined;
 }
@@ -53,13 +53,11 @@ export function recentFailures(
   });
 }
 
-const faultsOf = ({ faults, count }: RecentFailures): number => faults ?? count;
-
 /** Combines the failures of one cause on two nodes. */
 export function addFailures(a: RecentFailures, b: RecentFailures): RecentFailures {
   const targets = [...new Map([...a.targets, ...b.targets])];
   const sums = { count: a.count + b.count, since: Math.min(a.since, b.since), hasOthers: a.hasOthers || b.hasOthers };
-  return { ...(b.lastAt > a.lastAt ? b : a), ...sums, faults: faultsOf(a) + faultsOf(b), targets };
+  return { ...(b.lastAt > a.lastAt ? b : a), ...sums, faults: a.faults + b.faults, targets };
 }
 
 export function failureProblem(failures: RecentFailures): Trouble {
@@ -71,7 +69,7 @@ export function failureProblem(failures: RecentFailures): Trouble {
   return {
     kind: 'failure',
     cause: name,
-    severity: cause.isRoutine && faultsOf(failures) < ROUTINE_LIMIT ? 'info' : cause.severity,
+    severity: cause.isRoutine && failures.faults < ROUTINE_LIMIT ? 'info' : cause.severity,
     text: `${where}${counted(count, ...cause.what)}${why}`,
     since,
     subscribers: 0,

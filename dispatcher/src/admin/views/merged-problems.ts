@@ -46,7 +46,7 @@ export function mergeProblems(found: readonly NodeFindings[], list = new Problem
   const named = new Set(affected.flatMap((each) => (kindOf(each) === 'stale' ? absentText(each.provider) : [])));
   const shared = new Causes<Trouble>();
   const failures = new Causes<RecentFailures | undefined>();
-  for (const { node, problems, omitted, failures: recent, services = [] } of found) {
+  for (const { node, problems, omitted, failures: recent, services } of found) {
     list.total += omitted;
     for (const problem of problems) {
       if (!sharedKinds.has(problem.kind)) list.add(atNodes(problem, new Set([node])));
@@ -65,7 +65,7 @@ export function mergeProblems(found: readonly NodeFindings[], list = new Problem
 
 function addServices(found: readonly NodeFindings[], list: ProblemList): void {
   const causes = new Causes<ServiceFinding | undefined>();
-  for (const { node, services = [] } of found) {
+  for (const { node, services } of found) {
     for (const finding of services) {
       const merged = causes.at(keyOfFinding(finding), node, undefined);
       merged.value = addFindings(merged.value, finding);

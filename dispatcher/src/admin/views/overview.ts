@@ -59,18 +59,16 @@ const summed = [
 type Sums = Pick<Overview, (typeof summed)[number]>;
 
 /** One node's figures for the health overview. */
-export interface OverviewPart extends Sums, Pick<Overview, 'noLossMs' | 'items' | 'total'> {
+export interface OverviewPart extends Sums, Pick<Overview, 'noLossMs'> {
   /** Whether any subscriber has lost messages since startup. */
   readonly lost: boolean;
-  /** The basis of `items` and `total`. Nodes before version 1.0 send and read only those two. */
-  readonly findings?: NodeFindings;
+  readonly findings: NodeFindings;
 }
 
 export async function overviewPart(dispatcher: AdminContext): Promise<OverviewPart> {
   const { core, registry, startedAt, cluster } = dispatcher;
   const scan = await findProblems(dispatcher, { now: core.now(), date: dispatcher.date() });
   const findings = { ...scan.findings, node: cluster?.self };
-  const { items, total } = mergeProblems([findings]);
   let subscribers = 0;
   let upstreams = 0;
   let saved = 0;
@@ -94,13 +92,7 @@ export async function overviewPart(dispatcher: AdminContext): Promise<OverviewPa
     sessions: dispatcher.peers.size,
     noLossMs: Math.round(core.now() - (core.lostAt ?? startedAt)),
     lost: core.lostAt !== undefined,
-    items,
-    total,
   };
-}
-
-function findingsOf({ findings, items, total }: OverviewPart): NodeFindings {
-  return findings ?? { problems: items, omitted: total - items.length, streams: [], lostProviders: [], failures: [] };
 }
 
 /**
@@ -119,7 +111,7 @@ export function overviewOf(
   const noLossMs = losses.length > 0 ? Math.min(...losses) : Math.max(0, ...found.map((part) => part.noLossMs));
   const numbers = { ...(Object.fromEntries(summed.map((name) => [name, sum(name)])) as Sums), noLossMs };
   const ofNodes = nodeProblems(dispatcher, silent, at);
-  const problemList = mergeProblems(found.map(findingsOf));
+  const problemList = mergeProblems(found.map(({ findings }) => findings));
   for (const problem of ofNodes) problemList.add(problem);
   const parts = partsOf(numbers, losses.length > 0);
   if (problemList.items.some(({ kind }) => kind === 'store'))

@@ -131,8 +131,7 @@ export interface Findings extends Pick<StreamFindings, 'streams' | 'lostProvider
   /** Number of further problems, which are less severe. */
   readonly omitted: number;
   readonly failures: readonly RecentFailures[];
-  /** Nodes before version 1.3 omit it. */
-  readonly services?: readonly ServiceFinding[];
+  readonly services: readonly ServiceFinding[];
 }
 
 /** The result of scanning a dispatcher for problems. */

@@ -190,11 +190,11 @@ export function summedServices(rows: readonly string[]): List<SummedRow> {
   const blank = Object.fromEntries(names.map((name) => [name, own[name]!.type === 'integer' ? 0 : '']));
   const sums = new Map<string, SummedRow>();
   for (const item of rows) {
-    // An older node lacks the newer fields.
+    // A node of an earlier minor version lacks the fields that were added since.
     const row: SummedRow = { ...blank, ...JSON.parse(item) };
     row.code = row.from!;
     row.streams = Number(row.streams) - Number(row.fromNodes);
-    row.stale = Number(row.stale) - Number(row.staleFromNodes ?? 0);
+    row.stale = Number(row.stale) - Number(row.staleFromNodes);
     row.waitedMs = Number(row.latencyMs) * Number(row.recentResponses);
     const sum = sums.get(`${row.from} ${row.to}`);
     if (sum === undefined) sums.set(`${row.from} ${row.to}`, row);

@@ -28,7 +28,7 @@ interface ExampleStream extends Pick<Stream, 'code' | 'line' | 'reason' | 'isSou
   readonly params: string;
   /** Unix time in milliseconds. */
   readonly since: number;
-  /** Set if a built-in source serves the stream. Older nodes omit it. */
+  /** Set if a built-in source serves the stream. */
   readonly source?: 'paused' | 'running' | undefined;
 }
 
@@ -40,10 +40,10 @@ export interface AffectedStreams {
   readonly isRelayed: boolean;
   subscribers: number;
   readonly counts: Record<StreamProblemKind, number>;
-  /** Number of unanswered streams that are calls of a service that answers others. Older nodes omit it. */
-  slowCalls?: number;
-  /** Number of unanswered streams that wait in the request queue of a responsive provider. Older nodes omit it. */
-  queued?: number;
+  /** Number of unanswered streams that are calls of a service that answers others. */
+  slowCalls: number;
+  /** Number of unanswered streams that wait in the request queue of a responsive provider. */
+  queued: number;
   /** Only streams of one provider can belong to several services. */
   readonly services: CodeRange[];
   /** Of each kind, the stream that has had the problem longest. */
@@ -67,14 +67,14 @@ export const isSourceOutage = ({ first }: AffectedStreams): boolean => first.sta
 
 export function noStreams(provider: string, isRelayed: boolean): AffectedStreams {
   const counts = { stale: 0, unanswered: 0, unserved: 0 };
-  return { provider, isRelayed, subscribers: 0, counts, services: [], first: {} };
+  return { provider, isRelayed, subscribers: 0, counts, services: [], first: {}, slowCalls: 0, queued: 0 };
 }
 
 /** Adds the streams of `more` to `sum`. */
 export function addStreams(sum: AffectedStreams, more: AffectedStreams): void {
   sum.subscribers += more.subscribers;
-  sum.slowCalls = (sum.slowCalls ?? 0) + (more.slowCalls ?? 0);
-  sum.queued = (sum.queued ?? 0) + (more.queued ?? 0);
+  sum.slowCalls += more.slowCalls;
+  sum.queued += more.queued;
   const known = new Set(sum.services.map(({ from }) => from));
   for (const range of more.services) if (!known.has(range.from)) sum.services.push(range);
   for (const kind of kinds) {
@@ -124,7 +124,7 @@ function describe(
   if (kind === 'unanswered') {
     const advice =
       'The dispatcher keeps retrying the request. Check whether the provider is overloaded, and set "deadline" if its handler can hang.';
-    const { queued = 0 } = affected;
+    const { queued } = affected;
     const cause = queued === 0 ? '' : `; ${counted(queued, 'request waits', 'requests wait')} in its request queue`;
     // Long calls may be normal. If their callers give up, the service is listed as failing.
     const isSlow = affected.slowCalls === affected.counts.unanswered + affected.counts.unserved;
@@ -177,9 +177,8 @@ class StreamGroup {
 
   add(kind: StreamProblemKind, stream: Stream): void {
     this.affected.counts[kind]++;
-    if (kind === 'unanswered' && isSlowCall(stream)) this.affected.slowCalls = (this.affected.slowCalls ?? 0) + 1;
-    if (kind === 'unanswered' && stream.upstreams[0]?.awaitsWindow)
-      this.affected.queued = (this.affected.queued ?? 0) + 1;
+    if (kind === 'unanswered' && isSlowCall(stream)) this.affected.slowCalls++;
+    if (kind === 'unanswered' && stream.upstreams[0]?.awaitsWindow) this.affected.queued++;
     this.affected.subscribers += stream.subscribers;
     this.services.add(stream.service);
     if (stream.since < (this.first.get(kind)?.since ?? Infinity)) this.first.set(kind, stream);

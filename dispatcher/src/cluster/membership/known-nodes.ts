@@ -47,7 +47,7 @@ export class KnownNodes {
     const names: string[] = [];
     for (const { lease } of this.nodes.values()) {
       const { finishing, node } = lease;
-      if (finishing === undefined || finishing.length === 0 || node === this.cluster.node) continue;
+      if (finishing.length === 0 || node === this.cluster.node) continue;
       if (spans(finishing, requestHash(code, params))) names.push(node);
     }
     return names;

@@ -16,21 +16,20 @@ const fields: Readonly<Record<keyof Lease, (value: unknown) => boolean>> = {
   addresses: isTexts,
   key: isText,
   table: isText,
-  access: optional(isText),
+  access: isText,
   version: isText,
   commit: optional(isText),
   replica: optional(isReplicaStatus),
-  queues: optional(isText),
-  sources: optional(isText),
-  amqp: optional((value) => typeof value === 'boolean'),
-  protocol: optional(isCount),
-  finishing: optional(isRanges),
-  runners: optional(isClaims),
-  barriers: optional(isBarriers),
-  buffers: optional(isTexts),
+  queues: isText,
+  sources: isText,
+  amqp: (value) => typeof value === 'boolean',
+  finishing: isRanges,
+  runners: isClaims,
+  barriers: isBarriers,
+  buffers: isTexts,
 };
 
-/** Returns a validator for a field that older nodes do not write. */
+/** Returns a validator for a field that may be absent. That includes every field that a minor version adds. */
 function optional(isValid: (value: unknown) => boolean): (value: unknown) => boolean {
   return (value) => value === undefined || isValid(value);
 }

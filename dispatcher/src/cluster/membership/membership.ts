@@ -237,7 +237,7 @@ export class Membership implements LeaseEvents, TimerOwner {
     else {
       if (!this.pending) this.acted = revision;
       if (before?.acted !== lease?.acted) this.released();
-      const mayUnblock = before?.table !== lease?.table || before?.finishing?.join() !== lease?.finishing?.join();
+      const mayUnblock = before?.table !== lease?.table || before?.finishing.join() !== lease?.finishing.join();
       if (mayUnblock && !isOwn) this.options.onReleased();
       if (!isOwn) this.options.onRenewed?.(node);
     }
@@ -252,7 +252,7 @@ export class Membership implements LeaseEvents, TimerOwner {
     if (before?.incarnation !== after?.incarnation && node !== cluster.node) {
       this.former.changed(before, after, this.now());
       log.info({ node, version, nodes: this.nodes.size }, after === undefined ? 'node gone' : 'node joined');
-      if (before !== undefined && (before.share > 0 || before.barriers?.length)) this.options.onLost?.(before);
+      if (before !== undefined && (before.share > 0 || before.barriers.length > 0)) this.options.onLost?.(before);
     }
     if (node === cluster.node && this.state === 'leaving' && after?.share === 0) this.leavingSince = this.revision;
     this.term.advance(this.term.value + 1);
@@ -473,7 +473,7 @@ export class Membership implements LeaseEvents, TimerOwner {
 }
 
 /** Whether the other nodes still depend on the lease of a node that has released its streams. */
-const hasUnfinishedWork = ({ finishing = [], barriers = [], replica }: Lease): boolean =>
+const hasUnfinishedWork = ({ finishing, barriers, replica }: Lease): boolean =>
   finishing.length > 0 || barriers.length > 0 || replica?.state === 'home';
 
 /** Decodes a hexadecimal string. */

@@ -1,10 +1,8 @@
 import type { RunnerCluster } from '../../protocol/sources/source-runners.js';
-import type { ConfiguredSource } from '../../sources/definitions.js';
-import { type Claim, OTHER_PROVIDERS, Rank } from '../../sources/election.js';
+import type { Claim } from '../../sources/election.js';
 import type { Report } from '../../sources/ledger.js';
 import type { ClusterOptions, Lease } from '../ports.js';
 import type { Membership } from './membership.js';
-import { spans } from './owner-table.js';
 
 /** Maximum number of claims in a lease. The claims of active runners come first. */
 const MAX_CLAIMS = 1024;
@@ -43,11 +41,11 @@ export class RunnerLeases implements RunnerCluster {
     return this.claims;
   }
 
-  others(sources: readonly ConfiguredSource[]): Report[] {
+  others(): Report[] {
     return [...this.membership.nodes.others()].map((lease) => {
       const at = this.seenAt.get(lease) ?? this.now();
       this.seenAt.set(lease, at);
-      return { node: lease.node, at, claims: lease.runners ?? claimsOfOlder(lease, sources) };
+      return { node: lease.node, at, claims: lease.runners };
     });
   }
 
@@ -76,9 +74,3 @@ export class RunnerLeases implements RunnerCluster {
 
 const textOf = ({ runner, codes, rank, held, left, failing, resumed, resets }: Claim): string =>
   [runner, rank, held, left, failing, resumed, resets, codes].join();
-
-/** An older node holds no election, so every source that it has a provider for is in use. */
-function claimsOfOlder(lease: Lease, sources: readonly ConfiguredSource[]): Claim[] {
-  const codes = sources.flatMap((source) => source.codes).filter((code) => spans(lease.codes, code));
-  return codes.length === 0 ? [] : [{ runner: OTHER_PROVIDERS, codes, rank: Rank.EXTERNAL, held: true }];
-}

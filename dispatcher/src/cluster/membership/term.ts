@@ -4,7 +4,7 @@ const BLOCKS = 2 ** 21 - 1;
 /**
  * The cluster-wide counter of membership changes, which never decreases. It selects the block of sequence numbers at which
  * a new stream owner starts. When the blocks run out, a new era begins, in which all streams have new epochs and start
- * again at block 1. Nodes of release 1.0.0 know only era 0, where the block equals the term.
+ * again at block 1.
  */
 export class Term {
   value = 0;

@@ -16,7 +16,7 @@ const MAX_BACKOFF_MS = 2000;
  * limit, one large batch on a slow network would delay the heartbeats of all other links.
  */
 const WINDOW = 1024 * 1024;
-/** Size of the fragments of a large batch if the peer acknowledges them, in bytes. */
+/** Size of the fragments of a large batch, in bytes. */
 const PACED_PART = 128 * 1024;
 /** Time without an acknowledgement after which a fragment counts as lost, in ms. */
 const STALL_MS = 10_000;
@@ -49,9 +49,6 @@ export class NatsLink implements Link {
   private lastPart = Number.NEGATIVE_INFINITY;
   private sentInParts = 0;
   private readonly acknowledgements: string;
-  /** Whether the peer acknowledges fragments. It says so by acknowledging the first batch. Older nodes never do. */
-  private isPaced = false;
-  private hasArrived = false;
   private readonly waiting = new Fifo<Outgoing>();
   /** Number of bytes in `waiting`. */
   unsent = 0;
@@ -85,8 +82,7 @@ export class NatsLink implements Link {
   send(batch: Uint8Array): void {
     if (!this.up || this.closed) return;
     const { maxPayload } = this.owner.port;
-    if (batch.length > (this.isPaced ? Math.min(maxPayload, WINDOW) : maxPayload))
-      this.sendInParts(batch, this.isPaced ? Math.min(maxPayload, PACED_PART) : maxPayload);
+    if (batch.length > Math.min(maxPayload, WINDOW)) this.sendInParts(batch, Math.min(maxPayload, PACED_PART));
     else if (this.waiting.size === 0) this.publish(this.subject, batch);
     else this.enqueue(this.subject, batch);
     if (this.waiting.size === 0) return;
@@ -100,8 +96,8 @@ export class NatsLink implements Link {
     this.unsent += data.length;
   }
 
-  private sendWaiting(): void {
-    while (this.waiting.size > 0 && (!this.isPaced || this.unacknowledged < WINDOW)) {
+  private sendWaiting(window = WINDOW): void {
+    while (this.waiting.size > 0 && this.unacknowledged < window) {
       const { subject, data } = this.waiting.shift()!;
       this.unsent -= data.length;
       if (subject !== this.subject) this.unacknowledged += data.length;
@@ -112,13 +108,8 @@ export class NatsLink implements Link {
 
   /** Handles the peer's acknowledgement of a fragment of the given size. */
   acknowledged(bytes: number): void {
-    this.isPaced = true;
     this.unacknowledged = Math.max(0, this.unacknowledged - bytes);
     this.sendWaiting();
-  }
-
-  private acknowledge(bytes: number): void {
-    this.owner.port.publish(`${this.acknowledgements}.${bytes}`, NOTHING);
   }
 
   private sendInParts(batch: Uint8Array, size: number): void {
@@ -139,7 +130,7 @@ export class NatsLink implements Link {
   /** Adds a fragment of a large batch. Returns the batch once it is complete. */
   joined(number: number, index: number, count: number, data: Uint8Array): Uint8Array | undefined {
     const { parts } = this;
-    this.acknowledge(data.length);
+    this.owner.port.publish(`${this.acknowledgements}.${data.length}`, NOTHING);
     if (index === 0) {
       parts.length = 0;
       this.partsOf = number;
@@ -162,9 +153,6 @@ export class NatsLink implements Link {
   /** Resets the reconnect backoff after a message from the peer. */
   arrived(): void {
     this.backoff = INITIAL_BACKOFF_MS;
-    if (this.hasArrived) return;
-    this.hasArrived = true;
-    this.acknowledge(0);
   }
 
   /** Takes the link down because a message could not be delivered. */
@@ -176,7 +164,6 @@ export class NatsLink implements Link {
     this.waiting.take();
     this.unsent = 0;
     this.unacknowledged = 0;
-    this.hasArrived = false;
     if (this.end === 'a') {
       this.closed = true;
       this.owner.forget(this);
@@ -188,8 +175,7 @@ export class NatsLink implements Link {
   }
 
   close(): void {
-    this.isPaced = false;
-    this.sendWaiting();
+    this.sendWaiting(Number.POSITIVE_INFINITY);
     this.closed = true;
     clearTimeout(this.retry);
     this.owner.forget(this);

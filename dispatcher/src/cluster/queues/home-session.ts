@@ -209,10 +209,7 @@ export class HomeSession implements QueueProxy, NodeSessionEvents {
     consumer.homeLine = readU32(message, OFFSET.line);
     this.lines.set(consumer.homeLine, consumer);
     const header = { type: Type.ACCEPTED, code, line, sequence: readU53(message, OFFSET.sequence) };
-    const { session } = this.peer;
-    // An older home would retry a permanent failure without telling anybody.
-    const noPermanent = session.peerHas('permanent') && !home.peerHas('permanent');
-    session.send(header, payload.accepted.encode({ ...answer, request: fields.request, noPermanent }));
+    this.peer.session.send(header, payload.accepted.encode({ ...answer, request: fields.request }));
   }
 
   private refused(home: Session, message: Uint8Array): void {

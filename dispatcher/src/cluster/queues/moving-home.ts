@@ -69,7 +69,7 @@ export class MovingHome implements TimerOwner {
   private announced = '';
   private awaited: readonly string[] = [];
   /** The process that was last seen as the home, and the fingerprint of its configured queues. */
-  private lastHome: { node: string; run: ReplicaStatus['run']; queues: string | undefined } | undefined = undefined;
+  private lastHome: { node: string; run: ReplicaStatus['run']; queues: string } | undefined = undefined;
   private readonly timer = new Timer(this);
 
   constructor(private readonly parts: MovingHomeParts) {

@@ -121,10 +121,9 @@ export class PostProxy implements QueueProxy, NodeSessionEvents, Flushable {
 
   private connect(): NodeSession {
     const { peer, node } = this;
-    const { network, posts, handovers } = this.proxying;
-    // A stopping home of release 1.2.0 or earlier would ignore the post, whereas it refuses a new session.
+    const { network, posts } = this.proxying;
     this.home ??=
-      (handovers.isPlanned(node) ? undefined : posts.take(node, this)) ??
+      posts.take(node, this) ??
       new NodeSession(network, node, this, { ...proxyGreeting(peer, network), forwardsPost: true });
     if (this.home.session !== undefined) this.progress = 'open';
     return this.home;
@@ -145,8 +144,7 @@ export class PostProxy implements QueueProxy, NodeSessionEvents, Flushable {
 
   /** The MARK does not wait for credit, which a blocked queue could withhold for long. */
   private sendMark(session: Session): void {
-    if (session.peerHas('marks')) session.sendEncoded(singleMessage({ type: Type.MARK, sequence: this.mark }));
-    else this.leaveLink();
+    session.sendEncoded(singleMessage({ type: Type.MARK, sequence: this.mark }));
   }
 
   /** Lets the next post start, and passes on what this one has sent in the meantime. */

@@ -52,7 +52,7 @@ export class ProxyMove implements TimerOwner {
     const { core, proxy } = this;
     if (this.isUnderWay || core.isDraining || core.now() < this.until) return;
     if (proxy.consumers.size === 0) proxy.move();
-    else if (proxy.home.session!.peerHas('marks')) {
+    else {
       this.phase = 'pausing';
       proxy.wake();
       this.mark();

@@ -41,8 +41,6 @@ export class QueueNames {
         return await this.ask(name, deadline);
       } catch (error) {
         if (!(error instanceof TrunklineError)) throw error;
-        // Releases up to 1.3.0 do not have this call.
-        if (error.code === 'UNKNOWN_SERVICE') return undefined;
         if (!error.retryable || core.isDraining || session.state !== 'open') throw error;
         if (retryUntil === undefined || handovers.isPlanned(homes().assigned()!)) retryUntil = core.now() + GRACE_MS;
         if (core.now() + RETRY_MS >= Math.min(retryUntil, deadline)) throw error;

@@ -39,15 +39,6 @@ export class RecordingOrder {
     return this.counts.keys().next().value;
   }
 
-  /** The streams that no node may serve yet, because a member would ignore the barrier. */
-  get withheld(): RecordedBatch[] {
-    return this.hasOlderMember ? [...this.released.keys()] : [];
-  }
-
-  private get hasOlderMember(): boolean {
-    return [...this.router.membership.nodes.others()].some(({ barriers }) => barriers === undefined);
-  }
-
   /** Whether the other nodes are certain to read this node's lease before they take its streams. */
   private get isAwaited(): boolean {
     const { mayOwn, mayBeEvicted } = this.router.membership;
@@ -76,7 +67,7 @@ export class RecordingOrder {
   readBarriers(): void {
     const { isAlone, state, nodes } = this.router.membership;
     const others = isAlone || state === 'left' ? [] : [...nodes.others()];
-    const revisions = others.flatMap(({ barriers = [] }) => barriers.filter(({ home }) => home === this.home));
+    const revisions = others.flatMap(({ barriers }) => barriers.filter(({ home }) => home === this.home));
     this.backlog.setBarrier(Math.min(...revisions.map(({ revision }) => revision)));
   }
 
@@ -114,9 +105,8 @@ export class RecordingOrder {
   /** Lifts a barrier that has delayed other nodes for too long. While the home is away, they would wait anyway. */
   checkProgress(isHomeMember: boolean, lease: number): void {
     if (this.released.size === 0) return;
-    const { hasOlderMember } = this;
-    if (!hasOlderMember && (!isHomeMember || this.backlog.isHeldBack)) this.progressAt = this.now();
-    if (this.now() - this.progressAt > (hasOlderMember ? lease : PATIENCE_LEASES * lease)) this.forfeit();
+    if (!isHomeMember || this.backlog.isHeldBack) this.progressAt = this.now();
+    if (this.now() - this.progressAt > PATIENCE_LEASES * lease) this.forfeit();
   }
 
   /** Drops the batches that no barrier protects. Stored late, they would follow the newer values of another owner. */

@@ -64,13 +64,6 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
   /** Sends the consumer's REQUEST to the node that stores the queue, if that node is connected. */
   sendRequest(): void {
     const { session } = this.home;
-    if (this.fields.selector && session?.peerHas('selector') === false) {
-      // An older node would ignore the selector, and deliver messages that the client's role may not see.
-      const message = `node ${this.home.node} must be upgraded before a role with a filter can join a group of queue ${this.code}`;
-      this.forget();
-      this.peer.refuse(this.code, this.fields.request, { code: 'FORBIDDEN', message, retryable: false });
-      return;
-    }
     const bytes = payload.request.encode({ ...this.fields, request: this.line });
     session?.send({ type: Type.REQUEST, code: this.code }, bytes);
     if (this.paused) this.sendFlow();

@@ -214,10 +214,6 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
     );
   }
 
-  withheld(): RecordedBatch[] {
-    return [...this.targets.values()].flatMap(({ order }) => order.withheld);
-  }
-
   leaseChanged(): void {
     for (const target of this.targets.values()) {
       this.follow(target);

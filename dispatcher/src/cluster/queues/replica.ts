@@ -23,10 +23,10 @@ export interface CopyStatus {
   readonly lag: number;
   /** Why the copy has failed or the log is unavailable. Empty if neither is the case. */
   readonly error: string;
-  /** Why the node should take over only if no other node can. Empty if there is no such reason. Older nodes omit it. */
-  readonly handicap?: string;
-  /** Size of the messages that fit on a standby's disk, in bytes. Older nodes omit it. */
-  readonly room?: number;
+  /** Why the node should take over only if no other node can. Empty if there is no such reason. */
+  readonly handicap: string;
+  /** Size of the messages that fit on a standby's disk, in bytes. */
+  readonly room: number;
   readonly logBytes: number;
   readonly maxLogBytes: number;
   /** Conditions that weaken the log's durability. */
@@ -40,15 +40,15 @@ export interface ReplicaStatus extends Omit<CopyStatus, 'state'> {
   readonly run: string;
   /** Sequence of the process's latest claim, or 0. */
   readonly claim: number;
-  /** The listed nodes that may have a store to move in, while this node knows of no log. Older nodes omit it. */
+  /** The listed nodes that may have a store to move in, while this node knows of no log. */
   readonly awaited?: readonly string[];
-  /** The codes of the configured in-memory queues that move with the home. Older nodes omit it. */
+  /** The codes of the configured in-memory queues that move with the home, unless there are too many to list. */
   readonly inMemory?: readonly number[];
 }
 
 export function isReplicaStatus(value: unknown): value is ReplicaStatus {
   const { state, run, log, error, claim, position, lag, logBytes, maxLogBytes, importing, warnings } = Object(value);
-  const { handicap = '', room = 0, awaited = [], inMemory = [] } = Object(value);
+  const { handicap, room, awaited = [], inMemory = [] } = Object(value);
   return (
     Array.isArray(warnings) &&
     Array.isArray(awaited) &&

@@ -52,7 +52,7 @@ export function isClaimHeld(log: string, claim: Claim | undefined, others: reado
 export function hasSuccessor(log: string, others: readonly Member[], bytes: number): boolean {
   return others.some(({ replica }) => {
     if (replica?.state !== 'standby' || replica.log !== log || replica.error !== '') return false;
-    return bytes === 0 || (!replica.handicap && (replica.room ?? 0) >= bytes + SPARE_ROOM);
+    return bytes === 0 || (!replica.handicap && replica.room >= bytes + SPARE_ROOM);
   });
 }
 

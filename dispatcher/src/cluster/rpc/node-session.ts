@@ -195,7 +195,7 @@ export class NodeSession implements TimerOwner {
         if (!route.isDetour) this.context.timers.stop(this.timer);
         this.session = session;
         this.isUnavailable = false;
-        if (onRoundTrip !== undefined && session.peerHas('marks')) {
+        if (onRoundTrip !== undefined) {
           session.send({ type: Type.MARK, sequence: FIRST_MARK });
           // In one batch with the first body, it would be answered only after that has arrived.
           session.flush();

@@ -68,14 +68,14 @@ export class Tunnel {
     }
   }
 
-  /** Sends a message about the client's access, in order with the bytes. Older nodes do not understand it. */
+  /** Sends a message about the client's access, in order with the bytes. */
   sendAccess(text: string): void {
     if (this.session.state !== 'open') return;
     const bytes = singleMessage({ type: NodeType.ACCESS }, new TextEncoder().encode(text));
     this.waiting.send(this.session, { bytes, count: 1 });
   }
 
-  /** See `TunnelEvents.onStop`. Older nodes ignore the body, and close the connection at once. */
+  /** See `TunnelEvents.onStop`. */
   stop(drains: boolean): void {
     this.session.sendEncoded(singleMessage({ type: NodeType.STOP }, new Uint8Array(drains ? [1] : [])));
   }

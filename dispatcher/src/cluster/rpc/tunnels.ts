@@ -5,7 +5,7 @@ import { Tunnel } from './tunnel.js';
 
 /** Receive window of the node that opens a tunnel, in bytes. */
 const WINDOW = 1024 * 1024;
-/** Interval between attempts to move a tunnel from NATS to the direct address, in ms. Older nodes refuse each. */
+/** Interval between attempts to move a tunnel from NATS to the direct address, in ms. */
 const MOVE_PAUSE_MS = 30_000;
 
 interface SessionHooks {

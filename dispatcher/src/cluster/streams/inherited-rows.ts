@@ -61,7 +61,7 @@ export class InheritedRows {
     try {
       for (const part of parts) await this.calls.call(owner, 'rows', joinBytes(part));
     } catch (error) {
-      // An older owner lacks the call. After a lost link, the stream loads again and repeats the offer.
+      // After a lost link, the stream loads again and repeats the offer.
       core.log.debug({ service: code, node: owner, error: String(error) }, 'the owner did not take the earlier rows');
     }
   }

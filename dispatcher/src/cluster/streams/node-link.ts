@@ -53,7 +53,6 @@ export class NodeLink {
     };
     this.provider = new NodeProvider(core, name, name, lease.addresses[0]);
     this.relay = new NodeRelay(core, messages, routing, name, name);
-    this.relay.isOlder = lease.protocol === undefined;
     this.provider.relay = this.relay;
     this.provider.pacer.unlimited = true;
     this.routes = new NodeRoutes(core, linking.transport, lease);

@@ -16,8 +16,6 @@ export const BLOCKING_LANE = 'block';
 export class NodeRelay extends Relay {
   /** Bytes of responses that are waiting for subscribers with the overflow policy `block`. */
   held = 0;
-  /** Whether the other node implements only revision 1 of the protocol between nodes. */
-  isOlder = false;
 
   protected override newRequest(upstream: Upstream): RelayRequest {
     return new NodeRequest(upstream, upstream.stream as Stream, this);
@@ -26,18 +24,10 @@ export class NodeRelay extends Relay {
   /**
    * Chooses the overflow policy for this node's subscription at the stream's owner node. The policy must not conflate
    * responses or disconnect, because this node applies each subscriber's own policy. It is `block` only while a local
-   * subscriber asks for that, or if a subscriber may ask later and the owner cannot change the policy then.
+   * subscriber asks for that.
    */
   protected override overflowOf({ stream }: Upstream): string {
-    const blocks = this.isOlder
-      ? stream.service.definition.overflow.includes('block')
-      : clustered(stream as Stream).blocking > 0;
-    return blocks ? 'block' : 'dropOldest';
-  }
-
-  /** An older node passes its own configuration's refusals on as final, even while it has yet to be reloaded. */
-  protected override isUnserved(code: string): boolean {
-    return super.isUnserved(code) || (this.isOlder && (code === 'UNKNOWN_SERVICE' || code === 'OVERFLOW_NOT_ALLOWED'));
+    return clustered(stream as Stream).blocking > 0 ? 'block' : 'dropOldest';
   }
 
   /** Whether the request with this ID has been sent, and has been neither refused nor ended. */
@@ -72,7 +62,7 @@ export class NodeRelay extends Relay {
   }
 
   sendBlocking(upstream: Upstream, subscribers: number): void {
-    if (!this.isOlder) this.sendMemberCount(upstream, BLOCKING_LANE, subscribers);
+    this.sendMemberCount(upstream, BLOCKING_LANE, subscribers);
   }
 
   /** Sends a control message about an upstream subscription, unless the subscription has ended. */

@@ -34,7 +34,7 @@ interface Attempt {
   readonly ended: Promise<unknown>;
 }
 
-/** A separate call, which an older owner refuses. It would treat `user` as an ordinary param. */
+/** The kind of call tells the owner whether the sending node has set the param `user` itself. */
 const callKindOf = (perUser: PushedEvent['perUser']) => (perUser ? 'pushPerUser' : 'push');
 
 const isDisconnection = (outcome: PushOutcome) => outcome instanceof TrunklineError && outcome.code === 'DISCONNECTED';

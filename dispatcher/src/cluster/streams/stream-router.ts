@@ -19,14 +19,7 @@ import { requestHash, spans, WHOLE_SHARE } from '../membership/owner-table.js';
 import { RunnerLeases } from '../membership/runner-leases.js';
 import { ServedCodes, within } from '../membership/served-codes.js';
 import { StoppingCodes } from '../membership/stopping-codes.js';
-import {
-  type ClusterOptions,
-  type Lease,
-  NODE_PROTOCOL,
-  type NodeRoute,
-  type NodeState,
-  type RecordingBarrier,
-} from '../ports.js';
+import type { ClusterOptions, Lease, NodeRoute, NodeState, RecordingBarrier } from '../ports.js';
 import { ClusterHistory } from './cluster-history.js';
 import { ClusteredStream, clustered } from './clustered-stream.js';
 import { EarlierRuns } from './earlier-runs.js';
@@ -56,8 +49,6 @@ export interface UnstoredRecordings {
   readonly buffers: readonly string[];
   /** See `RecordingCatchUp`. */
   readonly catchUp: { review(): boolean };
-  /** Returns the released streams that their new owners must not serve yet. */
-  withheld(): Pick<Stream, 'code' | 'params'>[];
   nodeLost(lease: Lease): void;
 }
 
@@ -126,7 +117,6 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
         version: cluster.version,
         commit: cluster.commit,
         key,
-        protocol: NODE_PROTOCOL,
         ...this.unfinished,
         buffers: this.recordings?.buffers ?? [],
         runners: runnerLeases.published,
@@ -136,7 +126,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
         this.ownersChanged(change);
       },
       onLease: (lease) => {
-        sourceRunners.changed(Boolean(lease?.runners?.length));
+        sourceRunners.changed(Boolean(lease?.runners.length));
         this.leaseChanged();
       },
       onRenewed: (node) => {
@@ -262,7 +252,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     if (!this.isHere(code, params)) return stream !== undefined && servesCalls(stream) && this.finishing.has(stream);
     if (stream === undefined || !awaitsAnswer(stream)) return true;
     // Two nodes that both list the request could otherwise wait for each other.
-    return this.earlierRuns.isJoined(stream) && !spans(this.unfinished.finishing ?? [], requestHash(code, params));
+    return this.earlierRuns.isJoined(stream) && !spans(this.unfinished.finishing, requestHash(code, params));
   }
 
   hasProvider(code: number): boolean {
@@ -316,7 +306,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     if (stream.service.placement === undefined) return;
     if (awaitsAnswer(stream)) return;
     if (!this.isHere(stream.code, stream.params)) {
-      if (this.mayFinish && this.finishing.keep(stream)) return;
+      if (this.membership.mayOwn && this.finishing.keep(stream)) return;
       this.history.giveUp(stream);
     }
     const wasAnswered = stream.hasLiveUpstream;
@@ -357,16 +347,9 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   /** Returns true if the lease has to be rewritten. */
   private updateUnfinished(): boolean {
     const { recordings, unfinished: before } = this;
-    const finishing = hashRanges([...this.finishingRequests, ...(recordings?.withheld() ?? [])]);
+    const finishing = hashRanges(this.finishingRequests);
     this.unfinished = { finishing, barriers: recordings?.barriers() ?? [] };
     return JSON.stringify(this.unfinished) !== JSON.stringify(before);
-  }
-
-  /** Whether this node may complete requests that it no longer owns. Older nodes would not wait for them. */
-  private get mayFinish(): boolean {
-    if (!this.membership.mayOwn) return false;
-    for (const { lease } of this.links.values()) if (lease.protocol === undefined) return false;
-    return true;
   }
 
   /** Starts the timeout after which a stream without an accepted upstream subscription becomes stale. */
@@ -500,16 +483,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
 
   private stateOf({ lease, since }: KnownNode): NodeState {
     const own = this.fingerprints;
-    const {
-      node,
-      version,
-      commit,
-      share,
-      table,
-      access = own.access,
-      queues = own.queues,
-      sources = own.sources,
-    } = lease;
+    const { node, version, commit, share, table, access, queues, sources } = lease;
     // Queue options matter only on the nodes that may serve the queues.
     const hasOtherQueues = queues !== own.queues && lease.replica !== undefined && this.cluster.replica !== undefined;
     const link = this.links.get(node);

@@ -33,9 +33,8 @@ interface CallingPeer extends PacedPeer {
   outboxOf(member: Subscriber): Outbox;
 }
 
-/** Nodes up to 1.3.0 list `marks`, but after one MARK they miss the answers to their own, and their streams stay stale. */
-const takesMarks = ({ session, principal }: CallingPeer): boolean =>
-  session.link.http === undefined && (session.peerHas('echo') || (session.peerHas('marks') && principal !== NODE));
+const takesMarks = ({ session }: CallingPeer): boolean =>
+  session.link.http === undefined && (session.peerHas('echo') || session.peerHas('marks'));
 
 /**
  * Keeps a slow link from carrying only answers whose callers have left. During a sustained overload, answers are paced,
@@ -68,7 +67,7 @@ export class LateAnswers {
     private readonly currentHold: () => CreditHold | undefined,
   ) {
     this.probe = new OverloadProbe(peer.session, peer.core);
-    if (peer.principal === NODE && takesMarks(peer)) {
+    if (peer.principal === NODE) {
       this.delay = new LinkDelay(peer.session, peer.core);
       // The port measures the round trip while the link is still empty.
       this.port = new PacedPort(peer.session, peer.core, peer);

@@ -5,7 +5,7 @@ import { expectFirstEvent } from '../../streams/status/event-runs.js';
 import type { Stream } from '../../streams/stream.js';
 import type { Continuation } from './relay-request.js';
 
-export interface Acceptance extends Pick<payload.KeyedAccepted, 'answer' | 'table'> {
+export interface Acceptance extends Required<Pick<payload.KeyedAccepted, 'answer' | 'table'>> {
   /** Whether the upstream stream has had responses that the local stream does not receive. */
   readonly partial: boolean;
 }
@@ -24,7 +24,7 @@ export function joinUpstream(stream: Stream, { answer, partial, table }: Accepta
   if (origin !== undefined) stream.service.relayedRuns.joined(stream, origin);
   if (!partial) return;
   stream.ensureContinuity().hasJoinedLate = true;
-  if (stream.isTable && table === false) history!.markIncomplete(stream.sequence);
+  if (stream.isTable && !table) history!.markIncomplete(stream.sequence);
 }
 
 /** Applies the acceptance of a stream that has been served before. */
@@ -32,23 +32,23 @@ export function rejoinUpstream(stream: Stream, { answer, partial, table }: Accep
   const { history, hasBegun } = stream;
   const isLost = how === 'lost' || how === 'refiltered';
   // The new filter may hide retained keys, and an upstream dispatcher without a table cannot say which.
-  if (how === 'refiltered' && table === false) history?.forgetKeys(stream.sequence);
+  if (how === 'refiltered' && !table) history?.forgetKeys(stream.sequence);
   if (isLost) reportLoss(stream, 0);
   if (isLost) expectFirstEvent(stream);
   if (how !== 'continued') beginRun(stream);
   const log = stream.answerLog;
   // Only an upstream dispatcher that logs the answer too reports a new run that began while this one was away.
-  if (log?.isWhole && (partial || (answer !== true && log.count > 0))) {
+  if (log?.isWhole && (partial || (!answer && log.count > 0))) {
     if (isLost) log.lose();
     else reportUnknownGap(stream);
   }
   if (partial) stream.ensureContinuity().hasJoinedLate = true;
   // An upstream dispatcher that retains only the last response reports no gap for the responses that it has replaced.
-  if (how === 'continued' && partial && stream.isTable && table === false) {
+  if (how === 'continued' && partial && stream.isTable && !table) {
     history!.markIncomplete(stream.sequence);
     reportUnknownGap(stream);
   }
   // The snapshot of another stream does not say which of the retained keys are gone.
-  const isOutdated = how !== 'continued' && (partial || (hasBegun && stream.isTable && table === true));
+  const isOutdated = how !== 'continued' && (partial || (hasBegun && stream.isTable && table));
   if (isOutdated && history?.isState) history.needsResync = true;
 }

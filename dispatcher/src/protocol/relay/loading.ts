@@ -1,5 +1,5 @@
-// How the completeness of a relayed stream follows the upstream dispatcher (PROTOCOL.md §31). If that dispatcher is
-// older, or does not retain the state that is needed here, it counts as a provider that is not known to mark its keys.
+// How the completeness of a relayed stream follows the upstream dispatcher (PROTOCOL.md §31). If that dispatcher
+// does not retain the state that is needed here, it counts as a provider that is not known to mark its keys.
 import { LoadPhase, type payload } from '@trunkline/proto/internal';
 import { streamOf } from '../../streams/status/upstream-events.js';
 import type { RelayRequest } from './relay-request.js';

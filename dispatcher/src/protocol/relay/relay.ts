@@ -20,7 +20,6 @@ import type { RelayPort } from '../../providers/provider.js';
 import type { Ending, Missing, Upstream } from '../../providers/upstream.js';
 import { isForwardedAsCall } from '../../streams/answers/call-rules.js';
 import { detachedUpstream } from '../../streams/answers/detaching.js';
-import { warnOnce } from '../../streams/provider-choice.js';
 import { keysMarked, responsesLost } from '../../streams/retained/completeness.js';
 import { firstResponse } from '../../streams/status/event-runs.js';
 import { noteSource, reportSource, reviewSource } from '../../streams/status/source-health.js';
@@ -75,7 +74,7 @@ export class Relay implements RelayPort {
   /** The last position of each stream, used to resume after a reconnect. */
   private positions = new WeakMap<object, RelayRequest>();
   private readonly resyncs: Resyncs;
-  /** Undefined without a session, and if the upstream dispatcher does not answer marks. */
+  /** Undefined without a session. */
   private delay: LinkDelay | undefined = undefined;
 
   constructor(
@@ -86,7 +85,7 @@ export class Relay implements RelayPort {
     readonly name: string,
     readonly label: string,
   ) {
-    this.resyncs = new Resyncs(core, (request) => this.requestSnapshot(request));
+    this.resyncs = new Resyncs(core, (request) => this.sendRequest(this.peer!.session, request, FROM_KEPT));
   }
 
   // ---- Session ----
@@ -94,9 +93,8 @@ export class Relay implements RelayPort {
   opened(peer: Peer): void {
     this.peer = peer;
     const { session } = peer;
-    if (session.peerHas('marks'))
-      this.delay = new LinkDelay(session, this.core.context.timers, () => this.delayChanged());
-    if (session.peerHas('relay')) session.send({ type: Type.ROUTES, sequence: this.routesQuery });
+    this.delay = new LinkDelay(session, this.core.context.timers, () => this.delayChanged());
+    session.send({ type: Type.ROUTES, sequence: this.routesQuery });
   }
 
   protected get routesQuery(): number {
@@ -167,9 +165,9 @@ export class Relay implements RelayPort {
   /** Returns whether the REQUEST has the option `removals`. */
   private sendRequest(session: Session, { id, upstream }: RelayRequest, start: payload.Start): boolean {
     const stream = streamOf(upstream);
-    const { code, params, needsRemovals, trace } = stream;
+    const { code, params, trace } = stream;
     // The upstream dispatcher may filter by this relay's role. A value that leaves that filter must leave the table.
-    const removals = needsRemovals && session.peerHas('tables');
+    const removals = stream.needsRemovals;
     const terms = {
       ...TERMS,
       overflow: this.overflowOf(upstream),
@@ -178,8 +176,6 @@ export class Relay implements RelayPort {
       execution: stream.execution,
       userVerified: stream.service.definition.perUser === true,
     };
-    if (terms.execution !== '' && !session.peerHas('callers'))
-      warnOnce(stream.service, stream, IGNORES_EXECUTION, { provider: upstream.provider.label });
     let written = payload.writeRequest(id, keyBytes(params), terms, start);
     if (trace !== undefined) written = payload.writeTracedRequest(written, trace, session.peerMaxMessage);
     session.sendWritten({ type: Type.REQUEST, code }, written);
@@ -188,39 +184,25 @@ export class Relay implements RelayPort {
 
   lacksRemovals(upstream: Upstream): boolean {
     const request = this.requests.get(upstream.generation);
-    if (request === undefined || request.hasRemovals || !request.isFiltered) return false;
-    return streamOf(upstream).needsRemovals && this.peer?.session.peerHas('tables') === true;
-  }
-
-  /** Repeats a request to fetch its snapshot again. Returns false if the upstream dispatcher does not support that. */
-  private requestSnapshot(request: RelayRequest): boolean {
-    const { session } = this.peer!;
-    const isSupported = session.peerHas('tables');
-    if (isSupported) this.sendRequest(session, request, FROM_KEPT);
-    return isSupported;
+    return request !== undefined && !request.hasRemovals && request.isFiltered && streamOf(upstream).needsRemovals;
   }
 
   sendIdle({ generation, stream }: Upstream, isIdle: boolean): void {
     const { session } = this.peer ?? {};
-    if (!session?.peerHas('idle') || !this.requests.has(generation)) return;
+    if (session === undefined || !this.requests.has(generation)) return;
     const sequence = isIdle ? StreamUse.IDLE : StreamUse.IN_USE;
     session.send({ type: Type.IDLE, code: stream.code, line: generation, sequence });
   }
 
   sendDetach({ generation, stream }: Upstream): void {
     const { session } = this.peer ?? {};
-    if (session?.peerHas('detach') && this.requests.has(generation))
+    if (session !== undefined && this.requests.has(generation))
       session.send({ type: Type.DETACH, code: stream.code, line: generation });
   }
 
   /** Returns the overflow policy to request upstream, which is `block` if that is the service's default. */
   protected overflowOf({ stream }: Upstream): string {
     return stream.service.definition.overflow[0] === 'block' ? 'block' : '';
-  }
-
-  /** Whether a refusal with this code means that the request must wait, like a request that has no provider. */
-  protected isUnserved(code: string): boolean {
-    return code === 'NOT_PROVIDED';
   }
 
   protected newRequest(upstream: Upstream): RelayRequest {
@@ -257,7 +239,7 @@ export class Relay implements RelayPort {
 
   retract({ generation, provider, isUnserved }: Upstream): boolean {
     const request = this.requests.get(generation);
-    if (request === undefined || !isUnserved || provider.busy || !this.peer?.session.peerHas('retract')) return false;
+    if (request === undefined || !isUnserved || provider.busy) return false;
     request.isRetracted = true;
     this.cancel(request, true);
     return true;
@@ -435,10 +417,11 @@ export class Relay implements RelayPort {
     }
     request.staleReason = answer.reason || SOURCE_SILENT;
     if (answer.status === 'stale' && answer.source) reportSource(stream, upstream, answer.reason ?? '', answer.silent);
-    // An older dispatcher says neither whether responses are missing nor how it retains them.
-    const acceptance = session.peerHas('tables')
-      ? { answer: answer.answer === true, partial: answer.partial === true, table: answer.table === true }
-      : { partial: joined > 0 && !answer.resumed };
+    const acceptance = {
+      answer: answer.answer === true,
+      partial: answer.partial === true,
+      table: answer.table === true,
+    };
     // A stream that continues where it was has nothing to load.
     const continues = answer.resumed === true && stream.messagesIn > 0 && stream.continuity.openGapAt === undefined;
     if (acceptance.partial || continues) upstream.hasResponded = true;
@@ -469,8 +452,8 @@ export class Relay implements RelayPort {
     const { upstream } = request;
     const { code, message, retryable } = answer;
     this.forget(request);
-    if (this.isUnserved(code)) this.hasRefused = true;
-    if (this.isUnserved(code) || (retryable && streamOf(upstream).status !== 'pending')) {
+    if (code === 'NOT_PROVIDED') this.hasRefused = true;
+    if (code === 'NOT_PROVIDED' || (retryable && streamOf(upstream).status !== 'pending')) {
       // If the upstream dispatcher refuses a request temporarily, retry the request instead of ending an established
       // stream. Such refusals are common in the burst of requests after a restart.
       this.savePosition(request);
@@ -581,8 +564,6 @@ export class Relay implements RelayPort {
 }
 
 const SOURCE_SILENT = 'provider silent';
-const IGNORES_EXECUTION =
-  'the upstream dispatcher or owner node ignores execution keys, so calls with different keys can share a run: upgrade it to 1.2.0 or later';
 
 function wait(request: RelayRequest | undefined, notice: Missing, text: string): void {
   if (request?.line !== 0) return;

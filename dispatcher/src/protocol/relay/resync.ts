@@ -30,10 +30,10 @@ export class Resyncs implements TimerOwner {
   private readonly due = new Set<RelayRequest>();
   private readonly timer = new Timer(this);
 
-  /** @param send Sends the repeated request. Returns false if the upstream dispatcher would not send a snapshot. */
+  /** @param send Sends the repeated request. */
   constructor(
     private readonly core: Core,
-    private readonly send: (request: RelayRequest) => boolean,
+    private readonly send: (request: RelayRequest) => void,
   ) {}
 
   /** Schedules the repetition of an accepted request, if its stream needs it. */
@@ -54,8 +54,10 @@ export class Resyncs implements TimerOwner {
     const stream = streamOf(request.upstream);
     if (!stream.history?.needsResync) return;
     if (request.reading || request.isLoading) this.schedule(request);
-    else if (this.send(request)) request.resync = 'requested';
-    else markIncomplete(stream);
+    else {
+      this.send(request);
+      request.resync = 'requested';
+    }
   }
 
   /** Handles the ACCEPTED of a repeated request. */

@@ -54,11 +54,6 @@ export class Runner {
     return this.report.runner;
   }
 
-  /** Whether the runner saves its state, lifts pauses and accepts invalidations. */
-  get savesState(): boolean {
-    return this.peer.session.peerHas('saved');
-  }
-
   /** Whether the runner cannot confirm anything. Its grants have then expired or were dropped with the session. */
   get isGone(): boolean {
     return this.closedAt !== undefined || this.peer.session.busy;
@@ -93,7 +88,7 @@ export class Runner {
       pace: reported.pace || undefined,
       resets: reported.resets || undefined,
       failing: reported.failing || undefined,
-      resumed: this.savesState ? (reported.resumed ?? 0) : undefined,
+      resumed: reported.resumed || undefined,
     };
   }
 
@@ -127,7 +122,7 @@ export class Runner {
     const validMs = Math.floor(Math.min(maxGrant, GRANT_FRACTION * session.liveness.allowed));
     session.send(
       { type: Type.STATUS, code: NO_SERVICE },
-      payload.sourceGrants.encode({ time: this.report.time, validMs, grants, keepsResults: true, ...standing }),
+      payload.sourceGrants.encode({ time: this.report.time, validMs, grants, ...standing }),
     );
   }
 }

@@ -31,8 +31,7 @@ export interface RunnerCluster {
   readonly isAlone: boolean;
   /** Longest validity of a grant, in ms. It ends before the other nodes can evict this one. */
   readonly maxGrant: number;
-  /** @param sources The configured sources, which older nodes serve without a claim. */
-  others(sources: readonly ConfiguredSource[]): Report[];
+  others(): Report[];
   publish(claims: readonly Claim[]): void;
   /** Whether the lease store has the claim, so that every later claim of another node comes after it. */
   isStored(claim: Claim): boolean;
@@ -108,7 +107,6 @@ export class SourceRunners implements TimerOwner {
   }
 
   private noteFigures(provider: Provider, { sources, claims }: payload.SourceReport): void {
-    const { runsSources } = provider;
     provider.updateSources(
       sources.map((figures, index) => {
         const { active = true, pace = 0, pauseMs = 0, codes = [] } = claims[index] ?? {};
@@ -121,10 +119,6 @@ export class SourceRunners implements TimerOwner {
         };
       }),
     );
-    if (runsSources === provider.runsSources) return;
-    // A release that holds no election sends its first figures after its offers.
-    this.registry.offers.changed();
-    this.reroute(provider, reservedCodes(this.configured()));
   }
 
   /** Applies the configuration at the start and after a reload. */
@@ -232,12 +226,6 @@ export class SourceRunners implements TimerOwner {
     return held.length === 0 || held.some(({ resets }) => resets);
   }
 
-  /** Whether the code's source is active at a runner or node that cannot lift a pause. */
-  isHeldByOlder(code: number): boolean {
-    const held = this.claims.of(code).filter((claim) => claim.held);
-    return held.length > 0 && held.every(({ resumed }) => resumed === undefined);
-  }
-
   /**
    * Tells the connected runners of a code that its data has changed, and returns how many of them are active.
    * @param params The params of the one request that is outdated.
@@ -247,7 +235,7 @@ export class SourceRunners implements TimerOwner {
     let active = 0;
     for (const runner of this.runners.values()) {
       const candidacy = [...runner.candidacies.values()].find(({ codes }) => codes.includes(code));
-      if (candidacy === undefined || runner.closedAt !== undefined || !runner.savesState) continue;
+      if (candidacy === undefined || runner.closedAt !== undefined) continue;
       // A runner whose grant has lapsed still remembers results.
       runner.peer.session.send({ type: Type.STATUS, code, line: NO_LINE }, bytes);
       if (candidacy.state !== 'granted') continue;
@@ -271,7 +259,7 @@ export class SourceRunners implements TimerOwner {
   onTimer(): void {
     const { cluster, core } = this;
     const now = core.now();
-    const others = cluster?.others(this.configured()) ?? [];
+    const others = cluster?.others() ?? [];
     const remote = others.flatMap(({ claims }) => claims);
     for (const [peer, runner] of this.runners) {
       if (now - (runner.closedAt ?? now) > KEEP_CLOSED) this.runners.delete(peer);
@@ -303,9 +291,9 @@ export class SourceRunners implements TimerOwner {
     const room = { bytes: runner.peer.session.peerMaxMessage / 4 };
     const { maxGrant = Number.POSITIVE_INFINITY, isAlone: alone = false } = this.cluster ?? {};
     runner.answer({ maxGrant, alone, clustered: this.records.isShared }, ({ codes, reported, state }) => {
-      const legacy = this.ledger.legacyFor(runner.id, codes, now);
+      const legacy = this.ledger.handoverFor(runner.id, codes, now);
       // Only a provider that may serve a source can read and write records.
-      if (!runner.savesState || codes.length === 0) return { legacy };
+      if (codes.length === 0) return { legacy };
       const allowed = new Set(codes.map(resultsIdOf));
       const results = reported.results?.filter(({ id }) => allowed.has(id)) ?? [];
       return {

@@ -82,7 +82,7 @@ export class StreamDemand implements DemandListener, TimerOwner {
   private send(upstream: Upstream): void {
     const { provider, generation } = upstream;
     const { session, isNode, standbyCodes } = provider;
-    if (!(isNode || standbyCodes !== undefined) || !session?.peerHas('runners')) return;
+    if (!(isNode || standbyCodes !== undefined) || session === undefined) return;
     const stream = streamOf(upstream);
     const demand = this.demandOf(stream);
     const text = `${demand.begun} ${demand.repeated} ${demand.users}`;

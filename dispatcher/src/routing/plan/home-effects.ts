@@ -25,11 +25,7 @@ async function effectsAt(node: string, { ask, anyHome, log }: Homes): Promise<Ef
   if (node === anyHome)
     return [{ kind: 'warning', text: 'the replicated queues have no home, so their messages were not checked' }];
   try {
-    const answer = await ask(node);
-    // Releases up to 1.0.0 answer with an empty text.
-    if (answer === '')
-      return [{ kind: 'warning', text: `the home ${node} runs an older release, which does not list its effects` }];
-    return (JSON.parse(answer) as Effect[]).map((effect) => ({
+    return (JSON.parse(await ask(node)) as Effect[]).map((effect) => ({
       ...effect,
       node,
       text: `once the home ${node} has this configuration${effect.kind === 'deleted' ? ' from a reload with --discard' : ''}, ${effect.text}`,

@@ -35,7 +35,7 @@ export function planOutdated(
     const { size } = amqpNames;
     return amqp === undefined || amqpNames.add(JSON.stringify([amqp.vhost, amqp.name])).size > size;
   };
-  // Releases up to 1.0.0 do not mark orphaned queues, so the older of two queues may still have the same AMQP name.
+  // A store of 1.0.0 has no marks for orphaned queues, so the older of two queues may still have the same AMQP name.
   for (const entry of [...queues.allStored()].sort((a, b) => b.queue.id - a.queue.id)) {
     const { declaration, orphaned } = entry;
     const { code, by } = declaration;

@@ -179,7 +179,7 @@ export class Budget {
   }
 
   /** Continues the bucket of another runner, so that the two together stay within the budget. */
-  inherit({ left, idleMs, pauseMs, pace }: payload.SourceLegacy): void {
+  inherit({ left, idleMs, pauseMs, pace }: payload.SourceHandover): void {
     if (pace > 0) this.pace = Math.min(1, Math.max(MIN_PACE, pace / 1000));
     this.lowerTo(left, idleMs);
     this.pausedUntil = Math.max(this.pausedUntil, this.clock.now() + Math.min(MAX_PAUSE, pauseMs));

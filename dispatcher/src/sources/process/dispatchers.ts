@@ -55,8 +55,6 @@ class Link {
   membership: Sharing['membership'] = 'none';
 }
 
-const savesState = (session: Session) => session.peerHas('saved');
-
 /** Reports a runner's sources and their state to its dispatchers, and receives their grants (PROTOCOL.md §30). */
 export class Dispatchers implements Sharing {
   /** As of the last answer, so it still applies while no dispatcher is connected. */
@@ -112,15 +110,6 @@ export class Dispatchers implements Sharing {
 
   report(): void {
     const { runner, state, reporter } = this;
-    // An older dispatcher holds no election.
-    for (const session of this.links.keys()) {
-      if (state !== 'running' || session.peerHas('runners')) continue;
-      for (const [id, stake] of reporter.stakes) {
-        stake.grants.set(session, Number.POSITIVE_INFINITY);
-        adoptResults(stake, undefined, true);
-        reporter.granted(id);
-      }
-    }
     const time = Math.floor(this.context.clock.now());
     if (time - this.sealedAt >= SEAL_EVERY) {
       this.sealedAt = time;
@@ -128,17 +117,13 @@ export class Dispatchers implements Sharing {
     }
     const { sources, claims: all } = reporter.report();
     for (const [session, link] of this.links) {
-      if (!session.peerHas('source')) continue;
-      const claims = savesState(session) ? this.withRecords(all, link, session) : all.map(forOlder);
+      const claims = this.withRecords(all, link, session);
       const answers = Math.min(link.answers + 1, ...link.unconfirmed) - 1;
       const closing = state === 'closed';
-      const election = session.peerHas('runners') && { runner, claims, time, answers, closing };
+      const election = { runner, claims, time, answers, closing };
       const bytes = payload.sourceReport.encode({ ...election, sources });
       const fits = bytes.length < session.peerMaxMessage / 2;
-      session.send(
-        { type: Type.STATUS, code: NO_SERVICE },
-        fits ? bytes : payload.sourceReport.encode({ ...election }),
-      );
+      session.send({ type: Type.STATUS, code: NO_SERVICE }, fits ? bytes : payload.sourceReport.encode(election));
     }
     this.nextReport.start(this.interval);
   }
@@ -156,7 +141,7 @@ export class Dispatchers implements Sharing {
     this.report();
   }
 
-  /** Whether a dispatcher has stored the sealed version of a record, or none keeps that record. */
+  /** Whether a dispatcher has stored the sealed version of a record, or none has answered for that record. */
   hasStored({ current: { id, version } }: SealedRecord): boolean {
     const copies = [...this.links.values()].flatMap(({ records }) => records.get(id) ?? []);
     return copies.length === 0 || copies.some(({ stored }) => stored >= version);
@@ -166,7 +151,7 @@ export class Dispatchers implements Sharing {
   store(records: readonly SealedRecord[], results: readonly ResultRecord[] = []): Promise<void> {
     const wanted = records.map((record) => record.seal());
     return this.answeredUntil(() => {
-      const links = [...this.links].flatMap(([session, link]) => (savesState(session) ? link : []));
+      const links = [...this.links.values()];
       const isStoredAt = ({ records }: Link) =>
         wanted.every(({ id, version }) => (records.get(id)?.stored ?? 0) >= version) &&
         results.every(({ current: { id, version } }) => (records.get(id)?.stored ?? version) >= version);
@@ -254,11 +239,7 @@ export class Dispatchers implements Sharing {
     for (const check of [...this.waiting]) check();
   }
 
-  private apply(
-    session: Session,
-    link: Link,
-    { time, validMs, keepsResults, grants: all }: payload.SourceGrants,
-  ): void {
+  private apply(session: Session, link: Link, { time, validMs, grants: all }: payload.SourceGrants): void {
     const number = ++link.answers;
     const interval = Math.max(1, Math.min(REPORT_EVERY, validMs / RENEWALS));
     let isNews = interval < this.interval;
@@ -267,7 +248,7 @@ export class Dispatchers implements Sharing {
     for (const { id, granted, legacy, saved = [], results = [], resumed = 0, reset } of all) {
       const stake = this.reporter.stakes.get(id);
       if (stake === undefined) continue;
-      const isCurrent = !savesState(session) || this.adopt(id, stake, saved);
+      const isCurrent = this.adopt(id, stake, saved);
       const { grants, savedBudget } = stake;
       const wasActive = grants.isValid;
       const isValid = granted && isCurrent;
@@ -278,7 +259,7 @@ export class Dispatchers implements Sharing {
       this.reporter.resume(id, resumed);
       if (legacy !== undefined) grants.learn(legacy, validMs);
       if (isValid && !wasActive) savedBudget.restore();
-      adoptResults(stake, keepsResults ? results : undefined, isValid);
+      adoptResults(stake, results, isValid);
       if (!isValid) continue;
       isNews = grants.set(session, time + validMs) || isNews;
       this.reporter.granted(id, reset);
@@ -304,17 +285,11 @@ export class Dispatchers implements Sharing {
   }
 }
 
-/** @param given Undefined if the dispatcher is of a release that keeps no results. */
-function adoptResults({ results }: Stake, given: readonly payload.SavedRecord[] | undefined, isGranted: boolean): void {
-  const byId = new Map(given?.map((record) => [record.id, record]));
+function adoptResults({ results }: Stake, given: readonly payload.SavedRecord[], isGranted: boolean): void {
+  const byId = new Map(given.map((record) => [record.id, record]));
   for (const record of results.values()) {
     const theirs = byId.get(record.id);
     if (theirs !== undefined) record.adopt(theirs);
-    if (given === undefined) record.note('warn', 'the dispatcher does not support "saveResults"; upgrade it');
-    if (isGranted)
-      record.isCurrent = given === undefined || (theirs !== undefined && theirs.version <= record.current.version);
+    if (isGranted) record.isCurrent = theirs !== undefined && theirs.version <= record.current.version;
   }
 }
-
-const forOlder = ({ failing, resumed, credentials, resets, ...claim }: payload.SourceClaim): payload.SourceClaim =>
-  claim;

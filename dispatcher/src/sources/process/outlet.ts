@@ -66,7 +66,7 @@ export class Outlet {
   onAnswered: (() => void) | undefined = undefined;
   /** Whether a client has opened the stream. One that the dispatcher records is needed without any. */
   private isForClients: boolean | undefined = undefined;
-  /** The subscribers, as pairs of a user and one of its sessions. A dispatcher of an older release names none. */
+  /** The subscribers, as pairs of a user and one of its sessions. */
   waiters: readonly number[] = NOBODY;
   /** Whether the stream has had data from an earlier request, as after a takeover. */
   isInherited = false;

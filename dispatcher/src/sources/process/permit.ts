@@ -23,7 +23,7 @@ export interface PermitEvents {
   /** Another runner has taken over, so connections and remembered values are outdated. */
   superseded(): void;
   /** The source becomes active, and continues from another runner's state. */
-  inherit(legacy: payload.SourceLegacy): void;
+  inherit(handover: payload.SourceHandover): void;
 }
 
 /** The grants that the dispatchers have given for one source. One valid grant is enough. */
@@ -31,8 +31,9 @@ export class Grants implements Permit {
   /** The end of each dispatcher's grant. */
   private readonly validUntil = new Map<object, number>();
   /** The latest news of other runners. A standby keeps it, because a restarted dispatcher knows nothing. */
-  private legacy: { readonly fields: payload.SourceLegacy; readonly at: number; readonly endsAt: number } | undefined =
-    undefined;
+  private handover:
+    | { readonly fields: payload.SourceHandover; readonly at: number; readonly endsAt: number }
+    | undefined = undefined;
   private grantedAt = Number.NEGATIVE_INFINITY;
   private isUsed = false;
 
@@ -52,10 +53,10 @@ export class Grants implements Permit {
   }
 
   /** Notes what a dispatcher knows of other runners. One that is in use may go on for `validMs`. */
-  learn(fields: payload.SourceLegacy, validMs: number): void {
+  learn(fields: payload.SourceHandover, validMs: number): void {
     const at = this.clock.now();
     const endsAt = fields.inUse ? at + validMs : at - fields.idleMs;
-    this.legacy = { fields, at, endsAt };
+    this.handover = { fields, at, endsAt };
     if (!this.isUsed || this.isValid || endsAt <= this.grantedAt) return;
     this.isUsed = false;
     this.events.superseded();
@@ -79,17 +80,17 @@ export class Grants implements Permit {
 
   /** Forgets the pause and the lowered pace of other runners. */
   resume(): void {
-    const { legacy } = this;
-    if (legacy !== undefined) this.legacy = { ...legacy, fields: { ...legacy.fields, pauseMs: 0, pace: 0 } };
+    const { handover } = this;
+    if (handover !== undefined) this.handover = { ...handover, fields: { ...handover.fields, pauseMs: 0, pace: 0 } };
   }
 
   private activate(now: number): void {
-    const { legacy } = this;
+    const { handover } = this;
     this.isUsed = true;
-    this.legacy = undefined;
+    this.handover = undefined;
     // A grant that has merely lapsed changes nothing.
-    if (legacy === undefined || legacy.endsAt <= this.grantedAt) return;
-    const { fields, at, endsAt } = legacy;
+    if (handover === undefined || handover.endsAt <= this.grantedAt) return;
+    const { fields, at, endsAt } = handover;
     const remaining = (ms: number) => Math.max(0, at + ms - now);
     const idleMs = Math.max(0, now - endsAt);
     this.events.inherit({ ...fields, idleMs, pauseMs: remaining(fields.pauseMs), waitMs: remaining(fields.waitMs) });

@@ -98,7 +98,7 @@ export class SourceRunner implements Reporter {
    * @param outdated The ID of a source to open afresh, although its definition is unchanged.
    * @param standing What that source starts with, instead of the limits of its predecessor.
    */
-  update(definition: SourcesDefinition, outdated?: string, standing?: payload.SourceLegacy): void {
+  update(definition: SourcesDefinition, outdated?: string, standing?: payload.SourceHandover): void {
     const { sources, services } = definition;
     this.definition = definition;
     this.bindResults(services);
@@ -148,7 +148,7 @@ export class SourceRunner implements Reporter {
     name: string,
     definition: SourceDefinition,
     old: Shared | undefined,
-    afresh: false | { standing: payload.SourceLegacy | undefined },
+    afresh: false | { standing: payload.SourceHandover | undefined },
   ): Shared {
     const tenure = this.tenureOf(name, name);
     const { grants: permit, saved, savedBudget, results } = tenure;
@@ -193,9 +193,9 @@ export class SourceRunner implements Reporter {
         this.log.info({ source }, 'another runner has taken the source over');
         this.update(this.definition, id);
       },
-      inherit: (legacy) => {
-        this.log.info({ source, pauseMs: Math.ceil(legacy.pauseMs) }, 'taking the source over');
-        this.shared.get(id)?.source.inherit?.(legacy);
+      inherit: (handover) => {
+        this.log.info({ source, pauseMs: Math.ceil(handover.pauseMs) }, 'taking the source over');
+        this.shared.get(id)?.source.inherit?.(handover);
       },
     });
     const saved = new StoredState((record) => this.dispatchers.store([record]), new RotationGuard(this.dispatchers));

@@ -41,7 +41,7 @@ export interface Source<Service, Joined extends Leave | Promise<Leave> = Leave> 
   /** What is left of the source's limits, for the next runner. */
   readonly standing?: Standing;
   /** Continues from what another runner has left. */
-  inherit?(legacy: payload.SourceLegacy): void;
+  inherit?(handover: payload.SourceHandover): void;
   /** Polls the request with these params now, or all requests of the service, and forgets remembered results. */
   invalidate?(service: Service, only?: { readonly params: unknown }): void;
   /** Forgets the remembered results that no stream reads, because memory is low. Returns their size in bytes. */

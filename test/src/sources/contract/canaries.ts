@@ -131,7 +131,7 @@ export const sourceCanaries = [
     'inherited pause',
     'a takeover ends a pause',
     { kind: 'table', troubles: ['rate limit', 'kill runner'], routes: [true, true] },
-    () => patch(Budget, 'inherit', (_self, original, [legacy]) => original({ ...(legacy as object), pauseMs: 0 })),
+    () => patch(Budget, 'inherit', (_self, original, [handover]) => original({ ...(handover as object), pauseMs: 0 })),
   ),
   canary(
     'yielding',

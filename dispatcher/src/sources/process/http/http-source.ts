@@ -81,9 +81,9 @@ export class HttpSource implements Source<HttpServiceDefinition> {
     return this.client.budget.standing;
   }
 
-  inherit(legacy: payload.SourceLegacy): void {
-    this.client.budget.inherit(legacy);
-    if (legacy.pauseMs > 0) this.client.queue.onPause();
+  inherit(handover: payload.SourceHandover): void {
+    this.client.budget.inherit(handover);
+    if (handover.pauseMs > 0) this.client.queue.onPause();
   }
 
   close(): void {

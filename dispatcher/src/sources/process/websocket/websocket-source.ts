@@ -132,10 +132,10 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     return { ...this.client.budget.standing, waitMs: Math.max(0, Math.ceil(wait)) };
   }
 
-  inherit(legacy: payload.SourceLegacy): void {
+  inherit(handover: payload.SourceHandover): void {
     const { dialing, statistics } = this.parts;
-    const { pauseMs, waitMs } = legacy;
-    this.client.budget.inherit(legacy);
+    const { pauseMs, waitMs } = handover;
+    this.client.budget.inherit(handover);
     this.delayDialing(Math.max(pauseMs, waitMs));
     if (pauseMs === 0) return;
     dialing.outage = statistics.reason(`rate limited for ${Math.ceil(pauseMs / 1000)} s`);
