@@ -54,7 +54,7 @@ test('a central dispatcher keeps a subscription only for 60 seconds after losing
 test('recorded events may be lost only around the failure of a node', () => {
   const confirmed = (count: number, from: number) =>
     times(count, (id) => [[from + id / 4, 'confirmed', { id, dueMs: 0 }]]);
-  for (const name of ['kill node', 'freeze node', 'upgrade']) {
+  for (const name of ['kill node', 'freeze node']) {
     const lost = (steps: Step[], workload = 'queues/http-recorded') =>
       broken('replicated', workload, [...event(name, 'node2'), ...steps]);
     assert.equal(lost(confirmed(3, 99.5)), 0, name);
@@ -90,13 +90,25 @@ test('a restart allows no failure of a request that another dispatcher takes', (
   assert.equal(broken('replicated', 'push/http-post', [...event('rolling restart', 'node1'), ...refused]), 1);
 });
 
-test('not even a crash or an old node allows status 500', () => {
+test('not even a crash or an upgrade allows status 500', () => {
   for (const name of ['kill node', 'upgrade']) {
     const failed = (error: string) =>
       broken('fixed-home', 'push/http-post', [...event(name, 'node2'), ...failure(100, error)]);
     assert.equal(failed('host 503 {}'), 0, name);
     assert.equal(failed('host 503 {}\nother 500 {}'), 1, name);
   }
+});
+
+test('an upgrade of a cluster allows failed requests only while all nodes are down, and no loss', () => {
+  const lastNode: Step[] = [
+    [107, 'stopping', { id: 'node2' }],
+    [111, 'ready', { id: 'node2' }],
+  ];
+  const during = (workload: string, steps: Step[]) =>
+    broken('replicated', workload, [...event('upgrade', 'node1'), ...lastNode, ...steps]);
+  const failed = (second: number) => during('push/http-post', failure(second, 'host 503 {}'));
+  assert.deepEqual([102, 108, 120].map(failed), [1, 0, 1]);
+  assert.equal(during('queues/http-recorded', [[107, 'confirmed', { id: 1, dueMs: 0 }]]), 1);
 });
 
 test('a restart closes AMQP connections only with reply code 320', () => {
@@ -125,18 +137,6 @@ test('a gap needs an event that can cause it, at that time and in that stream', 
   assert.equal(broken('single', 'streams/ticks', [...restart, [120, 'event', { id: 'reload' }], ...gap(121)]), 1);
   assert.equal(broken('single', 'streams/trades', [...event('kill provider'), ...gap(101)]), 0);
   assert.equal(broken('single', 'push/inbox', [...event('kill provider'), ...gap(101)]), 1);
-});
-
-test('a stream may stay live without updates only while an old node stops', () => {
-  const frozenUntil = (second: number) =>
-    broken('replicated', 'streams/ticks', [
-      ...event('upgrade', 'node1'),
-      [100, 'opened', { freshMs: 0 }],
-      [100, 'status', { state: 'live' }],
-      [second, 'closed'],
-    ]);
-  assert.equal(frozenUntil(105), 0);
-  assert.equal(frozenUntil(160), 1);
 });
 
 test('a runner that is cut off spends at most one more budget', () => {

@@ -2,7 +2,7 @@
 import { DETECTION_MS } from './app/settings.js';
 import type { Ledger } from './ledger.js';
 import { SLACK_MS, type Violation } from './promises.js';
-import { onset, type Windows, whileDown, whileStopping, wholeEvent } from './windows.js';
+import { onset, type Windows, whileAllDown, whileDown, whileStopping, wholeEvent } from './windows.js';
 
 export interface Allowance {
   readonly kind: Violation['kind'];
@@ -24,8 +24,6 @@ export interface Allowance {
 const LEASE_MS = 10_000;
 /** Clients and edges are back "up to 10 s after" a dispatcher's return (guarantees.md). */
 const RECONNECT_MS = 10_000;
-/** The longest `timeout` of the drill's posts, and the default `ackTimeout`. */
-const TIMEOUT_MS = 30_000;
 
 const ANY = /./;
 const DISPATCHER = /^(dispatcher|edge2?|central\d|node\d)$/;
@@ -60,6 +58,15 @@ const FAILURES: readonly Allowance[] = [
   ...httpTo(/^dispatcher$/, /\/http-/),
   ...httpTo(/^edge$/, /^streams\/http-(?!command)/),
   ...httpTo(/^central1$/, /^push\/http-/),
+  {
+    kind: 'failed',
+    workload: /\/http-/,
+    during: CLUSTER_UPGRADE,
+    when: whileAllDown(DISPATCHER),
+    error: new RegExp(`^\\S+ 503 |${NOT_RUNNING.source}`),
+    page: 'upgrading.md',
+    sentence: 'HTTP requests fail from the shutdown of the last node until the first new node is ready.',
+  },
   {
     kind: 'failed',
     workload: /\/amqp-connection$/,
@@ -126,43 +133,6 @@ const COSTS: readonly Allowance[] = [
     maxFactor: 2,
     page: 'running-sources.md',
     sentence: 'A node that is cut off from NATS keeps its runner active',
-  },
-];
-
-const OLD_NODE_STOPS = {
-  during: CLUSTER_UPGRADE,
-  when: whileStopping(DISPATCHER),
-  page: 'upgrading.md',
-  sentence:
-    'While a node of release 1.2.0 stops, its streams can stay `live` without updates, calls and posts can fail, and a job can run twice.',
-};
-
-const UPGRADES: readonly Allowance[] = [
-  {
-    kind: 'repeated',
-    workload: /^streams\/(call|slow-call|charge)$/,
-    during: /: upgrade$/,
-    when: whileStopping(DISPATCHER),
-    lagMs: TIMEOUT_MS,
-    page: 'providers.md',
-    sentence: 'after a reconnect or failover, so make its side effects idempotent',
-  },
-  {
-    kind: 'lost',
-    workload: /-recorded$/,
-    during: CLUSTER_UPGRADE,
-    when: whileStopping(DISPATCHER),
-    page: 'upgrading.md',
-    sentence: 'A node of release 1.2.0 discards its buffer for a stream that moves',
-  },
-  { ...OLD_NODE_STOPS, kind: 'outdated', workload: ANY },
-  { ...OLD_NODE_STOPS, kind: 'repeated', workload: /^queues\//, lagMs: TIMEOUT_MS },
-  {
-    ...OLD_NODE_STOPS,
-    kind: 'failed',
-    workload: /\/http-/,
-    lagMs: TIMEOUT_MS,
-    error: new RegExp(`^\\S+ 50[234] |${NOT_RUNNING.source}`),
   },
 ];
 
@@ -247,7 +217,7 @@ const GAPS: readonly Allowance[] = [
   },
 ];
 
-export const ALLOWANCES: readonly Allowance[] = [...FAILURES, ...LOSSES, ...COSTS, ...UPGRADES, ...GAPS];
+export const ALLOWANCES: readonly Allowance[] = [...FAILURES, ...LOSSES, ...COSTS, ...GAPS];
 
 function describes(allowance: Allowance, { kind, workload, error, factor = 1 }: Violation): boolean {
   if (allowance.kind !== kind || !allowance.workload.test(workload)) return false;

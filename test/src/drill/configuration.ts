@@ -16,10 +16,6 @@ type IpOf = (machine: string) => string;
 interface Edition {
   /** The number of reloads. */
   readonly revision: number;
-  /** Whether no dispatcher runs release 1.2.0. */
-  readonly isUpgraded: boolean;
-  /** Whether this dispatcher runs release 1.2.0. It gets the options that need a restart with its upgrade. */
-  readonly isOld: boolean;
   /** The built checkout under test. */
   readonly checkout: string;
 }
@@ -32,9 +28,9 @@ export function dispatcherFile(
   name: string,
   { areas, home, hasPlatform }: Deployment,
   ip: IpOf,
-  { revision, isUpgraded, isOld, checkout }: Edition,
+  { revision, checkout }: Edition,
 ): string {
-  const services = workloadsOf({ areas, checkout }).flatMap((each) => each.services(ip('plant'), revision, isUpgraded));
+  const services = workloadsOf(areas).flatMap((each) => each.services(ip('plant'), revision));
   const address = (machine: string) => `tcp://${ip(machine)}:${PORTS.sdk}`;
   const relays = CENTRALS.map((central) => ({ address: address(central), kind: 'dispatcher', token: TOKEN }));
   const relayable = services.filter(({ serves }) => serves !== 'commands');
@@ -49,13 +45,13 @@ export function dispatcherFile(
   const routes = hasPlatform
     ? { address: `tcp://${dnsName(name)}:${PORTS.sdk}`, nats: [`nats://${dnsName(NATS_FRONTEND)}:4222`], replicas: 3 }
     : { address: address(name), nats };
-  const links = !isOld && { maxLinkDelay: shippedLinkDelay(checkout) };
+  const links = { maxLinkDelay: shippedLinkDelay(checkout) };
   const http = `${ip(name)}:${PORTS.http}`;
   return JSON.stringify({
     listen: [address(name)],
     http: home ? { address: http, basePath: BASE_PATH } : http,
     ...(home && { trustedProxies: [ip(CROWD), ...(hasPlatform ? [ip('clients')] : [])] }),
-    ...(hasPlatform && isUpgraded && { shutdownDelay: '5s' }),
+    ...(hasPlatform && { shutdownDelay: '5s' }),
     dataDirectory: `${name}-data`,
     memory: { limit: `${MEMORY_LIMIT_MIB}MiB` },
     modules: { returnHandlers },
@@ -71,7 +67,7 @@ export function dispatcherFile(
     defaults: { limits: { maxStreams: 10_000 + revision } },
     services: [...(atEdge ?? services), { code: 2000 + revision }],
     ...(atEdge === undefined && {
-      sources: { ...sourcesAt(ip('upstream')), daily: dailySourceAt(ip('upstream'), isUpgraded) },
+      sources: { ...sourcesAt(ip('upstream')), daily: dailySourceAt(ip('upstream')) },
     }),
     ...(areas.includes('queues') && { amqp: { address: `${ip(name)}:${PORTS.amqp}` } }),
     ...(home && { drain: '20s', cluster: { name: 'drill', node: name, ...routes, ...links, home } }),

@@ -13,8 +13,7 @@ import type { System } from './system.js';
 const RECOVERY_MS = 90_000;
 /** Longer than a caller's attempts take, so that a lull between them does not count as a recovery. */
 const STABLE_MS = 15_000;
-/** The upgrade starts from 1.2.0. Its allowances and its first configuration are specific to that release. */
-const OLD_RELEASE = '1.2.0';
+const OLD_RELEASE = '1.5.0';
 
 /** One run of the events against one deployment. */
 export class Drill implements Stage {
@@ -94,16 +93,15 @@ export class Drill implements Stage {
     await this.recover(() => [...unserved(ledger), ...oversubscribed(ledger), ...lingering(ledger)]);
   }
 
-  /** Runs the events whose names match, in the order of the seed, and returns all violations. */
-  async run(selection: RegExp): Promise<Violation[]> {
+  /** Runs the named events in the order of the seed, and returns all violations. */
+  async run(names: readonly string[]): Promise<Violation[]> {
     const { system } = this;
     const { ledger } = system;
     const events = eventsOf(this)
       .map((event) => ({ ...event, rank: event.name === UPGRADE ? -1 : this.random() }))
-      .filter(({ name }) => selection.test(name))
+      .filter(({ name }) => names.includes(name))
       .sort((a, b) => a.rank - b.rank);
-    if (events.length === 0) throw new Error(`no event of the deployment ${this.name} matches ${selection}`);
-    const release = events[0]!.name === UPGRADE ? (await buildRelease(OLD_RELEASE)).root : undefined;
+    const release = names.includes(UPGRADE) ? (await buildRelease(OLD_RELEASE)).root : undefined;
     using _costs = watchCosts(system);
     using _problems = watchProblems(system);
     this.begin('start', false);

@@ -38,6 +38,8 @@ const DOWNTIME_MS = 2 * DELAY_MS;
 const SILENCE_MS = 22_000;
 const ROUTE_SOCKETS = ['ss', '--tcp', '--info', '--numeric', 'state', 'established', 'sport = 6222 or dport = 6222'];
 export const UPGRADE = 'upgrade';
+/** The events that follow the upgrade, and give the providers and a worker the current SDKs. */
+export const SDK_UPGRADES = ['provider deployment', 'restart worker'];
 
 async function homeOf(system: System): Promise<string> {
   const { home, dispatchers } = system.deployment;
@@ -145,16 +147,19 @@ async function roll(system: System, order: readonly string[]): Promise<void> {
   }
 }
 
-/** The dispatchers run release 1.2.0 until this event. The manual advises to upgrade the home last. */
+/**
+ * Upgrades the dispatchers as docs/upgrading.md says. The application keeps the SDKs of the last release until an event
+ * restarts its process.
+ */
 async function upgrade(system: System): Promise<void> {
-  const home = await homeOf(system);
-  await roll(
-    system,
-    system.deployment.dispatchers.toSorted((a, b) => Number(a === home) - Number(b === home)),
-  );
-  // Adds the options that release 1.2.0 rejects.
-  await system.reload();
-  system.announceUpgrade();
+  const { dispatchers, home } = system.deployment;
+  // The central dispatchers precede their edges.
+  if (home === undefined) await roll(system, dispatchers);
+  else {
+    const last = await homeOf(system);
+    for (const node of [...dispatchers.filter((name) => name !== last), last]) await system.stop(node);
+    await Promise.all(dispatchers.map((node) => system.start(node)));
+  }
 }
 
 /** Makes every client log in again, with a token that expires before it can be renewed. */

@@ -3,6 +3,7 @@
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import { spans, WHOLE_SHARE } from '../../../dispatcher/dist/cluster/membership/owner-table.js';
+import { LEASE_KEY } from '../../../dispatcher/dist/cluster/nats/lease-bucket.js';
 import type { Lease } from '../../../dispatcher/dist/cluster/ports.js';
 import { until } from '../support/wait.js';
 
@@ -12,7 +13,10 @@ const connection = await connect({ servers: server });
 const { streams } = await jetstreamManager(connection);
 
 async function isFullMember(node: string): Promise<boolean> {
-  const entry = await streams.getMessage('KV_trunkline_drill', { last_by_subj: `$KV.trunkline_drill.${node}` });
+  const read = (key: string) =>
+    streams.getMessage('KV_trunkline_drill', { last_by_subj: `$KV.trunkline_drill.${key}` });
+  // Before the upgrade, the key is the name of the node.
+  const entry = (await read(LEASE_KEY + node)) ?? (await read(node));
   if (!entry?.data.length) return false;
   const { share, codes } = entry.json<Lease>();
   return share === WHOLE_SHARE && spans(codes, Number(code));

@@ -7,8 +7,9 @@ import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { repository } from '../support/command.js';
 import { requires } from '../support/requirements.js';
-import { DEPLOYMENTS } from './deployments.js';
+import { DEPLOYMENTS, type Deployment } from './deployments.js';
 import { Drill } from './drill.js';
+import { eventsOf, SDK_UPGRADES, UPGRADE } from './events.js';
 import { commandTotals, figures, orderTotals, overloadTotals, verdict } from './report.js';
 import { PLATFORM_REQUIREMENTS, REQUIREMENTS, System } from './system.js';
 
@@ -28,19 +29,40 @@ async function runOne(name: string): Promise<boolean> {
   if (!/^\d+$/.test(values.seed)) throw new Error(`--seed must be a whole number, got "${values.seed}"`);
   const { skip } = requires(...REQUIREMENTS, ...(deployment.home ? PLATFORM_REQUIREMENTS : []));
   if (skip) throw new Error(`the drill ${skip}; run "npm test -- --install drill" as root`);
-  const folder = mkdtempSync(join(tmpdir(), `trunkline-drill-${name}-`));
-  console.log(`${name}: the logs and the ledger are in ${folder}`);
-  const system = new System(deployment, resolve(values.checkout), folder);
-  process.once('exit', (code) => {
-    system[Symbol.dispose]();
-    if (code === 0 && !values.keep) rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
-  });
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(2));
-  const violations = await new Drill(system, name, Number(values.seed)).run(new RegExp(values.event));
-  const { allowed, broken } = verdict(system.ledger, name, violations);
+  const selected = (event: string) => new RegExp(values.event).test(event);
+  // The clients of the upgrade keep the old SDK, so the other events get a system of their own.
+  const results = [
+    await runEvents(name, deployment, (event) => selected(UPGRADE) && [UPGRADE, ...SDK_UPGRADES].includes(event)),
+    await runEvents(name, deployment, (event) => event !== UPGRADE && selected(event)),
+  ].filter((result) => result !== undefined);
+  if (results.length === 0) throw new Error(`no event of the deployment ${name} matches ${values.event}`);
+  return results.every(Boolean);
+}
+
+/** Returns whether all promises held, or undefined if no event is selected. */
+async function runEvents(name: string, deployment: Deployment, selects: (event: string) => boolean) {
+  const folder = mkdtempSync(join(tmpdir(), `trunkline-drill-${name}-`));
+  const system = new System(deployment, resolve(values.checkout), folder);
+  let isKept = true;
+  const cleanUp = () => {
+    system[Symbol.dispose]();
+    if (!isKept) rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
+  };
+  process.once('exit', cleanUp);
+  using _ = { [Symbol.dispose]: () => process.off('exit', cleanUp) && cleanUp() };
+  const drill = new Drill(system, name, Number(values.seed));
+  const events = eventsOf(drill)
+    .map((event) => event.name)
+    .filter(selects);
+  isKept = events.length > 0;
+  if (events.length === 0) return undefined;
+  console.log(`${name}: the logs and the ledger are in ${folder}`);
+  const { allowed, broken } = verdict(system.ledger, name, await drill.run(events));
   const result = `${name}, seed ${values.seed}: ${broken.length === 0 ? 'all promises held' : 'FAILED'}`;
   const totals = [...commandTotals(system.ledger), ...orderTotals(system.ledger), ...overloadTotals(system.ledger)];
   console.log(['', figures(system.ledger), ...totals, ...allowed, ...broken, result].join('\n'));
+  isKept = values.keep || broken.length > 0;
   return broken.length === 0;
 }
 

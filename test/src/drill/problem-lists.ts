@@ -6,7 +6,7 @@ import type { System } from './system.js';
 import { WORKLOADS } from './workloads/index.js';
 
 const AREA_OF = new Map(
-  WORKLOADS.flatMap(({ area, services }) => services('', 0, true).map(({ code }) => [code, area] as const)),
+  WORKLOADS.flatMap(({ area, services }) => services('', 0).map(({ code }) => [code, area] as const)),
 );
 
 function problemOf({ kind, text, code, where = '' }: Trouble): Problem {

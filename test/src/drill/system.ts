@@ -48,7 +48,6 @@ export class System implements Disposable {
   private readonly ledgerFile: number;
   private readonly ip = (machine: string) => this.hosts.ip(machine);
   private revision = 0;
-  private beganWithRelease = false;
 
   constructor(
     readonly deployment: Deployment,
@@ -86,11 +85,6 @@ export class System implements Disposable {
     this.write('expiry', String(time));
   }
 
-  /** Lets the application use the features that the old release lacks. */
-  announceUpgrade(): void {
-    this.write('upgraded', '');
-  }
-
   /** Starts a process, and waits until `probe`, a URL or a port, is served, or else until the process records its start. */
   private async spawn(
     machine: string,
@@ -100,7 +94,6 @@ export class System implements Disposable {
   ): Promise<void> {
     const log = openSync(join(this.folder, `${name}.log`), 'a');
     const env = {
-      PYTHONPATH: join(this.checkout, 'python-sdk/src'),
       PYTHONDONTWRITEBYTECODE: '1',
       ...(this.deployment.home && { NODE_EXTRA_CA_CERTS: CERTIFICATE }),
     };
@@ -141,7 +134,7 @@ export class System implements Disposable {
     return this.get(dispatcher, `${PORTS.http}${this.deployment.home ? BASE_PATH : ''}/api/${name}`, ...options);
   }
 
-  private settings(role: Role, machine: string): Settings {
+  private settings(role: Role, machine: string, checkout = this.checkout): Settings {
     const { areas, dispatchers, home } = this.deployment;
     const isRelay = dispatchers.includes('edge');
     // The workers prefer different nodes.
@@ -150,7 +143,7 @@ export class System implements Disposable {
     return {
       role,
       areas,
-      checkout: this.checkout,
+      checkout,
       dispatchers: (isRelay ? tier : nodes).map(this.platform ? dnsName : this.ip),
       ...(this.platform && { balancer: 'localhost', spare: dnsName(SPARE_NODE) }),
       ...(isRelay && { rangeEdge: this.ip(RANGE_EDGE) }),
@@ -159,17 +152,18 @@ export class System implements Disposable {
       isCluster: home !== undefined,
       slowJobMs: home === undefined ? 2500 : 5000,
       expiryFile: join(this.folder, 'expiry'),
-      upgradedFile: join(this.folder, 'upgraded'),
     };
   }
 
-  private configure(dispatcher: string, isOld = false): string {
+  private configure(dispatcher: string): string {
     const { revision, checkout } = this;
-    const edition = { revision, checkout, isOld, isUpgraded: !this.beganWithRelease || revision > 0 };
-    return this.write(`${dispatcher}.json`, dispatcherFile(dispatcher, this.deployment, this.ip, edition));
+    return this.write(
+      `${dispatcher}.json`,
+      dispatcherFile(dispatcher, this.deployment, this.ip, { revision, checkout }),
+    );
   }
 
-  /** Starts the processes of a machine. A dispatcher runs the build in `release`. */
+  /** Starts the processes of a machine, with the dispatcher or the SDKs of the build in `release`. */
   async start(machine: string, release = this.checkout): Promise<void> {
     const program = this.platform?.programs.get(machine);
     if (program) return this.spawn(machine, machine, program.command, program.port);
@@ -178,17 +172,20 @@ export class System implements Disposable {
       return this.spawn(machine, machine, [CURRENT_NATS, '-c', file], NATS_HEALTH);
     }
     if ([...this.deployment.dispatchers, SPARE_NODE].includes(machine)) {
-      const isOld = release !== this.checkout;
-      this.beganWithRelease ||= isOld;
-      const command = [join(release, 'cli/bin/trunkline.js'), 'dispatcher', '--config', this.configure(machine, isOld)];
+      const command = [join(release, 'cli/bin/trunkline.js'), 'dispatcher', '--config', this.configure(machine)];
       return this.spawn(machine, machine, [process.execPath, ...command], `${PORTS.http}/readyz`);
     }
-    const settings = this.settings(machine === 'plant' ? 'bound' : (machine.replace(/\d$/, '') as Role), machine);
+    const settings = this.settings(
+      machine === 'plant' ? 'bound' : (machine.replace(/\d$/, '') as Role),
+      machine,
+      release,
+    );
     await this.startApp(machine, settings);
     if (machine !== 'plant') return;
     const script = join(repository, 'test/src/drill/workloads/plant.py');
     const addresses = settings.dispatchers.map((host) => `tcp://${host}:${PORTS.sdk}`);
-    await this.spawn(machine, 'python', [pythonTool('python'), script, TOKEN, ...addresses]);
+    const sdk = `PYTHONPATH=${join(release, 'python-sdk/src')}`;
+    await this.spawn(machine, 'python', ['env', sdk, pythonTool('python'), script, TOKEN, ...addresses]);
   }
 
   private startApp(machine: string, settings: Settings): Promise<void> {
@@ -204,16 +201,12 @@ export class System implements Disposable {
     await this.startApp(CROWD, { ...this.settings('crowd', CROWD), ...routes });
   }
 
-  /** Starts every machine. The dispatchers run the build in `release`. */
+  /** Starts every machine with the build in `release`. */
   async startAll(release?: string): Promise<void> {
-    if (release === undefined) this.announceUpgrade();
     for (const tier of this.tiers) {
       // A stream would move, with a gap, while a joining node takes its share or first reaches a static provider.
       if (tier.includes('clients')) await this.untilPlantIsReached().then(() => this.untilClusterHasFormed());
-      // Nodes of the old release that start together can leave a source with an empty bucket.
-      const isInTurn = release !== undefined && tier === this.deployment.dispatchers;
-      for (const group of isInTurn ? tier.map((machine) => [machine]) : [tier])
-        await Promise.all(group.map((machine) => this.start(machine, release)));
+      await Promise.all(tier.map((machine) => this.start(machine, release)));
     }
   }
 

@@ -23,3 +23,12 @@ const fromSignalTo =
 
 export const whileStopping = fromSignalTo('exited');
 export const whileDown = fromSignalTo('ready');
+
+/** From the signal to the last machine until the first one is ready again. */
+export const whileAllDown =
+  (machine: RegExp): Windows =>
+  (event, ledger) => {
+    const each = whileDown(machine)(event, ledger);
+    const [from, to] = [Math.max(...each.map(({ from }) => from)), Math.min(...each.map(({ to }) => to))];
+    return each.length > 0 && from <= to ? [{ from, to }] : [];
+  };

@@ -1,11 +1,9 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Provider } from '@trunkline/publisher';
 import type { Client } from '@trunkline/subscriber';
 import { signWithSecret } from '../../support/shared-secret.js';
-import { untilTick } from './record.js';
 import { type Area, BASE_PATH, PORTS, type Settings } from './settings.js';
 
 /** A user with a connection and params. Residents share their params and stay, and visitors have new ones. */
@@ -18,14 +16,8 @@ export interface User {
 /** One use of Trunkline, with its part in each process of the application. */
 export interface Workload {
   readonly area: Area;
-  /** An export of the subscriber SDK. A checkout that lacks it runs without the workload. */
-  readonly needs?: string;
-  /** The entries of `services`, given the IP address of the bound provider, the number of reloads, and whether 1.2.0 is gone. */
-  services(
-    plant: string,
-    revision: number,
-    isUpgraded: boolean,
-  ): readonly ({ readonly code: number } & Record<string, unknown>)[];
+  /** The entries of `services`, given the IP address of the bound provider and the number of reloads. */
+  services(plant: string, revision: number): readonly ({ readonly code: number } & Record<string, unknown>)[];
   provider?(provider: Provider, app: App): unknown;
   bound?(provider: Provider): unknown;
   upstream?(app: App): unknown;
@@ -51,14 +43,10 @@ export class App {
 
   constructor(readonly settings: Settings) {
     const load = createRequire(join(settings.checkout, 'package.json'));
-    this.publisherSdk = load('trunkline/publisher');
-    this.subscriberSdk = load('trunkline/subscriber');
-  }
-
-  /** Begins a workload that needs a feature which the old release lacks. */
-  async afterUpgrade(begin: () => Promise<void>): Promise<void> {
-    while (!existsSync(this.settings.upgradedFile)) await sleep(untilTick());
-    await begin();
+    // The build of a release has the separate packages, but not their bundles.
+    const scope = existsSync(join(settings.checkout, 'lib')) ? 'trunkline' : '@trunkline';
+    this.publisherSdk = load(`${scope}/publisher`);
+    this.subscriberSdk = load(`${scope}/subscriber`);
   }
 
   /** Returns the dispatchers, starting with another one at each call for the same purpose. */

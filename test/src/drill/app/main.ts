@@ -10,7 +10,7 @@ const VISITOR = { everyMs: 3000, stayMs: 18_000, patienceMs: 150_000 };
 
 const app = new App(JSON.parse(process.argv[2]!));
 const { role, dispatchers, isCluster } = app.settings;
-const workloads = workloadsOf(app.settings);
+const workloads = workloadsOf(app.settings.areas);
 const reading = workloads.filter(({ user }) => user !== undefined);
 
 function recordPauses(): void {

@@ -41,6 +41,4 @@ export interface Settings {
   readonly slowJobMs: number;
   /** A file with the time at which all tokens expire. */
   readonly expiryFile: string;
-  /** A file that exists once every dispatcher has the current build and its options. */
-  readonly upgradedFile: string;
 }

@@ -82,10 +82,10 @@ async function readInboxes(app: App, crowd: Crowd): Promise<string[]> {
 /** Large queue posts, pushes and answers at a node behind a thin link. They run only during that event. */
 export const bulk: Workload = {
   area: 'queues',
-  services: (_plant, _revision, isUpgraded) => [
+  services: () => [
     { code: CODES.queue, name: 'uploads', kind: 'queue' },
     { code: CODES.push, name: 'photos', push: true, keep: 'none' },
-    { code: CODES.call, name: 'reports', ...(isUpgraded && { serves: 'calls', deadline: '30s' }) },
+    { code: CODES.call, name: 'reports', serves: 'calls', deadline: '30s' },
   ],
 
   provider(provider) {

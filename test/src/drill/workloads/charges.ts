@@ -9,9 +9,7 @@ const workload = 'streams/charge';
 /** Declared calls of up to 3 seconds in every form, which a provider's restart must not repeat. */
 export const charges: Workload = {
   area: 'streams',
-  services: (_plant, _revision, isUpgraded) => [
-    { code: 1080, name: 'charges', ...(isUpgraded && { serves: 'calls', deadline: '2m' }) },
-  ],
+  services: () => [{ code: 1080, name: 'charges', serves: 'calls', deadline: '2m' }],
 
   provider(provider) {
     provider.provide(

@@ -55,28 +55,23 @@ function sendWithHttp(app: App): void {
 /** Commands of up to 2 seconds over TCP, WebSocket and HTTP. */
 export const commands: Workload = {
   area: 'streams',
-  needs: 'command',
-  services: (_plant, _revision, isUpgraded) =>
-    isUpgraded ? [{ code: CODE, name: 'orders', serves: 'commands', deadline: '15s' }] : [],
+  services: () => [{ code: CODE, name: 'orders', serves: 'commands', deadline: '15s' }],
 
-  provider: (shared, app) =>
-    app.afterUpgrade(async () => {
-      // Commands are not forwarded, and the shared provider knows neither the spare node nor a second central dispatcher.
-      const { isCluster, dispatchers, spare } = app.settings;
-      const reachesAll = spare === undefined && (isCluster || dispatchers.length === 1);
-      const provider = reachesAll ? shared : await app.publisher(true, dispatchers.concat(spare ?? []));
-      if (provider !== shared) app.onStop.push(() => provider.stop());
-      provider.provideCall(CODE, ({ params }) => {
-        const { workload, id, ms } = params as Order;
-        record({ type: 'executed', workload, id });
-        return sleep(ms, { id });
-      });
-    }),
-
-  clients(_user, app) {
-    void app.afterUpgrade(async () => {
-      for (const scheme of ['tcp', 'ws'] as const) await sendWithSdk(app, scheme);
-      sendWithHttp(app);
+  async provider(shared, app) {
+    // Commands are not forwarded, and the shared provider knows neither the spare node nor a second central dispatcher.
+    const { isCluster, dispatchers, spare } = app.settings;
+    const reachesAll = spare === undefined && (isCluster || dispatchers.length === 1);
+    const provider = reachesAll ? shared : await app.publisher(true, dispatchers.concat(spare ?? []));
+    if (provider !== shared) app.onStop.push(() => provider.stop());
+    provider.provideCall(CODE, ({ params }) => {
+      const { workload, id, ms } = params as Order;
+      record({ type: 'executed', workload, id });
+      return sleep(ms, { id });
     });
+  },
+
+  async clients(_user, app) {
+    for (const scheme of ['tcp', 'ws'] as const) await sendWithSdk(app, scheme);
+    sendWithHttp(app);
   },
 };

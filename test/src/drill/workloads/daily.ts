@@ -9,12 +9,11 @@ const WORKLOAD = 'sources/daily';
 const PORT = PORTS.upstream + 1;
 const NAMES = [...'abcde'];
 
-/** Release 1.2.0 rejects `saveResults`, so its dispatchers get a file without it, and poll another path. */
-export const dailySourceAt = (host: string, saveResults: boolean) => ({
-  http: `http://${host}:${PORT}/${saveResults ? 'saved' : 'unsaved'}`,
+export const dailySourceAt = (host: string) => ({
+  http: `http://${host}:${PORT}`,
   budget: '100/1d',
   burst: 50,
-  ...(saveResults && { saveResults }),
+  saveResults: true,
 });
 
 /** Five daily polls with saved results, each of which is sent once, whatever happens afterwards. */
@@ -34,8 +33,7 @@ export const daily: Workload = {
     const server = createServer(({ socket, url }, response) => {
       // Only the nodes of a cluster share their results.
       const id = `the polls of ${url} by ${settings.isCluster ? 'the cluster' : socket.remoteAddress}`;
-      if (url!.startsWith('/saved'))
-        record({ type: 'spent', workload: WORKLOAD, id, amount: 1, limit: 1, periodMs: 86_400_000 });
+      record({ type: 'spent', workload: WORKLOAD, id, amount: 1, limit: 1, periodMs: 86_400_000 });
       response.end('1');
     });
     await once(server.listen(PORT), 'listening');

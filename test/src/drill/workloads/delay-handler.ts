@@ -7,14 +7,6 @@ export default async function delay({ delayMs }: { delayMs: number }): Promise<R
   const installed = ['../../lib/dispatcher.js', '../../dispatcher/dist/index.js']
     .map((path) => new URL(path, pathToFileURL(process.argv[1]!)))
     .find(existsSync)!;
-  const { returnHandler }: Partial<typeof import('@trunkline/dispatcher')> = await import(installed.href);
-  if (returnHandler) return returnHandler((lane) => (message) => lane.hold(message, delayMs), { hold: 'all' });
-  // Release 1.2.0, which runs before the upgrade, has only the buffer interface.
-  return {
-    open: (lane) => ({
-      deliver(...responses) {
-        for (const member of lane.members) member.send(...responses);
-      },
-    }),
-  };
+  const { returnHandler }: typeof import('@trunkline/dispatcher') = await import(installed.href);
+  return returnHandler((lane) => (message) => lane.hold(message, delayMs), { hold: 'all' });
 }

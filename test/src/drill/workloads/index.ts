@@ -1,6 +1,4 @@
-import { createRequire } from 'node:module';
-import { join } from 'node:path';
-import type { Settings } from '../app/settings.js';
+import type { Area } from '../app/settings.js';
 import { amqp } from './amqp.js';
 import { archive } from './archive.js';
 import { bulk } from './bulk.js';
@@ -45,8 +43,4 @@ export const WORKLOADS = [
   bulk,
 ];
 
-/** Returns the workloads of some areas that a checkout can run. */
-export function workloadsOf({ areas, checkout }: Pick<Settings, 'areas' | 'checkout'>) {
-  const sdk = createRequire(join(checkout, 'package.json'))('trunkline/subscriber');
-  return WORKLOADS.filter(({ area, needs }) => areas.includes(area) && (needs === undefined || needs in sdk));
-}
+export const workloadsOf = (areas: readonly Area[]) => WORKLOADS.filter(({ area }) => areas.includes(area));

@@ -13,13 +13,13 @@ export const QUOTE_RULES = { freshMs: 2 * STALE_AFTER_MS + FAILOVER_AFTER_MS, sk
 /** A value from two providers of one feed. Each run begins with the feed's last value, however old that is. */
 export const quotes: Workload = {
   area: 'streams',
-  services: (_plant, _revision, isUpgraded) => [
+  services: () => [
     {
       code: 1061,
       name: 'quotes',
       keep: 'last',
       staleAfter: `${STALE_AFTER_MS}ms`,
-      ...(isUpgraded && { failoverAfter: `${FAILOVER_AFTER_MS}ms` }),
+      failoverAfter: `${FAILOVER_AFTER_MS}ms`,
     },
   ],
 

@@ -9,7 +9,7 @@ export const TOGGLE_DATABASE = 'SIGHUP';
 
 /**
  * A table from two providers that can each lose their database. Without backoff, its `failoverAfter` would exceed the
- * budget of subscriptions. Release 1.2.0 rejects that option, so the first reload adds it.
+ * budget of subscriptions. The first reload adds that option.
  */
 export const standby: Workload = {
   area: 'streams',

@@ -16,24 +16,22 @@ interface Webhook {
   readonly failsUntil: number;
 }
 
-/** An unordered queue in which one tenant's slow, failing jobs would starve the others up to release 1.4.0. */
+/** An unordered queue in which one tenant's slow, failing jobs must not starve the others. */
 export const tenants: Workload = {
   area: 'queues',
   services: () => [{ code: CODE, name: 'webhooks', kind: 'queue', retry: { immediateRetries: 0, factor: 1 } }],
 
-  clients(_user, app) {
-    void app.afterUpgrade(async () => {
-      const publisher = await app.publisher();
-      const publishBatch = () => {
-        const body: Webhook = { failsUntil: Date.now() + BATCH.failsForMs };
-        const batch = Array.from({ length: BATCH.jobs }, () => ({ body }));
-        return attempt('queues/broken-tenant', newId(), () => publisher.publishMany(CODE, batch));
-      };
-      setInterval(publishBatch, BATCH.everyMs);
-      await publishBatch();
-      const workload = 'queues/healthy-tenant';
-      produce(workload, (id) => publisher.publish(CODE, { workload, id }));
-    });
+  async clients(_user, app) {
+    const publisher = await app.publisher();
+    const publishBatch = () => {
+      const body: Webhook = { failsUntil: Date.now() + BATCH.failsForMs };
+      const batch = Array.from({ length: BATCH.jobs }, () => ({ body }));
+      return attempt('queues/broken-tenant', newId(), () => publisher.publishMany(CODE, batch));
+    };
+    setInterval(publishBatch, BATCH.everyMs);
+    await publishBatch();
+    const workload = 'queues/healthy-tenant';
+    produce(workload, (id) => publisher.publish(CODE, { workload, id }));
   },
 
   async worker(app) {

@@ -45,7 +45,6 @@ async function joinLate(user: User, place = USUAL): Promise<never> {
   }
 }
 
-/** Only declared events are safe at an edge that keeps the last one, so these readers begin after the upgrade. */
 async function readAtRangeEdge({ name, signal }: User, app: App, host: string): Promise<void> {
   const user = { client: await app.client('tcp', undefined, [host]), name, signal };
   const { prefix, rules } = AT_RANGE_EDGE;
@@ -55,12 +54,10 @@ async function readAtRangeEdge({ name, signal }: User, app: App, host: string): 
   void joinLate(user, AT_RANGE_EDGE);
 }
 
-/** One series of events across all runs of two providers. Release 1.2.0 rejects the options. */
+/** One series of events across all runs of two providers. */
 export const trades: Workload = {
   area: 'streams',
-  services: (_plant, _revision, isUpgraded) => [
-    { code: 1060, name: 'trades', keep: { ring: RING }, ...(isUpgraded && { serves: 'events', failoverAfter: '1s' }) },
-  ],
+  services: () => [{ code: 1060, name: 'trades', keep: { ring: RING }, serves: 'events', failoverAfter: '1s' }],
 
   provider(provider) {
     let isConnected = true;
@@ -93,6 +90,6 @@ export const trades: Workload = {
     void readEvents(app, '/services/trades/stream?', page, user.signal);
     void joinLate(user);
     const { rangeEdge } = app.settings;
-    if (rangeEdge !== undefined) void app.afterUpgrade(() => readAtRangeEdge(user, app, rangeEdge));
+    if (rangeEdge !== undefined) void readAtRangeEdge(user, app, rangeEdge);
   },
 };
