@@ -455,8 +455,8 @@ export class Provider implements AsyncDisposable {
       maxSessions: options.maxSessions ?? 64,
       ...(options.authenticate === undefined ? {} : { authenticate: options.authenticate }),
       isExempt: ({ previous }) => named(previous) !== undefined,
-      refuse: (hello, { label }) => {
-        const error = refuseOlderDispatcher(label, reportedVersion(hello), ownVersion(context));
+      refuse: (hello, { remoteAddress, label }) => {
+        const error = refuseOlderDispatcher(remoteAddress || label, reportedVersion(hello), ownVersion(context));
         if (error !== undefined) this.report(error);
         return error;
       },

@@ -29,14 +29,14 @@ function runSources(t: TestContext, command: string, { folder, address }: Proces
   const file = join(folder, 'sources.json');
   const services = [{ code: 1, providers: 'dynamic', source: { name: 'api', path: '/', every: '1h' } }];
   writeFileSync(file, JSON.stringify({ sources: { api: { http: 'http://127.0.0.1:1', budget: '1/1s' } }, services }));
-  return runScript(t, [command, 'sources', '--config', file, '--connect', address]);
+  return runScript(t, [command, 'sources', '--config', file, '--dispatcher', address]);
 }
 
 test('the SDKs, the command line and a runner fail at an old dispatcher, and name both versions', needs, async (t) => {
   await using old = await startOld();
   for (const connect of [current.subscribe, current.publish])
     await assert.rejects(connect(old.address), { code: 'VERSION_UNSUPPORTED', message: TOO_OLD });
-  const commands = [['status'], ['request', '1']].map((words) => trunkline(t, [...words, '--connect', old.address]));
+  const commands = [['status'], ['request', '1']].map((words) => trunkline(t, [...words, '--dispatcher', old.address]));
   for (const command of [...commands, runSources(t, current.command, old)]) {
     assert.equal(await command.exited, 1, command.err);
     assert.match(command.err, TOO_OLD);

@@ -15,6 +15,8 @@ import { until } from '../support/wait.js';
 
 const standby = {
   state: 'standby',
+  handicap: '',
+  room: 0,
   ...{ run: 'r', log: 'l', error: '', importing: false, warnings: [] },
   ...{ claim: 0, position: 1, lag: 0, logBytes: 0, maxLogBytes: 0 },
 } as const;

@@ -77,7 +77,8 @@ for (const alone of ['keep', 'stop'] as const) {
     system.cutOff('b');
     await system.wait(9000);
     assert.deepEqual([states(), session?.state], [['stale'], 'open']);
-    system.heal('b');
+    system.network.heal();
+    system.log.restore('b');
     await system.wait(30_000);
     assert.deepEqual(states(), ['live']);
   });

@@ -191,7 +191,7 @@ test('a configuration problem of several nodes is one row', () => {
       advice: '',
       command: '',
     } as const;
-    return { node, problems: [problem], omitted: 0, failures: [], streams: [], lostProviders: [] };
+    return { node, problems: [problem], omitted: 0, failures: [], services: [], streams: [], lostProviders: [] };
   };
   const { items } = mergeProblems([on('a', 'restart'), on('b', 'conflict'), on('c', 'restart')]);
   assert.deepEqual(
@@ -206,10 +206,12 @@ test('the streams of a lost provider stay in its row when another node takes the
     isRelayed: false,
     subscribers: 1,
     counts: { stale: 1, unanswered: 0, unserved: 0 },
+    slowCalls: 0,
+    queued: 0,
     services: [{ name: `s${code}`, from: code, to: code }],
     first: { stale: { code, line: 1, params: '', since: 5, reason: 'provider lost', isSourceStale: false } },
   });
-  const nothing = { problems: [], omitted: 0, failures: [] };
+  const nothing = { problems: [], omitted: 0, failures: [], services: [] };
   const { items } = mergeProblems([
     { ...nothing, node: 'a', streams: [stale(1, 'feed')], lostProviders: [[2, 'feed', 5]] },
     { ...nothing, node: 'b', streams: [stale(2, '')], lostProviders: [[2, 'earlier', 1]] },

@@ -33,7 +33,11 @@ class Holder {
       cluster: options,
       context: this.process.context,
       log: silentLog,
-      describe: () => ({ codes: [1, 1], silent: [], table: '', version: '', key: '' }),
+      describe: () => ({
+        ...{ codes: [1, 1], silent: [], version: '', key: '', amqp: false },
+        ...{ table: '', access: '', queues: '', sources: '' },
+        ...{ finishing: [], runners: [], barriers: [], buffers: [] },
+      }),
       onOwners: (change) => world.later(this.walk, () => this.follow(change), this.process),
       onReleased: () => this.ask(),
     });
