@@ -150,7 +150,22 @@ export class MessageRouter {
 
   // ---- Message routing ----
 
+  /**
+   * Refuses messages that need a feature which the client has not listed, and returns whether it has. Only a request
+   * fails alone, because the other messages have no answer that every client understands.
+   */
+  private refusesUnlisted(peer: Peer, batch: Uint8Array, start: number, end: number): boolean {
+    const message = peer.missingFeatures!.findUse(batch, start, end);
+    if (message === undefined) return false;
+    if (batch[start + OFFSET.type] === Type.REQUEST) {
+      const code = readU32(batch, start + OFFSET.code);
+      peer.refuse(code, payload.requestId(batch, start), { code: 'REQUEST_INVALID', message });
+    } else peer.closeAsInvalid(message);
+    return true;
+  }
+
   private control(peer: Peer, type: number, batch: Uint8Array, at: number): void {
+    if (peer.missingFeatures !== undefined && this.refusesUnlisted(peer, batch, at, at + readU32(batch, at))) return;
     const { subscriptions, clustering, offers, renewals, relays, sourceRunners, providers, queueMessages } =
       this.modules;
     switch (type) {
@@ -216,6 +231,7 @@ export class MessageRouter {
   }
 
   private data(peer: Peer, batch: Uint8Array, start: number, end: number, count: number): void {
+    if (peer.missingFeatures !== undefined && this.refusesUnlisted(peer, batch, start, end)) return;
     const { providers, core, clustering, queueMessages, application } = this.modules;
     const type = batch[start + OFFSET.type]!;
     if (type === Type.RESPONSE) {

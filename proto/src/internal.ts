@@ -19,6 +19,7 @@ export { checkCurveAddresses, isEncryptionOption } from './security-options.js';
 export type { ConnectionOptions, Role } from './sessions/connection.js';
 export { BASE_OVERHEAD, DeltaStep, MAX_SESSION_BASES } from './sessions/delta-bases.js';
 export { type Flushable, Flusher } from './sessions/flusher.js';
+export type { Feature } from './sessions/greeting.js';
 export { Outgoing } from './sessions/outgoing.js';
 export { Session } from './sessions/session.js';
 export { SessionHost, type SessionHostOptions } from './sessions/session-host.js';

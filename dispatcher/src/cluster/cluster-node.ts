@@ -198,11 +198,10 @@ export class ClusterNode implements Cluster {
   }
 
   mayBeRemoteQueue(peer: Peer, code: number, batch: Uint8Array, at: number): boolean {
-    const { homes, owners, registry } = this.host;
+    const { homes, owners } = this.host;
     if (homes().main === undefined || owners.find(code)?.kind === 'service') return false;
     const { session } = peer;
     if (isNode(peer)) return homes().isStandby && (session.decode(payload.request, batch, at)?.window ?? 0) > 0;
-    if (!session.peerHas('verbs')) return registry.service(code) === undefined;
     return (session.decode(payload.request, batch, at)?.window ?? 0) > 0;
   }
 

@@ -30,6 +30,7 @@ import type { ReaderFlow } from './outbox/reader-flow.js';
 import type { Subscriber } from './outbox/recipient.js';
 import { SlowSubscribers } from './outbox/slow-subscribers.js';
 import { StateOutbox } from './outbox/state-outbox.js';
+import { MissingFeatures } from './required-features.js';
 
 /** The fields of a REFUSED message. */
 export interface Refusal {
@@ -158,6 +159,7 @@ export class Peer implements TimerOwner {
    */
   unreported: Map<string, number> | undefined = undefined;
   readonly since: number;
+  readonly missingFeatures: MissingFeatures | undefined;
   /** The session's credentials, which `renew` replaces. Undefined if the dispatcher opened the session. */
   login: LivePrincipal | undefined = undefined;
   /** Undefined for another cluster node, and for a session that the dispatcher opened. */
@@ -188,6 +190,7 @@ export class Peer implements TimerOwner {
     this.takesDeltas = session.peerHas('delta') && !session.isInitiator;
     this.outbox = new Outbox(this.port, core, currentHold);
     this.since = Math.floor(core.now());
+    this.missingFeatures = MissingFeatures.of(session);
   }
 
   /** An HTTP stream has a link of its own, so only one that wants the current state gains from pacing. */
@@ -514,6 +517,12 @@ export class Peer implements TimerOwner {
       { type: Type.REFUSED, code },
       payload.refused.encode({ request, ...rest, position: position ?? 0 }),
     );
+  }
+
+  /** Ends the session for a protocol violation. Only a static provider is dialed again, because it may have been fixed. */
+  closeAsInvalid(message: string): void {
+    this.core.log.warn({ session: this.id, peer: this.name }, `closing the session: ${message}`);
+    this.session.close('REQUEST_INVALID', message, this.session.isInitiator);
   }
 
   /** Sends REFUSED for each request of a subscriber that had not been accepted when its stream ended. */

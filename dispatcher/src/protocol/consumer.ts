@@ -67,11 +67,6 @@ export class Consumer implements MemberPort, QueueReader, Contender {
     return this.peer.session.peerMaxMessage;
   }
 
-  get respondedAt(): number | undefined {
-    const { session } = this.peer;
-    return session.peerHas('handback') ? session.lastReceived : undefined;
-  }
-
   get inFlightCount(): number {
     return this.member.inFlight.size;
   }

@@ -66,14 +66,12 @@ export class OfferMessages {
   /** The current assignment of codes to services and queues. */
   get codeUse(): CodeUse {
     const { table, offers } = this.registry;
-    // `trunkline sources` of a release that holds no election identifies itself only after its offers.
-    const excludes = (provider: Provider, code: number) =>
-      offers.excludes(provider, code) && !provider.label.startsWith('trunkline-sources-');
+    const excludes = (provider: Provider, code: number) => offers.excludes(provider, code);
     return { table, isQueue: this.isQueue, excludes };
   }
 
   withdraw(peer: Peer, batch: Uint8Array, at: number): void {
-    if (readU53(batch, at + OFFSET.sequence) === Withdrawal.STOP && peer.session.peerHas('stop')) {
+    if (readU53(batch, at + OFFSET.sequence) === Withdrawal.STOP) {
       this.core.bulkTasks.after(() => this.stop(peer));
       return;
     }

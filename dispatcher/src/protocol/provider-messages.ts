@@ -51,7 +51,7 @@ export class ProviderMessages {
       return;
     }
     // Reuse the time at which the batch was received, to avoid a clock read for every stream in the batch.
-    const isMarker = batch[start + OFFSET.flags]! & Flag.SNAPSHOT_END && session.peerHas('keys');
+    const isMarker = (batch[start + OFFSET.flags]! & Flag.SNAPSHOT_END) !== 0;
     if (!upstream.hasResponded && !isMarker) firstResponse(streamOf(upstream), upstream);
     if (!isMarker && !upstream.sendsOutdated) streamOf(upstream).source?.heard(session.lastReceived, upstream, count);
     upstream.answerReceived(session.lastReceived);

@@ -205,7 +205,7 @@ export class Subscriptions {
     const service = this.registry.service(code);
     if (service === undefined) throw admission.unknownService(code, fields);
     // Reject a queue consumer, which would otherwise wait forever for deliveries from a live service.
-    if (fields.window > 0 && peer.session.peerHas('verbs')) {
+    if (fields.window > 0) {
       throw new TrunklineError(
         'OPTION_INVALID',
         `${code} is a live service: read it with subscribe() or trunkline sub`,

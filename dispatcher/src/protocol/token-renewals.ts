@@ -22,7 +22,7 @@ export class TokenRenewals {
   /** Handles RENEW. A renewal counts as a new session for the rate limits, because it costs as much to verify. */
   receive(peer: Peer, batch: Uint8Array, at: number): void {
     const { session, core, principal } = peer;
-    if (peer.login === undefined || !session.peerHas('renew')) {
+    if (peer.login === undefined) {
       session.countFault('unexpected');
       return;
     }

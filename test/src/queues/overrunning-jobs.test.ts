@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QueueMessage } from '@trunkline/subscriber/core';
-import type { MemorySystem } from '../support/memory-system.js';
 import { items, member, QUEUE, settled, startQueueSystem } from '../support/queue-clients.js';
 
 async function startsWith(options: object, overrunning: readonly number[]): Promise<number[]> {
@@ -108,61 +107,8 @@ test('a worker whose jobs all time out dead-letters nothing beside a healthy one
   assert.equal(done, 30);
 });
 
-function omitIdleReports(system: MemorySystem, index: number): void {
-  const older = system.server.owner.queues.find(QUEUE)!.groups.get('g')!.members[index]!;
-  const progress = older.progress.bind(older);
-  older.reportsIdle = false;
-  older.progress = (report) => progress({ ...report!, reportsIdle: false, idle: 0 });
-}
-
-/** Starts a consumer that reports no idleness, like SDKs up to 1.1.0, and lets its first job time out beside a healthy one. */
-async function afterTimeoutOfOlderSdk(duration: (sequence: number) => number, window = 256) {
-  const system = await startQueueSystem({ ackTimeout: '2s', maxDeliveries: 2 });
-  const older: number[] = [];
-  const healthy: { sequence: number; deliveries: number }[] = [];
-  system.client().consume(QUEUE, { group: 'g' }, ({ sequence }) => {
-    older.push(sequence);
-    return system.sleep(duration(sequence));
-  });
-  await system.advance(100);
-  omitIdleReports(system, 0);
-  await items(system, system.provider(), 1);
-  system.client().consume(QUEUE, { group: 'g', window }, (job) => system.sleep(300).then(() => healthy.push(job)));
-  await system.advance(10_000);
-  healthy.length = 0;
-  await items(system, system.provider(), 100);
-  await system.advance(40_000);
-  return { older, healthy };
-}
-
-for (const [when, duration, share] of [
-  ['before', 3000, 48],
-  ['during', 15_000, 20],
-] as const) {
-  test(`a consumer of an older SDK gets its share again if its job ends ${when} a backlog`, async () => {
-    const { older, healthy } = await afterTimeoutOfOlderSdk((sequence) => (sequence === 1 ? duration : 300));
-    assert.equal(older.length + healthy.length, 101);
-    assert.ok(older.length > share, `${older.length} jobs`);
-  });
-}
-
-for (const window of [1, 8, 256]) {
-  test(`a hung consumer of an older SDK costs no job its place or an attempt (window ${window})`, async () => {
-    const { healthy } = await afterTimeoutOfOlderSdk(() => 1e6, window);
-    assert.equal(healthy.length, 100);
-    for (const [index, { sequence, deliveries }] of healthy.entries()) {
-      assert.equal(deliveries, 1);
-      assert.ok(index <= sequence, `job ${sequence} ran at position ${index}`);
-    }
-  });
-}
-
-test('a consumer of an older SDK whose jobs all time out gets no last attempt', async () => {
-  assert.equal((await afterTimeoutOfOlderSdk(() => 2500)).healthy.length, 100);
-});
-
 /** Lets job 2 time out once while the only other consumer is full with job 1. Returns the starts until 300 ms after it ends. */
-async function startsBesideLongJob(isOlderSdk: boolean, duration: number, jobs: number): Promise<number[]> {
+async function startsBesideLongJob(duration: number, jobs: number): Promise<number[]> {
   const system = await startQueueSystem({ ackTimeout: '2s', maxDeliveries: 2 });
   const { got } = await member(system, { window: 1 });
   await items(system, system.provider(), jobs);
@@ -171,19 +117,14 @@ async function startsBesideLongJob(isOlderSdk: boolean, duration: number, jobs: 
   const consumer = { group: 'g', window: 1 };
   system.client().consume(QUEUE, consumer, ({ sequence }) => system.sleep(starts.push(sequence) === 1 ? duration : 10));
   await system.advance(100);
-  if (isOlderSdk) omitIdleReports(system, 1);
   await system.advance(duration + 200);
   return starts;
 }
 
-for (const isOlderSdk of [false, true]) {
-  test(`a last attempt after one timeout does not wait for a full consumer (older SDK: ${isOlderSdk})`, async () => {
-    assert.deepEqual(await startsBesideLongJob(isOlderSdk, 12_500, 2), [2, 2]);
-  });
-}
+test('a last attempt after one timeout does not wait for a full consumer', async () => {
+  assert.deepEqual(await startsBesideLongJob(12_500, 2), [2, 2]);
+});
 
-for (const duration of [12_500, 15_500, 40_500]) {
-  test(`a consumer of an older SDK continues at once after ${duration} ms if the others are full`, async () => {
-    assert.deepEqual(await startsBesideLongJob(true, duration, 4), [2, 3, 4, 2]);
-  });
-}
+test('a consumer continues as soon as its overrunning job ends, if the others are full', async () => {
+  assert.deepEqual(await startsBesideLongJob(12_500, 4), [2, 3, 4, 2]);
+});

@@ -40,7 +40,6 @@ export class GroupTimer {
     for (const member of group.members) {
       this.timeOut(member, cutoff, member.window > 0 && consumerCount === 1);
       next = Math.min(next, Math.max(member.inFlight.earliestDeadline, this.grace.until), member.recallExpired(now));
-      next = Math.min(next, member.probe?.onTimer(now) ?? next);
     }
     if (group.states.endDelays(queue.time(), MAX_DUE_AT_ONCE) > 0) group.changed(false);
     group.arm(Math.min(next, nextDueOf(group)));

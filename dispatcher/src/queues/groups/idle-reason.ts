@@ -5,9 +5,7 @@ import { Trouble } from './member-health.js';
 /** Explains to an operator why a consumer gets no messages. Undefined if it is working, or the group has no work for anyone. */
 export function idleReason(member: Member): string | undefined {
   const { group, inFlight, health, window } = member;
-  if (inFlight.isStuck) {
-    return member.reportsIdle ? 'still running a job that timed out' : 'has started no job since one timed out';
-  }
+  if (inFlight.isStuck) return 'still running a job that timed out';
   if (inFlight.size > 0 || window === 0 || group.paused) return undefined;
   if (group.readyCount === 0 && group.members.every((other) => other.inFlight.bufferedCount === 0)) return undefined;
   if (group.keyLimit !== undefined && group.states.readyCount === 0)

@@ -49,8 +49,6 @@ export class InFlight {
   private reported: number;
   /** Number of handlers that may still be working on messages that have timed out. */
   private late = 0;
-  /** Time at which prefetched messages are taken back from a consumer whose handlers have all timed out, in ms. */
-  private bufferedDeadline = Number.POSITIVE_INFINITY;
   /** The highest settled delivery number, if progress is inferred. The consumer has started all deliveries before it. */
   private settledUpTo = 0;
   /** Created on first use, because a queue may have no timeout. */
@@ -61,7 +59,7 @@ export class InFlight {
      * Number of messages that the consumer handles concurrently. If 0 (unknown), the acknowledgement timeout of every
      * message starts on delivery.
      */
-    private readonly concurrency = 0,
+    readonly concurrency = 0,
     /** Whether the consumer, whose concurrency is unknown, prefetches messages. See `InferredProgress`. */
     private readonly infersProgress = false,
   ) {
@@ -137,7 +135,6 @@ export class InFlight {
       this.insert({ first, last, number, deadline });
       return;
     }
-    if (this.isStuck) this.bufferedDeadline = deadline;
     const before = this.buffered[this.buffered.length - 1];
     if (before !== undefined && before.last === first - 1) before.last = last;
     else this.buffered.push({ first, last, number, deadline: Number.POSITIVE_INFINITY });
@@ -165,7 +162,6 @@ export class InFlight {
       const recovered = Math.max(hasStarted ? 1 : 0, idle + countOf([...this.begunRanges()]));
       this.late = Math.max(0, Math.min(this.late, this.concurrency - recovered));
     }
-    if (!this.isStuck) this.bufferedDeadline = Number.POSITIVE_INFINITY;
     this.beginNext(deadline);
   }
 
@@ -294,7 +290,7 @@ export class InFlight {
   takeDue(now: number, keepUntil?: number): Reclaimed {
     this.inferred?.apply(this.begun);
     const due = [...this.begun].filter(({ deadline }) => deadline <= now);
-    if (due.length === 0 && this.bufferedDeadline > now) return NOTHING;
+    if (due.length === 0) return NOTHING;
     if (this.infersProgress) return this.takeInferred(due, keepUntil);
     for (const { first } of due) {
       this.begun.seek(first);
@@ -302,7 +298,7 @@ export class InFlight {
     }
     const count = countOf(due);
     this.begunCount -= count;
-    this.late = Math.min(this.concurrency, this.late + Math.max(1, count));
+    this.late = Math.min(this.concurrency, this.late + count);
     return this.reclaim(due, this.reported);
   }
 
@@ -342,7 +338,6 @@ export class InFlight {
   private reclaim(runs: readonly DeliveredRun[], last: number): Reclaimed {
     const { buffered } = this;
     this.buffered = [];
-    this.bufferedDeadline = Number.POSITIVE_INFINITY;
     this.size -= countOf(runs) + countOf(buffered);
     return { begun: begunOf(runs, last), buffered: [...restOf(runs, last), ...buffered] };
   }
@@ -358,13 +353,12 @@ export class InFlight {
     deadline: number,
   ): { fresh: readonly Range[]; others: readonly Range[] } {
     const runs = ranges.flatMap(({ first, last }) => this.takeRuns(first, last, received, deadline));
-    if (this.buffered.length === 0) this.bufferedDeadline = Number.POSITIVE_INFINITY;
     this.beginNext(deadline);
     return { fresh: restOf(runs, lastRedelivery), others: begunOf(runs, lastRedelivery) };
   }
 
   get earliestDeadline(): number {
-    let earliest = this.bufferedDeadline;
+    let earliest = Number.POSITIVE_INFINITY;
     for (const { deadline } of this.begun) earliest = Math.min(earliest, deadline);
     return earliest;
   }

@@ -1,14 +1,14 @@
 // Decides which consumer of a group gets the next job. An earlier rule takes precedence over a later one.
 //
-// 1. A consumer needs room (`Member.room`). `idle-reason.ts` explains the lack of it to operators.
-// 2. A round-robin group, as in AMQP, takes turns within the highest priority. Rules 3 to 6 do not apply to it.
+// 1. A consumer needs room (`Member.room`), and has none while all of its handlers have timed out. `idle-reason.ts`
+//    explains the lack of room to operators.
+// 2. A round-robin group, as in AMQP, takes turns within the highest priority. Rules 3 to 5 do not apply to it.
 // 3. A failing consumer rests while a healthier one exists, and gets one job after each rest (`MemberHealth`).
 // 4. A retry goes to the healthiest consumers with a free handler, then to any with a free handler unless it is the
 //    last attempt, and then to the healthiest with room.
-// 5. A consumer whose handlers have all timed out comes last, unless its `RecoveryProbe` is due.
-// 6. The consumer with the fewest unacknowledged jobs is chosen. Equal ones take turns.
+// 5. The consumer with the fewest unacknowledged jobs is chosen. Equal ones take turns.
 //
-// Rules 3 and 4 are examined only if rules 5 and 6 point to a consumer that has failed its last job.
+// Rules 3 and 4 are examined only if rule 5 points to a consumer that has failed its last job.
 //
 // `DeliveryLoop` then picks the job: first those that a timeout has held up (`Member.overdue`), then a new one for each
 // retry that has failed again (`Member.turns`), then retries, and then new ones. A less healthy consumer passes the
@@ -69,7 +69,8 @@ export class MemberChoice {
     let member: Member | undefined;
     if (failures > 0) {
       member = this.leastLoaded((each) => isHealthiest(each) && each.inFlight.hasFreeHandler);
-      if (!isLastAttempt(group, failures)) member ??= this.leastLoaded((each) => each.mayBeFree && isAvailable(each));
+      if (!isLastAttempt(group, failures))
+        member ??= this.leastLoaded((each) => each.inFlight.hasFreeHandler && isAvailable(each));
       member ??= this.leastLoaded(isHealthiest);
     }
     member ??= this.leastLoaded(isAvailable);
@@ -86,10 +87,7 @@ export class MemberChoice {
     this.turns[this.tier] = this.chosen + 1;
   }
 
-  /**
-   * Returns the available consumer with the fewest unacknowledged messages. A consumer whose handlers have all timed
-   * out is the last resort, unless its `RecoveryProbe` is due.
-   */
+  /** Returns the available consumer with the fewest unacknowledged messages. */
   private leastLoaded(isEligible?: (member: Member) => boolean): Member | undefined {
     const { members } = this.group;
     const turn = this.turns[this.tier] ?? 0;
@@ -98,7 +96,7 @@ export class MemberChoice {
       const index = (turn + step) % members.length;
       const member = members[index]!;
       if (member.room <= 0 || isEligible?.(member) === false) continue;
-      if (best !== undefined && !isBefore(member, best)) continue;
+      if (best !== undefined && member.inFlight.size >= best.inFlight.size) continue;
       best = member;
       this.chosen = index;
     }
@@ -191,9 +189,3 @@ export function restEnd(member: Member, now: number): number {
 function isHealthier(one: Member, other: Member): boolean {
   return one.health.trouble < other.health.trouble && one.window > 0 && !one.inFlight.isStuck && one.covers(other);
 }
-
-function isBefore(one: Member, other: Member): boolean {
-  return isLastResort(one) === isLastResort(other) ? one.inFlight.size < other.inFlight.size : isLastResort(other);
-}
-
-const isLastResort = (member: Member): boolean => member.inFlight.isStuck && member.probe?.isDue !== true;

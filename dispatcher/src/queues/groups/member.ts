@@ -5,7 +5,6 @@ import { InFlight, type Reclaimed } from './in-flight.js';
 import { MemberHealth } from './member-health.js';
 import { State } from './message-page.js';
 import { PrefetchExpiry } from './prefetch-expiry.js';
-import { RecoveryProbe } from './recovery-probe.js';
 import { ReadySearch, RetryBypass } from './retry-bypass.js';
 import { RetryRotation } from './retry-rotation.js';
 import { Selection } from './selection.js';
@@ -41,8 +40,6 @@ export interface MemberPort {
    * it rejects, leaves or lets time out has not failed.
    */
   readonly isShuttingDown?: boolean;
-  /** Time of the last sign of life, on the monotonic clock. Undefined if the consumer cannot hand messages back. */
-  readonly respondedAt?: number | undefined;
   /** Delivers consecutive stored messages. The receiver must not modify `bytes`. */
   deliver(bytes: Uint8Array, start: number, end: number, terms: DeliveryTerms): void;
   /** Reports that messages were taken back from the consumer for redelivery, for example after a timeout. */
@@ -102,8 +99,6 @@ export interface MemberProgress {
   readonly begun: number;
   /** Number of deliveries that the consumer has received, or 0 if not reported. */
   readonly received: number;
-  /** Whether the consumer reports `idle` when a handler ends after its timeout. SDKs up to 1.1.0 do not. */
-  readonly reportsIdle?: boolean;
   /** Number of handlers that wait for a message, or 0 if not reported. */
   readonly idle?: number;
 }
@@ -135,9 +130,6 @@ export class Member {
   /** A message that must run alone. The consumer holds it, or is finishing its other messages to receive it. */
   private isolated: { readonly sequence: number; readonly isHeld: boolean } | undefined = undefined;
   readonly worker: WorkerProcess | undefined = undefined;
-  /** Whether the consumer reports that a handler has ended after its timeout. If not, it gets single test messages. */
-  reportsIdle = false;
-  private lastProbe: RecoveryProbe | undefined = undefined;
   /** Delivery number of the consumer's most recent redelivery. */
   lastRedelivery = 0;
   acked = 0;
@@ -168,22 +160,13 @@ export class Member {
     this.worker?.add(this);
   }
 
-  /** Schedules the test messages while all handlers have timed out, if the consumer can hand them back. */
-  get probe(): RecoveryProbe | undefined {
-    return this.inFlight.isStuck && !this.reportsIdle ? this.lastProbe : undefined;
-  }
-
-  get mayBeFree(): boolean {
-    return this.inFlight.hasFreeHandler || this.probe?.isDue === true;
-  }
-
   /** Number of messages that the consumer can accept now. */
   get room(): number {
-    const { size, bufferedCount, isStuck } = this.inFlight;
+    const { size, isStuck } = this.inFlight;
+    if (isStuck) return 0;
     // Prefetched messages would start in a burst.
-    const isPaced = this.group.queue.options.rate !== undefined && !isStuck;
-    const free = isPaced ? Math.min(this.window - size, this.inFlight.freeHandlers) : this.window - size;
-    const room = isStuck ? Math.min(free, this.reportsIdle || this.probe?.withholds ? 0 : 1 - bufferedCount) : free;
+    const isPaced = this.group.queue.options.rate !== undefined;
+    const room = isPaced ? Math.min(this.window - size, this.inFlight.freeHandlers) : this.window - size;
     if (room <= 0 || this.selection?.isExhausted || this.isHandingBack || this.isIsolating) return 0;
     return Math.min(room, this.port.room);
   }
@@ -251,9 +234,7 @@ export class Member {
     const { queue } = this.group;
     const newest = begun.at(-1);
     if (newest === undefined) return;
-    const isProbed = !this.reportsIdle && this.port.respondedAt !== undefined && this.group.rules.deal === 'share';
-    if (this.reportsIdle || isProbed) this.failed(begun, true);
-    this.lastProbe = isProbed ? new RecoveryProbe(this) : undefined;
+    if (this.inFlight.concurrency > 0) this.failed(begun, true);
     if (!this.inFlight.isStuck || queue.options.retry === 'immediate') return;
     this.heldUp = { first: newest.last + 1, last: queue.last };
   }
@@ -286,7 +267,6 @@ export class Member {
 
   noteDelivery(first: number, count: number, isRetry: boolean): void {
     this.delivered += count;
-    this.probe?.delivered();
     if (isRetry) this.rotation?.delivered(first);
     this.isolated = isRetry && this.group.runsAlone(first) ? { sequence: first, isHeld: true } : undefined;
   }
@@ -345,12 +325,11 @@ export class Member {
   }
 
   /** Records the consumer's reported progress, which applies to the acknowledgements processed until the next call. */
-  progress({ begun, received, reportsIdle, idle = 0 }: MemberProgress = UNKNOWN): void {
+  progress({ begun, received, idle = 0 }: MemberProgress = UNKNOWN): void {
     this.received = received === 0 ? Number.POSITIVE_INFINITY : received;
     if (received === 0) return;
     const deadline = this.group.queue.deadline();
     const wasHandingBack = this.isHandingBack;
-    if (reportsIdle) this.reportsIdle = true;
     this.inFlight.begin(begun, deadline, idle);
     this.expiry?.forget(begun);
     this.group.arm(deadline);
@@ -435,7 +414,6 @@ export class Member {
     // A node that proxies the consumer counts its unacknowledged messages.
     this.port.recall([...fresh, ...others]);
     this.reportDeleted([...fresh, ...others]);
-    this.probe?.handedBack();
     group.changed(false);
     group.arm(group.queue.deadline());
     group.pump();

@@ -74,5 +74,5 @@ export class Rebalancer {
   }
 }
 
-const isIdle = ({ inFlight, window, port, isIsolating, mayBeFree }: Member): boolean =>
-  mayBeFree && inFlight.size < window && port.room > 0 && !isIsolating;
+const isIdle = ({ inFlight, window, port, isIsolating }: Member): boolean =>
+  inFlight.hasFreeHandler && inFlight.size < window && port.room > 0 && !isIsolating;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Dispatcher } from '@trunkline/dispatcher';
-import { Connection, type ConnectionOptions, silentLog, Type } from '@trunkline/proto/internal';
+import { Connection, type ConnectionOptions, silentLog } from '@trunkline/proto/internal';
 import { Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import { simCredentials } from '../../sim/access.js';
@@ -127,16 +127,6 @@ test('a reload applies to a token that is being verified, and to later logins wi
     await runtime.advance(100);
     assert.match(lines.join(), /FORBIDDEN/);
   }
-});
-
-test('ignores RENEW from a peer without the feature', async () => {
-  const { runtime, dispatcher, open, issue } = await start();
-  const { client } = await open(issue());
-  const { session } = [...dispatcher.peers.values()][0]!;
-  session.peerFeatures = [];
-  client.connection.session!.send({ type: Type.RENEW });
-  await runtime.settle();
-  assert.deepEqual(session.faults, { unexpected: 1 });
 });
 
 test('calls a token function again if it hangs while connecting, and names it as the cause of the wait', async () => {

@@ -52,7 +52,7 @@ test('ackTimeout starts when the handler starts, however long the message was bu
   assert.equal(world.queue.depth, 0);
 });
 
-test('a stuck consumer loses its buffered messages and gets one message at a time until it recovers', async () => {
+test('a stuck consumer loses its buffered messages and gets none until it reports an idle handler', async () => {
   const world = await MemoryQueueEngine.start({ ackTimeout: 1000 });
   const stuck = world.consume('g', 4, { concurrency: 1 });
   await world.store(...bodies(4));
@@ -66,14 +66,11 @@ test('a stuck consumer loses its buffered messages and gets one message at a tim
   assert.equal(counts(other), '1x2 2x1 3x1 4x1');
   await Promise.all([other.ack(1, 4), world.settle()]);
   await world.store(...bodies(3));
-  assert.equal(other.got.length, 7, 'the stuck consumer is chosen last');
+  assert.equal(other.got.length, 7, 'the stuck consumer gets nothing');
   other.member.leave(false);
   await world.settle();
-  assert.equal(stuck.got.length, 5);
-  // The stuck handler finishes its overdue message and starts the next message.
-  assert.equal(stuck.nack(1), 1);
-  stuck.member.progress({ begun: 5, received: 5 });
-  stuck.member.wake();
+  assert.equal(stuck.got.length, 4);
+  stuck.member.progress({ begun: 1, received: 4, idle: 1 });
   await world.settle();
   assert.equal(stuck.got.length, 7);
 });
@@ -84,8 +81,9 @@ test('an acknowledgement applies only to a delivery that the consumer had receiv
   await world.store('a', 'b');
   one.member.progress({ begun: 1, received: 2 });
   await world.advance(1100);
-  assert.equal(one.got.length, 3, 'a stuck consumer gets one message');
-  one.member.progress({ begun: 1, received: 2 });
+  one.member.progress({ begun: 1, received: 2, idle: 1 });
+  await world.settle();
+  assert.equal(counts(one), '1x1 2x1 1x2 2x1');
   assert.equal((await Promise.all([one.ack(1), world.settle()]))[0], 1);
   assert.equal(one.nack(1), 1);
   one.member.progress({ begun: 3, received: 3 });

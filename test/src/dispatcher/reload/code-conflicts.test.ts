@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { payload } from '@trunkline/proto/internal';
 import { configure, MemoryDispatcher, type RawPeer } from '../../support/memory-dispatcher.js';
 
 const LIVE = 1001;
@@ -17,17 +16,6 @@ async function declare(made: MemoryDispatcher, options: object = {}): Promise<Ra
   peer.request(0, 1, { params: { do: 'declareQueue', code: FREE, name: 'orders', options } });
   await made.advance(100);
   return peer;
-}
-
-/** Connects a peer whose HELLO lists no features, like a client of the first release. */
-async function oldPeer(made: MemoryDispatcher): Promise<RawPeer> {
-  const { encode } = payload.hello;
-  payload.hello.encode = (hello) => encode({ ...hello, features: [] });
-  try {
-    return await made.peer();
-  } finally {
-    payload.hello.encode = encode;
-  }
 }
 
 test("rejects a reload that assigns a declared queue's code to a live service, and names both", async () => {
@@ -90,21 +78,6 @@ test('refuses to subscribe to a queue or consume a live service, and names the c
     ['OPTION_INVALID', '1001 is a live service: read it with subscribe() or trunkline sub'],
   ]);
   assert.deepEqual([...made.owner.queues.find(QUEUE)!.groups.keys()], [], 'a refused request creates no group');
-});
-
-test('does not check subscribe against consume for clients without the verbs feature (M-107)', async () => {
-  const made = await MemoryDispatcher.start(services);
-  const provider = await made.provider(LIVE);
-  const peer = await oldPeer(made);
-  peer.request(QUEUE, 1);
-  peer.request(LIVE, 2, { window: 10 });
-  await made.settle();
-  provider.answer(provider.take('REQUEST')[0]!);
-  await made.settle();
-  assert.deepEqual(
-    peer.take('ACCEPTED').map(({ code }) => code),
-    [QUEUE, LIVE],
-  );
 });
 
 test("refuses a subscription that reuses a consumer's request ID", async () => {

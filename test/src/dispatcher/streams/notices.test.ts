@@ -146,7 +146,7 @@ test('a client without the notice feature never gets a NOTICE (M-104)', async ()
     for (let at = 0; at < batch.length; at += readU32(batch, at)) types.push(batch[at + OFFSET.type]!);
   };
   const before = payload.hello.encode;
-  // Send the HELLO of a first-release SDK, which lists no features.
+  // Send the HELLO of a minimal client, which lists no features.
   payload.hello.encode = (hello) => before({ ...hello, features: [] });
   try {
     const peer = await made.peer();
