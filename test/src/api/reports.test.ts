@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { filesUnder, read, root, withoutComments } from '../docs/repository.js';
+import { assertAccepted } from '../released/manual/differences.js';
 import { registryEnvironment } from '../support/registry.js';
 import { requires } from '../support/requirements.js';
 import { incompatible, reportLines, subjectOf } from './compatibility.js';
@@ -36,7 +37,7 @@ test('every declaration of the last release still exists and type-checks', async
   const failures = new Map<string, string>();
   for (const [line, error] of await incompatible(reportLines('released.txt')))
     if (!INHERITED.includes(subjectOf(line))) failures.set(subjectOf(line), `${line}\n${error}`);
-  assert.deepEqual([...failures.values()], []);
+  assertAccepted('api', { failures });
 });
 
 test('the compatibility check reports each kind of breaking change', async () => {
