@@ -34,7 +34,6 @@ export interface DaemonState {
   readWritten?: (() => unknown) | undefined;
 }
 
-/** @internal */
 export interface DispatcherOptions {
   readonly context: SessionContext;
   readonly transport: Transport;
@@ -73,6 +72,6 @@ export interface DispatcherOptions {
   readonly daemon?: DaemonState;
   /** Makes the dispatcher a cluster node. The transport must support the addresses of the other nodes. */
   readonly cluster?: ClusterOptions;
-  /** @internal The cluster code, if it is loaded already. Otherwise `start` loads it when `cluster` is set. */
+  /** The cluster code, if it is loaded already. Otherwise `start` loads it when `cluster` is set. */
   readonly joinCluster?: typeof joinCluster;
 }

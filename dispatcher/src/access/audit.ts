@@ -54,7 +54,7 @@ export class AuditTrail {
   fileError: () => string | undefined = () => undefined;
   /** Called for every event with the result UNAUTHENTICATED, except an expiry. */
   onAuthenticationFailure: (reason: string) => void = () => {};
-  /** @internal Called for every event with the result FORBIDDEN. */
+  /** Called for every event with the result FORBIDDEN. */
   onDenial: (what: string) => void = () => {};
 
   /**
@@ -71,7 +71,7 @@ export class AuditTrail {
     if (result === 'UNAUTHENTICATED') this.onAuthenticationFailure(`"${action}" requires other credentials`);
   }
 
-  /** @internal Notes an admin action, which routine entries never displace unless it was denied. */
+  /** Notes an admin action, which routine entries never displace unless it was denied. */
   noteAction(subject: AuditSubject, action: string, target: string, result: string): void {
     if (result === 'FORBIDDEN' || result === 'UNAUTHENTICATED') this.note(subject, action, target, result);
     else this.add(subject, action, target, result, this.actions);

@@ -120,10 +120,7 @@ export class AccessRole {
     return role;
   }
 
-  /**
-   * Returns the client's claims that are missing, or have another type than an expression of the role needs.
-   * @internal
-   */
+  /** Returns the client's claims that are missing, or have another type than an expression of the role needs. */
   findMistypedClaims(request?: StreamRequest): (MistypedClaim & { readonly role: string })[] {
     return this.parts.flatMap(({ name, expressions, claims }) =>
       claims === undefined ? [] : expressions.findMistyped(claims, request).map((found) => ({ role: name, ...found })),
@@ -153,7 +150,6 @@ export class AccessRole {
   /**
    * Returns a FORBIDDEN error for a client with this role.
    * @param what Continues the sentence that starts with the role's name, as in "may not use 1001".
-   * @internal
    */
   refusal(what: string): TrunklineError {
     const reason = this.definition.isAnonymous === true ? `${NO_TOKEN_SENT}, and ` : '';
@@ -190,7 +186,7 @@ export class AccessRole {
     return restrictions === undefined || this.expressions.allows(code, params, this.claims);
   }
 
-  /** @internal Whether the role may post to a stream of a pushed service. */
+  /** Whether the role may post to a stream of a pushed service. */
   allowsPush(code: number, params: string): boolean {
     return this.parts.some(
       (role) => role.allows('provide', code) && role.expressions.allows(code, params, role.claims),
@@ -236,7 +232,7 @@ export class AccessRole {
     return highest;
   }
 
-  /** @internal Returns the maximum size of a message from the client, given the size that applies to every role. */
+  /** Returns the maximum size of a message from the client, given the size that applies to every role. */
   maxMessage(usual: number): number {
     return this.hasLimits ? Math.min(usual, this.limit('maxMessage')?.max ?? usual) : usual;
   }
@@ -262,7 +258,7 @@ export class AccessRole {
     return isUnlimited ? new AccessRole({ ...this.definition, amqp: 'all' }, this.parts) : this;
   }
 
-  /** @internal The queues that the role may manage without having the permission `queues` for all. */
+  /** The queues that the role may manage without having the permission `queues` for all. */
   get listedQueues(): AllowedCodes[] {
     return joinedCodes(this.parts.flatMap(({ definition }) => definition.adminQueues ?? []));
   }
@@ -270,7 +266,6 @@ export class AccessRole {
   /**
    * Returns the role with which to run an admin action on a queue, if only `adminQueues` permits that. The result has the
    * permission `queues`, so the action must check every other queue that it affects with `mayAffect`.
-   * @internal
    */
   forListedQueue(code: number): AccessRole | undefined {
     const granting = this.parts.filter(({ definition }) => hasCode(definition.adminQueues, code));
@@ -284,7 +279,7 @@ export class AccessRole {
     });
   }
 
-  /** @internal Whether an admin action that runs with this role may change a queue. */
+  /** Whether an admin action that runs with this role may change a queue. */
   mayAffect(code: number): boolean {
     const { adminQueues } = this.definition;
     return adminQueues === undefined || hasCode(adminQueues, code);
@@ -336,7 +331,6 @@ export class AccessRole {
     return this.definition.admin.includes(right);
   }
 
-  /** @internal */
   mayInvalidate(code: number): boolean {
     return this.parts.some(({ definition }) => hasCode(definition.invalidate, code));
   }

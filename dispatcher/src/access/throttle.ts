@@ -12,7 +12,7 @@ export class Throttle {
     private readonly maxKeys = Number.POSITIVE_INFINITY,
   ) {}
 
-  /** @internal Whether `maxKeys` was reached at the last event. */
+  /** Whether `maxKeys` was reached at the last event. */
   get isFull(): boolean {
     return this.passed.size >= this.maxKeys;
   }

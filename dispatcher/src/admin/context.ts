@@ -43,7 +43,7 @@ export interface OperatedCluster {
   /** Name of this node. */
   readonly self: string;
   nodes(): readonly NodeState[];
-  /** @internal Returns the time that a full link may add to a query of a node that began at `since`, in ms. */
+  /** Returns the time that a full link may add to a query of a node that began at `since`, in ms. */
   linkAllowance?(node: string, since: number): number;
 }
 
@@ -59,7 +59,6 @@ export interface AdminContext {
   readonly core: Core;
   readonly authenticator: Authenticator;
   readonly registry: Registry;
-  /** @internal */
   readonly pushes: Pushes;
   readonly host: SessionHost;
   readonly peers: ReadonlyMap<number, Peer>;
@@ -72,7 +71,6 @@ export interface AdminContext {
   readonly history?: History | undefined;
   /** Returns the configuration file of the last start or reload, without secrets. */
   readonly readWritten?: (() => unknown) | undefined;
-  /** @internal */
   readonly readCertificates?: (() => Promise<readonly Certificate[]>) | undefined;
   readonly queues: Queues;
   readonly owners: CodeOwners;
@@ -118,10 +116,7 @@ export interface AdminContext {
   kick(id: number): boolean;
 }
 
-/**
- * How the configuration in effect falls short of the one that was written.
- * @internal
- */
+/** How the configuration in effect falls short of the one that was written. */
 export interface ConfigurationState {
   /** The Unix time in ms at which a reload was refused, unless a later reload has succeeded. */
   readonly refusedAt: number | undefined;

@@ -11,10 +11,7 @@ const thousands: readonly (readonly [size: number, name: string])[] = [
   [1e3, 'k'],
 ];
 
-/**
- * Formats a number in at most six characters, such as `9,999`, `12.3k` or `1.23M`, to keep column widths stable.
- * @internal
- */
+/** Formats a number in at most six characters, such as `9,999`, `12.3k` or `1.23M`, to keep column widths stable. */
 export function compactText(value: number): string {
   // Rows from a node of an earlier minor version lack the fields that were added since.
   if (!Number.isFinite(value)) return '–';
@@ -26,10 +23,7 @@ export function compactText(value: number): string {
   return exactText(value);
 }
 
-/**
- * Formats a size with a binary unit, such as `3.9 MiB`.
- * @internal
- */
+/** Formats a size with a binary unit, such as `3.9 MiB`. */
 export function bytesText(bytes: number): string {
   const names = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
   let value = bytes;
@@ -41,7 +35,6 @@ export function bytesText(bytes: number): string {
 /**
  * Formats the ratio of subscribers to upstream subscriptions, such as `11 : 1`. Returns `–` if there are no upstream
  * subscriptions.
- * @internal
  */
 export function factorText(subscribers: number, upstreams: number): string {
   if (upstreams === 0) return '–';
@@ -52,79 +45,56 @@ export function factorText(subscribers: number, upstreams: number): string {
 /**
  * Formats the sharing ratio of a service or dispatcher. A stream that has lost its provider still counts as one upstream
  * subscription, so that an outage does not improve the ratio.
- * @internal
  */
 export function sharingText(row: Readonly<Record<'subscribers' | 'upstreams' | 'streams', number>>): string {
   return factorText(row.subscribers, row.upstreams === 0 ? 0 : Math.max(row.upstreams, row.streams));
 }
 
-/**
- * Describes what the sharing ratio is computed from.
- * @internal
- */
+/** Describes what the sharing ratio is computed from. */
 export function sharingNote({ upstreams, streams }: Readonly<Record<'upstreams' | 'streams', number>>): string {
   return `${compactText(upstreams)}${streams > upstreams ? ` of ${compactText(streams)}` : ''} upstream`;
 }
 
 /**
  * Counts the calls that a service has saved: without sharing, each delivered response would have come from a provider.
- * @internal
  */
 export const callsSaved = (delivered: number, received: number): number => Math.max(0, delivered - received);
 
-/**
- * Formats the virtual host that is shown in place of an AMQP queue's code.
- * @internal
- */
+/** Formats the virtual host that is shown in place of an AMQP queue's code. */
 export const virtualHostText = (vhost: string): string => `vhost ${shortName(vhost)}`;
 
 /** Maximum length of a name within a message, in characters. */
 const MAX_NAME = 60;
 
-/**
- * Truncates a name to 60 characters for use in a message, without splitting a surrogate pair.
- * @internal
- */
+/** Truncates a name to 60 characters for use in a message, without splitting a surrogate pair. */
 export function shortName(name: string): string {
   if (name.length <= MAX_NAME) return name;
   return `${name.slice(0, MAX_NAME - 1).replace(/[\ud800-\udbff]$/, '')}…`;
 }
 
-/** @internal Returns what is counted for each cause of failures, such as "publishes rejected". */
+/** Returns what is counted for each cause of failures, such as "publishes rejected". */
 export function failureMeanings(): Record<string, string> {
   return Object.fromEntries(Object.entries(failureCauses).map(([name, { what }]) => [name, what[1]]));
 }
 
-/**
- * Describes the idle consumers of a group, with one line for each reason.
- * @internal
- */
+/** Describes the idle consumers of a group, with one line for each reason. */
 export function idleConsumerLines(members: readonly { readonly idle?: string }[]): string[] {
   const counts = new Map<string, number>();
   for (const { idle } of members) if (idle !== undefined) counts.set(idle, (counts.get(idle) ?? 0) + 1);
   return [...counts].map(([reason, count]) => `${counted(count, 'idle consumer')}: ${reason}`);
 }
 
-/**
- * Describes the key of an ordered queue whose messages have waited longest.
- * @internal
- */
+/** Describes the key of an ordered queue whose messages have waited longest. */
 export function blockedKeyText(blocked: { key: string; sequence: number; blockedMs: number }): string {
   const { key, sequence, blockedMs } = blocked;
   return `key ${JSON.stringify(key)} blocked by message ${sequence} for ${durationText(blockedMs)}`;
 }
 
-/**
- * Counts a group's backlog: the messages that are due and that no consumer has started.
- * @internal
- */
+/** Counts a group's backlog: the messages that are due and that no consumer has started. */
 export function backlogOf(group: { waiting: number; delayed?: number; prefetched?: number }): number {
   const { waiting, delayed = 0, prefetched = 0 } = group;
   return waiting - delayed + prefetched;
 }
 
-/**
- * The kinds of credentials that give a client a name.
- * @internal
- */
+/** The kinds of credentials that give a client a name. */
 export const CREDENTIAL_KINDS = ['jwt', 'token', 'password', 'key', 'certificate'] as const;

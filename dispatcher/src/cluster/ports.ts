@@ -59,15 +59,9 @@ export interface Lease {
   readonly finishing: readonly number[];
   /** The claims of the source runners that are connected to the node. */
   readonly runners: readonly Claim[];
-  /**
-   * The homes that have yet to store recorded responses of streams that the node has released.
-   * @internal
-   */
+  /** The homes that have yet to store recorded responses of streams that the node has released. */
   readonly barriers: readonly RecordingBarrier[];
-  /**
-   * The homes that have yet to store the recorded responses that the node buffered during their absence.
-   * @internal
-   */
+  /** The homes that have yet to store the recorded responses that the node buffered during their absence. */
   readonly buffers: readonly string[];
 }
 
@@ -100,16 +94,12 @@ export interface LeaseEvents {
 
 /** Shared storage for the leases of all nodes. Every node sees lease changes in the same order. */
 export interface LeaseStore {
-  /**
-   * Holds the saved state of sources, and reports its changes in one order with those of the leases.
-   * @internal
-   */
+  /** Holds the saved state of sources, and reports its changes in one order with those of the leases. */
   readonly records?: RecordBucket;
   /** The same for the saved results of polls. */
   readonly results?: RecordBucket;
   /**
    * Time since the connection has last proved to be open, in ms. The store can close it without this node noticing.
-   * @internal
    */
   readonly silence?: number;
   /** Why the store withholds `onComplete` although it is reachable, or an empty string. */
@@ -146,7 +136,6 @@ export interface ClusterOptions {
   readonly replica?: QueueReplica | undefined;
   /**
    * Rejects if a former copy of the replicated queues, which is at the given position, must not become an ordinary store.
-   * @internal
    */
   readonly checkDeparture?: (position: Uint8Array) => Promise<void>;
   /** Additional listen addresses, used only by other nodes. */
@@ -159,10 +148,7 @@ export interface ClusterOptions {
   readonly grace: number;
   /** Whether the node keeps serving its streams or stops serving them while it cannot renew its lease. */
   readonly alone: 'keep' | 'stop';
-  /**
-   * The longest expected wait of a post or push for a link, in ms.
-   * @internal
-   */
+  /** The longest expected wait of a post or push for a link, in ms. */
   readonly maxLinkDelay?: number | undefined;
 }
 

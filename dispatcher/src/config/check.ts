@@ -8,7 +8,6 @@ import { readKeyFile } from './key-files.js';
 import { parseFile, readBytes } from './load.js';
 import { ConfigurationError, type ConfigurationProblem, formatPath, formatProblem, type Path } from './problems.js';
 
-/** @internal */
 export interface CheckedFile {
   readonly file: string;
   /** Validation errors. Empty if the file is valid. */
@@ -22,7 +21,6 @@ export interface CheckedFile {
  * in the result instead of throwing.
  * @param withoutSecrets Makes a placeholder whose variable or file is not available a warning instead of an error.
  * @param production Adds the findings of the production checklist to the problems.
- * @internal
  */
 export async function checkFiles(
   files: readonly string[],
@@ -111,10 +109,7 @@ async function checkModules(bytes: Uint8Array, sources?: SourcesDefinition) {
   return { problems: errors.problems, warnings: warnings.problems };
 }
 
-/**
- * Formats each problem and warning as `FILE:LINE:COLUMN: PATH: message`. Warning messages start with `warning:`.
- * @internal
- */
+/** Formats each problem and warning as `FILE:LINE:COLUMN: PATH: message`. Warning messages start with `warning:`. */
 export function formatChecks(checked: readonly CheckedFile[]): string[] {
   return checked.flatMap(({ file, problems, warnings = [] }) => [
     ...problems.map((problem) => formatProblem(file, problem)),

@@ -24,13 +24,9 @@ import { ServiceNames } from './service-names.js';
 import { validate } from './validator.js';
 import { checkCertificates } from './web-listen.js';
 
-/**
- * Maximum size of a configuration file, in bytes. Enough for several hundred thousand services.
- * @internal
- */
+/** Maximum size of a configuration file, in bytes. Enough for several hundred thousand services. */
 export const maxFileBytes = 64 * 1024 * 1024;
 
-/** @internal */
 export interface LoadedConfiguration {
   readonly configuration: Configuration;
   /** Settings that are valid but probably unintended. */
@@ -42,7 +38,6 @@ export interface LoadedConfiguration {
 /**
  * Parses and validates the contents of a configuration file, and applies the defaults.
  * @throws ConfigurationError listing all syntax errors, duplicate keys, schema violations and conflicting settings.
- * @internal
  */
 export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): LoadedConfiguration {
   const document = new JsonDocument(bytes);
@@ -95,7 +90,6 @@ export const byPlace = (a: ConfigurationProblem, b: ConfigurationProblem): numbe
  * Reads and validates a configuration file and its key files, and checks that the referenced modules exist. Startup and
  * reload both call this function, so they report identical errors.
  * @throws ConfigurationError if the file is invalid, missing or unreadable.
- * @internal
  */
 export async function readConfiguration(file: string): Promise<LoadedConfiguration> {
   return parseFile(file, await readBytes(file), readKeyFile);
@@ -128,7 +122,6 @@ export function parseFile(
 /**
  * Reads only the `dataDirectory` of a configuration file, so that the secrets of other settings need not be available.
  * @throws ConfigurationError
- * @internal
  */
 export async function readDataDirectory(
   file: string,

@@ -41,10 +41,7 @@ function summary(problems: readonly ConfigurationProblem[], file: string | undef
   return `the configuration is invalid (${count})\n${lines.join('\n')}`;
 }
 
-/**
- * Formats a problem as `FILE:LINE:COLUMN: PATH: message`. Line and column are omitted if unknown.
- * @internal
- */
+/** Formats a problem as `FILE:LINE:COLUMN: PATH: message`. Line and column are omitted if unknown. */
 export function formatProblem(file: string, problem: ConfigurationProblem): string {
   const place = problem.line === undefined ? '' : `:${problem.line}:${problem.column ?? 1}`;
   return `${problem.file ?? file}${place}: ${problem.path}: ${problem.message}`;

@@ -7,7 +7,6 @@ import { validateQueue } from './validator.js';
 /**
  * Validates queue options supplied at run time, in the format of the configuration file, and applies the defaults.
  * @throws TrunklineError PARAMS_INVALID
- * @internal
  */
 export function readQueueOptions(given: unknown): QueueOptions {
   if (!isObject(given)) throw new TrunklineError('PARAMS_INVALID', 'options must be an object');

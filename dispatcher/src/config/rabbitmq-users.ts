@@ -26,7 +26,6 @@ const MAX_ROLE_STEM = 56;
 /**
  * Converts the users and permissions in RabbitMQ's definitions to an `access` section with one role per user.
  * `notes` describes everything that could not be converted exactly.
- * @internal
  */
 export async function accessFromDefinitions(definitions: unknown): Promise<{ access: AccessInput; notes: string[] }> {
   const roles = new Map<string, RoleInput>();

@@ -29,7 +29,6 @@ import { RelayTokenCheck } from './relays.js';
 import { configurationFile, kindOptions } from './schema.js';
 import { checkOrder, checkServes } from './serves-rules.js';
 
-/** @internal */
 export interface RuleOptions {
   /** Directory against which relative paths are resolved. */
   readonly baseDirectory: string;

@@ -97,7 +97,6 @@ const { properties } = configurationFile.schema;
 /**
  * JSON Schema of the configuration file as it is written, whereas `configurationFile` applies once its contracts are
  * expanded. `config/schema/trunkline.schema.json` is generated from this object.
- * @internal
  */
 export const configurationSchema: Schema = {
   $schema: 'http://json-schema.org/draft-07/schema#',
@@ -119,5 +118,4 @@ export const configurationSchema: Schema = {
 
 /** The contents of a configuration file. */
 export type ConfigurationInput = InputOf<typeof fileOptions & typeof settings>;
-/** @internal */
 export type ServiceInput = In<typeof service>;

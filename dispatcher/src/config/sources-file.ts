@@ -21,7 +21,6 @@ import { validate } from './validator.js';
 
 const sourceSettings = section('', { sources: fileOptions.sources, services: fileOptions.services });
 
-/** @internal */
 export interface SourcesFileEvents {
   onChange(definition: SourcesDefinition, logLevel: string, services: readonly ServiceInput[]): void;
   /** Called when a changed secret file makes the configuration invalid. */
@@ -44,7 +43,6 @@ interface Parsed {
 /**
  * The configuration file of a standalone sources process. The dispatcher's own settings are ignored, so the machine
  * needs none of the dispatcher's keys, modules and environment variables.
- * @internal
  */
 export class SourcesFile {
   private current: Parsed | undefined = undefined;

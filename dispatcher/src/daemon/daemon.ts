@@ -295,10 +295,7 @@ function summary({ services }: ReloadReport['diff']): object {
   };
 }
 
-/**
- * Returns the caller's logger, or creates the default logger.
- * @internal
- */
+/** Returns the caller's logger, or creates the default logger. */
 export function logOf({ log, output }: Lenient<Omit<DaemonOptions, 'file'>>): {
   readonly log: DaemonLog;
   readonly output?: LogOutput | undefined;

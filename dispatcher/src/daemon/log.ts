@@ -13,10 +13,7 @@ const serializeError = pino.stdSerializers.wrapErrorSerializer((error) =>
   typeof error?.stack === 'string' ? Object.assign(error, { stack: withSourcePositions(error.stack) }) : error,
 );
 
-/**
- * Creates a logger that writes JSON lines to standard error and never blocks on a slow reader.
- * @internal
- */
+/** Creates a logger that writes JSON lines to standard error and never blocks on a slow reader. */
 export function createLog(): { readonly log: DaemonLog; readonly output: LogOutput } {
   const output = new LogOutput((lines) =>
     log.warn({ lines }, 'dropped log lines because the reader of the log was too slow'),

@@ -14,7 +14,6 @@ const inUse = (user: string) => new Error(`${user} is using it; subscribe with "
 /**
  * Lends the refresh token of a dispatcher to `trunkline sources --try`. A server may revoke the whole grant when a token
  * is used twice, so a trial must be the token's only user, and must be able to pass its successor on.
- * @internal
  */
 export class TrialRecords {
   private directory = '';

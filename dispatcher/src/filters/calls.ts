@@ -8,10 +8,7 @@ import { PatternError } from './pattern-parser.js';
 import { offsetInLiteral } from './source.js';
 import { FAILED, failed, type Value } from './values.js';
 
-/**
- * Maximum nesting depth of macros such as `all` and `map` in a filter.
- * @internal
- */
+/** Maximum nesting depth of macros such as `all` and `map` in a filter. */
 export const MAX_NESTED_MACROS = 2;
 
 /** Compiles the operands of a call. Passed as an argument to avoid an import cycle with `compile.ts`. */

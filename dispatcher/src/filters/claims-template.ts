@@ -30,7 +30,6 @@ interface Reference {
 /**
  * An expression that reads a client's token claims. Binding replaces each claim with a literal, which gives an ordinary
  * filter. Clients with equal claims therefore share one evaluation, and other cluster nodes need no claims.
- * @internal
  */
 export class ClaimsTemplate {
   private readonly references: Reference[] = [];

@@ -14,7 +14,6 @@ const MAX_CONDITION_STEPS = 2000;
 /**
  * A filter expression over named values instead of message fields. It selects the rows of a list, or the requests
  * that a role allows.
- * @internal
  */
 export class Condition {
   /** Names of the values that the expression reads. */

@@ -1,10 +1,7 @@
 import type { Attributes } from '@trunkline/proto';
 import { Budget, failed, keysOf, kindOf, type Value } from './values.js';
 
-/**
- * The fields of a message that a filter can read.
- * @internal
- */
+/** The fields of a message that a filter can read. */
 export interface FilterInput {
   readonly tag: string;
   readonly key: string;

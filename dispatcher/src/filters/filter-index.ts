@@ -48,7 +48,6 @@ class Bucket<T> {
  *
  * An item may be added once per filter. Items may be added or removed during a match. Additions take effect from the
  * next message, and removals immediately.
- * @internal
  */
 export class FilterIndex<T> {
   readonly #byField = { tag: new Map<string, Bucket<T>>(), key: new Map<string, Bucket<T>>() };

@@ -9,37 +9,26 @@ import { checkTypes } from './types.js';
 
 export type { FilterInput } from './evaluate.js';
 
-/**
- * Default maximum length of a filter, in characters.
- * @internal
- */
+/** Default maximum length of a filter, in characters. */
 export const DEFAULT_MAX_FILTER_LENGTH = 4096;
 /**
  * Maximum number of steps per filter evaluation, at about one step per operator or element. A message that exceeds the
  * limit does not match.
- * @internal
  */
 export const MAX_FILTER_STEPS = 200_000;
 
 const OPAQUE_BODY =
   'a filter read a body that is not JSON, such as bytes or text, so it may miss messages: filter on tag, key or attrs, or send the body as JSON';
 
-/**
- * A filter condition that an index can resolve: the message's tag or key equals `value`.
- * @internal
- */
+/** A filter condition that an index can resolve: the message's tag or key equals `value`. */
 export interface IndexedEquality {
   readonly field: 'tag' | 'key';
   readonly value: string;
 }
 
-/** @internal */
 export type Predicate = (input: FilterInput) => boolean;
 
-/**
- * An immutable compiled filter. A compiler returns the same instance for the same filter text.
- * @internal
- */
+/** An immutable compiled filter. A compiler returns the same instance for the same filter text. */
 export class Filter {
   /** The trimmed filter text, which identifies the filter. An empty text matches every message. */
   readonly text: string;
@@ -55,10 +44,10 @@ export class Filter {
    * Never throws.
    */
   readonly residual: Predicate | undefined = undefined;
-  /** @internal The only keys that can match, if the filter names them. A snapshot then needs no scan. */
+  /** The only keys that can match, if the filter names them. A snapshot then needs no scan. */
   readonly keys?: readonly string[] | undefined;
 
-  /** @internal Use `FilterCompiler.acquire` to create a filter. */
+  /** Use `FilterCompiler.acquire` to create a filter. */
   constructor(
     text: string,
     usesBody: boolean,
@@ -123,7 +112,6 @@ function predicate(evaluate: Evaluate, onError: () => void, onWarning: (warning:
   };
 }
 
-/** @internal */
 export interface FilterCompilerOptions {
   /** Maximum length of a filter, in characters. Defaults to 4096. */
   readonly maxLength?: number;
@@ -144,10 +132,7 @@ interface Listeners {
   readonly onWarning: FilterCompilerOptions['onWarning'];
 }
 
-/**
- * Compiles filters and caches them by text, with reference counting.
- * @internal
- */
+/** Compiles filters and caches them by text, with reference counting. */
 export class FilterCompiler {
   readonly #maxLength: number;
   readonly #listeners: Listeners;

@@ -4,7 +4,6 @@ import type { Filter, FilterCompiler } from './filter.js';
  * Combines a mandatory filter and a client's filter with AND. Either may be empty. The client's filter is first
  * compiled alone, so that it cannot bypass the mandatory one with unbalanced parentheses or comments.
  * @throws TrunklineError FILTER_INVALID
- * @internal
  */
 export function joinFilters(compiler: FilterCompiler, required: string, text: string): string {
   if (text.trim() === '') return required;
@@ -16,7 +15,6 @@ export function joinFilters(compiler: FilterCompiler, required: string, text: st
 /**
  * Compiles the combination of a mandatory filter and a client's filter. Returns undefined if both are empty.
  * @throws TrunklineError FILTER_INVALID
- * @internal
  */
 export function compileJoined(compiler: FilterCompiler, required: string, text: string): Filter | undefined {
   const whole = joinFilters(compiler, required, text);

@@ -3,7 +3,6 @@ import { chain } from './compile.js';
 import { FilterCompileError, isLiteral, UnavailableName } from './environment.js';
 import { type Kind, typeNames } from './values.js';
 
-/** @internal */
 export type TypeKind = Kind | 'dyn';
 
 /** The static type of an expression. `dyn` means that the type is known only at run time. */

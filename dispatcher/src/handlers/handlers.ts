@@ -136,10 +136,7 @@ export interface ApplicationHandler {
   onMessage(message: ApplicationMessage, context: ApplicationContext): void;
 }
 
-/**
- * Handlers, keyed by the names used in the configuration.
- * @internal
- */
+/** Handlers, keyed by the names used in the configuration. */
 export interface Handlers {
   readonly send: ReadonlyMap<string, SendHandler>;
   readonly return: ReadonlyMap<string, ReturnHandler>;

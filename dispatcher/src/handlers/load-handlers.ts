@@ -7,7 +7,6 @@ import type { Handlers } from './handlers.js';
  * Loads the handler modules listed in the configuration. Each module's default export is a factory that takes the
  * module options and returns the handler or a promise of the handler.
  * @throws TrunklineError CONFIG_INVALID with the name of the module that failed to load.
- * @internal
  */
 export async function loadHandlers({ modules }: Configuration): Promise<Handlers> {
   return {

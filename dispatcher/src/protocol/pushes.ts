@@ -20,7 +20,7 @@ export interface PushedEvent {
   readonly params: string;
   /** One RESPONSE, whose header is completed in place. */
   readonly message: Uint8Array;
-  /** @internal Set if the event was posted to a per-user service. A reload or another node may disagree. */
+  /** Set if the event was posted to a per-user service. A reload or another node may disagree. */
   readonly perUser?: true | undefined;
 }
 
@@ -34,11 +34,11 @@ export type PushOutcome = Receipt | TrunklineError | 'unowned';
 
 /** Takes events to the cluster nodes that own their streams. */
 export interface PushRouter {
-  /** @internal Whether a post waits for the answer of another node. */
+  /** Whether a post waits for the answer of another node. */
   readonly isBusy?: boolean;
   /** Resolves with the outcome of each event after at most `timeout` ms. The events of one stream keep their order. */
   push(code: number, events: readonly PushedEvent[], timeout: number): Promise<PushOutcome[]>;
-  /** @internal Makes one attempt for the events of one stream, and waits for its outcomes until the time `deadline`. */
+  /** Makes one attempt for the events of one stream, and waits for its outcomes until the time `deadline`. */
   offer(code: number, events: readonly PushedEvent[], deadline: number): Promise<PushOutcome[]>;
 }
 

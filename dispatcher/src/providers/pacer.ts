@@ -283,14 +283,14 @@ export class Pacer {
     return this.unlimited || this.inWindow - this.exempt < limit;
   }
 
-  /** @internal Whether a further request of a service would be sent at once. */
+  /** Whether a further request of a service would be sent at once. */
   admits(service: UpstreamOwner['service']): boolean {
     const share = this.shareOf(service);
     const limit = this.allowance + (share.inWindow < SERVICE_MINIMUM ? RESERVE : 0);
     return share.waiting.size === 0 && this.fits(share, Math.min(service.definition.requestWindow, limit));
   }
 
-  /** @internal Returns the queued request of a service whose turn it is, after discarding the cancelled ones before it. */
+  /** Returns the queued request of a service whose turn it is, after discarding the cancelled ones before it. */
   nextOf(share: ServiceShare): Upstream | undefined {
     while (share.waiting.size > 0) {
       const next = share.waiting.peek(this.core.roughNow())!;

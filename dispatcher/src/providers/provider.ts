@@ -22,7 +22,6 @@ export interface RelayPort {
   /**
    * Asks the upstream dispatcher to refuse a pending request unless a handler has received it by then. Returns false if
    * no request is pending there, or that dispatcher cannot answer.
-   * @internal
    */
   retract(upstream: Upstream): boolean;
   /** Reports to the upstream dispatcher whether the stream is open without subscribers. */
@@ -37,11 +36,11 @@ export interface RelayPort {
   refusalOf(code: number): Ending | undefined;
   /** Returns the upstream dispatcher's latest explanation of why the request is pending, if it has given one. */
   noticeOf(upstream: Upstream): Missing;
-  /** @internal The message of that notice. */
+  /** The message of that notice. */
   noticeTextOf(upstream: Upstream): string;
-  /** @internal Returns what the upstream dispatcher declares for a code: `calls`, `events`, or an empty string. */
+  /** Returns what the upstream dispatcher declares for a code: `calls`, `events`, or an empty string. */
   kindOf(code: number): 'events' | 'call' | undefined;
-  /** @internal Returns the time up to which the subscription's snapshot counts as making progress, in ms. */
+  /** Returns the time up to which the subscription's snapshot counts as making progress, in ms. */
   snapshotProgressAt(upstream: Upstream): number;
 }
 
@@ -70,9 +69,9 @@ export class Provider implements ProviderView {
   sources: readonly SourceRow[] = [];
   /** Set if the provider is a runner: the codes of the sources for which it is on standby. See `Offers.setStandby`. */
   standbyCodes: ReadonlySet<number> | undefined = undefined;
-  /** @internal Whether the provider has asked for `declared` in its current session. */
+  /** Whether the provider has asked for `declared` in its current session. */
   takesDeclarations = false;
-  /** @internal Set while the provider is stopping. */
+  /** Set while the provider is stopping. */
   stop: { close(): void } | undefined = undefined;
 
   constructor(
@@ -95,7 +94,6 @@ export class Provider implements ProviderView {
     return this.session !== undefined;
   }
 
-  /** @internal */
   get takesRequests(): boolean {
     return this.up && this.stop === undefined;
   }

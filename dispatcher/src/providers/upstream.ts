@@ -64,11 +64,9 @@ export interface UpstreamOwner {
   readonly members: number;
   readonly service: {
     readonly definition: ServiceDefinition;
-    /** @internal */
     readonly declared: string;
     readonly probeListener: ProbeListener | undefined;
     readonly upstreamEvents: UpstreamEvents;
-    /** @internal */
     readonly balancer?: { review(upstream: Upstream): void } | undefined;
     readonly demand?: { requested(upstream: Upstream): void } | undefined;
     readonly totals: { readonly upstreams: UpstreamCounts; readonly atNodes: UpstreamCounts; unansweredProbes: number };
@@ -179,9 +177,9 @@ export class Upstream extends Timer {
   private attempts = 0;
   /** Time of the last REQUEST or reply, in whole ms, because V8 stores small integers without a heap allocation. */
   lastActivity = 0;
-  /** @internal Time at which the current run was requested, or restarted at an upstream dispatcher, in whole ms. */
+  /** Time at which the current run was requested, or restarted at an upstream dispatcher, in whole ms. */
   startedAt = 0;
-  /** @internal Whether that run has had a response. */
+  /** Whether that run has had a response. */
   hasResponded = false;
   /** The next upstream subscription of the same stream. */
   sibling: Upstream | undefined = undefined;
@@ -207,7 +205,7 @@ export class Upstream extends Timer {
     return this.staleKind === StaleKind.NOT_ACCEPTED;
   }
 
-  /** @internal Whether the provider's handler has answered the request. */
+  /** Whether the provider's handler has answered the request. */
   get isAccepted(): boolean {
     return (this.state === 'live' || this.state === 'stale') && !this.awaitsHandler;
   }
@@ -345,7 +343,7 @@ export class Upstream extends Timer {
     return this.provider.takesDeclarations ? this.stream.service.declared : '';
   }
 
-  /** @internal Sends an unanswered request again without waiting for `resendAfter`. */
+  /** Sends an unanswered request again without waiting for `resendAfter`. */
   repeatRequest(): void {
     if (this.state !== 'requested' || this.obstacle !== undefined) return;
     this.send(Type.REQUEST);
@@ -450,7 +448,7 @@ export class Upstream extends Timer {
     if (this.state === 'waiting') this.enqueueAgain();
   }
 
-  /** @internal Fails over after a relay has given the request back, or repeats it if no other provider is left. */
+  /** Fails over after a relay has given the request back, or repeats it if no other provider is left. */
   retracted(): void {
     if (this.state === 'waiting') this.events.waits(this);
     this.offered();
@@ -536,7 +534,6 @@ export class Upstream extends Timer {
     this.events.stale(this, 'provider silent', false);
   }
 
-  /** @internal */
   markStale(reason: string): void {
     if (this.state === 'live' && this.move('stale')) this.events.stale(this, reason, false);
   }

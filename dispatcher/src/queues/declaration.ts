@@ -2,16 +2,12 @@ import { TrunklineError } from '@trunkline/proto';
 import { type QueueOptions, type QueueSettings, queueDefaults, queueScheduling } from '../options/tables/queues.js';
 import type { Range } from './ranges.js';
 
-/**
- * The virtual host and name under which AMQP clients address a queue.
- * @internal
- */
+/** The virtual host and name under which AMQP clients address a queue. */
 export interface QueueName {
   readonly vhost: string;
   readonly name: string;
 }
 
-/** @internal */
 export interface QueueDeclaration {
   /** The service code that addresses the queue. */
   readonly code: number;
@@ -22,16 +18,10 @@ export interface QueueDeclaration {
   readonly amqp?: QueueName | undefined;
 }
 
-/**
- * The origin of a queue: the configuration file, or a run-time declaration by an operator or AMQP client.
- * @internal
- */
+/** The origin of a queue: the configuration file, or a run-time declaration by an operator or AMQP client. */
 export type DeclaredBy = 'configuration' | 'admin' | 'amqp';
 
-/**
- * The queue metadata that is stored alongside the declaration.
- * @internal
- */
+/** The queue metadata that is stored alongside the declaration. */
 export interface QueueState {
   readonly last: number;
   readonly floor: number;
@@ -71,10 +61,7 @@ const heads = new WeakMap<Declaration, string>();
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true });
 
-/**
- * A queue's declaration with defaults applied, and the codec for the queue's metadata record.
- * @internal
- */
+/** A queue's declaration with defaults applied, and the codec for the queue's metadata record. */
 export class Declaration implements QueueDeclaration {
   readonly code: number;
   readonly name: string;

@@ -1,10 +1,7 @@
 import type { Declaration } from './declaration.js';
 import type { Queue } from './queue.js';
 
-/**
- * A queue and its declaration.
- * @internal
- */
+/** A queue and its declaration. */
 export interface QueueEntry {
   readonly queue: Queue;
   declaration: Declaration;

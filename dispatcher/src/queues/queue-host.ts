@@ -57,10 +57,7 @@ export interface QueueHost {
   compile(filter: string): MessageFilter;
 }
 
-/**
- * A message that a consumer group failed to process.
- * @internal
- */
+/** A message that a consumer group failed to process. */
 export interface DeadLetter {
   /** The buffer that contains the message, starting at offset `at`. */
   readonly bytes: Uint8Array;

@@ -25,7 +25,6 @@ const COMPACT_HEAD_FROM = 16 * 1024;
 /**
  * A log of messages, stored once and read by any number of consumer groups. Sequence numbers start at 1 and have no
  * gaps. A queue knows nothing about service codes or sessions.
- * @internal
  */
 export class Queue {
   /**

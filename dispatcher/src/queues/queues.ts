@@ -38,7 +38,6 @@ const AWAY_FROM_HOME =
 /** Interval for detecting a change of the system date or a system suspend, in ms. */
 const TIME_CHECK = 10_000;
 
-/** @internal */
 export interface QueuesOptions {
   readonly clock: Clock;
   readonly timers: Timers;
@@ -74,10 +73,7 @@ export interface QueuesOptions {
 
 const MAX_LOGGED_NAMES = 10;
 
-/**
- * Observes queues being added and removed. Methods are called synchronously and must not throw.
- * @internal
- */
+/** Observes queues being added and removed. Methods are called synchronously and must not throw. */
 export interface QueuesListener {
   declared(entry: QueueEntry): void;
   /** Clients can no longer reach the queue under its name, because it was deleted, orphaned or renamed. */
@@ -88,10 +84,7 @@ export interface QueuesListener {
   started?(): void;
 }
 
-/**
- * The queue engine: manages all queues by service code, and the store that they share.
- * @internal
- */
+/** The queue engine: manages all queues by service code, and the store that they share. */
 export class Queues implements QueueHost {
   readonly clock: Clock;
   readonly timers: Timers;

@@ -1,16 +1,10 @@
-/**
- * An inclusive range of sequence numbers.
- * @internal
- */
+/** An inclusive range of sequence numbers. */
 export interface Range {
   readonly first: number;
   readonly last: number;
 }
 
-/**
- * A set of integers, stored as sorted ranges that are neither overlapping nor adjacent.
- * @internal
- */
+/** A set of integers, stored as sorted ranges that are neither overlapping nor adjacent. */
 export class Ranges {
   private readonly starts: number[] = [];
   private readonly ends: number[] = [];

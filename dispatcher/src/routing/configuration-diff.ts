@@ -23,7 +23,6 @@ export interface TableDiff {
 /**
  * Compares two forwarding tables by value, ignoring order. Adding or removing a narrower range can move a code between
  * two unchanged entries. To detect that, pass `before.find(code)` and `after.find(code)` to `changedFields`.
- * @internal
  */
 export function diffTables(
   before: { readonly services: readonly ServiceDefinition[] },
@@ -45,10 +44,7 @@ export function diffTables(
   return { added, removed: [...old.values()], changed };
 }
 
-/**
- * Returns the names of the options whose values differ between two service definitions.
- * @internal
- */
+/** Returns the names of the options whose values differ between two service definitions. */
 export function changedFields(a: ServiceDefinition, b: ServiceDefinition): string[] {
   const names = new Set([...Object.keys(a), ...Object.keys(b)]) as Set<keyof ServiceDefinition>;
   return [...names].filter((name) => name !== 'kind' && !sameValue(a[name], b[name]));
@@ -85,10 +81,7 @@ function withChangedSources(diff: TableDiff, before: Configuration, after: Confi
 // Listeners and modules are compared one by one.
 const { listen: _, modules: __, ...plainSettings } = settings;
 
-/**
- * Reports what a reload would change. The order of `listen` is ignored.
- * @internal
- */
+/** Reports what a reload would change. The order of `listen` is ignored. */
 export function diffConfigurations(before: Configuration, after: Configuration): ConfigurationDiff {
   const table = { ...after, services: effectiveServices(after, before) };
   const services = withChangedSources(diffTables(before, table), before, table);
@@ -132,10 +125,7 @@ function effectiveServices(next: Configuration, { cluster }: Configuration): rea
   );
 }
 
-/**
- * Returns the CURVE settings in effect after a reload. Only the entries of the allowlist can change.
- * @internal
- */
+/** Returns the CURVE settings in effect after a reload. Only the entries of the allowlist can change. */
 export const keptCurve = (before: CurveDefinition | undefined, after: CurveDefinition | undefined) =>
   new OptionChanges().of(settings.curve, before, after);
 
@@ -161,10 +151,7 @@ function changedListening(before: Configuration, after: Configuration): string[]
   return [...(differs('origins') ? ['listen.origins'] : []), ...(differs('tls') ? ['listen.certificateFile'] : [])];
 }
 
-/**
- * Returns the listeners in effect after a reload: the existing addresses with their new options.
- * @internal
- */
+/** Returns the listeners in effect after a reload: the existing addresses with their new options. */
 export function keptListen(
   before: readonly ListenDefinition[],
   after: readonly ListenDefinition[],

@@ -13,7 +13,6 @@ export type { ModuleReference } from '../options/tables/handlers.js';
 export type { HttpDefinition } from '../options/tables/http.js';
 export type { CurveDefinition } from '../options/tables/top-level.js';
 
-/** @internal */
 export interface ConfiguredQueue extends QueueDeclaration {
   /** The cluster node that stores the queue. Defaults to the node named by `cluster.home`. */
   readonly home?: string;
@@ -26,10 +25,7 @@ export interface ContractSchemas {
   readonly body?: object;
 }
 
-/**
- * A TLS certificate chain and its private key, in PEM format.
- * @internal
- */
+/** A TLS certificate chain and its private key, in PEM format. */
 export interface TlsDefinition {
   readonly certificate: string;
   readonly key: string;
@@ -39,15 +35,11 @@ export interface TlsDefinition {
   readonly clientCertificates?: string | undefined;
 }
 
-/** @internal */
 export type ListenDefinition = Settings['listen'][number];
 
 type Settings = ValueOf<typeof settings>;
 
-/**
- * A complete, validated configuration with defaults applied. Durations are in ms, and sizes in bytes.
- * @internal
- */
+/** A complete, validated configuration with defaults applied. Durations are in ms, and sizes in bytes. */
 export interface Configuration extends Omit<Settings, 'access' | 'http' | 'session'> {
   /** The live services of the forwarding table. */
   readonly services: readonly ServiceDefinition[];
@@ -56,17 +48,10 @@ export interface Configuration extends Omit<Settings, 'access' | 'http' | 'sessi
   readonly sources?: SourcesDefinition;
   /** All sources that services name, including those that are left to `trunkline sources`. */
   readonly sourceServices?: readonly ConfiguredSource[];
-  /**
-   * What the nodes of a cluster compare of their sources.
-   * @internal
-   */
+  /** What the nodes of a cluster compare of their sources. */
   readonly sourcesHash?: string;
-  /** @internal */
   readonly contractSchemas?: readonly ContractSchemas[];
-  /**
-   * The service names that the roles in `access` were resolved from.
-   * @internal
-   */
+  /** The service names that the roles in `access` were resolved from. */
   readonly namesInRoles?: readonly string[];
   readonly http?: HttpDefinition | undefined;
   readonly session: SessionDefinition;

@@ -6,7 +6,6 @@ const maxCode = 0xffff_ffff;
 /**
  * Immutable map from service codes to service definitions. A reload builds a new table. `find` takes O(log n) time,
  * however the ranges overlap.
- * @internal
  */
 export class ForwardingTable {
   readonly services: readonly ServiceDefinition[];

@@ -10,7 +10,6 @@ export type Kind = 'value' | 'events' | 'table' | 'call' | 'command' | 'push' | 
 /**
  * One entry of the forwarding table: a service code or code range, with the options for its streams. Durations are in
  * ms. Definitions are plain data and are compared by deep equality.
- * @internal
  */
 export interface ServiceDefinition extends Omit<ValueOf<typeof serviceOptions>, 'providers'> {
   /** First code of the range, equal to `to` for a single code. The narrowest range that contains a code serves it. */
@@ -51,7 +50,6 @@ export function declarationOf({ kind, perUser }: ServiceDefinition): string {
   return perUser ? `${name} per user` : name;
 }
 
-/** @internal */
 export interface RecordDefinition {
   /** Service code of the target queue. Undefined if `exchange` is set. */
   readonly queue?: number | undefined;

@@ -10,15 +10,10 @@ export const SOURCES_PROVIDER = 'sources';
 /** Minimum length of a secret that is redacted everywhere. Shorter values would also match unrelated text. */
 export const MIN_SECRET = 6;
 
-/** @internal */
 export type SourceDefinition = Readonly<ReturnType<SharedKind['source']['build']>> | HttpSourceDefinition;
-/** @internal */
 export type SourceServiceDefinition = ServiceOf<Kind> | HttpServiceDefinition;
 
-/**
- * Everything that one sources process serves.
- * @internal
- */
+/** Everything that one sources process serves. */
 export interface SourcesDefinition {
   readonly sources: Readonly<Record<string, SourceDefinition>>;
   readonly services: readonly SourceServiceDefinition[];
@@ -26,10 +21,7 @@ export interface SourcesDefinition {
   readonly secrets: readonly string[];
 }
 
-/**
- * A source that the configuration names, whether or not this dispatcher runs it.
- * @internal
- */
+/** A source that the configuration names, whether or not this dispatcher runs it. */
 export interface ConfiguredSource {
   readonly name: string;
   /** The codes of the services that it provides. */
@@ -38,21 +30,16 @@ export interface ConfiguredSource {
   readonly reserved: readonly number[];
 }
 
-/** @internal */
 export const reservedCodes = (sources: readonly ConfiguredSource[] = []): number[] =>
   sources.flatMap(({ reserved }) => reserved);
 
 /**
  * The default `providers` of a service with a source. In a cluster, the nodes' own runners compete with `trunkline sources`.
- * @internal
  */
 export const sourceProviders = (isCluster: boolean): 'dynamic' | string[] =>
   isCluster ? 'dynamic' : [SOURCES_PROVIDER];
 
-/**
- * Replaces every secret in a text.
- * @internal
- */
+/** Replaces every secret in a text. */
 export function withoutSecrets(text: string, secrets: readonly string[]): string {
   return secrets.reduce((result, secret) => result.replaceAll(secret, '(hidden)'), text);
 }

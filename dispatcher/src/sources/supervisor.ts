@@ -9,10 +9,7 @@ import type { ProcessUsage } from '../memory/budget.js';
 import { type SourcesDefinition, withoutSecrets } from './definitions.js';
 import { SourceModules } from './modules/source-modules.js';
 
-/**
- * A message from the dispatcher to its sources process.
- * @internal
- */
+/** A message from the dispatcher to its sources process. */
 export type ToSourcesProcess =
   | {
       readonly type: 'start';
@@ -22,10 +19,7 @@ export type ToSourcesProcess =
   | { readonly type: 'update'; readonly definition: SourcesDefinition }
   | { readonly type: 'ping' | 'memory low' };
 
-/**
- * A message from the sources process to its dispatcher.
- * @internal
- */
+/** A message from the sources process to its dispatcher. */
 export type FromSourcesProcess =
   | { readonly type: 'ready' | 'pong' }
   | { readonly type: 'memory'; readonly usage: ProcessUsage }

@@ -15,7 +15,6 @@ const FORMAT = 1;
 const HEADER_BYTES = 1024;
 const CHECKSUM_BYTES = 32;
 
-/** @internal */
 export interface BackupHeader {
   /** Size of the database in bytes. */
   readonly bytes: number;
@@ -27,10 +26,7 @@ export interface BackupHeader {
   readonly node?: string | undefined;
 }
 
-/**
- * Yields the contents of a backup file, given the parts of its database.
- * @internal
- */
+/** Yields the contents of a backup file, given the parts of its database. */
 export async function* encodeBackup(
   { bytes, date, version, node }: BackupHeader,
   database: AsyncIterable<Uint8Array>,

@@ -73,10 +73,7 @@ class StoredChunks extends ChunkList<PlacedChunk> {
   }
 }
 
-/**
- * The contents of a store, held in memory. `apply` is atomic: if it throws, nothing has changed.
- * @internal
- */
+/** The contents of a store, held in memory. `apply` is atomic: if it throws, nothing has changed. */
 export class MemoryImage {
   readonly records = new Map<string, Uint8Array>();
   readonly queues = new Map<number, StoredChunks>();

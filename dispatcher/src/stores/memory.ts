@@ -3,10 +3,7 @@ import type { Range } from '../queues/ranges.js';
 import type { Chunk, Commit, Store, StoreContents } from '../queues/storage/store.js';
 import { MemoryImage } from './memory-image.js';
 
-/**
- * A store that keeps its data in memory. The data is lost when the process exits.
- * @internal
- */
+/** A store that keeps its data in memory. The data is lost when the process exits. */
 export class MemoryStore implements Store {
   private readonly image = new MemoryImage();
   private failure: unknown = undefined;

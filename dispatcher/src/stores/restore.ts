@@ -10,20 +10,15 @@ const READ_BYTES = 1024 * 1024;
 /** Maximum number of damaged ranges that are described. */
 const MAX_DAMAGES = 100;
 
-/**
- * The files whose presence means that a directory contains a store. The first one is the database.
- * @internal
- */
+/** The files whose presence means that a directory contains a store. The first one is the database. */
 export const storeFiles = ['queues.db', 'queues.db-wal', 'queues.note'] as const;
 
-/** @internal */
 export interface UnpackOptions {
   readonly signal: { throwIfAborted(): void };
   /** Reports the bytes processed so far in the current phase, and the size of the database. */
   onProgress(phase: 'copying' | 'verifying', bytes: number, total: number): void;
 }
 
-/** @internal */
 export interface UnpackedBackup extends BackupHeader {
   readonly queues: number;
   /** Number of readable messages, including acknowledged messages that the store had not deleted yet. */
@@ -35,7 +30,6 @@ export interface UnpackedBackup extends BackupHeader {
 /**
  * Writes the database of a backup file into an empty scratch directory, and reads every record and message in it.
  * @throws TrunklineError STORE_DAMAGED if the file is invalid, STORE_FULL, STORE_FAILED, or a file system error.
- * @internal
  */
 export async function unpackBackup(
   source: AsyncIterable<Uint8Array>,

@@ -13,7 +13,7 @@ export interface Placement {
   servesNodes(code: number, params: string, execution?: string): boolean;
   /** Whether any node reports a reachable provider for the service code. */
   hasProvider(code: number): boolean;
-  /** @internal Whether the request's owner node reports one. */
+  /** Whether the request's owner node reports one. */
   ownerHasProvider(code: number, params: string): boolean;
   /** Whether the provider is the link to another node. */
   isRemote(provider: Provider | undefined): boolean;
@@ -44,7 +44,7 @@ export interface StreamClusterState {
   readonly continuousSince: number;
   /** Called after a subscriber's request has been accepted and its snapshot has been queued. */
   accepted(member: StreamMember, start: payload.Start): void;
-  /** @internal Called after a pending stream has gone back to the start of the run that it repeats. */
+  /** Called after a pending stream has gone back to the start of the run that it repeats. */
   rewound(): void;
   /** Notifies the other nodes that the retained keys up to a sequence number are outdated. */
   keysForgotten(upTo: number): void;
@@ -52,7 +52,7 @@ export interface StreamClusterState {
   inheritedKeys(): string[];
   /** Ends the subscriptions of the other nodes, so that they look for another owner. */
   dismissNodes(): void;
-  /** @internal Divides the subscriber's group among the nodes again, if it belongs to one. */
+  /** Divides the subscriber's group among the nodes again, if it belongs to one. */
   reviewGroup(member: StreamMember): void;
   /** Records that a subscriber joined (1) or left (-1). Returns true if the subscriber is another cluster node. */
   countMember(member: StreamMember, change: 1 | -1): boolean;

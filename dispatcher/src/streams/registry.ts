@@ -38,11 +38,9 @@ const OTHER_USERS = {
 /** Registry of all services by code, and of all streams by service code and params (protocol rule 1). */
 export class Registry implements ServiceOwner {
   readonly offers = new Offers();
-  /** @internal */
   readonly staticOffers = new Offers();
-  /** @internal */
   readonly commands: Commands;
-  /** @internal Whether any service serves commands. */
+  /** Whether any service serves commands. */
   hasCommands = false;
   /** Called after a stream has closed. */
   onStreamClosed: (stream: Stream) => void = () => {};
@@ -51,7 +49,6 @@ export class Registry implements ServiceOwner {
   recordRemovals: ServiceOwner['recordRemovals'] = () => {};
   placement: Placement | undefined = undefined;
   readonly notices: Notices;
-  /** @internal */
   readonly unread: UnreadStreams;
   /** The current forwarding table, which is replaced on reload. */
   table: ForwardingTable;
@@ -126,7 +123,7 @@ export class Registry implements ServiceOwner {
     return stream;
   }
 
-  /** @internal Creates a stream that `find` does not return, for a command or a kept outcome. They stay in order of arrival. */
+  /** Creates a stream that `find` does not return, for a command or a kept outcome. They stay in order of arrival. */
   openDetached(service: Service, code: number, params: string): Stream {
     const stream = new Stream(service, code, params);
     stream.ensureState().isDetached = true;
@@ -147,7 +144,6 @@ export class Registry implements ServiceOwner {
     service.totals.enter(stream);
   }
 
-  /** @internal */
   parallelCallsOf(stream: Stream): ParallelCalls {
     if (stream.state.parallel !== undefined) return stream.state.parallel;
     const key = requestOf(stream);
@@ -214,7 +210,7 @@ export class Registry implements ServiceOwner {
     }
   }
 
-  /** @internal Lets the streams that other providers do not serve try one that has connected or responds again. */
+  /** Lets the streams that other providers do not serve try one that has connected or responds again. */
   providerAvailable(provider: Provider): void {
     for (const service of this.services.values()) {
       const { providers, failoverAfter } = service.definition;

@@ -21,7 +21,6 @@ export class ServiceTotals {
   /** Number of outcomes that were evicted before their time. */
   evictedOutcomes = 0;
   readonly outcomes = new Outcomes();
-  /** @internal */
   readonly errorShare = new ErrorShare();
   /** Memory that the streams' retained responses take, in bytes. */
   retainedBytes = 0;

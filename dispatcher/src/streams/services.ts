@@ -32,11 +32,9 @@ const NO_PROVIDERS: readonly Provider[] = [];
 export interface ServiceOwner {
   /** Assigns streams to cluster nodes. Undefined in a standalone dispatcher. */
   readonly placement: Placement | undefined;
-  /** @internal */
   readonly unread: UnreadStreams;
-  /** @internal */
   readonly commands: Commands;
-  /** @internal The codes for which static providers have a handler. */
+  /** The codes for which static providers have a handler. */
   readonly staticOffers: Offers;
   /** Returns the stream that a new request joins. */
   find(code: number, params: string): Stream | undefined;
@@ -69,7 +67,7 @@ export interface DemandListener {
 export class Service {
   kind: StreamKind;
   sendHandler: SendHandler;
-  /** @internal The send handler, if it is the built-in `leastLoaded`. */
+  /** The send handler, if it is the built-in `leastLoaded`. */
   balancer: LeastLoaded | undefined = undefined;
   /** Streams that have no upstream subscription because no provider is available. */
   readonly unserved = new Set<Stream>();
@@ -83,11 +81,10 @@ export class Service {
   readonly leftovers = new Leftovers();
   /** The cached answers. Undefined unless the service has the option `cache`. */
   answers: AnswerCache | undefined = undefined;
-  /** @internal */
   readonly relayedRuns = new RelayedRuns();
   /** The compiled `params` option, if the service has one. */
   paramsSchema: ParamsSchema | undefined = undefined;
-  /** @internal See `declarationOf`. */
+  /** See `declarationOf`. */
   declared = '';
   demand: DemandListener | undefined = undefined;
   streams = 0;
@@ -140,7 +137,6 @@ export class Service {
   /**
    * Returns the params of the stream that a backend or operator names, with its user if the service is per user.
    * @throws TrunklineError PARAMS_INVALID
-   * @internal
    */
   normalize(key: string): string {
     const { definition, paramsSchema } = this;
@@ -201,7 +197,7 @@ export class Service {
     return this.handlers.probe.get(this.definition.onProbe);
   }
 
-  /** @internal Whether the service's providers are other dispatchers. */
+  /** Whether the service's providers are other dispatchers. */
   get isRelayed(): boolean {
     return this.staticProviders.some(({ relay }) => relay !== undefined);
   }

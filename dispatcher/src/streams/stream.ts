@@ -46,7 +46,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
   sequence = 0;
   /** ID (generation) of the upstream subscription that most recently became live. */
   generation = 0;
-  /** @internal Whether the request has ever left the queue of a provider, relay or node. */
+  /** Whether the request has ever left the queue of a provider, relay or node. */
   wasRequested = false;
   messagesOut = 0;
   members = 0;
@@ -55,7 +55,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
   completeness: Completeness | undefined = undefined;
   /** Head of the linked list of upstream subscriptions. Most streams have exactly one. */
   private upstream: Upstream | undefined = undefined;
-  /** @internal Determines `localEpoch`. A stream that repeats a run takes that of the run's first stream. */
+  /** Determines `localEpoch`. A stream that repeats a run takes that of the run's first stream. */
   serial: number;
   /**
    * The subscribers that have no filter and receive every response. They share the provider's messages without a copy.
@@ -227,7 +227,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return (this.plain === undefined ? 0 : 1) + (this.kindState.special?.size ?? 0);
   }
 
-  /** @internal A copy of `allLanes`, for a caller that closes lanes. */
+  /** A copy of `allLanes`, for a caller that closes lanes. */
   get lanes(): Lane[] {
     return this.plain !== undefined && this.laneCount === 1 ? [this.plain] : [...this.allLanes()];
   }
@@ -278,7 +278,6 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.kindState.parallel?.review();
   }
 
-  /** @internal */
   closeIfUnused(): void {
     if (this.members > 0 || this.pinned || this.linger?.active) return;
     const { parallel } = this.kindState;

@@ -18,10 +18,7 @@ export interface PasswordHash {
   matches(password: string): Promise<boolean>;
 }
 
-/**
- * Returns a salted scrypt hash of a password, in the PHC string format.
- * @internal
- */
+/** Returns a salted scrypt hash of a password, in the PHC string format. */
 export async function hashPassword(password: string): Promise<string> {
   const salt = randomBytes(SALT_BYTES);
   const key = await derive(password, salt, KEY_BYTES, COST);

@@ -39,7 +39,6 @@ export class History {
   readonly services = new Busiest(serviceMetrics);
   readonly queues = new Busiest(queueMetrics);
   private readonly changes: StateChanges;
-  /** @internal */
   readonly endedProblems: EndedProblems;
   /** The counters of each service and queue at the previous round. Objects that never had traffic have no entry. */
   private readonly previous = new WeakMap<object, readonly number[]>();

@@ -11,10 +11,7 @@ export interface SentencePart {
   readonly alarm: boolean;
 }
 
-/**
- * Health summary of a dispatcher or cluster: one sentence, key figures and the current problems.
- * @internal
- */
+/** Health summary of a dispatcher or cluster: one sentence, key figures and the current problems. */
 export interface Overview {
   /** One-line summary, shown identically by the console and the CLI. */
   readonly sentence: string;

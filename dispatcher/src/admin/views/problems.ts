@@ -60,10 +60,7 @@ const usualSeverities: Partial<Record<TroubleKind, Severity>> = {
 
 export const usualSeverity = (kind: TroubleKind): Severity => usualSeverities[kind] ?? 'warning';
 
-/**
- * A problem listed in the overview, with its impact and a suggested remedy.
- * @internal
- */
+/** A problem listed in the overview, with its impact and a suggested remedy. */
 export interface Trouble {
   readonly kind: TroubleKind;
   /** Always set in the overview. Where a problem is created, an omitted severity is the usual one of its kind. */

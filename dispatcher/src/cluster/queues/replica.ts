@@ -82,10 +82,7 @@ export interface QueueReplica {
   /** Random ID of this process. */
   readonly run: string;
   readonly status: CopyStatus;
-  /**
-   * Time for which large entries have kept the link to the log busy, in ms, or 0.
-   * @internal
-   */
+  /** Time for which large entries have kept the link to the log busy, in ms, or 0. */
   readonly linkBusyFor?: number;
   /** The latest claim that this node has read. */
   readonly claim: Claim | undefined;

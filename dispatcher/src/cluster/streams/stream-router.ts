@@ -259,7 +259,6 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     return [...this.membership.nodes.all()].some(({ lease }) => reachesProvider(lease, code));
   }
 
-  /** @internal */
   ownerHasProvider(code: number, params: string): boolean {
     const owner = this.membership.nodes.get(this.ownerOf(code, params) ?? '');
     return owner !== undefined && reachesProvider(owner.lease, code);
@@ -452,7 +451,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     return [this.ownState(), ...others.map((other) => this.stateOf(other)), ...gone];
   }
 
-  /** @internal Packet loss can delay a query while the link's own session shows that the node is running. */
+  /** Packet loss can delay a query while the link's own session shows that the node is running. */
   linkAllowance(node: string, since: number): number {
     const session = this.links.get(node)?.provider.session;
     return session !== undefined && session.lastReceived > since ? 2 * (this.cluster.maxLinkDelay ?? 0) : 0;

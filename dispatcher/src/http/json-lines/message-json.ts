@@ -1,14 +1,10 @@
 import { type DataMessage, markedJson, writeJson } from '@trunkline/proto/internal';
 
-/**
- * Serializes a value as JSON, preserving integers above 2^53.
- * @internal
- */
+/** Serializes a value as JSON, preserving integers above 2^53. */
 export function toJson(value: unknown): string {
   return writeJson(value) ?? 'null';
 }
 
-/** @internal */
 export function attributesJson(attrs: DataMessage['attrs']): object {
   return Object.fromEntries(Object.entries(attrs).map(([name, value]) => [name, markedJson(value)]));
 }
@@ -21,10 +17,7 @@ export function isMarked<Name extends string>(value: unknown, name: Name): value
   return typeof value === 'object' && value !== null && name in value && Object.keys(value).length === 1;
 }
 
-/**
- * A service response or a queue message. Only queue messages have `deliveries`.
- * @internal
- */
+/** A service response or a queue message. Only queue messages have `deliveries`. */
 export type PrintedMessage = DataMessage & {
   readonly snapshot?: boolean;
   readonly removed?: boolean;
@@ -37,7 +30,6 @@ export type PrintedMessage = DataMessage & {
 /**
  * Formats a message as one line of JSON.
  * @throws TrunklineError META_INVALID
- * @internal
  */
 export function messageJson(message: PrintedMessage): string {
   const { deliveries, code, sequence, generation, snapshot = false, publishedAt, id, tag, key } = message;
@@ -60,17 +52,13 @@ function withBody(fields: object, body: string): string {
 /**
  * Formats message fields and a JSON body as one line. Adds `"json": true` if a reader could mistake the body for plain
  * text or base64-encoded bytes.
- * @internal
  */
 export function withJsonBody(fields: object, json: string): string {
   const body: unknown = /^["{]/.test(json) ? JSON.parse(json) : undefined;
   return withBody(typeof body === 'string' || isMarked(body, 'base64') ? { ...fields, json: true } : fields, json);
 }
 
-/**
- * Returns the body as a string, or undefined if the body is not valid UTF-8.
- * @internal
- */
+/** Returns the body as a string, or undefined if the body is not valid UTF-8. */
 export function bodyText(message: DataMessage): string | undefined {
   try {
     return message.text();
@@ -81,7 +69,6 @@ export function bodyText(message: DataMessage): string | undefined {
 
 /**
  * Joins a JSON text into one line without reformatting its numbers. Returns undefined if the text is not valid JSON.
- * @internal
  */
 export function jsonLine(text: string): string | undefined {
   try {

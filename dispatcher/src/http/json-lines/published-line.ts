@@ -2,10 +2,7 @@ import { checkPrecision, type Meta, readJson } from '@trunkline/proto/internal';
 import { isObject } from '../../options/json.js';
 import { fieldText, isMarked } from './message-json.js';
 
-/**
- * A message to publish. `json` marks a body that is JSON text.
- * @internal
- */
+/** A message to publish. `json` marks a body that is JSON text. */
 export interface PublishedLine extends Partial<Meta> {
   readonly body?: unknown;
   readonly json?: boolean;
@@ -41,7 +38,6 @@ const doubles: readonly unknown[] = ['NaN', 'Infinity', '-Infinity', '-0'];
 /**
  * Parses one line of `publish --json` input. Returns undefined for a blank line.
  * @throws Error if the line is invalid.
- * @internal
  */
 export function publishedLine(line: Uint8Array): PublishedLine | undefined {
   const json = decode(line);
@@ -59,7 +55,6 @@ export function publishedLine(line: Uint8Array): PublishedLine | undefined {
 /**
  * Parses one line of a post to a pushed service. Returns undefined for a blank line.
  * @throws Error if the line is invalid.
- * @internal
  */
 export function pushedLine(line: Uint8Array): PushedLine | undefined {
   const json = decode(line);

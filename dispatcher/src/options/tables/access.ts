@@ -19,7 +19,6 @@ import {
 /** Administrative permissions on the dispatcher. */
 export const rights = ['view', 'kick', 'reload', 'queues', 'audit', 'metrics', 'backup'] as const;
 
-/** @internal */
 export const PUBLIC_KEY_ALGORITHMS: readonly string[] = [
   ...['EdDSA', 'Ed25519', 'ES256', 'ES384', 'ES512'],
   ...['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512'],
@@ -272,13 +271,10 @@ export type RateLimits = Out<typeof rateSection>;
 
 /**
  * Default rate limits. Bursts of ten times these rates are allowed, so that all clients can reconnect after a restart.
- * @internal
  */
 export const rateDefaults: RateLimits = rateSection.read(undefined);
 
-/** @internal */
 export type AccessInput = In<typeof accessSection>;
-/** @internal */
 export type RoleInput = In<typeof role>;
 
 export type AccessValues = Out<typeof accessSection>;

@@ -89,16 +89,10 @@ export const amqpSection = section(
   )
   .restart('always');
 
-/**
- * Settings of the listener for AMQP over TLS.
- * @internal
- */
+/** Settings of the listener for AMQP over TLS. */
 export type AmqpTlsDefinition = Out<typeof amqpOptions.tls> & { readonly address: string };
 
-/**
- * Settings of the AMQP 0-9-1 listeners.
- * @internal
- */
+/** Settings of the AMQP 0-9-1 listeners. */
 export type AmqpDefinition = Omit<ValueOf<typeof amqpOptions>, 'tls'> & {
   readonly tls?: AmqpTlsDefinition | undefined;
 };

@@ -72,13 +72,9 @@ export const clusterSection = section('Makes the dispatcher a [node of a cluster
   )
   .restart('always');
 
-/** @internal */
 export type ClusterInput = InputOf<typeof clusterOptions>;
 
-/**
- * The cluster settings of a dispatcher. Durations are in ms.
- * @internal
- */
+/** The cluster settings of a dispatcher. Durations are in ms. */
 export type ClusterDefinition = Omit<ValueOf<typeof clusterOptions>, 'home' | 'replicas'> & {
   /** The node that runs the AMQP broker and stores all queues that do not name another node. */
   readonly home: string | undefined;

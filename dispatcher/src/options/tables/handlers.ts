@@ -3,11 +3,9 @@ import type { Out, Schema } from '../option.js';
 import { patterns } from '../units.js';
 import { path, plain } from '../values.js';
 
-/** @internal */
 export const builtInSendHandlers: readonly string[] = ['failover', 'roundRobin', 'hash', 'all'];
 /** The built-in send handlers whose names a module may take, because released configurations do. */
 export const replaceableSendHandlers: readonly string[] = ['leastLoaded'];
-/** @internal */
 export const builtInReturnHandlers: readonly string[] = ['broadcast', 'group', 'latest'];
 
 const module = section('A handler module.', {
@@ -38,8 +36,5 @@ export const modulesSection = section('[Custom handlers](configuration.md#module
   .orDefaults()
   .restart('always');
 
-/**
- * A handler module, with the name under which the configuration refers to it.
- * @internal
- */
+/** A handler module, with the name under which the configuration refers to it. */
 export type ModuleReference = Required<Out<typeof module>> & { readonly name: string };

@@ -60,8 +60,5 @@ export const httpSection = shorthand(
 /** Default of `http.linger`, in ms. */
 export const HTTP_LINGER = httpOptions.linger.read(undefined);
 
-/**
- * Settings of the HTTP listener. `basePath` has no trailing slash.
- * @internal
- */
+/** Settings of the HTTP listener. `basePath` has no trailing slash. */
 export type HttpDefinition = ValueOf<typeof httpOptions>;

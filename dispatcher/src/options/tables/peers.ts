@@ -39,9 +39,7 @@ export const sessionSection = section(
   .orDefaults()
   .restart('eachField');
 
-/** @internal */
 export type SessionInput = InputOf<typeof sessionOptions>;
 export type SessionDefinition = ValueOf<typeof sessionOptions>;
 
-/** @internal */
 export const sessionDefaults = defaultsOf(sessionOptions) as Readonly<Required<SessionInput>>;

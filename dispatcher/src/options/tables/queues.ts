@@ -107,36 +107,22 @@ export const queuePlacement = {
 
 export const queueSection = section('Options of a queue.', queueOptions).orDefaults();
 
-/**
- * Options of a service of kind "queue".
- * @internal
- */
+/** Options of a service of kind "queue". */
 export type QueueOptionsInput = InputOf<typeof queueOptions>;
 
-/**
- * Options of a queue. Durations are in ms, and 0 always means no limit.
- * @internal
- */
+/** Options of a queue. Durations are in ms, and 0 always means no limit. */
 export type QueueOptions = ValueOf<typeof queueOptions>;
 
-/** @internal */
 export type QueueScheduling = ValueOf<typeof queueScheduling>;
 
-/**
- * All options of a queue, including those that only the configuration file can set.
- * @internal
- */
+/** All options of a queue, including those that only the configuration file can set. */
 export type QueueSettings = QueueOptions & QueueScheduling;
 
 export type RetryPolicy = Backoff | 'immediate';
 
-/** @internal */
 export const queueDefaults: QueueOptions = queueSection.read(undefined);
 
-/**
- * Default queue options. By default, a queue has no message count limit and no dead letter queue.
- * @internal
- */
+/** Default queue options. By default, a queue has no message count limit and no dead letter queue. */
 export const queueOptionDefaults = defaultsOf(queueOptions) as Readonly<
   Omit<Required<QueueOptionsInput>, 'maxMessages' | 'deadLetter'>
 >;
@@ -144,10 +130,7 @@ export const queueOptionDefaults = defaultsOf(queueOptions) as Readonly<
 /** Name of the consumer group that all AMQP consumers of a queue share. Trunkline consumers can join the group too. */
 export const AMQP_GROUP = 'amqp';
 
-/**
- * The compiled filter of a consumer group.
- * @internal
- */
+/** The compiled filter of a consumer group. */
 export interface MessageFilter {
   readonly text: string;
   /** Whether the message at offset `at` passes the filter. Never throws. */
@@ -156,8 +139,5 @@ export interface MessageFilter {
   readonly broken?: TrunklineError;
 }
 
-/**
- * The start position of a new consumer group.
- * @internal
- */
+/** The start position of a new consumer group. */
 export type GroupStart = 'earliest' | 'latest' | { readonly after: number };

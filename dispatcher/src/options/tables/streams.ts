@@ -19,28 +19,18 @@ import {
 } from '../values.js';
 import { builtInReturnHandlers, builtInSendHandlers, replaceableSendHandlers } from './handlers.js';
 
-/**
- * Which responses a stream retains for late subscribers (protocol rule 9).
- * @internal
- */
+/** Which responses a stream retains for late subscribers (protocol rule 9). */
 export type Keep =
   | { mode: 'none' }
   | { mode: 'last' }
   | { mode: 'lastPerKey'; max: number }
   | { mode: 'ring'; size: number };
 
-/**
- * The policy that applies when a subscriber's outbox is full (PROTOCOL.md §6).
- * @internal
- */
+/** The policy that applies when a subscriber's outbox is full (PROTOCOL.md §6). */
 export type Overflow = 'dropOldest' | 'latest' | 'disconnect' | 'block';
-/** @internal */
 export const overflows: readonly Overflow[] = ['dropOldest', 'latest', 'disconnect', 'block'];
 
-/**
- * Default of the service option `loadWait`, in ms.
- * @internal
- */
+/** Default of the service option `loadWait`, in ms. */
 export const LOAD_WAIT = 3000;
 
 /** Number of keys retained per stream when `"keep": "lastPerKey"` specifies no limit. */
@@ -262,18 +252,11 @@ export const ownServiceOptions = {
 /** The built-in defaults that differ for a pushed service, so that a reloading page misses nothing. */
 export const pushDefaults = { keep: { ring: 1000 }, linger: '1m' } as const;
 
-/**
- * Options that can be set in `defaults` and in each live service.
- * @internal
- */
+/** Options that can be set in `defaults` and in each live service. */
 export type ServiceOptionsInput = InputOf<typeof serviceOptions>;
-/** @internal */
 export type LimitsInput = Required<In<typeof serviceOptions.limits>>;
 
-/**
- * Built-in defaults for options that neither the service nor `defaults` sets.
- * @internal
- */
+/** Built-in defaults for options that neither the service nor `defaults` sets. */
 export const serviceDefaults = defaultsOf(serviceOptions) as Readonly<
   Required<Omit<ServiceOptionsInput, 'limits'>> & { limits: LimitsInput }
 >;

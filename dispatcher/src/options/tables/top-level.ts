@@ -129,8 +129,5 @@ export const settings = {
   log: section('Logging options.', { level: logLevel }).orDefaults(),
 };
 
-/**
- * The dispatcher's CURVE key pair and the allowlist of client keys, in Z85 encoding.
- * @internal
- */
+/** The dispatcher's CURVE key pair and the allowlist of client keys, in Z85 encoding. */
 export type CurveDefinition = Out<typeof curve>;

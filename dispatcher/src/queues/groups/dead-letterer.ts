@@ -16,10 +16,7 @@ const MAX_SENDING_BYTES = 4 * 1024 * 1024;
 /** Delay before deferred dead letters are sent again, in milliseconds. */
 const DEFERRAL = 1000;
 
-/**
- * The refusal of a dead letter that has to wait for its own destination. Other dead letters are not held up.
- * @internal
- */
+/** The refusal of a dead letter that has to wait for its own destination. Other dead letters are not held up. */
 export const DEAD_LETTER_DEFERRED: PublishRefusal = {
   code: 'QUEUE_FULL',
   message: 'the dead letter has no destination with room',

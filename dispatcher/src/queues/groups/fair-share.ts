@@ -3,10 +3,7 @@ const MAX_TURN = 64;
 /** Maximum number of messages per turn for the only waiting consumer. */
 const MAX_SOLE_TURN = 65_536;
 
-/**
- * A consumer that competes for shared capacity.
- * @internal
- */
+/** A consumer that competes for shared capacity. */
 export interface Contender {
   /**
    * The queue or consumer group that the consumer reads. Consumers of the same queue share one turn, and the queue's
@@ -20,7 +17,6 @@ export interface Contender {
 /**
  * Round-robin scheduler for consumers that share one limit, such as a channel's prefetch count, a socket or a session's
  * credit. Freed capacity goes first to the waiting consumer that was served least recently.
- * @internal
  */
 export class FairShare<T extends Contender> {
   private readonly waiting = new Set<T>();

@@ -1,7 +1,6 @@
 /**
  * Delivery options of a consumer group. These options are not stored, so the code that uses the group must set them
  * after each restart.
- * @internal
  */
 export interface GroupRules {
   /**

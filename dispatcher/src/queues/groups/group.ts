@@ -27,7 +27,6 @@ const MAX_DEAD = 100_000;
 /**
  * A consumer group: consumers that share one read position in a queue. Each message is unread, in flight to a consumer,
  * waiting (for redelivery, a delay, its key or dead-lettering), or settled (finished).
- * @internal
  */
 export class Group implements TimerOwner {
   readonly states: MessageStates;
@@ -193,7 +192,7 @@ export class Group implements TimerOwner {
     return this.loop?.tooLargeSince;
   }
 
-  /** @internal False for the private group of a consumer that names none. */
+  /** False for the private group of a consumer that names none. */
   get isNamed(): boolean {
     return this.name !== '';
   }

@@ -2,10 +2,7 @@ import type { ErrorCode } from '@trunkline/proto';
 import type { SharedMessages } from '../storage/shared-chunk.js';
 import { PublishedRanges } from './published-ranges.js';
 
-/**
- * Receives the outcome of published messages. Methods are called synchronously and must not throw.
- * @internal
- */
+/** Receives the outcome of published messages. Methods are called synchronously and must not throw. */
 export interface Confirm {
   /**
    * Called when messages are added to a commit. Any state that the callback changes is stored atomically with those
@@ -25,17 +22,13 @@ export interface Confirm {
   readonly needsRoom?: boolean;
 }
 
-/** @internal */
 export interface PublishRefusal {
   readonly code: ErrorCode;
   readonly message: string;
   readonly retryable: boolean;
 }
 
-/**
- * Consecutive messages from one publisher that have not been stored yet.
- * @internal
- */
+/** Consecutive messages from one publisher that have not been stored yet. */
 export interface Run {
   readonly publisher: Publisher | undefined;
   readonly buffer: Uint8Array;
@@ -56,7 +49,6 @@ export interface Run {
 /**
  * A queue's deduplication state for one publisher. Remembers which of the publisher's recent messages were stored, and
  * under which sequence numbers, so that a resent message is stored only once.
- * @internal
  */
 export class Publisher {
   /** The highest message number received from the publisher. */

@@ -3,7 +3,6 @@ import type { Confirm, PublishRefusal } from './publisher.js';
 /**
  * Combines the confirmations for messages that were published to several queues. Once all queues have answered, a
  * message is rejected if any queue rejected it. Otherwise it is confirmed, with sequence number 0.
- * @internal
  */
 export class SharedConfirm implements Confirm {
   private unassigned: number;

@@ -8,10 +8,7 @@ const MAX_HISTORY = 16;
 /** Maximum length of a reason in `deadHistory`, in characters. The metadata of a message has a size limit. */
 const MAX_EARLIER_REASON = 200;
 
-/**
- * Copies the stored message at offset `at` with changed attributes. An undefined value removes an attribute.
- * @internal
- */
+/** Copies the stored message at offset `at` with changed attributes. An undefined value removes an attribute. */
 export type AttributeWriter = (bytes: Uint8Array, at: number, changes: Partial<Attributes>) => Uint8Array;
 
 /** Access to the messages in the AMQP format, which the queue engine cannot decode. */

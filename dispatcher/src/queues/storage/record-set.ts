@@ -1,7 +1,4 @@
-/**
- * The records that a store held at startup. Each module takes out the records that belong to it, by key prefix.
- * @internal
- */
+/** The records that a store held at startup. Each module takes out the records that belong to it, by key prefix. */
 export interface RecordSet extends Iterable<readonly [key: string, value: Uint8Array]> {
   /** Moves the records whose key starts with `prefix` to a new set. */
   take(prefix: string): RecordSet;

@@ -12,10 +12,7 @@ export const POSITION_RECORD = 'log';
 /** Maximum size of the parts of a split chunk, in bytes, unless a message is larger. Two fill a page of SQLite. */
 export const SPLIT_BYTES = 4000;
 
-/**
- * The messages of one queue that were stored by one commit, or a part of them, concatenated in wire format.
- * @internal
- */
+/** The messages of one queue that were stored by one commit, or a part of them, concatenated in wire format. */
 export interface Chunk {
   /** Sequence number of the first message. The chunk contains every message from `first` to `last`. */
   readonly first: number;
@@ -23,10 +20,7 @@ export interface Chunk {
   readonly bytes: Uint8Array;
 }
 
-/**
- * A set of changes that is stored atomically. The changes are applied in the order of the fields.
- * @internal
- */
+/** A set of changes that is stored atomically. The changes are applied in the order of the fields. */
 export interface Commit {
   /**
    * New chunks. Each must continue its queue's sequence, unless the queue has no chunks. The store takes ownership of
@@ -58,10 +52,7 @@ export interface Commit {
   readonly split?: readonly { readonly queue: number; readonly first: number; readonly last: number }[];
 }
 
-/**
- * The range of messages that a store holds for one queue when the store is opened.
- * @internal
- */
+/** The range of messages that a store holds for one queue when the store is opened. */
 export interface StoredQueue {
   readonly queue: number;
   readonly first: number;
@@ -70,10 +61,7 @@ export interface StoredQueue {
   readonly bytes: number;
 }
 
-/**
- * A part of a store that cannot be read.
- * @internal
- */
+/** A part of a store that cannot be read. */
 export interface Damage {
   /** ID of the affected queue. Undefined if the damage affects a record or the whole store. */
   readonly queue: number | undefined;
@@ -83,17 +71,13 @@ export interface Damage {
   readonly message: string;
 }
 
-/**
- * The error with which `Store.read` rejects for a damaged range. Chunks outside the range remain readable.
- * @internal
- */
+/** The error with which `Store.read` rejects for a damaged range. Chunks outside the range remain readable. */
 export class StoreDamage extends TrunklineError {
   constructor(readonly damage: Damage) {
     super('STORE_DAMAGED', damage.message);
   }
 }
 
-/** @internal */
 export interface StoreContents {
   readonly records: ReadonlyMap<string, Uint8Array>;
   /** Returns the same records without building the Map, which takes 200 bytes of heap per record. */
@@ -107,10 +91,7 @@ export interface StoreContents {
   readonly damages: readonly Damage[];
 }
 
-/**
- * An unchanging image of a store's database, for an online backup.
- * @internal
- */
+/** An unchanging image of a store's database, for an online backup. */
 export interface StoreSnapshot {
   readonly bytes: number;
   /** Why the image may lack confirmed commits. Set only for a copy of replicated queues that cannot catch up. */
@@ -123,7 +104,6 @@ export interface StoreSnapshot {
   release(): void;
 }
 
-/** @internal */
 export interface Store {
   /** Size of the messages that one commit should not exceed, in bytes, if the store has a preference. */
   readonly commitBytes?: number;

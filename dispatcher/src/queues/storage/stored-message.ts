@@ -25,7 +25,6 @@ import type { Allocator } from '../../core/slabs.js';
 /**
  * Header flag for a stored message in AMQP format, with the exchange, routing key and properties before the body. The
  * flag exists only in the store, so publishers cannot set it.
- * @internal
  */
 export const AMQP_FORM = 128;
 /**
@@ -129,13 +128,9 @@ export interface DeliveryFields {
   readonly redelivered: boolean;
 }
 
-/**
- * Converts the stored AMQP-format message at offset `at` to a new message in Trunkline's native format.
- * @internal
- */
+/** Converts the stored AMQP-format message at offset `at` to a new message in Trunkline's native format. */
 export type NativeReader = (bytes: Uint8Array, at: number) => Uint8Array;
 
-/** @internal */
 export function isAmqpForm(bytes: Uint8Array, at: number): boolean {
   return (bytes[at + OFFSET.flags]! & AMQP_FORM) !== 0;
 }
@@ -145,10 +140,7 @@ function hasAmqpForm(bytes: Uint8Array, start: number, end: number): boolean {
   return false;
 }
 
-/**
- * Copies stored messages, converting any AMQP-format messages to the native format.
- * @internal
- */
+/** Copies stored messages, converting any AMQP-format messages to the native format. */
 export function nativeCopy(
   bytes: Uint8Array,
   start: number,
@@ -178,10 +170,7 @@ export function nativeCopy(
   return copy;
 }
 
-/**
- * Copies stored messages and fills in the header fields for delivery to a native consumer.
- * @internal
- */
+/** Copies stored messages and fills in the header fields for delivery to a native consumer. */
 export function deliveryCopy(
   bytes: Uint8Array,
   start: number,

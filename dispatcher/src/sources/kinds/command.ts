@@ -60,5 +60,4 @@ export const command = {
 export const selectsItems = ({ each, where, key, body }: CommandServiceDefinition): boolean =>
   (each ?? where ?? key ?? body) !== undefined;
 
-/** @internal */
 export type CommandServiceDefinition = ServiceOf<typeof command>;

@@ -209,7 +209,5 @@ export const http = {
   },
 } satisfies SourceKind;
 
-/** @internal */
 export type HttpSourceDefinition = Readonly<Later<ReturnType<typeof build>, 'silence' | 'maxStreams'>>;
-/** @internal */
 export type HttpServiceDefinition = Later<ServiceOf<typeof http>, 'maxPages'>;

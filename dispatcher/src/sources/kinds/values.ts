@@ -4,10 +4,7 @@ import { asDictionary, isObject } from '../../options/json.js';
 import type { Schema } from '../../options/option.js';
 import { matching, nonEmpty, plain, string } from '../../options/values.js';
 
-/**
- * Values that a message must have, by JSON Pointer.
- * @internal
- */
+/** Values that a message must have, by JSON Pointer. */
 export type MessageMatch = Readonly<Record<string, unknown>>;
 
 const pointerFormat = { title: 'a JSON Pointer such as "/data/price"', pattern: '^(/([^~/]|~[01])*)*$' };

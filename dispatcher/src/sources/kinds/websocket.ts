@@ -100,7 +100,5 @@ export const websocket = {
   },
 } satisfies SourceKind;
 
-/** @internal */
 export type WebSocketSourceDefinition = Readonly<ReturnType<typeof build>>;
-/** @internal */
 export type WebSocketServiceDefinition = ServiceOf<typeof websocket>;

@@ -292,7 +292,6 @@ export class SourceRunner implements Reporter {
     if (!('source' in definition)) this.closeSource(running);
   }
 
-  /** @internal */
   get hasStreams(): boolean {
     for (const { outlets } of this.services.values()) if (outlets.size > 0) return true;
     return false;

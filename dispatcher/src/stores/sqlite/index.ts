@@ -49,7 +49,6 @@ function contentsOf(packed: PackedContents): StoreContents {
  * A durable queue store that runs SQLite in a worker thread. Each commit is one transaction, and the next commit can be
  * submitted while the previous one is being written. Store failures never terminate the process. See docs/durability.md
  * for the guarantees.
- * @internal
  */
 export class SqliteStore implements Store {
   private worker: Worker | undefined = undefined;

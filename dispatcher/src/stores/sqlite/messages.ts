@@ -2,10 +2,7 @@ import type { ErrorCode } from '@trunkline/proto/errors';
 import type { Range } from '../../queues/ranges.js';
 import type { Commit, Damage, StoreContents } from '../../queues/storage/store.js';
 
-/**
- * Options of the SQLite store. The defaults depend on the size of the disk.
- * @internal
- */
+/** Options of the SQLite store. The defaults depend on the size of the disk. */
 export interface SqliteOptions {
   /** Data directory, created if missing. A directory holds one store, which only one process can open. */
   readonly directory: string;

@@ -20,7 +20,7 @@ export class AnswerLog implements AnswerHolder, ResponseSource {
   dropped = 0;
   /** Whether the log has every response of the run so far. */
   isWhole = true;
-  /** @internal Identifies the run at an upstream dispatcher, if that would send the same responses again. */
+  /** Identifies the run at an upstream dispatcher, if that would send the same responses again. */
   origin: string | undefined = undefined;
   /** Called if the responses are evicted. */
   onEvicted: (() => void) | undefined = undefined;

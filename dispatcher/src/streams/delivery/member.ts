@@ -346,7 +346,7 @@ export class StreamMember extends TrackedRequests implements LaneMember, Subscri
     this.sendControl(gapMessage(this.lane, { ...NOWHERE, reason: 'overflow' }));
   }
 
-  /** @internal Whether a connected client has marked all its requests as calls. A relay's call can gain subscribers. */
+  /** Whether a connected client has marked all its requests as calls. A relay's call can gain subscribers. */
   get isCaller(): boolean {
     const { calls, isDownstream } = this.peer;
     if (calls === undefined || isDownstream || this.counter?.disconnected) return false;

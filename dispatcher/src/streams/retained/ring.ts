@@ -76,7 +76,7 @@ export class RingHistory extends History implements Ring {
     this.dropped = Math.max(this.dropped, this.evictedUpTo);
   }
 
-  /** @internal Evicts all responses. Snapshots have a gap until the ring is full again. */
+  /** Evicts all responses. Snapshots have a gap until the ring is full again. */
   evictAll(): void {
     if (this.size === 0) return;
     while (this.size > 0) this.evictOldest();

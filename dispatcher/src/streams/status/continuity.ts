@@ -17,13 +17,13 @@ export class Continuity {
   runBeganAt = -1;
   /** Like `runBeganAt`, for the last run before which a table may have held keys, or 0. */
   restartedAt = 0;
-  /** @internal While the stream repeats a run, the last sequence number that an earlier stream has given it. Else 0. */
+  /** While the stream repeats a run, the last sequence number that an earlier stream has given it. Else 0. */
   repeatsUpTo = 0;
   /** Whether the upstream dispatcher's stream had responses before this one joined it. */
   hasJoinedLate = false;
   /** Whether subscribers may hold keys of an earlier run that the current one has yet to confirm. */
   hasUnconfirmedKeys = false;
-  /** @internal The time of a gap whose loss lasts until the first event of a run, in ms. */
+  /** The time of a gap whose loss lasts until the first event of a run, in ms. */
   openGapAt: number | undefined = undefined;
 }
 

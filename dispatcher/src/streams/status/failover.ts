@@ -68,7 +68,7 @@ export class Failover implements TimerOwner {
     return upstream === this.fallback;
   }
 
-  /** @internal Whether a provider has failed in this cycle. */
+  /** Whether a provider has failed in this cycle. */
   hasTried(provider: Provider): boolean {
     return this.tried.has(provider);
   }
