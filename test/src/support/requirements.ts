@@ -20,24 +20,10 @@ export interface Requirement {
   readonly isForLongTests?: boolean;
 }
 
-/**
- * The commit of each release, oldest first, because a clone can lack the tags. The early releases all report version 0.1.0.
- * Compatibility with older commits is not promised.
- */
-export const RELEASE_COMMITS = {
-  'early-1': '2d09149',
-  'early-2': '974b0e0',
-  'early-3': '310997f1',
-  '1.0.0': 'c347545b',
-  '1.1.0': '8f792c82',
-  '1.2.0': 'cf2852b2',
-  '1.3.0': '46d5f4a6',
-  '1.4.0': '8861c2c2',
-  '1.5.0': 'ac33d953',
-} as const;
+/** The commits of the releases that tests build, because a clone can lack the tags. */
+export const RELEASE_COMMITS = { '1.5.0': 'ac33d953' } as const;
 export type Release = keyof typeof RELEASE_COMMITS;
-export const RELEASES = Object.keys(RELEASE_COMMITS) as readonly Release[];
-/** The release whose tests and manual `npm run test:released` runs against the current build. */
+/** The release whose manual, SDKs, edge and data the tests in `released` use with the current build. */
 export const LAST_RELEASE: Release = '1.5.0';
 /** Search path for servers. Debian installs them in `/usr/sbin`, which is not on the PATH of ordinary users. */
 export const SERVER_PATH = `${process.env.PATH}${delimiter}/usr/sbin`;
@@ -234,7 +220,7 @@ export const requirements = {
     remedy: 'run the tests on Linux, as root or with unprivileged user namespaces enabled',
   },
   'git-history': {
-    isMet: () => succeeds('git', ['cat-file', '-e', `${RELEASE_COMMITS['early-1']}^{commit}`]),
+    isMet: () => succeeds('git', ['cat-file', '-e', `${RELEASE_COMMITS[LAST_RELEASE]}^{commit}`]),
     remedy: 'use a full git clone, or run: git fetch --unshallow',
   },
   'npm-registry': {
