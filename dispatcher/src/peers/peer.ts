@@ -141,7 +141,7 @@ export class Peer implements TimerOwner {
   isInterrupted = false;
   /** Until when the client may close the session because this node has asked it to move (PROTOCOL.md §23.3). */
   mayMoveUntil: number | undefined = undefined;
-  /** @internal Number of publish batches, pushes, acknowledgements and admin requests that this dispatcher has yet to answer. */
+  /** Number of publish batches, pushes, acknowledgements and admin requests that this dispatcher has yet to answer. */
   owedReplies = 0;
   /** Number of reloads that the session has requested and that have not been answered yet. */
   private reloads = 0;
@@ -159,7 +159,7 @@ export class Peer implements TimerOwner {
    */
   unreported: Map<string, number> | undefined = undefined;
   readonly since: number;
-  readonly missingFeatures: MissingFeatures | undefined;
+  readonly missingFeatures: MissingFeatures | undefined = undefined;
   /** The session's credentials, which `renew` replaces. Undefined if the dispatcher opened the session. */
   login: LivePrincipal | undefined = undefined;
   /** Undefined for another cluster node, and for a session that the dispatcher opened. */
@@ -377,7 +377,6 @@ export class Peer implements TimerOwner {
     return this.filters?.size ?? 0;
   }
 
-  /** @internal */
   filterTexts(): string[] {
     return [...(this.filters?.keys() ?? [])];
   }

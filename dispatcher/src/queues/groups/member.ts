@@ -10,10 +10,7 @@ import { RetryRotation } from './retry-rotation.js';
 import { Selection } from './selection.js';
 import type { WorkerProcess } from './worker.js';
 
-/**
- * Properties shared by all messages in one delivery batch.
- * @internal
- */
+/** Properties shared by all messages in one delivery batch. */
 export interface DeliveryTerms {
   /** Number of messages in the batch. */
   readonly count: number;
@@ -26,7 +23,6 @@ export interface DeliveryTerms {
 /**
  * The interface through which a consumer group sends messages to one consumer. Methods are called synchronously and
  * must not throw.
- * @internal
  */
 export interface MemberPort {
   /**
@@ -54,10 +50,7 @@ export interface MemberPort {
   ended(reason: string): void;
 }
 
-/**
- * The options with which a consumer joins a group.
- * @internal
- */
+/** The options with which a consumer joins a group. */
 export interface MemberTerms {
   /**
    * Maximum number of unacknowledged messages. With 0, the consumer receives only messages that it fetches one by one.
@@ -105,10 +98,7 @@ export interface MemberProgress {
 
 const UNKNOWN: MemberProgress = Object.freeze({ begun: 0, received: 0 });
 
-/**
- * One consumer in a group, with its unacknowledged messages.
- * @internal
- */
+/** One consumer in a group, with its unacknowledged messages. */
 export class Member {
   readonly inFlight: InFlight;
   /** Maximum number of unacknowledged messages. */
