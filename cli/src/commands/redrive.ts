@@ -79,7 +79,7 @@ function lines(result: RedriveResult, dryRun: boolean, isSelective: boolean): st
   const { deadLetterQueue, destinations, reasons, examined, redriven, skipped } = result;
   const matchedNothing = isSelective && examined > 0 && redriven + skipped === 0;
   const queue = (code: number) => {
-    const name = result.names[code] ?? `${code}`;
+    const name = result.names?.[code] ?? `${code}`;
     return name === `${code}` ? `queue ${code}` : `queue ${code} (${name})`;
   };
   const receivers = (group: string) => (group === '' ? 'no group' : group === '*' ? 'all groups' : `group ${group}`);

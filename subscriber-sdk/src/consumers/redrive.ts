@@ -41,7 +41,7 @@ export interface RedriveResult {
   /** Numbers of skipped messages by reason. */
   readonly reasons: readonly { readonly reason: string; readonly messages: number }[];
   /** Names of the dead letter queue and the destinations, by service code. */
-  readonly names: Readonly<Record<number, string>>;
+  readonly names?: Readonly<Record<number, string>>;
   /** Problems that need an operator's attention. Omitted if there are none. */
   readonly warnings?: readonly string[];
   /** Set if a restart or takeover has lost a count, so that more messages may have moved than `redriven` says. */
