@@ -18,7 +18,7 @@ from trunkline._wire import BatchError, Frame, Route, Type, encode_message, spli
 
 # The payloads of relays, cluster nodes and built-in sources.
 UNUSED_PAYLOADS = {"Routes", "Route", "ServiceFacts", "Share", "Demand", "SavedRecord", "Invalidation"} | {
-    f"Source{name}" for name in ("Report", "Figures", "Claim", "Grants", "Grant", "Legacy")
+    f"Source{name}" for name in ("Report", "Figures", "Claim", "Grants", "Grant", "Handover")
 }
 
 

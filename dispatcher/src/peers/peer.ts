@@ -190,7 +190,8 @@ export class Peer implements TimerOwner {
     this.takesDeltas = session.peerHas('delta') && !session.isInitiator;
     this.outbox = new Outbox(this.port, core, currentHold);
     this.since = Math.floor(core.now());
-    this.missingFeatures = MissingFeatures.of(session);
+    // The HTTP server writes the messages of its sessions itself, and lists only the features whose messages it reads.
+    this.missingFeatures = link.http === undefined ? MissingFeatures.of(session) : undefined;
   }
 
   /** An HTTP stream has a link of its own, so only one that wants the current state gains from pacing. */

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import type { QueueMessage } from '@trunkline/subscriber';
+import { BASE, MinimalConsumer, MinimalPublisher } from '../conformance/minimal-clients.js';
 import { FaultyProxy } from '../support/faulty-proxy.js';
-import { announceNoFeatures } from '../support/no-features.js';
 import { flowing, LIMIT, ProcessCluster, staleOf } from '../support/process-cluster.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
@@ -194,17 +194,24 @@ test(
   'clients without protocol features also recover after the home node restarts',
   requires('nats-server'),
   async (t) => {
-    announceNoFeatures(t);
     await using system = await twoNodes();
-    const [publisher, client] = [await system.node('b').publisher(), await system.node('b').client()];
-    const got = new Set<unknown>();
-    await client.consume(41, { group: 'g' }, (message) => got.add(message.json())).accepted();
-    await publisher.publish(41, 1);
+    const got = new Set<string>();
+    const publisher = new MinimalPublisher(41);
+    const consumer = new MinimalConsumer(41, 'g', (body) => got.add(body) && BASE.ACK);
+    for (const client of [publisher, consumer]) {
+      client.start(system.node('b').address);
+      t.after(() => client.close());
+    }
+    publisher.publish('1');
+    await until(() => got.size === 1, 'the consumer is served', LIMIT);
     await system.node('a').dispatcher.kill();
-    const stored = publisher.publishMany(41, bodies(99, 2), { timeoutMs: LIMIT });
+    for (const number of numbers(99, 2)) publisher.publish(`${number}`);
     await system.node('a').startDispatcher();
-    assert.deepEqual(await stored, numbers(99, 2));
-    await until(() => got.size === 100, 'all messages have arrived', LIMIT);
+    await until(() => got.size === 100 && publisher.stored.size === 100, 'all messages have arrived', LIMIT);
+    assert.deepEqual(
+      numbers(100).map((number) => publisher.stored.get(`${number}`)),
+      numbers(100),
+    );
   },
 );
 

@@ -6,6 +6,7 @@ import type { TestContext } from 'node:test';
 import { payload, singleMessage, Type } from '@trunkline/proto/internal';
 import { connect as connectPublisher } from '@trunkline/publisher';
 import { type Client, connect as connectSubscriber } from '@trunkline/subscriber';
+import { REQUIREMENTS } from '../../../dispatcher/dist/peers/required-features.js';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { randomMessage } from './header.js';
 import { below, mutate, pick, randomBytes, seededRandom } from './random.js';
@@ -106,7 +107,9 @@ function frame(opcode: number, body: Uint8Array): Buffer {
 /** Returns a valid HELLO followed by random and partly mutated messages. */
 function batches(random: () => number): Uint8Array[] {
   const names = { nonce: randomBytes(random, 8), instance: randomBytes(random, 8), name: 'fuzz' };
-  const hello = payload.hello.encode({ ...names, heartbeatMs: 1000, maxMessage: 65_536, credit: 100_000 });
+  // Without features, most message types would end the session before their handlers see them.
+  const features = REQUIREMENTS.flatMap((each) => each.features);
+  const hello = payload.hello.encode({ ...names, features, heartbeatMs: 1000, maxMessage: 65_536, credit: 100_000 });
   const code = 1 + below(random, 3);
   const usual = [
     singleMessage({ type: Type.REQUEST, code }, payload.request.encode({ request: 1 + below(random, 5) })),

@@ -41,7 +41,7 @@ const cases: Record<string, Case> = {
   'a last attempt prefers health to a free handler': { failures: 2, a: REJECTED, b: { holds: 4 }, chosen: 'b' },
   'a last attempt waits for a healthy consumer': { failures: 2, a: REJECTED, b: FULL, chosen: 'none' },
   'timed-out handlers come after any load': { a: { hasTimedOut: true }, b: { holds: 7 }, chosen: 'b' },
-  'timed-out handlers are the last resort': { a: { hasTimedOut: true }, b: FULL, chosen: 'a' },
+  'timed-out handlers get nothing': { a: { hasTimedOut: true }, b: FULL, chosen: 'none' },
   'a new job ignores a single rejection': { a: REJECTED, b: { holds: 1 }, chosen: 'a' },
   'the lowest load decides the rest': { a: { holds: 2 }, b: { holds: 1 }, chosen: 'b' },
 };
