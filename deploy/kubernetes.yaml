@@ -5,8 +5,7 @@ kind: ConfigMap
 metadata:
   name: trunkline
 data:
-  # Release 1.3.0 rejects "shutdownDelay": set it after the last pod's upgrade, and remove it before a rollback.
-  # While it is unset, keep the preStop hook below.
+  # While "shutdownDelay" is unset, keep the preStop hook below.
   trunkline.json: |
     {
       "listen": ["tcp://0.0.0.0:7400"],

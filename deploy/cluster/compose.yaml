@@ -19,7 +19,6 @@ x-node: &node
   ulimits:
     nofile: 65536
   # A node can wait for "drain" three times. It exits by itself 60 seconds after "shutdownDelay" and "drain", so allow more.
-  # Release 1.3.0 rejects "shutdownDelay": set it after the last node's upgrade, and remove it before a rollback.
   stop_grace_period: 90s
 
 x-nats: &nats
