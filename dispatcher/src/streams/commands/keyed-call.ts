@@ -25,6 +25,8 @@ export function keyedCallId(
   const { call, execution, request, origin = session.nonce } = fields;
   if (execution === undefined || !call || kind !== 'call' || cache !== undefined) return undefined;
   if (service.placement !== undefined || peer.isDownstream) return undefined;
+  // Only a client with this feature can resend a request, which an HTTP caller cannot.
+  if (!session.peerHas('commands')) return undefined;
   const id = `call ${code} ${request} ${keyOf(origin, 0, origin.length)}\u0100${execution}`;
   return { id, hash: hashOfKey(execution) };
 }

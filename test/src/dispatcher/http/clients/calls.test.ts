@@ -134,6 +134,14 @@ test('requests share an execution only if their Idempotency-Key is equal, or the
   assert.deepEqual([...(await cached), await ask(21, 'c')], ['1', '1', '1']);
 });
 
+test('the outcome of a declared call is not kept for an HTTP caller, which cannot resend it', async (t) => {
+  const site = await Site.start(t, [{ code: 20, serves: 'calls', deadline: '1m' }]);
+  const kept = t.mock.method(site.local.dispatcher.registry.commands.outcomes, 'add');
+  site.provider.provide(20, () => 'answer');
+  const { status } = await site.post('/services/20/request', '{}', 'application/json', { 'idempotency-key': 'a' });
+  assert.deepEqual([status, kept.mock.callCount()], [200, 0]);
+});
+
 test('a response that the provider cannot encode is status 502', async (t) => {
   const site = await Site.start(t, [{ code: 20 }, { code: 21 }]);
   site.provider.on('error', () => {});
