@@ -88,12 +88,8 @@ groups:
           summary: "No process runs the source {{ $labels.source }} for {{ $labels.instance }}."
           action: trunkline providers
 
-      # Releases up to 1.3 do not report the age, so they are judged by the number of sessions with a backlog.
       - alert: TrunklineSubscriberBehind
-        expr: >-
-          trunkline_session_backlog_age_seconds >= 300
-          or (trunkline_sessions_behind > 0 and trunkline_sessions_behind offset 5m > 0
-          and min_over_time(trunkline_sessions_behind[5m]) > 0 unless trunkline_session_backlog_age_seconds)
+        expr: trunkline_session_backlog_age_seconds >= 300
         labels:
           severity: warning
         annotations:
@@ -122,7 +118,6 @@ groups:
           summary: "The dispatcher at {{ $labels.instance }} refused {{ $value | humanizePercentage }} of the logins in the last 5 minutes."
           action: trunkline top
 
-      # Releases up to 1.3 do not report the lifetime, so only the 14 days apply to them.
       - alert: TrunklineCertificateExpiring
         expr: >-
           trunkline_certificate_expiry_timestamp_seconds - time() < 14 * 86400

@@ -44,7 +44,7 @@ export class KnownOptions<Options extends object> {
     if (this.isNew(name, log)) log.warn({ method: this.method }, `unknown option ${name}${this.hint(name)}`);
   }
 
-  /** Warns about a valid option that does nothing in this call, and that earlier releases accepted. */
+  /** Warns about a valid option that does nothing in this call. */
   ignored(name: keyof Options & string, why: string, log: Log): void {
     if (this.isNew(name, log)) log.warn({ method: this.method }, `the option ${name} has no effect ${why}`);
   }

@@ -160,7 +160,7 @@ function choiceType(yes: Type, no: Type, pos: number): Type {
 }
 
 function fieldType(container: Type, pos: number): Type {
-  // For backward compatibility, a filter that reads a field of a `uint`, `bytes` or `type` value passes the type check,
+  // Stored filters must stay valid, so a filter that reads a field of a `uint`, `bytes` or `type` value passes the type check,
   // although these types have no fields.
   if (['dyn', 'uint', 'bytes', 'type'].includes(container.kind)) return DYN;
   if (container.kind === 'map') return container.values ?? DYN;
@@ -250,7 +250,7 @@ function methodType(name: string, receiver: ASTNode, args: readonly ASTNode[], p
   if (name === 'size' && args.length === 0) return callType(name, [receiver], pos, scope);
   if (Object.hasOwn(textMethods, name) && args.length === textMethods[name]![0]) {
     const { kind } = expectType(receiver, ['string'], scope, `${name}()`);
-    // For backward compatibility, do not check the argument types of a string method that is called on a value of
+    // Stored filters must stay valid, so do not check the argument types of a string method that is called on a value of
     // unknown type.
     for (const text of args) kind === 'dyn' ? typeOf(text, scope) : expectType(text, ['string'], scope, `${name}()`);
     return textMethods[name]![1];

@@ -101,7 +101,7 @@ test('no type declaration cites a numbered rule of the protocol', () => {
   );
 });
 
-test('the packages of release 1.4.0 install and compile without the contract package', () => {
+test('the other packages install and compile without the contract package', () => {
   for (const { folder, dependencies } of parts) assert.equal(dependencies?.['@trunkline/contract'], undefined, folder);
   const importsContract = (path: string) => /["'](@trunkline\/contract|[./]+contract\/dist)/.test(read(path));
   assert.deepEqual(filesUnder('dispatcher/dist', '.d.ts').filter(importsContract), []);

@@ -48,8 +48,7 @@ export class QueueTarget {
       const problem = `no queue is named ${shortened(name)} in the virtual host ${shortened(vhost)}`;
       const remedy =
         'select another with ?vhost=, or for a queue from trunkline declare, use the code that you gave it';
-      const limit = this.dispatcher.nodeServices === undefined ? '' : '; AMQP names need a home node newer than 1.3.0';
-      throw new TrunklineError('UNKNOWN_SERVICE', `${problem}: ${remedy}${limit}`);
+      throw new TrunklineError('UNKNOWN_SERVICE', `${problem}: ${remedy}`);
     }
     this.amqpName = name;
     if (!found.durable) this.dispatcher.nodeServices?.queues.pinned.add(this.peer);

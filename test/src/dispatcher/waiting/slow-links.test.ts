@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { payload, Session, Type } from '@trunkline/proto/internal';
 import { Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import type { MemoryCluster } from '../../support/memory-cluster.js';
@@ -41,19 +40,6 @@ test('a stream is live after an overload of the link from its owner', async (t) 
   const subscription = client.subscribe(1, { params: 'value' }, () => {});
   await runtime.advance(30_000);
   assert.equal(subscription.state, 'live');
-});
-
-test('an overloaded owner sends no MARK to a node that lists marks instead of echo, as 1.3.0 does', async (t) => {
-  const { encode } = payload.hello;
-  t.mock.method(payload.hello, 'encode', (fields: payload.Hello) =>
-    encode({ ...fields, features: fields.features.map((name) => (name === 'echo' ? 'marks' : name)) }),
-  );
-  const send = t.mock.method(Session.prototype, 'send');
-  await overloadNodeLink(t);
-  const marks = send.mock.calls.filter((call) => call.arguments[0].type === Type.MARK);
-  const receivers = marks.map((call) => call.this as Session).filter(({ isInitiator }) => !isInitiator);
-  assert.ok(marks.length > receivers.length, 'the node measures its link');
-  assert.equal(receivers.filter(({ peer }) => peer.name.startsWith('node ')).length, 0);
 });
 
 const [CENTRAL, RELAY] = ['tcp://127.0.0.1:7401', 'tcp://127.0.0.1:7402'];
