@@ -6,6 +6,8 @@ export interface Runner {
   readonly file: string;
   /** Selects tests by title, if the file also tests something else than the manual. */
   readonly only?: RegExp;
+  /** Whether it mounts the checkout in containers, which cannot follow links to the repository's libraries. */
+  readonly usesContainers?: boolean;
 }
 
 export const SHORT_RUNNERS: readonly Runner[] = [
@@ -35,8 +37,8 @@ export const LONG_RUNNERS: readonly Runner[] = [
   { file: 'deploy/all-cores.test' },
   { file: 'deploy/proxies.test' },
   { file: 'deploy/systemd-procedures.test' },
-  { file: 'deploy/three-nodes.long' },
-  { file: 'deploy/three-nodes.test' },
+  { file: 'deploy/three-nodes.long', usesContainers: true },
+  { file: 'deploy/three-nodes.test', usesContainers: true },
   { file: 'dispatcher/http/clients/login.test' },
   { file: 'docs/codes-tutorial.test' },
   { file: 'docs/outages.long' },

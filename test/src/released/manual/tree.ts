@@ -14,17 +14,19 @@ const PRODUCT = ['lib', 'console', 'scripts', 'config/schema', 'package.json', '
 const COPIED_BY_USERS = ['cli/init', 'cli/templates', ':(glob)*/README.md'];
 /** The shared harnesses use internal modules and the installed test tools, so they must be the current ones. */
 const HARNESSES = 'test/src/support';
-const LIBRARIES = ['node_modules', 'test/tools/node_modules', 'test/runners/node_modules'];
+const TOOLS = ['test/tools/node_modules', 'test/runners/node_modules'];
 
-function linkLibraries(tree: string, folder: string): void {
+function addLibraries(tree: string, folder: string, how: 'link' | 'copy'): void {
   if (!existsSync(join(repository, folder))) return;
   mkdirSync(join(tree, folder));
   for (const name of readdirSync(join(repository, folder))) {
     const [from, to] = [join(repository, folder, name), join(tree, folder, name)];
-    // The links to the workspaces are relative, so their copies point into the tree.
-    if (name === '@trunkline' || name === '.bin') cpSync(from, to, { recursive: true, verbatimSymlinks: true });
     // A build in the tree must not overwrite the repository's record of its build.
-    else if (name !== '.cache') symlinkSync(from, to);
+    if (name === '.cache') continue;
+    // The links to the workspaces are relative, so their copies point into the tree.
+    if (how === 'copy' || name === '@trunkline' || name === '.bin')
+      cpSync(from, to, { recursive: true, verbatimSymlinks: true });
+    else symlinkSync(from, to);
   }
 }
 
@@ -76,6 +78,7 @@ export function buildTree(tree: string, runners: readonly Runner[]): void {
   git('restore', ...COPIED_BY_USERS);
   // Some runners ask git for the files of the checkout.
   git('add', '--all');
-  for (const folder of LIBRARIES) linkLibraries(tree, folder);
+  addLibraries(tree, 'node_modules', runners.some((each) => each.usesContainers) ? 'copy' : 'link');
+  for (const folder of TOOLS) addLibraries(tree, folder, 'link');
   compile(tree, runners);
 }
