@@ -101,7 +101,7 @@ export const SLOW_FILES = [
 /** The files with which `npm test` covers every other folder except that of the benchmark. */
 export const SAMPLES = [
   'amqp-clients/node',
-  'api/deprecated',
+  'api/option-types',
   'backup/snapshot',
   'browser/bundle',
   'cli/secured',

@@ -29,9 +29,9 @@ for (const [name, spans] of [
     const [fixture, dataDirectory] = [join(repository, 'test/fixtures', name), temporaryFolder(t)];
     for (const file of readdirSync(fixture).filter((each) => each.endsWith('.gz')))
       writeFileSync(join(dataDirectory, file.replace(/\.gz$/, '')), gunzipSync(readFileSync(join(fixture, file))));
-    const { date } = JSON.parse(readFileSync(join(fixture, 'made.json'), 'utf8')) as { date: number };
-    t.mock.method(Date, 'now', () => date);
-    const local = await InProcessDaemon.start(t, [{ code: 1, kind: 'queue' }], { http: '127.0.0.1:0', dataDirectory });
+    // The fixtures age, and their IDs must not expire.
+    const queue = { code: 1, kind: 'queue', deduplication: { window: '36500d' } };
+    const local = await InProcessDaemon.start(t, [queue], { http: '127.0.0.1:0', dataDirectory });
     await using _ = local.daemon;
     assert.deepEqual(await post(local, 1, 'other'), [null, null]);
     for (const span of spans) assert.deepEqual(await post(local, span), [1, 2]);
