@@ -145,9 +145,9 @@ const canaries: readonly Canary[] = [
     'differInQueues',
     'reported',
     () => [
-      patch(StreamRouter, 'stateOf', (_, original, [known]) => {
+      patch(StreamRouter, 'stateOf', (router, original, [known]) => {
         const { lease, since } = known as KnownNode;
-        return original({ since, lease: { ...lease, queues: undefined } });
+        return original({ since, lease: { ...lease, queues: router.fingerprints.queues } });
       }),
     ],
   ],
