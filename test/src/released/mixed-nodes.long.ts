@@ -5,7 +5,7 @@ import { FaultyProxy } from '../support/faulty-proxy.js';
 import { NATS_RELEASES } from '../support/nats-server.js';
 import { requires } from '../support/requirements.js';
 import { MixedCluster } from './mixed-cluster.js';
-import { releaseBucket } from './upgraded-cluster.js';
+import { countLeases, deleteBucket, releaseBucket } from './upgraded-cluster.js';
 import { buildRelease, current } from './versions.js';
 
 // The tests are skipped if the release cannot be built.
@@ -14,16 +14,49 @@ const released = requires('git', 'git-history').skip ? current : await buildRele
 for (const { name, requirement, host } of NATS_RELEASES) {
   const needs = requires('git', 'git-history', requirement);
 
-  test(`${name}: an old node forms no cluster of its own until the bucket is released`, needs, async (t) => {
-    const cluster = await MixedCluster.create(t, released, host);
-    await cluster.start('new');
-    assert.equal(await cluster.publish('new'), 1);
-    await cluster.start('old');
-    await cluster.system.stop('new');
-    await cluster.assertOldIsKeptOut();
-    await releaseBucket(cluster.system);
-    assert.equal(await cluster.publish('old'), 2);
-  });
+  test(
+    `${name}: after a crash of the new nodes, an old one forms no cluster until the bucket is released`,
+    needs,
+    async (t) => {
+      const cluster = await MixedCluster.create(t, released, host);
+      await cluster.start('new');
+      assert.equal(await cluster.publish('new'), 1);
+      await cluster.start('old');
+      cluster.system.node('new').dispatcher.signal('SIGKILL');
+      await cluster.assertOldIsKeptOut();
+      await releaseBucket(cluster.system);
+      assert.equal(await cluster.publish('old'), 2);
+    },
+  );
+
+  for (const [member, stray] of [
+    ['new', 'old'],
+    ['old', 'new'],
+  ] as const) {
+    test(`${name}: the ${member} node keeps the cluster if NATS loses the bucket`, needs, async (t) => {
+      const cluster = await MixedCluster.create(t, released, host);
+      await cluster.start(member);
+      await cluster.untilHome(member);
+      await cluster.start(stray);
+      const assertStrayIsOut = () => (stray === 'old' ? cluster.assertOldIsKeptOut() : cluster.assertNewWaits());
+      await assertStrayIsOut();
+      // The stray node reaches the empty bucket first.
+      const { dispatcher } = cluster.system.node(member);
+      dispatcher.signal('SIGSTOP');
+      await deleteBucket(cluster.system);
+      const isRecreated = () =>
+        cluster.system.bucket().then(
+          ({ state }) => stray === 'new' || state.messages > 0,
+          () => false,
+        );
+      await cluster.system.until(isRecreated, 'the stray node has created the bucket');
+      dispatcher.signal('SIGCONT');
+      const isRenewing = async () => member === 'old' || (await countLeases(cluster.system, member)) > 3;
+      await cluster.system.until(isRenewing, 'the member renews its lease in the new bucket');
+      assert.equal(await cluster.publish(member), 1);
+      await assertStrayIsOut();
+    });
+  }
 
   test(`${name}: only one version joins if both reach NATS at the same moment`, needs, async (t) => {
     const cluster = await MixedCluster.create(t, released, host);

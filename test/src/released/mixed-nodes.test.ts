@@ -9,7 +9,7 @@ const needs = requires('git', 'git-history', 'nats-server');
 // The tests are skipped if the release cannot be built.
 const released = needs.skip ? current : await buildRelease('1.5.0');
 
-test('an old node does not join a new one', needs, async (t) => {
+test('an old node does not join a new one, and takes over once that has stopped', needs, async (t) => {
   const cluster = await MixedCluster.create(t, released);
   await cluster.start('new');
   await cluster.untilHome('new');
@@ -17,6 +17,8 @@ test('an old node does not join a new one', needs, async (t) => {
   await cluster.assertOldIsKeptOut();
   assert.equal(cluster.system.node('old').logs('ignoring an invalid lease')[0]?.node, 'requires-trunkline-2.new');
   assert.equal(await cluster.publish('new'), 1);
+  await cluster.system.stop('new');
+  assert.equal(await cluster.publish('old'), 2);
 });
 
 test('a new node waits while an old one holds a lease, and joins once that has stopped', needs, async (t) => {

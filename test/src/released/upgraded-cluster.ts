@@ -30,6 +30,21 @@ export async function releaseBucket({ nats }: ReplicatedCluster): Promise<void> 
   await streams.update('KV_trunkline_test', { subjects: ['$KV.trunkline_test.>'] }).finally(() => client.close());
 }
 
+export async function deleteBucket({ nats }: ReplicatedCluster): Promise<void> {
+  const client = await connect({ servers: nats.url });
+  const { streams } = await jetstreamManager(client);
+  await streams.delete('KV_trunkline_test').finally(() => client.close());
+}
+
+/** Counts the leases that a current node has written to the bucket. */
+export async function countLeases({ nats }: ReplicatedCluster, node: string): Promise<number> {
+  const client = await connect({ servers: nats.url });
+  const { streams } = await jetstreamManager(client);
+  const key = `$KV.trunkline_test.requires-trunkline-2.${node}`;
+  const { state } = await streams.info('KV_trunkline_test', { subjects_filter: key }).finally(() => client.close());
+  return state.subjects?.[key] ?? 0;
+}
+
 interface Upgrade {
   readonly signal: 'SIGTERM' | 'SIGKILL';
   readonly rollsBack: boolean;
@@ -94,7 +109,7 @@ export async function upgradeUnderLoad(released: Version, { signal, rollsBack }:
     await settle();
     if (rollsBack) {
       await stopAll();
-      await releaseBucket(system);
+      if (signal === 'SIGKILL') await releaseBucket(system);
       await startAll(entryOf(released));
       await settle();
     }

@@ -78,6 +78,18 @@ export class LeaseBucket {
     return this.setSubjects(manager, this.reservedSubjects);
   }
 
+  /** Lifts the reservation, unless the bucket has changed after `revision`, as when a node is joining. */
+  async release(manager: JetStreamManager, revision: number): Promise<void> {
+    const { state } = await manager.streams.update(this.stream, { subjects: [`${this.subjects}>`] });
+    if (state.last_seq > revision) await this.reserve(manager);
+  }
+
+  /** Reserves the bucket again if the last node that left has released it in the meantime. */
+  async confirm(manager: JetStreamManager): Promise<void> {
+    this.accepted = (await manager.streams.info(this.stream)).config.subjects;
+    if (!this.isReserved) await this.reserve(manager);
+  }
+
   /**
    * Lifts a reservation that excludes one of the keys, and returns whether all of them can be written. A reservation stays
    * if the bucket has changed after `revision`, because the keys may be gone by now.

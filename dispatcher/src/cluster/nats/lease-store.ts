@@ -37,6 +37,8 @@ const CONSUMER_INACTIVITY_NS = 30_000_000_000;
 const OPERATION = 'KV-Operation';
 /** Interval at which a node checks whether the nodes of another major version are gone, in ms. */
 const GATE_POLL_MS = 250;
+/** Interval at which a node checks whether the watch has reported its own write, in ms. */
+const WATCH_POLL_MS = 10;
 const NOTHING = new Uint8Array(0);
 
 /**
@@ -77,6 +79,8 @@ export class NatsLeaseStore implements LeaseStore {
   private gate: VersionGate | undefined = undefined;
   /** Whether `onComplete` has been called since the last reset, which allows the node to join. */
   private isAdmitted = false;
+  /** Revision at which this node has removed its own lease. */
+  private leftAt: number | undefined = undefined;
   private readonly presence: Presence;
   private readonly timeout: number;
   /** Number of resets so far. The result of a write that began before a reset says nothing about the current bucket. */
@@ -168,6 +172,7 @@ export class NatsLeaseStore implements LeaseStore {
       const subject = this.connection.subjectOf(this.connection.node, `leases.${this.nameOf(reader)}`);
       this.watch.begin(this.nameOf(reader));
       this.gate?.restartTimeouts();
+      this.gate?.bucketOpened(state.last_seq, this.connection.lease);
       const callback = (error: Error | null, message: Msg) => {
         if (error === null) this.connection.guard(() => this.received(message));
       };
@@ -317,7 +322,7 @@ export class NatsLeaseStore implements LeaseStore {
     try {
       while (gate?.isOpen === false) {
         await gate.advance(manager!, this.watch.revision);
-        if (gate.obstacle !== '') await sleep(GATE_POLL_MS);
+        if (gate.obstacle !== '') await sleep(gate.isEvicting ? WATCH_POLL_MS : GATE_POLL_MS);
         if (reader !== this.reader) return;
       }
     } catch (error) {
@@ -339,7 +344,7 @@ export class NatsLeaseStore implements LeaseStore {
     clearTimeout(this.echoTimer);
     this.echoTimer = undefined;
     this.watch.forget();
-    this.gate?.clear();
+    this.gate?.reset();
     this.isAdmitted = false;
     this.ages.clear();
     this.resultAges.clear();
@@ -352,16 +357,20 @@ export class NatsLeaseStore implements LeaseStore {
 
   // ---- Writing ----
 
-  write(lease: Lease, previous: number): Promise<number> {
-    return this.put(LEASE_KEY + lease.node, writeLease(lease), previous, false);
+  async write(lease: Lease, previous: number): Promise<number> {
+    const revision = await this.put(LEASE_KEY + lease.node, writeLease(lease), previous, false);
+    this.gate?.ownLeaseWritten(revision);
+    if (previous === 0 && this.isAdmitted) this.bucket.confirm(this.manager!).catch(() => {});
+    return revision;
   }
 
-  remove(node: string, revision: number): Promise<void> {
-    return this.removeKey(LEASE_KEY + node, revision);
+  async remove(node: string, revision: number): Promise<void> {
+    const removal = await this.removeKey(LEASE_KEY + node, revision);
+    if (node === this.connection.node) this.leftAt = removal;
   }
 
-  private async removeKey(key: string, revision: number): Promise<void> {
-    await this.put(key, NOTHING, revision, true).catch(() => {});
+  private removeKey(key: string, revision: number): Promise<number | undefined> {
+    return this.put(key, NOTHING, revision, true).catch(() => undefined);
   }
 
   private async put(key: string, data: Uint8Array, previous: number, isRemoval: boolean): Promise<number> {
@@ -424,7 +433,18 @@ export class NatsLeaseStore implements LeaseStore {
     }, this.timeout);
   }
 
+  /** The last node that leaves lifts the reservation, so that stopping all nodes is enough for a rollback. */
+  private async releaseIfLast(leftAt: number): Promise<void> {
+    const deadline = performance.now() + this.timeout;
+    while (this.watch.revision < leftAt && this.client !== undefined && performance.now() < deadline)
+      await sleep(WATCH_POLL_MS);
+    const { revision } = this.watch;
+    if (this.isAdmitted && revision >= leftAt && this.presence.nodes.size === 0)
+      await this.bucket.release(this.manager!, revision);
+  }
+
   async close(): Promise<void> {
+    if (this.leftAt !== undefined && !this.closed) await this.releaseIfLast(this.leftAt).catch(() => {});
     this.closed = true;
     clearTimeout(this.echoTimer);
     this.presence.stop();

@@ -7,7 +7,8 @@ import type { LeaseBucket } from './lease-bucket.js';
 type CommonLease = Pick<Lease, 'node' | 'version' | 'duration'>;
 
 interface ForeignLease extends CommonLease {
-  readonly revision: number;
+  /** Undefined for a lease that has not been seen since the bucket was read again. */
+  revision: number | undefined;
   receivedAt: number;
 }
 
@@ -19,11 +20,18 @@ interface ForeignLease extends CommonLease {
  *    member only by writing its lease.
  * 3. It writes its own lease. A foreign lease that was stored just before the reservation precedes this one in the
  *    bucket, so the node reads it before it becomes a member, and returns to step 1.
+ *
+ * If NATS loses the bucket, the version that held the leases keeps the cluster: a member removes a foreign lease without
+ * waiting, and a waiting node waits for the leases that it knew.
  */
 export class VersionGate {
   /** By key. */
   private readonly foreign = new Map<string, ForeignLease>();
   private logged = '';
+  /** Revision of this node's latest lease, or 0 if it has none or has given way to another version. */
+  private ownRevision = 0;
+  /** Time until which this node removes foreign leases at once. */
+  private evictsUntil = 0;
 
   /** @param remove Removes a lease unless it has been renewed since the given revision. */
   constructor(
@@ -55,8 +63,24 @@ export class VersionGate {
     for (const lease of this.foreign.values()) lease.receivedAt = performance.now();
   }
 
-  clear(): void {
-    this.foreign.clear();
+  /** Called before the bucket is read again. A lease that it lacks counts until it expires, because its node writes it again. */
+  reset(): void {
+    for (const lease of this.foreign.values()) lease.revision = undefined;
+  }
+
+  ownLeaseWritten(revision: number): void {
+    this.ownRevision = revision;
+  }
+
+  /** @param lease The duration of this node's lease, in ms. */
+  bucketOpened(lastRevision: number, lease: number): void {
+    if (lastRevision >= this.ownRevision) return;
+    this.ownRevision = 0;
+    this.evictsUntil = performance.now() + lease;
+  }
+
+  get isEvicting(): boolean {
+    return performance.now() < this.evictsUntil;
   }
 
   /**
@@ -64,15 +88,27 @@ export class VersionGate {
    * @param revision The latest revision that the watch has reported.
    */
   async advance(manager: JetStreamManager, revision: number): Promise<void> {
-    const { obstacle: error, bucket } = this;
-    if (error !== '' && error !== this.logged) this.log.error({ error }, 'not joining the cluster');
-    this.logged = error;
-    if (error === '') return bucket.reserve(manager);
+    const { obstacle: error, bucket, isEvicting } = this;
+    if (error === '') {
+      this.logged = '';
+      return bucket.reserve(manager);
+    }
+    if (!isEvicting) this.giveWay(error);
     // In a reserved bucket, a foreign lease can be neither renewed nor removed, so its node would stay a member.
     if (!(await bucket.accept(manager, [...this.foreign.keys()], revision))) return;
     for (const [key, lease] of [...this.foreign]) {
-      if (performance.now() - lease.receivedAt > lease.duration) await this.remove(key, lease.revision);
+      if (!isEvicting && performance.now() - lease.receivedAt <= lease.duration) continue;
+      if (lease.revision === undefined) this.foreign.delete(key);
+      else await this.remove(key, lease.revision);
     }
+    // The evicted node writes its lease again as soon as it reads the removal.
+    if (isEvicting) await bucket.reserve(manager);
+  }
+
+  private giveWay(error: string): void {
+    if (error !== this.logged) this.log.error({ error }, 'not joining the cluster');
+    this.logged = error;
+    this.ownRevision = 0;
   }
 }
 
