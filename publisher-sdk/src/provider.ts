@@ -450,6 +450,7 @@ export class Provider implements AsyncDisposable {
     this.publishing.use(context);
     this.pushedEventSender.use(context);
     const named = (nonce: Uint8Array) => [...host.all()].find((session) => sameBytes(session.nonce, nonce));
+    let lastRefusal = '';
     const host: SessionHost = new SessionHost({
       context,
       maxSessions: options.maxSessions ?? 64,
@@ -457,8 +458,11 @@ export class Provider implements AsyncDisposable {
       isExempt: ({ previous }) => named(previous) !== undefined,
       refuse: (hello, { remoteAddress, label }) => {
         const error = refuseOlderDispatcher(remoteAddress || label, reportedVersion(hello), ownVersion(context));
-        if (error !== undefined) this.report(error);
-        return error;
+        if (error === undefined) return undefined;
+        if (error.message !== lastRefusal) this.report(error);
+        lastRefusal = error.message;
+        // The dispatcher keeps dialing, and so finds the provider again after its rollback.
+        return new TrunklineError(error.code, error.message, { retryable: true });
       },
       events: {
         onOpen: (session) => {

@@ -230,6 +230,11 @@ export class Service {
     return false;
   }
 
+  /** Whether an upstream dispatcher is refused because of its version. */
+  get hasOutdatedRelay(): boolean {
+    return this.staticProviders.some(({ versionConflict }) => versionConflict !== '');
+  }
+
   /** Whether the configuration lists the provider for this service. */
   isStaticFor(provider: Provider): boolean {
     return this.staticProviders.includes(provider);

@@ -115,6 +115,7 @@ test('a provider that listens refuses an older dispatcher, and both report it', 
   provider.on('error', ({ code }) => errors.push(code));
   await world.network.listen(B, provider.host(world.context()));
   await world.dispatcher(A, '', [{ code: 1, providers: [B] }]);
+  await world.runtime.advance(30_000);
   assert.deepEqual([provider.state, errors], ['disconnected', ['VERSION_UNSUPPORTED']]);
   assert.match(world.logged.join('\n'), /runs Trunkline 1\.x, but this process runs 2\./);
 });
@@ -125,4 +126,14 @@ test('a dispatcher connects to a provider without a version', async () => {
   await world.network.listen(B, provider.host(world.context('')));
   await world.dispatcher(A, PRODUCT_VERSION, [{ code: 1, providers: [B] }]);
   assert.equal(provider.state, 'connected');
+});
+
+test('the callers at an edge learn that its upstream dispatcher is too old', async () => {
+  const world = new World();
+  await world.dispatcher(A, '');
+  await world.dispatcher(B, PRODUCT_VERSION, [{ code: 1, providers: [{ address: A, kind: 'dispatcher' }] }]);
+  const call = new Client(world.connect([B])).request(1, { timeoutMs: 3000 });
+  const failure = assert.rejects(call, /no provider for service 1: the upstream dispatcher has an older major version/);
+  await world.runtime.advance(4000);
+  await failure;
 });

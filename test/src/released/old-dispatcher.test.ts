@@ -1,8 +1,10 @@
 // Current SDKs, edges and runners refuse a dispatcher of the last release, and a current dispatcher refuses its runners.
+
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { pathToFileURL } from 'node:url';
 import { bind } from '@trunkline/publisher';
 import { FROM_SOURCE, start } from '../python/programs.js';
 import { runScript, trunkline } from '../support/command.js';
@@ -43,7 +45,7 @@ test('the SDKs, the command line and a runner fail at an old dispatcher, and nam
   }
 });
 
-test('a provider that listens refuses an old dispatcher, which logs why', needs, async () => {
+test('a provider that listens refuses an old dispatcher, which connects again after its rollback', needs, async () => {
   const address = `tcp://127.0.0.1:${await freePort()}`;
   await using provider = await bind(address);
   const errors: string[] = [];
@@ -51,6 +53,11 @@ test('a provider that listens refuses an old dispatcher, which logs why', needs,
   await using old = await startOld([{ code: 1, providers: [address] }]);
   await until(() => TOO_OLD.test(old.dispatcher.stderr), 'the dispatcher logs the refusal', LIMIT);
   assert.match(errors.join(), TOO_OLD);
+  await provider.close();
+  const { bind: bindOld } = await import(pathToFileURL(join(released.root, 'publisher-sdk/dist/index.js')).href);
+  await using rolledBack = await bindOld(address);
+  await until(() => rolledBack.state === 'connected', 'the dispatcher has connected', LIMIT);
+  assert.equal(errors.length, 1);
 });
 
 test('an edge reports an old central dispatcher, and connects once that has been upgraded', needs, async () => {

@@ -134,11 +134,12 @@ class NoticeQueue implements TimerOwner {
   }
 }
 
-/** Says why a provider that may exist does not serve the request: a standby's error, or the wrong node for a command. */
+/** Says why a provider that may exist does not serve the request, such as a standby's error. */
 function rejectionOf(stream: Stream, missing: Missing): string | undefined {
   if (missing !== 'NOT_PROVIDED') return undefined;
   if (stream.command !== undefined) return stream.service.owner.placement && NOT_FORWARDED;
   if (stream.failover?.rejection !== undefined) return STANDBY + stream.failover.rejection;
+  if (!stream.served && stream.service.hasOutdatedRelay) return 'the upstream dispatcher has an older major version';
   const [upstream] = stream.upstreams;
   const relayed = upstream?.provider.relay?.noticeTextOf(upstream) ?? '';
   return relayed.includes(STANDBY) ? relayed.slice(relayed.indexOf(STANDBY)) : undefined;
