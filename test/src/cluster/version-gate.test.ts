@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
+import { LeaseBucket } from '../../../dispatcher/dist/cluster/nats/lease-bucket.js';
 import { NatsServer } from '../support/nats-server.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
@@ -63,4 +64,13 @@ test('a foreign lease resets a node that has been admitted', nats, async (t) => 
   await bucket.write('x', '1.5.0');
   await until(() => a.resets === 1 && a.members.obstacle !== '', 'the node has read the bucket again');
   assert.deepEqual(a.events, ['complete', 'reset']);
+});
+
+test('a node joins an empty bucket after its first reservation has failed', nats, async (t) => {
+  const bucket = await openBucket(t);
+  const reserve = t.mock.method(LeaseBucket.prototype, 'reserve');
+  reserve.mock.mockImplementationOnce(() => Promise.reject(new Error('timeout')));
+  await using a = new TestMember(bucket.server, 'a');
+  await until(() => a.complete === 1, 'the node is admitted');
+  assert.deepEqual([reserve.mock.callCount(), await bucket.subjects()], [2, RESERVED.join()]);
 });

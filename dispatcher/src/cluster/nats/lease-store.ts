@@ -169,6 +169,8 @@ export class NatsLeaseStore implements LeaseStore {
       const { revision, complete } = this.watch;
       // A load that was interrupted cannot be resumed, because it skips the entries that have been replaced.
       if (revision > 0 && (!complete || revision > state.last_seq || revision < state.first_seq)) this.reset();
+      // Admission ends with its consumer, and an empty bucket leaves no watch to resume.
+      else if (revision === 0 && complete && !this.isAdmitted) this.reset();
       const subject = this.connection.subjectOf(this.connection.node, `leases.${this.nameOf(reader)}`);
       this.watch.begin(this.nameOf(reader));
       this.gate?.restartTimeouts();
