@@ -1,37 +1,20 @@
-import { Dispatcher } from '@trunkline/dispatcher';
-import { type Log, silentLog } from '@trunkline/proto/internal';
 import type { Claims, CredentialTools } from '../../../../dispatcher/dist/access/access.js';
-import { joinCluster } from '../../../../dispatcher/dist/join-cluster.js';
 import { configure } from '../../support/memory-dispatcher.js';
 import { relayTo } from '../../support/memory-relays.js';
-import { SimProcess, type SimulatedRuntime } from '../../support/simulated-runtime.js';
+import type { SimulatedRuntime } from '../../support/simulated-runtime.js';
 import { DATE } from '../access.js';
-import { noHandlers } from '../dispatcher-process.js';
-import { LeaseLog } from '../lease-log.js';
 import type { Network } from '../network.js';
 import { limits } from '../scenario.js';
+import { addressesOf, type Host, type Place, Tiers } from '../tiers.js';
 import { marketServices } from './market/scenario.js';
-import { type Options, rolesOf, type Scenario, servicesOf, TOPOLOGIES } from './scenario.js';
-
-export const LEASE = 4000;
+import { type Options, rolesOf, type Scenario, servicesOf } from './scenario.js';
 
 export const providerAddress = (index: number) => `tcp://127.0.0.1:730${index}`;
 
-/** One dispatcher across all its restarts. */
-export interface Host {
-  readonly name: string;
-  readonly address: string;
-  readonly tier: number;
-  process: SimProcess;
-  dispatcher: Dispatcher;
-  isRestarting: boolean;
-}
-
 /** The dispatchers of a run, and the identity provider that they trust. */
 export class Deployment {
-  readonly hosts: Host[] = [];
   readonly tiers: Options[];
-  private readonly leases: LeaseLog | undefined;
+  private readonly dispatchers: Tiers;
   private readonly issued: Claims[] = [];
   private readonly relayToken = this.issue('relay', 'relay');
   private readonly credentials: CredentialTools = {
@@ -42,23 +25,22 @@ export class Deployment {
   };
 
   constructor(
-    private readonly world: SimulatedRuntime,
-    private readonly network: Network,
+    world: SimulatedRuntime,
+    network: Network,
     private readonly scenario: Scenario,
   ) {
     this.tiers = [...scenario.tiers];
-    this.leases = TOPOLOGIES[scenario.topology].nodes > 1 ? new LeaseLog(world, world.dice.pick([2, 20])) : undefined;
-    for (const tier of this.tiers.keys()) {
-      for (const [index, address] of this.addresses(tier).entries()) {
-        const place = { name: `dispatcher-${tier}${'abc'[index]}`, address, tier };
-        this.hosts.push({ ...place, ...this.launch(place) });
-      }
-    }
+    const { credentials } = this;
+    const configuration = (place: Place) => this.configuration(place);
+    this.dispatchers = new Tiers(world, network, { topology: scenario.topology, limits, credentials, configuration });
+  }
+
+  get hosts(): Host[] {
+    return this.dispatchers.hosts;
   }
 
   addresses(tier: number): string[] {
-    const length = tier === 0 ? TOPOLOGIES[this.scenario.topology].nodes : 1;
-    return Array.from({ length }, (_, index) => `tcp://127.0.0.1:74${tier}${index}`);
+    return addressesOf(this.scenario.topology, tier);
   }
 
   /** Returns a token. `until` is its expiry in virtual time. */
@@ -67,7 +49,7 @@ export class Deployment {
     return `eyJ.${this.issued.push({ name, role, expires, readAll: () => ({ sub: name, ...claims }) }) - 1}.${name}`;
   }
 
-  private configuration({ address, tier }: Pick<Host, 'address' | 'tier'>) {
+  private configuration({ address, tier }: Place) {
     const { scenario } = this;
     const options = this.tiers[tier]!;
     const statics = Array.from({ length: scenario.providers }, (_, index) => providerAddress(index));
@@ -89,62 +71,13 @@ export class Deployment {
     });
   }
 
-  private launch(
-    place: Pick<Host, 'name' | 'address' | 'tier'>,
-  ): Pick<Host, 'process' | 'dispatcher' | 'isRestarting'> {
-    const { world, leases } = this;
-    const { name, address, tier } = place;
-    const configuration = this.configuration(place);
-    const { receiveWindow, patience = 0 } = configuration.session;
-    const process = new SimProcess(world, name, { ...limits, receiveWindow, patience });
-    const log: Log = {
-      ...silentLog,
-      error: (fields, message) => world.fail(new Error(`${name}: ${message}: ${JSON.stringify(fields)}`)),
-    };
-    const members = tier === 0 ? leases?.members(name, process) : undefined;
-    const node = { node: name, version: '1', listen: [], addresses: [address], lease: LEASE, grace: 1000 };
-    const dispatcher = new Dispatcher({
-      context: process.context,
-      transport: this.network.transport(process),
-      configuration,
-      handlers: noHandlers,
-      log,
-      date: () => DATE + world.now,
-      credentials: this.credentials,
-      ...(members && { joinCluster, cluster: { ...node, members, alone: 'stop' as const } }),
-    });
-    dispatcher.start().catch((error) => world.fail(error));
-    return { process, dispatcher, isRestarting: false };
-  }
-
-  /** Kills a dispatcher, or shuts it down gracefully, and starts it again `downtime` ms later. */
   restart(host: Host, isGraceful: boolean, downtime: number): void {
-    const { world } = this;
-    const { process, dispatcher } = host;
-    if (host.isRestarting) return;
-    host.isRestarting = true;
-    const kill = () => {
-      process.kill();
-      world.later(downtime, () => {
-        world.trace(`${host.name} starts`);
-        Object.assign(host, this.launch(host));
-      });
-    };
-    if (isGraceful) dispatcher.stop().then(kill, (error) => world.fail(error));
-    else kill();
+    this.dispatchers.restart(host, isGraceful, downtime);
   }
 
-  /** Reloads each dispatcher of a tier at some time within `within` ms. */
   reload(tier: number, options: Options, within: number): void {
-    const { world } = this;
     this.tiers[tier] = options;
-    for (const host of this.hosts.filter((each) => each.tier === tier)) {
-      const { process, dispatcher } = host;
-      const reload = () => {
-        if (!host.isRestarting) dispatcher.reload(this.configuration(host), noHandlers);
-      };
-      world.later(world.dice.between(0, within), reload, process);
-    }
+    this.dispatchers.reload(tier, within);
   }
 
   /** Describes the first thing that a dispatcher still holds for subscribers. */

@@ -1,5 +1,5 @@
+import { LEASE } from '../tiers.js';
 import { drawTerms } from './application.js';
-import { LEASE } from './deployment.js';
 import type { TableFeed } from './feed.js';
 import { LOSS, ROLE_CHANGE } from './model.js';
 import type { User } from './participants.js';

@@ -1,15 +1,8 @@
 import type { Dice } from '../../support/simulated-runtime.js';
+import { TOPOLOGIES } from '../tiers.js';
 import { drawMarket, FAULTS, type MarketScenario } from './market/scenario.js';
 import { type Claims, FILTERS, type Filter, NO_FILTER, ROLE_FILTERS, type Settings } from './model.js';
 import { CODES, DESKS, KEYS } from './stage.js';
-
-export const TOPOLOGIES = {
-  single: { nodes: 1, relays: 0 },
-  relay: { nodes: 1, relays: 1 },
-  chain: { nodes: 1, relays: 2 },
-  cluster: { nodes: 3, relays: 0 },
-  'relay and cluster': { nodes: 2, relays: 1 },
-} as const;
 
 /** The events that a run may contain in addition to changes, joins and calls. */
 export const TROUBLES = [

@@ -1,6 +1,7 @@
 import { test } from 'node:test';
+import { TOPOLOGIES } from '../tiers.js';
 import { assertAgreement } from './agreement.js';
-import { FIRST_DECLARED_SEED, FIRST_PAGE_SEED, FIRST_STANDBY_SEED, STYLES, TOPOLOGIES, TROUBLES } from './scenario.js';
+import { FIRST_DECLARED_SEED, FIRST_PAGE_SEED, FIRST_STANDBY_SEED, STYLES, TROUBLES } from './scenario.js';
 
 test('2,200 seeds agree with the model of streams', () =>
   assertAgreement(2200, {

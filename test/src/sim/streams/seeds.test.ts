@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { TOPOLOGIES } from '../tiers.js';
 import { assertAgreement } from './agreement.js';
-import { FIRST_DECLARED_SEED, FIRST_PAGE_SEED, FIRST_STANDBY_SEED, STYLES, TOPOLOGIES } from './scenario.js';
+import { FIRST_DECLARED_SEED, FIRST_PAGE_SEED, FIRST_STANDBY_SEED, STYLES } from './scenario.js';
 import { simulateStreams } from './simulation.js';
 
 test('30 seeds agree with the model of streams, and reach each of its rules', () =>

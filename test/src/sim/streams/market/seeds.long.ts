@@ -1,6 +1,7 @@
 import { test } from 'node:test';
+import { TOPOLOGIES } from '../../tiers.js';
 import { assertAgreement } from '../agreement.js';
-import { FIRST_MARKET_SEED, TOPOLOGIES } from '../scenario.js';
+import { FIRST_MARKET_SEED } from '../scenario.js';
 import { FAULTS, SHAPES } from './scenario.js';
 
 test('500 seeds with interrupted trades and frozen quotes agree with the model of streams', () =>

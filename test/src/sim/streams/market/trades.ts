@@ -1,5 +1,5 @@
 import type { Subscription } from '@trunkline/publisher/core';
-import { LEASE } from '../deployment.js';
+import { LEASE } from '../../tiers.js';
 import type { User } from '../participants.js';
 import type { StreamSimulation } from '../simulation.js';
 import type { Market, Vendor } from './market.js';
