@@ -7,7 +7,8 @@ import { SimProcess } from '../../support/simulated-runtime.js';
 import { DATE } from '../access.js';
 import { noHandlers } from '../dispatcher-process.js';
 import { limits } from '../scenario.js';
-import { LEASE, providerAddress } from '../streams/deployment.js';
+import { providerAddress } from '../streams/deployment.js';
+import { LEASE } from '../tiers.js';
 import { CODE, DEADLINE, PATIENCE } from './scenario.js';
 import type { CommandSimulation } from './simulation.js';
 
