@@ -39,12 +39,11 @@ export function startSubscribers(open, log, print) {
       });
       subscription.on('status', ({ state, reason }) => {
         subscriber.state = state;
-        report(`is ${state}${reason === '' ? '' : ` (${reason})`}`);
+        if (state !== 'ended') report(`is ${state}${reason === '' ? '' : ` (${reason})`}`);
       });
       subscription.on('gap', ({ count, reason }) => report(`missed ${count} (${reason})`));
       subscription.on('error', (error) => report(`${error.code}: ${error.message}`));
       subscription.on('end', ({ code: reason }) => {
-        subscriber.state = 'ended';
         if (reason !== 'CLOSED') report(`ended: ${reason}`);
       });
       subscriber.subscription = subscription;

@@ -27,11 +27,12 @@ async def test_events_keep_their_order_with_messages(address, n):
 
         async with client.subscribe(PLAIN + n, start="live") as subscription:
             events = [each async for each in subscription.events() if not isinstance(each, SnapshotEnd)]
-    _, first, stale, live, gap, second = (each for each in events if getattr(each, "state", "") != "waiting")
+    _, first, stale, live, gap, second, end = (each for each in events if getattr(each, "state", "") != "waiting")
     assert (first.json(), first.key, first.tag, first.is_json) == ({"price": 1.5}, "ACME", "bid", True)
     assert first.attrs == {"lot": 2**63, "raw": b"\xff"}
     assert (stale, live.state, gap.reason) == (Status("stale", "the exchange is down"), "live", "source")
     assert (second.text(), second.is_json) == ("two", False)
+    assert end == Status("ended", "the stream has completed")
 
 
 @in_loop
@@ -164,11 +165,11 @@ async def test_unread_events_are_merged(address, n):
                 yield Stale(str(number))
 
         subscription = client.subscribe(LOSSLESS + n)
-        await until(lambda: subscription.status.reason == "2999")
+        await until(lambda: subscription.status.state == "ended")
         events = [each async for each in subscription.events()]
-    assert len(events) <= 1025
+    assert len(events) <= 1026
     assert any(isinstance(each, Gap) for each in events)
-    assert events[-1] == Status("stale", "2999")
+    assert events[-2:] == [Status("stale", "2999"), Status("ended", "the stream has completed")]
 
 
 @in_loop
@@ -368,7 +369,8 @@ async def test_an_answer_without_its_beginning_has_a_gap_before_its_error(start_
             async for each in late.events():
                 events.append(each)
     assert failure.value.code == "SESSION_LOST"
-    assert isinstance(events[-1], Gap)
+    assert isinstance(events[-2], Gap)
+    assert events[-1] == Status("ended", failure.value.message)
 
 
 @in_loop

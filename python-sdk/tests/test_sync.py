@@ -60,8 +60,8 @@ def test_events_and_errors_reach_the_calling_thread(address, n):
         events = []
         with pytest.raises(TrunklineError, match="REFUSED: gone"):
             events.extend(subscription.events())
-        assert isinstance(events[-2], Message)
-        assert events[-1] == Status("stale", "down")
+        assert isinstance(events[-3], Message)
+        assert events[-2:] == [Status("stale", "down"), Status("ended", "gone")]
 
 
 def test_threads_and_handlers_share_a_client(address, n):

@@ -264,6 +264,8 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
       if (!this.hasListener('status')) this.log.warn({ code }, message);
     });
     subscription.on('status', ({ state, reason }) => {
+      // The table outlives a subscription that it replaces or retries.
+      if (state === 'ended') return;
       this.#setOutage(state === 'live' ? '' : reason || state);
       if (state !== 'disconnected') return;
       // The dispatcher resumes a table only if the changes make up its state, but it does not know of earlier gaps.

@@ -143,6 +143,8 @@ class Printer {
   }
 
   private status({ state, reason, generation }: StatusEvent): void {
+    // The `end` line reports the end, with its code.
+    if (state === 'ended') return;
     if (state !== 'disconnected') this.watch.answered();
     else if (this.accepted) this.watch.startTimeout();
     const { sequence = 0, epoch = new Uint8Array(0) } = this.subscription ?? {};

@@ -80,7 +80,9 @@ export function LiveOutput({ code, params, filter, on, onEnd }: LiveOutputProps)
     };
     subscription.on('error', () => {});
     subscription.on('waiting', ({ message }) => setStatus(['warning', 'pending', message]));
-    subscription.on('status', ({ state, reason }) => setStatus([state === 'live' ? 'ok' : 'warning', state, reason]));
+    subscription.on('status', ({ state, reason }) => {
+      if (state !== 'ended') setStatus([state === 'live' ? 'ok' : 'warning', state, reason]);
+    });
     subscription.on('end', ({ code: reason, message }) => {
       if (!isActive) return;
       isActive = false;

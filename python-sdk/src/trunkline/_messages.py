@@ -120,7 +120,7 @@ class Message:
         return f"{type(self).__name__}(code={self.code}, sequence={self.sequence}, body={body})"
 
 
-State: TypeAlias = Literal["waiting", "live", "stale", "disconnected"]
+State: TypeAlias = Literal["waiting", "live", "stale", "disconnected", "ended"]
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,6 +5,8 @@ import os
 
 from ._errors import TrunklineError
 
+GONE = "the client's event loop has been closed, or runs in the parent process"
+
 
 def check_process(pid: int) -> None:
     if os.getpid() != pid:

@@ -1,6 +1,7 @@
 """Subscriptions to live services (PROTOCOL.md §7.2 and §7.3)."""
 
 import asyncio
+import contextlib
 import dataclasses
 import weakref
 from collections import deque
@@ -27,6 +28,7 @@ from ._errors import (
 )
 from ._flow import Backlog
 from ._messages import After, Event, Gap, Message, SnapshotEnd, State, Status
+from ._owner import GONE
 from ._params import encode_params
 from ._position import Position
 from ._requests import Loop, Reader, RequestTable
@@ -115,6 +117,8 @@ class Stream(Reader):
         self._is_partial = False
         # The reason of the first loss, which makes an answer end with an error (PROTOCOL.md §28.1).
         self._loss: str | None = None
+        # The last event, until the application takes it. It is outside the buffer, which `close` discards.
+        self._end: deque[Status] = deque(maxlen=1)
 
     def request(self, session: Session) -> payloads.Request:
         return dataclasses.replace(self._request, request=self.id, start=self.position.next_start())
@@ -165,6 +169,22 @@ class Stream(Reader):
         self.ready.clear()
         self._buffer.clear()
 
+    def finish(self, failure: TrunklineError | None, *, cancel: bool = False) -> None:
+        if not self.is_ended:
+            ordinary = "the subscription was closed" if cancel else "the stream has completed"
+            self.status = Status("ended", ordinary if failure is None else failure.message or failure.code)
+            self._end.append(self.status)
+        super().finish(failure, cancel=cancel)
+
+    def take_end(self, error: TrunklineError | None = None) -> Status | None:
+        """Returns the status `ended` once, to the first read of `events()` that finds the end or fails with `error`."""
+        if error is None or error is self.failure:
+            with contextlib.suppress(IndexError):
+                return self._end.pop()
+        if error is not None:
+            raise error
+        return None
+
     def leave(self) -> None:
         """Unsubscribes, but keeps the unread messages and the position for a later read."""
         if self.line is not None:
@@ -174,6 +194,8 @@ class Stream(Reader):
     def _reopen(self) -> None:
         """Resumes as after a reconnect. From then on, only `close` ends the subscription."""
         self.was_left = self.is_ended = False
+        self.status = Status("waiting")
+        self._end.clear()
         self.is_scoped = True
         self.id, self.backlog = 0, Backlog(self.code)
         # The credit of these messages has been returned.
@@ -390,6 +412,8 @@ class SubscriptionInfo:
     @property
     def status(self) -> Status:
         """The latest status, which can be ahead of the messages that have been read."""
+        if self._stream.table.owner.is_gone and not self._stream.is_ended:
+            return Status("ended", GONE)
         return self._stream.status
 
     @property
@@ -435,7 +459,10 @@ class Subscription(SubscriptionInfo):
         return None
 
     def events(self) -> AsyncIterator[Event]:
-        """Iterates over messages, status changes, gaps and the end of the snapshot, in the order of their arrival."""
+        """Iterates over messages, status changes, gaps and the end of the snapshot, in the order of their arrival.
+
+        The last event is the status `ended`, after which the iteration stops or raises the subscription's error.
+        """
         return _Events(self._stream)
 
     async def close(self) -> None:
@@ -496,6 +523,10 @@ class _Events:
         return _EventLoop(self._stream)
 
     async def __anext__(self) -> Event:
-        if (event := await _next_event(self._stream)) is None:
+        try:
+            event = await _next_event(self._stream) or self._stream.take_end()
+        except TrunklineError as error:
+            event = self._stream.take_end(error)
+        if event is None:
             raise StopAsyncIteration
         return event

@@ -4,6 +4,7 @@ from collections.abc import AsyncIterator, ItemsView, Iterator, KeysView, Mappin
 from typing import Self, TypeVar
 
 from ._errors import TrunklineError, check_timeout
+from ._owner import GONE
 from ._table_state import TableState, TableStatus
 
 V = TypeVar("V", covariant=True)
@@ -63,7 +64,7 @@ class TableView(Mapping[str, V]):
 
     def _status(self) -> tuple[TableStatus, str]:
         if self._state.requests.owner.is_gone and not self._state.is_ended:
-            return "ended", "the client's event loop has been closed, or runs in the parent process"
+            return "ended", GONE
         return self._state.status
 
     def __repr__(self) -> str:

@@ -98,9 +98,18 @@ class Subscription(SubscriptionInfo):
         return message
 
     def events(self) -> Iterator[Event]:
-        """Iterates over messages, status changes, gaps and the end of the snapshot, in the order of their arrival."""
+        """Iterates over messages, status changes, gaps and the end of the snapshot, in the order of their arrival.
+
+        The last event is the status `ended`, after which the iteration stops or raises the subscription's error.
+        """
         _end_with(self, self._loop, self._stream)
-        return iter(self._next_event, None)
+        return iter(self._next_event_or_end, None)
+
+    def _next_event_or_end(self) -> Event | None:
+        try:
+            return self._next_event() or self._stream.take_end()
+        except TrunklineError as error:
+            return self._stream.take_end(error)
 
     def close(self) -> None:
         """Unsubscribes and discards the unread messages."""
@@ -133,9 +142,16 @@ class Table(TableView[V]):
 
         The set is empty if only the status has changed. The iteration ends with the table, and raises its error.
         """
-        with contextlib.suppress(LoopStoppedError):
+        try:
             watcher = self._loop.call(self._state.watch)
+        except LoopStoppedError:
+            return
+        try:
             yield from iter(lambda: self._loop.read(lambda: self._state.next_change(watcher)), None)
+        except LoopStoppedError:
+            # The client was closed while the application processed the previous step.
+            if watcher.keys or watcher.status != self._state.status:
+                yield frozenset(watcher.keys)
 
     def close(self) -> None:
         """Unsubscribes. The table keeps its last contents."""

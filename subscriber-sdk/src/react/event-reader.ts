@@ -96,6 +96,7 @@ export class EventReader {
       outlet.show({ status: 'ended', reason: end.message, error });
     });
     subscription.on('status', ({ state, reason }) => {
+      if (state === 'ended') return;
       outlet.show({ status: state === 'live' ? 'live' : 'stale', reason });
       if (state !== 'disconnected' || start !== 'live' || typeof this.position !== 'object') return;
       // After a reconnect, a subscription that began with `live` would skip what it has missed.

@@ -19,11 +19,14 @@ import { Delivery, type MessageHandler } from './delivery.js';
  */
 export type SubscriptionState = 'pending' | 'live' | 'stale' | 'disconnected' | 'ended';
 
-/** Reports whether a subscription's provider is available. */
+/** Reports whether a subscription's responses are current. */
 export interface StatusEvent {
-  /** `stale` if the provider or its source is unavailable, `disconnected` if the client lost its session with the dispatcher. */
-  readonly state: 'live' | 'stale' | 'disconnected';
-  /** Human-readable cause of the change. May be empty. */
+  /**
+   * `stale` if the provider or its source is unavailable, and `disconnected` if the client lost its session with the
+   * dispatcher. The last event is always `ended`, also after `close`.
+   */
+  readonly state: 'live' | 'stale' | 'disconnected' | 'ended';
+  /** Human-readable cause of the change. May be empty, except for `ended`. */
   readonly reason: string;
   /** A number that changes whenever the dispatcher requests the stream from a provider again. */
   readonly generation: number;
@@ -112,7 +115,7 @@ export interface SubscriptionEvents extends ReadingEvents<SubscriptionState> {
   message: readonly [message: Message];
   /** The snapshot is complete. Emitted once after each `accepted` event, even if the snapshot was empty. */
   snapshot: readonly [snapshot: SnapshotEvent];
-  /** The stream became live or stale, or the client was disconnected. */
+  /** The stream became live or stale, the client was disconnected, or the subscription ended. */
   status: readonly [status: StatusEvent];
   /** The subscription ended. Emitted exactly once, for any cause. */
   end: readonly [end: EndEvent];
@@ -557,6 +560,7 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     this.#ending = undefined;
     if (event === undefined) return true;
     this.emit('state', 'ended');
+    this.emit('status', { state: 'ended', reason: event.message || event.code, generation: this.#inside.generation });
     return this.emit('end', event);
   }
 

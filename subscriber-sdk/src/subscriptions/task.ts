@@ -15,7 +15,7 @@ export interface Task {
   readonly options?: Omit<SubscribeOptions, 'params'>;
   /** Handles one message. If the method returns a promise, the next message waits for it unless `ordered` is false. */
   onMessage(message: Message): unknown;
-  /** Called when the stream becomes live or stale, or the client is disconnected. */
+  /** Called when the stream becomes live or stale, the client is disconnected, or the subscription ends. */
   onStatus?(status: StatusEvent): unknown;
   /** Called when messages were lost. */
   onGap?(gap: GapEvent): unknown;

@@ -124,6 +124,7 @@ export class Scene {
     const subscription = this.client.subscribe(code, options, (message) => void seen.push(message));
     let stale = false;
     subscription.on('status', ({ state }) => {
+      if (state === 'ended') return;
       if (stale !== (state === 'stale')) seen.push(state);
       stale = state === 'stale';
     });

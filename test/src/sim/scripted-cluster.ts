@@ -136,7 +136,9 @@ export class ScriptedCluster {
 export function record(subscription: Subscription, events: string[] = []): string[] {
   subscription.on('accepted', () => events.push('accepted'));
   subscription.on('message', (message) => events.push(message.removed ? `-${message.key}` : message.text()));
-  subscription.on('status', ({ state, reason }) => events.push(state === 'stale' ? `stale: ${reason}` : state));
+  subscription.on('status', ({ state, reason }) => {
+    if (state !== 'ended') events.push(state === 'stale' ? `stale: ${reason}` : state);
+  });
   subscription.on('gap', ({ count, reason }) => events.push(`gap ${count} ${reason}`));
   subscription.on('waiting', ({ code }) => events.push(`waiting ${code}`));
   subscription.on('end', ({ code }) => events.push(`end ${code}`));

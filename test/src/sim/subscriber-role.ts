@@ -159,7 +159,7 @@ export class SubscriberRole {
     });
     subscription.on('snapshot', (snapshot) => sim.snapshot(handle, handle.segment!, snapshot));
     subscription.on('status', (status) => {
-      handle.lastStatus = status;
+      if (status.state !== 'ended') handle.lastStatus = status;
       if (status.state === 'disconnected') handle.losses++;
       sim.status(handle, status);
       if (status.state === 'disconnected' && handle.segment !== undefined) handle.segment.open = false;

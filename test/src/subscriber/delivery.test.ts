@@ -174,7 +174,11 @@ test('a failing event listener does not affect other listeners', async () => {
   await world.settle();
   dispatcher.end(1, 'COMPLETED');
   await world.settle();
-  assert.deepEqual(errors, ['HANDLER_FAILED status handler failed: status', 'HANDLER_FAILED end handler failed: end']);
+  assert.deepEqual(errors, [
+    'HANDLER_FAILED status handler failed: status',
+    'HANDLER_FAILED status handler failed: status',
+    'HANDLER_FAILED end handler failed: end',
+  ]);
   assert.deepEqual(seen, ['COMPLETED']);
 });
 

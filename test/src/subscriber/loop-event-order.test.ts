@@ -37,7 +37,7 @@ test('a slow loop finishes earlier messages before each event', async () => {
   request.end();
   await system.advance(100);
   await done;
-  assert.deepEqual(seen, ['live', 'a', 'b', 'snapshot', 'c', 'end']);
+  assert.deepEqual(seen, ['live', 'a', 'b', 'snapshot', 'c', 'ended', 'end']);
 });
 
 test('a status event waits for the slower of two loops', async () => {
@@ -114,5 +114,5 @@ test('events wait for a loop as long as each iteration takes less than two secon
   request.respond('c');
   request.end();
   await system.advance(6000);
-  assert.deepEqual(seen, ['live', 'a', 'b', 'snapshot', 'c', 'end']);
+  assert.deepEqual(seen, ['live', 'a', 'b', 'snapshot', 'c', 'ended', 'end']);
 });

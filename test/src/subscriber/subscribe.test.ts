@@ -241,6 +241,7 @@ test('emits status, gap and end as events, and passes only messages to the handl
     'status live 2',
     'message 1',
     'gap 3 outbox full',
+    'status ended 2',
     'end SERVICE_REMOVED',
   ]);
   assert.deepEqual(values, [1]);
@@ -273,7 +274,14 @@ test('a FINAL response ends every subscription on the line', async () => {
   dispatcher.respond(9, 1, 'last', { flags: Flag.FINAL });
   dispatcher.end(9, 'COMPLETED');
   await world.settle();
-  assert.deepEqual(lines, ['message 1', 'message 1', 'end COMPLETED', 'end COMPLETED']);
+  assert.deepEqual(lines, [
+    'message 1',
+    'message 1',
+    'status ended 1',
+    'end COMPLETED',
+    'status ended 1',
+    'end COMPLETED',
+  ]);
   assert.deepEqual(client.counts, { subscriptions: 0, lines: 0, calls: 0, sends: 0 });
   assert.deepEqual(dispatcher.cancelled, []);
 });
@@ -288,7 +296,7 @@ test('reports a refusal once and never resends the request', async () => {
     (error: TrunklineError) => error.code === 'FILTER_INVALID' && error.position === 4,
   );
   await assert.rejects(subscription.accepted(), { code: 'FILTER_INVALID' });
-  assert.deepEqual(lines, ['error FILTER_INVALID', 'end FILTER_INVALID']);
+  assert.deepEqual(lines, ['error FILTER_INVALID', 'status ended 0', 'end FILTER_INVALID']);
   await reconnect();
   assert.equal(dispatcher.sessions, 2);
   assert.equal(dispatcher.asked.length, 1);
@@ -434,7 +442,7 @@ test("refuses a request over the dispatcher's size limit locally, without affect
   const lines = record(subscription);
   const other = client.subscribe(101);
   await world.settle();
-  assert.deepEqual(lines, ['error MESSAGE_TOO_LARGE', 'end MESSAGE_TOO_LARGE']);
+  assert.deepEqual(lines, ['error MESSAGE_TOO_LARGE', 'status ended 0', 'end MESSAGE_TOO_LARGE']);
   await other.accepted();
   assert.deepEqual([dispatcher.asked.length, dispatcher.cancelled.length], [1, 0]);
   await subscription.unsubscribe();
@@ -488,7 +496,7 @@ test('routes messages and events to the methods of a task', async () => {
   dispatcher.gap(1, 4, 0, 0, '');
   dispatcher.end(1, 'COMPLETED');
   await world.settle();
-  assert.deepEqual(task.lines, ['live', 'message 1', 'HANDLER_FAILED two', 'gap 4', 'COMPLETED']);
+  assert.deepEqual(task.lines, ['live', 'message 1', 'HANDLER_FAILED two', 'gap 4', 'ended', 'COMPLETED']);
 });
 
 test('discards messages for an unknown line ID and returns their credit', async () => {

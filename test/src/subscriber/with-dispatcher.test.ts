@@ -143,7 +143,7 @@ test('removing a service ends the subscription once, and subscribing works again
   const { configuration, handlers } = dispatcher;
   dispatcher.reload({ ...configuration, services: [] }, handlers);
   await dispatcher.settle();
-  assert.deepEqual(lines, ['live', 'SERVICE_REMOVED']);
+  assert.deepEqual(lines, ['live', 'ended', 'SERVICE_REMOVED']);
   const refused = assert.rejects(client.request(1), { code: 'UNKNOWN_SERVICE' });
   await dispatcher.settle();
   await refused;
@@ -195,7 +195,7 @@ test('one connection can subscribe to a service that it provides (rule 13)', asy
   await dispatcher.settle();
   await client.close();
   await dispatcher.settle();
-  assert.deepEqual(lines, ['live', 'self', 'CLOSED']);
+  assert.deepEqual(lines, ['live', 'self', 'ended', 'CLOSED']);
   assert.equal(provider.state, 'connected');
   assert.deepEqual(dispatcher.leftovers(), nothing);
 });

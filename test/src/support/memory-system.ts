@@ -118,7 +118,7 @@ export class MemorySystem {
 /** Records a subscription's states, gaps, ends, errors and message bodies as strings, in order. */
 export function record(subscription: Subscription): string[] {
   const lines: string[] = [];
-  subscription.on('status', ({ state }) => lines.push(state));
+  subscription.on('status', ({ state }) => state !== 'ended' && lines.push(state));
   subscription.on('gap', ({ count, reason }) => lines.push(`gap ${count} ${reason}`));
   subscription.on('end', ({ code }) => lines.push(`end ${code}`));
   subscription.on('error', ({ code }: TrunklineError) => lines.push(`error ${code}`));

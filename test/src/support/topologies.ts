@@ -82,7 +82,9 @@ export const topologies: readonly (readonly [name: string, start: StartTopology]
 /** Records a subscription's states with the reasons for being stale, its gaps, its bodies and its end, in order. */
 export function observe(subscription: Subscription): string[] {
   const lines: string[] = [];
-  subscription.on('status', ({ state, reason }) => lines.push(state === 'stale' ? `stale: ${reason}` : state));
+  subscription.on('status', ({ state, reason }) => {
+    if (state !== 'ended') lines.push(state === 'stale' ? `stale: ${reason}` : state);
+  });
   subscription.on('gap', ({ count, reason }) => lines.push(`gap ${count} ${reason}`));
   subscription.on('end', ({ code, retryable }) => lines.push(`end ${code}${retryable ? ' retryable' : ''}`));
   subscription.on('error', () => {});

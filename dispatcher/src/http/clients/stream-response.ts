@@ -17,7 +17,7 @@ import { ResumePosition } from '../../streams/delivery/resume-position.js';
 import { LOADING_REASON } from '../../streams/retained/load.js';
 import type { HttpResponder } from '../responses.js';
 import { type Ending, endingOf, errorFields, refusalOf } from './errors.js';
-import type { EventCache, EventFormat } from './event-formats.js';
+import { type EventCache, type EventFormat, NDJSON } from './event-formats.js';
 import { END_ID, type EventId, toBase64 } from './event-id.js';
 import { EventSocket, type SocketServices } from './event-socket.js';
 import type { LocalSession, SessionListener } from './local-session.js';
@@ -329,12 +329,12 @@ export class StreamResponse implements SessionListener {
     const lacksStart = completesAnswer ? this.isPartial : this.hasMissedStart && isSuccess(ending);
     if (lacksStart && this.loss === undefined) this.unknownGap();
     const loss = completesAnswer ? this.loss : undefined;
+    const end = loss === undefined ? ending : incompleteAnswer(loss);
+    // An `EventSource` delivers only the events that a page listens for, whereas a reader of NDJSON sees every line.
+    if (this.request.format !== NDJSON)
+      this.event('status', ending.retryable ? disconnection(end) : { state: 'ended', reason: end.message || end.code });
     // An answer cannot be completed by resuming it, so the client has to start a new request itself.
-    this.event(
-      'end',
-      errorFields(loss === undefined ? ending : incompleteAnswer(loss)),
-      ending.retryable ? '' : END_ID,
-    );
+    this.event('end', errorFields(end), ending.retryable ? '' : END_ID);
     this.stop();
   }
 
@@ -369,7 +369,7 @@ export function beginStream(responder: HttpResponder, response: ServerResponse, 
 const STREAM_OVER = new TrunklineError('CLOSED', 'the HTTP response has ended');
 
 /** Returns the fields of the `status` event that precedes a temporary disconnection. */
-export const disconnection = ({ code, message }: TrunklineError): object => ({
+export const disconnection = ({ code, message }: Ending): object => ({
   state: 'disconnected',
   reason: message,
   code,

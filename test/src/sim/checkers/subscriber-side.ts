@@ -54,7 +54,9 @@ export class Silence extends Checker {
     this.check(handle.ended === undefined, () => `${handle}: a message after the end`);
   }
 
-  override status(handle: Handle): void {
+  override status(handle: Handle, { state }: StatusEvent): void {
+    // The last status precedes the `end` event, also if the application has unsubscribed.
+    if (state === 'ended' && handle.ended === undefined) return;
     this.check(!handle.left && handle.ended === undefined, () => `${handle}: a status after the end`);
   }
 
@@ -90,7 +92,7 @@ export class Generations extends Checker {
 
   override status(handle: Handle, { state, generation }: StatusEvent): void {
     const { segment } = handle;
-    if (segment === undefined || state === 'disconnected') return;
+    if (segment === undefined || state === 'disconnected' || state === 'ended') return;
     if (!segment.damaged && !this.joins(handle.options.code)) {
       const older = isNewerGeneration(segment.generation, generation);
       this.check(!older, () => `${handle}: generation ${generation} was announced after ${segment.generation}`);

@@ -113,7 +113,7 @@ export class PlainSubscriber extends Subscriber {
     const subscription = audience.client.subscribe(CODE, { params: { topic: history.topic } });
     this.subscription = subscription;
     subscription.on('message', (message) => this.received(message));
-    subscription.on('status', ({ state, reason }) => this.setStatus(state, reason));
+    subscription.on('status', ({ state, reason }) => state !== 'ended' && this.setStatus(state, reason));
     subscription.on('accepted', () => this.setStatus(subscription.state, ''));
     subscription.on('gap', ({ reason }) => {
       audience.stage.world.trace(`${name} has a gap (${reason})`);

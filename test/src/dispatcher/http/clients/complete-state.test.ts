@@ -207,8 +207,8 @@ test('a download that joins after the first row receives a gap before its end', 
   source.respond('row 2', { final: true });
   await second.closed();
   assert.deepEqual(
-    second.events.slice(-3).map(({ name }) => name),
-    ['message', 'gap', 'end'],
+    second.events.slice(-4).map(({ name }) => name),
+    ['message', 'gap', 'status', 'end'],
   );
 });
 

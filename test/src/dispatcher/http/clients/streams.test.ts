@@ -21,11 +21,12 @@ test('Server-Sent Events carry bodies, status, gaps, removals and the end, with 
   await reader.closed();
   assert.deepEqual(
     reader.events.map(({ name }) => name),
-    ['status', 'snapshot', 'message', 'message', 'message', 'removed', 'status', 'gap', 'end'],
+    ['status', 'snapshot', 'message', 'message', 'message', 'removed', 'status', 'gap', 'status', 'end'],
   );
   assert.deepEqual(reader.messages, ['{"price":1}', 'one\n\nevent: end\ntwo\n three', '']);
   assert.deepEqual(reader.named('removed'), [{ key: 'a' }]);
   assert.deepEqual(reader.named('status')[1], { state: 'stale', reason: 'rate limited' });
+  assert.deepEqual(reader.named('status')[2], { state: 'ended', reason: reader.named('end')[0]!.message });
   assert.equal(reader.named('end')[0]!.code, 'COMPLETED');
   const { headers } = reader.response;
   assert.deepEqual([headers['x-accel-buffering'], headers['cache-control']], ['no', 'no-store, no-transform']);
